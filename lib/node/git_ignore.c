@@ -325,6 +325,14 @@ bool msy_git_hide_marker(const char *directory)
     return patterns.has_added;
 }
 
+bool msy_git_is_around(char *path)
+{
+    char *below = NULL;
+    const int git_fd = git_find(path, &below);
+    msy_fs_close(git_fd);
+    return git_fd >= 0;
+}
+
 void msy_git_hide_path(const char *directory, const char *name, bool is_new)
 {
     char line[2 * NAME_MAX + 2] = "/";

@@ -40,6 +40,14 @@ static bool pin_is_plain(const char *text, const char *also)
     return text[0] != '\0' && text[0] != '-';
 }
 
+bool msy_wc_pin_can_name(const char *version)
+{
+    char shown[MESHSYNC_NAME_BYTES_MAX + 1];
+    const size_t len = strlen(version);
+    msy_text_escape(version, shown, sizeof shown);
+    return len > 0 && strcmp(shown, version) == 0 && version[0] != ' ' && version[len - 1] != ' ';
+}
+
 bool msy_wc_pin_add_address(struct msy_wc_pin *pin, const char *address)
 {
     struct msy_address parsed;
@@ -77,7 +85,7 @@ static bool pin_set(struct pin_parser *parser, enum pin_field field, const char 
                (!repeats || memcmp(id, pin->space, sizeof id) == 0);
     }
     if (field == PIN_VERSION) {
-        return pin_is_plain(value, "-_.") &&
+        return msy_wc_pin_can_name(value) &&
                snprintf(repeats ? pin->other : pin->version.name, sizeof pin->other, "%s", value) <
                    (int)sizeof pin->other;
     }
@@ -161,12 +169,11 @@ meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct 
                             pin_fields[field]);
         }
     }
-    return !parser.has_conflict
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_CONFLICT,
-                          "the pin '%s.mesh' has a Git conflict; keep one side, or combine them: "
-                          "pull with --at %s --merge, and push",
-                          shown, pin->other[0] != '\0' ? pin->other : pin->version.name);
+    return !parser.has_conflict ? MESHSYNC_OK
+                                : msy_fail(error, MESHSYNC_E_CONFLICT,
+                                           "the pin '%s.mesh' has a Git conflict; keep one side, "
+                                           "or combine both by pulling with --merge, and then push",
+                                           shown);
 }
 
 static void pin_add_line(struct msy_buf *text, enum pin_field field, const char *value)

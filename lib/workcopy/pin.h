@@ -29,6 +29,8 @@ meshsync_status msy_wc_pin_read(const struct msy_wc_place *place, struct msy_wc_
 /* Replaces the pin atomically unless it says the same, and makes Git ignore the path. */
 meshsync_status msy_wc_pin_write(const struct msy_wc_record *record, const struct msy_wc_pin *pin,
                                  meshsync_error *error);
+/* True for a name that a line can hold and a terminal can show. */
+bool msy_wc_pin_can_name(const char *version);
 /* Returns false unless the address is HOST:PORT. Drops duplicates and those beyond the limit. */
 bool msy_wc_pin_add_address(struct msy_wc_pin *pin, const char *address);
 /* Appends the paths of the pins in and below a directory, sorted, each with its suffix and a

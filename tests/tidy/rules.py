@@ -218,6 +218,7 @@ FILE_CALL_EXCEPTIONS = {
     "lib/content_store/disk.c": (("renameat",), "moves a stored file into a synced folder"),
     "lib/files/cold_link.c": (("rename",), "moves an existing file, and syncs its directory"),
     "lib/files/api_read.c": (("rename",), "saves a user's file, with its own mode and owner"),
+    "lib/workcopy/confined.c": (("renameat", "syncfs"), "the path-safe operations of a pull"),
     "lib/folder/work.c": (("renameat", "syncfs"), "moves old files out of a synced folder"),
     "lib/folder/disk.c": (("linkat", "renameat", "renameat2", "syncfs"),
                           "the path-safe operations of a synced folder"),

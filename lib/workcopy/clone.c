@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* meshsync_workcopy_clone(): joins with a ticket or opens a read key, and then pulls. */
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "node/git_ignore.h"
+#include "secure/ticket_format.h"
+#include "workcopy/pull.h"
+#include "workcopy/report.h"
+#include "workcopy/session.h"
+
+enum { CLONE_PINS_BYTES_MAX = 16 << 20 };
+
+struct clone_arguments {
+    const char *ticket, *path;
+};
+
+struct clone {
+    struct msy_wc_call *call;
+    struct msy_ticket ticket; /* Of a read key, only the space is set. */
+    struct msy_wc_manifest manifest;
+    struct msy_wc_place place; /* These two serve the search for a pin. */
+    struct msy_wc_pin pin;
+    char path[PATH_MAX];
+};
+
+static bool clone_has_pin(struct clone *clone, const char *path, bool must_be_tracked)
+{
+    struct msy_wc_place *place = &clone->place;
+    const bool has = msy_wc_place_open(place, clone->call->alloc, path, NULL) == MESHSYNC_OK &&
+                     msy_wc_pin_read(place, &clone->pin, NULL) == MESHSYNC_OK &&
+                     memcmp(clone->pin.space, clone->ticket.space, sizeof clone->pin.space) == 0 &&
+                     (!must_be_tracked || msy_git_tracks_path(place->parent, place->pin_name));
+    msy_wc_place_close(place);
+    if (has) {
+        (void)snprintf(clone->path, sizeof clone->path, "%s", path);
+    }
+    return has;
+}
+
+/* Sets clone->path if this is the path itself, or if Git has brought its pin. */
+static meshsync_status clone_find_pin(struct clone *clone)
+{
+    struct msy_buf paths;
+    const bool is_in_git = getcwd(clone->path, PATH_MAX) != NULL && msy_git_is_around(clone->path);
+    clone->path[0] = '\0';
+    if (clone_has_pin(clone, ".", false) || !is_in_git) {
+        return MESHSYNC_OK;
+    }
+    msy_buf_init(&paths, clone->call->alloc, CLONE_PINS_BYTES_MAX);
+    const meshsync_status status = msy_wc_pin_find_all(".", &paths, clone->call->error);
+    for (size_t at = 0; at < paths.len && !clone_has_pin(clone, (char *)paths.data + at, true);) {
+        at += strlen((char *)paths.data + at) + 1;
+    }
+    msy_buf_fini(&paths);
+    return status;
+}
+
+static void clone_begin_pin(struct clone *clone)
+{
+    struct msy_wc_pin *pin = &clone->call->pin;
+    memcpy(pin->space, clone->ticket.space, sizeof pin->space);
+    for (uint32_t i = 0; i < clone->ticket.addresses_count; i++) {
+        if (strcmp(clone->ticket.addresses[i], clone->ticket.relay_address) != 0) {
+            (void)msy_wc_pin_add_address(pin, clone->ticket.addresses[i]);
+        }
+    }
+}
+
+static meshsync_status clone_open_path(struct clone *clone)
+{
+    struct msy_wc_call *call = clone->call;
+    for (char *slash = strchr(clone->path + 1, '/');
+         slash != NULL && slash[strspn(slash, "/")] != '\0'; slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        (void)mkdir(clone->path, 0777); /* Opening the path reports a failure. */
+        *slash = '/';
+    }
+    const meshsync_status status = msy_wc_open_path(call, clone->path, true);
+    if (status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
+        clone_begin_pin(clone);
+    }
+    if (status == MESHSYNC_OK &&
+        memcmp(call->pin.space, clone->ticket.space, sizeof call->pin.space) != 0) {
+        return msy_fail(call->error, MESHSYNC_E_EXISTS,
+                        "'%s.mesh' pins other data than this ticket shares; name another path",
+                        call->shown);
+    }
+    return status;
+}
+
+static meshsync_status clone_join(struct clone *clone, const char *text)
+{
+    static const meshsync_content_rule ask = {.size = sizeof ask, .want = MESHSYNC_WANT_ASK};
+    struct msy_wc_call *call = clone->call;
+    meshsync_space_info info = {.size = sizeof info};
+    char name[MSY_WC_NAME_BYTES];
+    meshsync_space *known = msy_wc_find_space(call->node, clone->ticket.space);
+    meshsync_status status =
+        known != NULL ? meshsync_space_get_info(known, &info, call->error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_wc_space_name(call->node, clone->ticket.name, name);
+    status = meshsync_space_join(call->node, text, known != NULL ? NULL : name, &call->space,
+                                 call->error);
+    known = msy_wc_find_space(call->node, clone->ticket.space); /* Another clone may be running. */
+    /* A device that has joined needs only the addresses, so the ticket may have expired. */
+    if (known != NULL && info.left == 0 &&
+        (status == MESHSYNC_E_EXISTS || status == MESHSYNC_E_INVALID)) {
+        call->space = known;
+        status = MESHSYNC_OK;
+        for (uint32_t i = 0; status == MESHSYNC_OK && i < clone->ticket.addresses_count; i++) {
+            if (strcmp(clone->ticket.addresses[i], clone->ticket.relay_address) != 0) {
+                status = meshsync_peer_add(call->node, clone->ticket.addresses[i], call->error);
+            }
+        }
+        if (info.joined != 0 && (clone->ticket.role & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
+            msy_wc_note(call, "this device stays a reader; the sharer can change that with "
+                              "'meshnode access grant'");
+        }
+    }
+    /* No data has arrived yet if an earlier clone was killed here. */
+    if (status == MESHSYNC_OK &&
+        (info.joined == 0 ||
+         msy_wc_manifest_read(call, &clone->manifest) == MESHSYNC_E_NOT_FOUND)) {
+        status = meshsync_content_set_rules(call->space, &ask, 1, call->error);
+    }
+    return status;
+}
+
+static meshsync_status clone_open_key(struct clone *clone, const char *text)
+{
+    struct msy_wc_call *call = clone->call;
+    meshsync_space_info info = {.size = sizeof info};
+    const struct msy_key_request request = {.keys = text,
+                                            .path = "the clone",
+                                            .options = call->options.node_options,
+                                            .peers = call->options.peers,
+                                            .peers_count = call->options.peers_count,
+                                            .timeout_ms = call->options.timeout_ms};
+    meshsync_status status = msy_key_node_open(&request, &call->key, call->error);
+    call->node = call->key.node;
+    call->space = call->key.space;
+    call->has_synced = status == MESHSYNC_OK;
+    status =
+        status == MESHSYNC_OK ? meshsync_space_get_info(call->space, &info, call->error) : status;
+    memcpy(clone->ticket.space, info.id, sizeof info.id);
+    return status;
+}
+
+static meshsync_status clone_pull(struct clone *clone)
+{
+    struct msy_wc_call *call = clone->call;
+    /* A pin that came with a project selects the data for its code. An earlier clone's does not. */
+    const bool follows_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND &&
+                             (call->record.state.base.name[0] == '\0' ||
+                              msy_git_tracks_path(call->place.parent, call->place.pin_name));
+    if (call->options.at != NULL || follows_pin) {
+        return msy_wc_pull_to(call, &clone->manifest, call->options.at);
+    }
+    return strcmp(clone->manifest.format, MSY_WC_FORMAT) == 0
+               ? msy_wc_pull_to(call, &clone->manifest, MSY_WC_MAIN)
+               : msy_fail(call->error, MESHSYNC_E_INVALID,
+                          "this ticket is for a live share; choose one of its tags with --at");
+}
+
+static meshsync_status clone_work(struct clone *clone, const char *text)
+{
+    struct msy_wc_call *call = clone->call;
+    const bool is_key = strncmp(text, "msk", 3) == 0;
+    meshsync_status status =
+        is_key ? clone_open_key(clone, text)
+               : msy_ticket_decode(text, strlen(text), &clone->ticket, call->error);
+    status = status == MESHSYNC_OK && clone->path[0] == '\0' ? clone_find_pin(clone) : status;
+    const bool has_path = clone->path[0] != '\0';
+    clone_begin_pin(clone);
+    status = status == MESHSYNC_OK && has_path ? clone_open_path(clone) : status;
+    if (status == MESHSYNC_OK && !is_key) {
+        status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
+        status = status == MESHSYNC_OK ? clone_join(clone, text) : status;
+    }
+    status = status == MESHSYNC_OK ? msy_wc_pull_begin(call, &clone->manifest) : status;
+    if (status == MESHSYNC_OK && !has_path) {
+        (void)snprintf(clone->path, PATH_MAX, "%s" MSY_WC_PIN_SUFFIX, clone->manifest.name);
+        status = clone_open_path(clone);
+    }
+    return status == MESHSYNC_OK ? clone_pull(clone) : status;
+}
+
+static meshsync_status clone_run(struct msy_wc_call *call, const void *arguments)
+{
+    const struct clone_arguments *given = arguments;
+    if (given->ticket == NULL ||
+        (given->path != NULL && (given->path[0] == '\0' || strlen(given->path) >= PATH_MAX))) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID, "%s",
+                        given->ticket == NULL ? "ticket is NULL" : "the path is empty or too long");
+    }
+    struct clone *clone = msy_new(call->alloc, sizeof *clone);
+    if (clone == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    clone->call = call;
+    (void)snprintf(clone->path, PATH_MAX, "%s", given->path != NULL ? given->path : "");
+    const meshsync_status status = clone_work(clone, given->ticket);
+    msy_ticket_wipe(&clone->ticket);
+    msy_free(call->alloc, clone, sizeof *clone);
+    return status;
+}
+
+meshsync_status meshsync_workcopy_clone(const char *ticket, const char *path,
+                                        const meshsync_workcopy_options *options,
+                                        meshsync_workcopy_report **report, meshsync_error *error)
+{
+    static const struct msy_wc_command command = {"clone", MSY_WC_PULL_TAKES, clone_run};
+    return msy_wc_run(&command, &(struct clone_arguments){ticket, path}, options, report, error);
+}

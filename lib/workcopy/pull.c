@@ -1,0 +1,219 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* meshsync_workcopy_pull(): chooses the versions to get or merge, for one pin or for all. */
+#include "workcopy/pull.h"
+
+#include <stdio.h>
+
+#include "workcopy/remote.h"
+#include "workcopy/session.h"
+#include "workcopy/update.h"
+
+enum { PULL_PINS_BYTES_MAX = 16 << 20 }; /* The paths of about 100,000 pins. */
+
+struct pull {
+    struct msy_wc_call *call;
+    struct msy_wc_goal goal;
+    struct msy_wc_heads heads;
+    char only[MSY_WC_ONLY_BYTES_MAX];
+    char sides[MSY_WC_HEADS_MAX][MSY_WC_NAME_BYTES]; /* The versions to merge. */
+    uint32_t sides_count;
+};
+
+meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manifest *manifest)
+{
+    meshsync_status status = msy_wc_sync(call);
+    status = status == MESHSYNC_OK ? msy_wc_manifest_read(call, manifest) : status;
+    if (status == MESHSYNC_E_NOT_FOUND && !call->has_synced) {
+        return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
+                        "cannot reach the sharer%s%.60s; check that 'meshnode share' runs and that "
+                        "no firewall blocks it, or give another address with --peer",
+                        call->pin.addresses_count > 0 ? " at " : "", call->pin.addresses[0]);
+    }
+    if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) != 0 &&
+        strcmp(manifest->format, "folder") != 0 && strcmp(manifest->format, "file") != 0) {
+        return msy_fail(call->error, MESHSYNC_E_UNSUPPORTED,
+                        "this share is no directory or file; run 'meshnode clone' without --at");
+    }
+    return status;
+}
+
+/* Adds a version unless the path has it. An interrupted merge comes first. */
+static void pull_add_side(struct pull *pull, const char *id)
+{
+    const struct msy_wc_state *state = &pull->call->record.state;
+    bool has = id[0] == '\0' || strcmp(state->base.name, id) == 0;
+    for (size_t i = 0; i < MSY_WC_MERGED_MAX; i++) {
+        has = has || strcmp(state->merged[i], id) == 0;
+    }
+    if (!has) {
+        const uint32_t at = strcmp(state->pulling.name, id) == 0 ? 0 : pull->sides_count;
+        memmove(pull->sides[pull->sides_count++], pull->sides[at], MSY_WC_NAME_BYTES);
+        (void)snprintf(pull->sides[at], MSY_WC_NAME_BYTES, "%s", id);
+    }
+}
+
+static meshsync_status pull_merge_sides(struct pull *pull)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (pull->sides_count == 0) {
+        memcpy(pull->sides[pull->sides_count++], pull->call->record.state.base.name,
+               MSY_WC_NAME_BYTES);
+    }
+    pull->goal.joins = true;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < pull->sides_count; i++) {
+        pull->goal.name = pull->sides[i];
+        pull->goal.is_last = i + 1 == pull->sides_count;
+        status = msy_wc_update(pull->call, &pull->goal);
+    }
+    return status;
+}
+
+static meshsync_status pull_choose(struct pull *pull, const char *at)
+{
+    struct msy_wc_call *call = pull->call;
+    const bool is_main = at != NULL && strcmp(at, MSY_WC_MAIN) == 0;
+    if (is_main && pull->heads.count > 1) {
+        for (uint32_t i = 0; i < pull->heads.count; i++) {
+            pull_add_side(pull, pull->heads.ids[i]);
+        }
+        return msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)
+                   ? pull_merge_sides(pull)
+                   : msy_wc_refuse_heads(call, &pull->heads);
+    }
+    if (at == NULL && call->pin_error.status == MESHSYNC_E_CONFLICT) {
+        if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)) {
+            *call->error = call->pin_error;
+            return MESHSYNC_E_CONFLICT;
+        }
+        pull_add_side(pull, call->pin.version.name);
+        pull_add_side(pull, call->pin.other);
+        return pull_merge_sides(pull);
+    }
+    pull->goal.name = at != NULL ? at : call->pin.version.name;
+    pull->goal.hash = at != NULL ? NULL : call->pin.version.hash;
+    pull->goal.joins = is_main || (at != NULL && msy_wc_is_head(&pull->heads, at));
+    pull->goal.is_last = true;
+    return msy_wc_update(call, &pull->goal);
+}
+
+static void pull_mention_others(struct pull *pull, const char *at)
+{
+    struct msy_wc_call *call = pull->call;
+    const struct msy_wc_heads *heads = &pull->heads;
+    const char *base = call->record.state.base.name;
+    meshsync_content_rule rule = {.size = sizeof rule};
+    char ancestor[MSY_WC_ID_BYTES];
+    if (heads->count > 1 && pull->sides_count == 0) {
+        msy_wc_note(call, "%s and %s were pushed independently; --at main --merge combines them",
+                    heads->ids[0], heads->ids[1]);
+    } else if (heads->count == 1 && at == NULL && pull->sides_count == 0 &&
+               strcmp(heads->main, base) != 0 &&
+               (msy_wc_ancestor(call, &base, 1, heads->main, ancestor) != MESHSYNC_OK ||
+                strcmp(ancestor, heads->main) != 0)) {
+        msy_wc_note(call, "the newer version %s exists; pull with --at main to get and pin it",
+                    heads->main);
+    }
+    /* A node without rules keeps all files, and so is where the others push to. */
+    if (at != NULL && strcmp(at, MSY_WC_MAIN) == 0 && !call->has_synced &&
+        !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) &&
+        meshsync_content_rule_at(call->space, 0, &rule, NULL) == MESHSYNC_OK) {
+        msy_wc_note(call, "no other machine has answered, so a newer version may exist");
+    }
+}
+
+meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_manifest *manifest,
+                               const char *at)
+{
+    struct pull *pull = msy_new(call->alloc, sizeof *pull);
+    if (pull == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    pull->call = call;
+    pull->goal =
+        (struct msy_wc_goal){.manifest = manifest, .heads = &pull->heads, .only = pull->only};
+    meshsync_status status = msy_wc_refuse_synced(call);
+    if (status == MESHSYNC_OK && call->options.only_count > 0) {
+        status = msy_wc_only_format(call, pull->only);
+    } else {
+        memcpy(pull->only, call->record.state.only, sizeof pull->only);
+    }
+    if (status == MESHSYNC_OK && strcmp(manifest->format, MSY_WC_FORMAT) == 0) {
+        status = msy_wc_heads_get(call, &pull->heads);
+    }
+    status = status == MESHSYNC_OK ? pull_choose(pull, at) : status;
+    if (status == MESHSYNC_OK) {
+        pull_mention_others(pull, at);
+    }
+    msy_free(call->alloc, pull, sizeof *pull);
+    return status;
+}
+
+static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
+{
+    const struct msy_wc_state *state = &call->record.state;
+    const char *at = call->options.at;
+    struct msy_wc_manifest manifest;
+    meshsync_status status = msy_wc_open_path(call, path, true);
+    if (status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
+        if (!call->record.exists || (at == NULL && state->pulling.name[0] == '\0')) {
+            *call->error = call->pin_error;
+            return MESHSYNC_E_NOT_FOUND;
+        }
+        memcpy(call->pin.space, state->space, sizeof state->space);
+        call->pin.version = state->pulling; /* That of an interrupted clone. */
+    }
+    status =
+        status == MESHSYNC_OK ? msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_USES_KEY) : status;
+    status = status == MESHSYNC_OK ? msy_wc_pull_begin(call, &manifest) : status;
+    return status == MESHSYNC_OK ? msy_wc_pull_to(call, &manifest, at) : status;
+}
+
+static meshsync_status pull_find_pins(struct msy_wc_call *call, const void *arguments)
+{
+    struct msy_buf *paths = *(struct msy_buf *const *)arguments;
+    const meshsync_status status = msy_wc_pin_find_all(".", paths, call->error);
+    if (status == MESHSYNC_OK && paths->len == 0) {
+        return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
+                        "there is no pin (PATH.mesh) in or below this directory; name the path, or "
+                        "clone a ticket");
+    }
+    return status;
+}
+
+meshsync_status meshsync_workcopy_pull(const char *path, const meshsync_workcopy_options *options,
+                                       meshsync_workcopy_report **report, meshsync_error *error)
+{
+    static const struct msy_wc_command one = {"pull", MSY_WC_PULL_TAKES, pull_path},
+                                       find = {"pull", MSY_WC_PULL_TAKES, pull_find_pins};
+    if (path != NULL) {
+        return msy_wc_run(&one, path, options, report, error);
+    }
+    meshsync_workcopy_report *first = NULL, *last = NULL;
+    struct msy_alloc alloc;
+    struct msy_buf paths;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_buf_init(&paths, &alloc, PULL_PINS_BYTES_MAX);
+    meshsync_status status = msy_wc_run(&find, &(struct msy_buf *){&paths}, options, &first, error);
+    for (size_t at = status == MESHSYNC_OK ? 0 : paths.len; at < paths.len;) {
+        meshsync_workcopy_report *next = NULL;
+        path = (const char *)paths.data + at;
+        const meshsync_status own =
+            msy_wc_run(&one, path, options, &next, status == MESHSYNC_OK ? error : NULL);
+        status = status == MESHSYNC_OK ? own : status;
+        if (last == NULL) {
+            meshsync_workcopy_report_free(first);
+            first = next;
+        } else {
+            last->next = next;
+        }
+        last = next;
+        at = next == NULL || own == MESHSYNC_E_CANCELLED ? paths.len : at + strlen(path) + 1;
+    }
+    msy_buf_fini(&paths);
+    if (report != NULL) {
+        *report = first;
+    } else {
+        meshsync_workcopy_report_free(first);
+    }
+    return status;
+}

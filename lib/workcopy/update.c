@@ -1,0 +1,472 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Gathers the listings of an update, and orders its durable steps: stage the files, record the
+ * target, install, write the pin, and record the new base. */
+#include "workcopy/update.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "api/read.h"
+#include "fs/fs.h"
+#include "fs/tree.h"
+#include "node/git_ignore.h"
+#include "workcopy/erased.h"
+#include "workcopy/session.h"
+
+static bool update_is_live(const struct msy_wc_update *update)
+{
+    return strcmp(update->manifest->format, MSY_WC_FORMAT) != 0;
+}
+
+/* Follows aliases. */
+static meshsync_status update_find_tag(meshsync_space *space, const char *name,
+                                       char found[MSY_WC_NAME_BYTES], meshsync_error *error)
+{
+    meshsync_snapshot *handle = NULL, *snapshot = NULL;
+    struct msy_tag tag = {.lsn = 0};
+    meshsync_status status = meshsync_snapshot_open(space, &handle, error);
+    status = status == MESHSYNC_OK ? msy_read_acquire(handle, &snapshot, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_read_release(
+            snapshot, msy_tag_resolve(snapshot->txn, snapshot->view.space, name, &tag, error));
+        memcpy(found, tag.name, sizeof tag.name);
+    }
+    meshsync_snapshot_close(handle);
+    return status;
+}
+
+/* Gives a single file the path "". `named`, which may be NULL, receives the listing as it was. */
+static meshsync_status update_unname(struct msy_wc_call *call, struct msy_wc_listing *listing,
+                                     struct msy_wc_listing *named)
+{
+    struct msy_wc_listing before = *listing;
+    struct msy_wc_entry entry;
+    if (!listing->is_file || listing->count != 1) {
+        return MESHSYNC_OK;
+    }
+    *listing = (struct msy_wc_listing){.is_file = true};
+    msy_wc_listing_at(&before, 0, &entry);
+    entry.path = "";
+    const meshsync_status status = msy_wc_listing_add(call, listing, &entry);
+    if (named != NULL) {
+        *named = before;
+    } else {
+        msy_wc_listing_fini(&before);
+    }
+    return status == MESHSYNC_OK ? msy_wc_listing_finish(call, listing) : status;
+}
+
+/* ---- The target ---- */
+
+/* The files lack the listing hash of their version. Only as many erasures can explain that. */
+static meshsync_status update_excuse(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_listing keys = {0};
+    const uint64_t missing =
+        update_is_live(update) ? 1 : update->version.files - update->target.count;
+    char shown[MSY_WC_SHOWN_BYTES] = "";
+    uint64_t erased = 0;
+    const meshsync_status status = msy_wc_erased_keys(call, update->manifest->collection, &keys);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < keys.count; i++) {
+        struct msy_wc_entry key;
+        msy_wc_listing_at(&keys, i, &key);
+        if (!msy_wc_listing_find(&update->target, key.path, NULL)) {
+            (void)msy_wc_blame(update, &key, MESHSYNC_WORKCOPY_ERASED, shown);
+            erased++;
+        }
+    }
+    msy_wc_listing_fini(&keys);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (missing == 0 || missing > erased) {
+        return msy_fail(call->error, MESHSYNC_E_PROTOCOL,
+                        "the files of version %s of '%s' are not those that were pinned or pushed; "
+                        "choose another version with --at",
+                        update->version.ref.name, call->shown);
+    }
+    if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_ALLOW_ERASED)) {
+        return msy_fail(call->error, MESHSYNC_E_REFUSED,
+                        "version %s of '%s' is incomplete, because '%s'%s erased; add "
+                        "--allow-erased to get the rest",
+                        update->version.ref.name, call->shown, shown,
+                        erased > 1 ? " and others were" : " was");
+    }
+    msy_wc_note(call, "'%s' lacks the erased files of this version", call->shown);
+    return MESHSYNC_OK;
+}
+
+/* The tag of a live share has no record, so only a pin knows its listing hash. */
+static meshsync_status update_read_tag(struct msy_wc_update *update, const struct msy_wc_goal *goal,
+                                       bool *is_exact)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_version *version = &update->version;
+    update->target.is_file = strcmp(update->manifest->format, "file") == 0;
+    meshsync_status status =
+        update_find_tag(call->space, goal->name, version->ref.name, call->error);
+    if (status == MESHSYNC_OK && !msy_wc_pin_can_name(version->ref.name)) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "a pin cannot hold the name of that tag; give its version another tag");
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_wc_listing_read(call, update->manifest->collection, version->ref.name,
+                                     &update->target);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    version->files = update->target.count;
+    version->bytes = update->target.bytes;
+    msy_wc_listing_hash(&update->target, version->ref.hash);
+    *is_exact =
+        goal->hash == NULL || memcmp(goal->hash, version->ref.hash, MESHSYNC_DIGEST_BYTES) == 0;
+    if (!*is_exact) {
+        memcpy(version->ref.hash, goal->hash, MESHSYNC_DIGEST_BYTES);
+    }
+    return status;
+}
+
+static meshsync_status update_read_version(struct msy_wc_update *update,
+                                           const struct msy_wc_goal *goal, bool *is_exact)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_version *version = &update->version;
+    const meshsync_status status = msy_wc_version_resolve(call, goal->name, version);
+    if (status == MESHSYNC_OK && goal->hash != NULL &&
+        memcmp(goal->hash, version->ref.hash, MESHSYNC_DIGEST_BYTES) != 0) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "the hash in the pin '%s.mesh' is not that of version %s; restore the pin "
+                        "from Git, or choose a version with --at",
+                        call->shown, version->ref.name);
+    }
+    return status == MESHSYNC_OK ? msy_wc_version_files(call, version, &update->target, is_exact)
+                                 : status;
+}
+
+static meshsync_status update_check_selection(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    bool matches = update->only[0] == '\0';
+    for (uint32_t i = 0; i < update->target.count && !matches; i++) {
+        struct msy_wc_entry entry;
+        msy_wc_listing_at(&update->target, i, &entry);
+        matches = msy_wc_is_selected(update->only, entry.path) &&
+                  strcmp(entry.path, MSY_WC_IGNORE_FILE) != 0;
+    }
+    return matches ? MESHSYNC_OK
+                   : msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
+                              "%s selects no file of version %s; patterns start inside '%s', and "
+                              "--only '**' selects all",
+                              call->options.only_count > 0 ? "--only" : "the remembered --only",
+                              update->version.ref.name, call->shown);
+}
+
+static meshsync_status update_read_target(struct msy_wc_update *update,
+                                          const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    char shown[MSY_WC_SHOWN_BYTES];
+    bool is_exact = false;
+    meshsync_status status = update_is_live(update) ? update_read_tag(update, goal, &is_exact)
+                                                    : update_read_version(update, goal, &is_exact);
+    if (status == MESHSYNC_E_NOT_FOUND && goal->hash != NULL) {
+        return msy_fail(call->error, call->has_synced ? status : MESHSYNC_E_TIMEOUT,
+                        "the pinned version %s of '%s' is not here, and no other machine %s; run "
+                        "'meshnode share' where it was pushed",
+                        msy_wc_show(goal->name, shown), call->shown,
+                        call->has_synced ? "offers it" : "has answered");
+    }
+    status = status == MESHSYNC_OK && !is_exact ? update_excuse(update) : status;
+    return status == MESHSYNC_OK ? update_check_selection(update) : status;
+}
+
+/* ---- The local side ---- */
+
+/* Git may have put the pin of other data here. */
+static bool update_is_same_data(const struct msy_wc_call *call)
+{
+    return memcmp(call->record.state.space, call->pin.space, sizeof call->pin.space) == 0;
+}
+
+static meshsync_status update_read_base(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    const struct msy_wc_state *state = &call->record.state;
+    meshsync_space *space = msy_wc_find_space(call->node, state->space);
+    char name[MSY_WC_NAME_BYTES];
+    update->is_base_kept =
+        state->base.name[0] == '\0' ||
+        (space != NULL && update_find_tag(space, state->base.name, name, NULL) == MESHSYNC_OK);
+    const meshsync_status status = msy_wc_listing_load(call, &state->base, &update->base);
+    if (status != MESHSYNC_OK && update->forces && !update->merges) {
+        msy_wc_listing_fini(&update->base);
+        return MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK && update_is_same_data(call)
+               ? msy_wc_erased_files(call, update->manifest->collection, state->base.name,
+                                     &update->base, &update->erased)
+               : status;
+}
+
+static meshsync_status update_scan(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    const struct msy_wc_place *place = &call->place;
+    struct stat found;
+    if (fstatat(place->parent_fd, place->name, &found, AT_SYMLINK_NOFOLLOW) == 0 &&
+        S_ISLNK(found.st_mode)) {
+        update->follows_root = fstatat(place->parent_fd, place->name, &found, 0) == 0 &&
+                               found.st_ino != 0 &&
+                               found.st_ino == msy_get_be64(call->record.state.link);
+        if (!update->follows_root) {
+            return msy_fail(call->error, MESHSYNC_E_REFUSED,
+                            "'%s' is a symbolic link, and a pull writes nothing outside its path; "
+                            "remove the link, or mount the other directory there",
+                            call->shown);
+        }
+    }
+    msy_wc_cache_open(&update->cache, &call->record);
+    update->scanned = update->cache.clock.st_ctim;
+    update->scan.cache = &update->cache;
+    update->scan.base = update->base.count > 0 ? &update->base : NULL;
+    update->scan.follows_no_links = update->forces && !update->merges;
+    return msy_wc_scan(call, &update->scan);
+}
+
+/* ---- Merging ---- */
+
+static size_t update_count_merged(const struct msy_wc_state *state)
+{
+    size_t count = 0;
+    while (count < MSY_WC_MERGED_MAX && state->merged[count][0] != '\0') {
+        count++;
+    }
+    return count;
+}
+
+static meshsync_status update_read_side(struct msy_wc_update *update, const char *id,
+                                        struct msy_wc_listing *listing)
+{
+    struct msy_wc_call *call = update->call;
+    bool is_exact = false;
+    const meshsync_status status = msy_wc_version_get(call, id, &update->other);
+    if (status == MESHSYNC_OK && update->other.is_pruned) {
+        return msy_fail(call->error, MESHSYNC_E_FORGOTTEN,
+                        "cannot merge '%s' without the pruned version %s; copy your changes "
+                        "elsewhere, and pull with --force instead",
+                        call->shown, id);
+    }
+    msy_wc_listing_fini(listing);
+    return status == MESHSYNC_OK ? msy_wc_version_files(call, &update->other, listing, &is_exact)
+                                 : status;
+}
+
+/* Along one line of versions, a merge carries the unpushed changes over. Between two lines, it
+ * also keeps what the base has changed since their common ancestor. */
+static meshsync_status update_find_ancestor(struct msy_wc_update *update,
+                                            const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    const struct msy_wc_state *state = &call->record.state;
+    const char *ours[1 + MSY_WC_MERGED_MAX] = {state->base.name},
+                         *theirs = update->version.ref.name;
+    const size_t count = update_count_merged(state);
+    char ancestor[MSY_WC_ID_BYTES] = "";
+    if (update_is_live(update) || !update_is_same_data(call) ||
+        msy_wc_version_get(call, ours[0], &update->other) == MESHSYNC_E_NOT_FOUND) {
+        return MESHSYNC_OK;
+    }
+    bool joins = goal->joins;
+    for (size_t i = 0; i < count; i++) {
+        ours[1 + i] = state->merged[i];
+        joins = joins || strcmp(state->merged[i], theirs) == 0;
+    }
+    meshsync_status status = msy_wc_ancestor(call, ours, 1 + count, theirs, ancestor);
+    if (status != MESHSYNC_OK || strcmp(ancestor, ours[0]) == 0 ||
+        (strcmp(ancestor, theirs) == 0 && !joins)) {
+        return status;
+    }
+    if (count == MSY_WC_MERGED_MAX || (update->scan.files.count == 0 && !update->resumes)) {
+        return msy_fail(
+            call->error, MESHSYNC_E_STATE, "cannot merge into '%s'; first %s", call->shown,
+            count == MSY_WC_MERGED_MAX ? "push the earlier merges with --detach"
+                                       : "restore its files by pulling without --merge");
+    }
+    update->has_ancestor = true;
+    status = ancestor[0] != '\0' ? update_read_side(update, ancestor, &update->ancestor) : status;
+    /* Files of the base may have to be fetched, for which its saved listing is not enough. */
+    return status == MESHSYNC_OK && state->only[0] != '\0'
+               ? update_read_side(update, ours[0], &update->base)
+               : status;
+}
+
+static meshsync_status update_prepare_merge(struct msy_wc_update *update,
+                                            const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_state *state = &call->record.state;
+    if (update->resumes && strcmp(state->pulling.name, update->version.ref.name) != 0) {
+        return msy_fail(call->error, MESHSYNC_E_STATE,
+                        "a pull of '%s' was interrupted; finish it first, with --at %s --merge",
+                        call->shown, state->pulling.name);
+    }
+    return state->base.name[0] != '\0' ? update_find_ancestor(update, goal) : MESHSYNC_OK;
+}
+
+/* ---- Applying ---- */
+
+static meshsync_status update_record_target(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_state *state = &call->record.state;
+    struct msy_wc_sides sides;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < update->steps_count; i++) {
+        msy_wc_step_get(update, i, &sides);
+        if (sides.local != NULL && strcmp(sides.path, MSY_WC_IGNORE_FILE) == 0) {
+            status = msy_wc_withhold(call, &update->scan);
+        }
+    }
+    if (update->scan.files.count == 0 && !update->merges) {
+        /* A later merge must not take the missing files for deletions. */
+        state->base = (struct msy_wc_ref){.name = ""};
+    }
+    if (state->base.name[0] == '\0') {
+        memcpy(state->space, call->pin.space, sizeof state->space);
+        (void)snprintf(state->only, sizeof state->only, "%s", update->only);
+    }
+    state->pulling = update->version.ref;
+    msy_git_hide_path(call->place.parent, call->place.name, false);
+    return status == MESHSYNC_OK ? msy_wc_record_save(&call->record, call->error) : status;
+}
+
+static meshsync_status update_record_base(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_state *state = &call->record.state;
+    const bool is_new = strcmp(state->base.name, update->version.ref.name) != 0;
+    size_t at = 0;
+    while (at < update_count_merged(state) &&
+           strcmp(state->merged[at], update->version.ref.name) != 0) {
+        at++;
+    }
+    if (update->has_ancestor && at < MSY_WC_MERGED_MAX) {
+        memcpy(state->merged[at], state->base.name, sizeof state->base.name);
+    } else if (!update_is_same_data(call) ||
+               (!update->merges && (is_new || update->forces || state->pulling.name[0] != '\0'))) {
+        memset(state->merged, 0, sizeof state->merged);
+    }
+    memcpy(state->space, call->pin.space, sizeof state->space);
+    (void)snprintf(state->only, sizeof state->only, "%s", update->only);
+    state->base = update->version.ref;
+    state->pulling = state->pushing = (struct msy_wc_ref){.name = ""};
+    return msy_wc_record_save(&call->record, call->error);
+}
+
+static meshsync_status update_apply(struct msy_wc_update *update, const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_state *state = &call->record.state;
+    const struct msy_wc_ref *ref = &update->version.ref;
+    const bool has_steps = update->steps_count > 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (call->directory[0] != '\0') {
+        memcpy(state->node, call->directory, sizeof state->node);
+    }
+    if (has_steps) {
+        status = msy_wc_check_steps(update);
+        status = status == MESHSYNC_OK ? msy_wc_stage(update) : status;
+        status = status == MESHSYNC_OK ? msy_wc_check_steps(update) : status;
+        status = status == MESHSYNC_OK ? update_record_target(update) : status;
+        status = status == MESHSYNC_OK ? msy_wc_install(update) : status;
+    }
+    /* Until now, the base's listing was needed to recognize erased files. */
+    if (status == MESHSYNC_OK && (has_steps || update->erased.count > 0 ||
+                                  memcmp(state->base.hash, ref->hash, sizeof ref->hash) != 0)) {
+        status = msy_wc_listing_save(
+            call, update->named.count > 0 ? &update->named : &update->target, ref->hash);
+    }
+    if (status == MESHSYNC_OK && goal->is_last) {
+        call->pin.version = *ref;
+        status = msy_wc_pin_write(&call->record, &call->pin, call->error);
+        call->pin_error.status = status == MESHSYNC_OK ? status : call->pin_error.status;
+    }
+    status = status == MESHSYNC_OK ? update_record_base(update) : status;
+    if (status == MESHSYNC_OK) {
+        (void)msy_fs_remove_tree(call->record.dir_fd, MSY_WC_STAGED); /* Or else the next time. */
+        msy_wc_listing_sweep(call);
+    }
+    return status;
+}
+
+static void update_report(struct msy_wc_update *update, const struct msy_wc_heads *heads)
+{
+    struct msy_wc_call *call = update->call;
+    (void)msy_wc_report_version(call, &update->version, heads);
+    if (update->restored > 0 && update->scan.files.count > 0) {
+        msy_wc_note(call, "restored %" PRIu64 " deleted file%s", update->restored,
+                    update->restored > 1 ? "s" : "");
+    }
+    if (update->deselected > 0 || (update->only[0] != '\0' && call->options.only_count == 0)) {
+        msy_wc_note(call, "'%s' has only the selected files; --only '**' gets all of them",
+                    call->shown);
+    }
+    if (update->own > 0 || call->record.state.merged[0][0] != '\0') {
+        msy_wc_note(call, "'%s' now has merged changes that the pin lacks; push to record them",
+                    call->shown);
+    }
+}
+
+static meshsync_status update_run(struct msy_wc_update *update, const struct msy_wc_goal *goal)
+{
+    struct msy_wc_listing *listings[] = {&update->target, &update->base, &update->ancestor,
+                                         &update->erased, &update->scan.files};
+    meshsync_status status = update_read_target(update, goal);
+    status = status == MESHSYNC_OK ? update_read_base(update) : status;
+    status = status == MESHSYNC_OK ? update_scan(update) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = update->merges ? update_prepare_merge(update, goal) : status;
+    update->merges = update->merges && (update->scan.files.count > 0 || update->has_ancestor);
+    for (size_t i = 0; status == MESHSYNC_OK && i < sizeof listings / sizeof listings[0]; i++) {
+        status = update_unname(update->call, listings[i], i == 0 ? &update->named : NULL);
+    }
+    status = status == MESHSYNC_OK ? msy_wc_plan(update) : status;
+    status = status == MESHSYNC_OK ? update_apply(update, goal) : status;
+    msy_wc_cache_save(&update->cache);
+    if (status == MESHSYNC_OK && goal->is_last) {
+        update_report(update, goal->heads);
+    }
+    return status;
+}
+
+meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal *goal)
+{
+    struct msy_wc_update *update = msy_new(call->alloc, sizeof *update);
+    if (update == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    update->call = call;
+    update->manifest = goal->manifest;
+    update->only = goal->only;
+    update->merges = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE);
+    update->forces = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE);
+    update->resumes = call->record.state.pulling.name[0] != '\0';
+    update->staged_fd = -1;
+    const meshsync_status status = update_run(update, goal);
+    msy_fs_close(update->staged_fd);
+    msy_wc_plan_fini(update);
+    msy_wc_scan_fini(&update->scan);
+    msy_wc_cache_close(&update->cache);
+    msy_wc_listing_fini(&update->target);
+    msy_wc_listing_fini(&update->named);
+    msy_wc_listing_fini(&update->base);
+    msy_wc_listing_fini(&update->ancestor);
+    msy_wc_listing_fini(&update->erased);
+    msy_free(call->alloc, update, sizeof *update);
+    return status;
+}

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The change of a working copy to one version: it is planned, checked, staged and installed. In its
+ * listings, a single file has the path "", so that it can replace a directory like any other. */
+#ifndef MSY_WORKCOPY_UPDATE_H
+#define MSY_WORKCOPY_UPDATE_H
+
+#include "workcopy/confined.h"
+#include "workcopy/manifest.h"
+#include "workcopy/report.h"
+#include "workcopy/scan.h"
+
+#define MSY_WC_NONE UINT32_MAX
+#define MSY_WC_STAGED "staged"
+enum { MSY_WC_STAGED_NAME_BYTES = 34 };
+
+struct msy_wc_goal {
+    const struct msy_wc_manifest *manifest;
+    const struct msy_wc_heads *heads;
+    const char *name, *only;
+    const uint8_t *hash; /* That in the pin, or NULL. */
+    bool joins;          /* A merge keeps the base's changes even if the version is its ancestor. */
+    bool is_last;        /* The pin is written. */
+};
+
+meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal *goal);
+
+/* The change of one path. Either index may be MSY_WC_NONE. */
+struct msy_wc_step {
+    uint32_t local;  /* In scan.files. */
+    uint32_t wanted; /* In `target`, or in `base`. */
+    bool is_from_base;
+    bool needs_copy; /* The local file may go only if some version has its bytes. */
+    bool is_done;
+    uint8_t levels; /* Of the local file's hash tree, which a scan may not know. */
+};
+
+struct msy_wc_update {
+    struct msy_wc_call *call;
+    const struct msy_wc_manifest *manifest;
+    const char *only; /* The new selection. */
+    struct msy_wc_version version, other;
+    struct msy_wc_cache cache;
+    struct timespec scanned; /* The file system's time before the scan. */
+    struct msy_wc_scan scan;
+    struct msy_wc_listing target, base, ancestor;
+    struct msy_wc_listing erased; /* A part of `base`. */
+    struct msy_wc_listing named;  /* If `target` is a single file, that file under its name. */
+    bool merges, forces;
+    bool resumes;      /* An earlier pull was interrupted. */
+    bool has_ancestor; /* Otherwise a merge starts from the base. */
+    bool is_base_kept;
+    bool follows_root; /* The path is a link that a push has trusted. */
+
+    struct msy_wc_step *steps; /* In order of path. */
+    uint32_t steps_count, steps_cap;
+    uint64_t restored, deselected, own; /* Numbers of files, for the notes. */
+    struct msy_wc_by_id *by_id;         /* One per local entry, or NULL. */
+    int staged_fd;
+    char scratch[PATH_MAX];
+};
+
+/* The two sides of a step. Either pointer may be NULL. */
+struct msy_wc_sides {
+    const char *path;
+    const struct msy_wc_entry *local, *wanted;
+    struct msy_wc_entry entries[2];
+};
+
+static inline bool msy_wc_has_bytes(const struct msy_wc_entry *entry)
+{
+    return entry != NULL && entry->kind != MSY_CONTENT_DIRECTORY;
+}
+
+/* ---- update_plan.c ---- */
+
+/* Lists the steps. Returns E_CONFLICT if they would lose work. */
+meshsync_status msy_wc_plan(struct msy_wc_update *update);
+void msy_wc_plan_fini(struct msy_wc_update *update);
+void msy_wc_step_get(const struct msy_wc_update *update, uint32_t index,
+                     struct msy_wc_sides *sides);
+/* Returns the path under which the version has an entry. */
+const char *msy_wc_name_of(const struct msy_wc_update *update, const char *path);
+/* Finds a local file with an entry's bytes. */
+bool msy_wc_find_copy(const struct msy_wc_update *update, const struct msy_wc_entry *entry,
+                      struct msy_wc_entry *local);
+/* Lists a file in the report, and writes its name for a message. Returns `shown`. */
+const char *msy_wc_blame(const struct msy_wc_update *update, const struct msy_wc_entry *entry,
+                         meshsync_workcopy_change change, char shown[MSY_WC_SHOWN_BYTES]);
+
+/* ---- update_stage.c ---- */
+
+/* Gives each wanted file and link a durable name in .meshwork/NAME/staged. */
+meshsync_status msy_wc_stage(struct msy_wc_update *update);
+void msy_wc_staged_name(const struct msy_wc_entry *entry, char name[MSY_WC_STAGED_NAME_BYTES]);
+
+/* ---- update_install.c ---- */
+
+/* Fails if a step would meet an ignored file, a link, a node, or an edit since the scan. */
+meshsync_status msy_wc_check_steps(struct msy_wc_update *update);
+/* Carries out the steps durably, and checks each file again. */
+meshsync_status msy_wc_install(struct msy_wc_update *update);
+
+#endif
