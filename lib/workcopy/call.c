@@ -72,7 +72,7 @@ meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ON
     return MESHSYNC_OK;
 }
 
-bool msy_wc_is_selected(const char *only, const char *path)
+bool msy_wc_matches(const char *only, const char *path)
 {
     char pattern[PATH_MAX];
     for (const char *at = only; *at != '\0'; at += *at == '\n') {
@@ -84,4 +84,9 @@ bool msy_wc_is_selected(const char *only, const char *path)
         at += len;
     }
     return only[0] == '\0';
+}
+
+bool msy_wc_is_selected(const char *only, const char *path)
+{
+    return msy_wc_matches(only, path) || strcmp(path, MSY_FOLDER_IGNORE_FILE) == 0;
 }

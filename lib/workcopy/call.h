@@ -72,6 +72,8 @@ int32_t msy_wc_forward_progress(void *user, const meshsync_content_progress *pro
 
 /* Writes options.only in the form of msy_wc_state.only, which is "" if a pattern is "**". */
 meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ONLY_BYTES_MAX]);
+bool msy_wc_matches(const char *only, const char *path);
+/* A working copy always has its .meshignore too, lest it push ignored files. */
 bool msy_wc_is_selected(const char *only, const char *path);
 
 #endif

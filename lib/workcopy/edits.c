@@ -25,7 +25,7 @@ static meshsync_status edits_select(struct msy_wc_call *call, const struct msy_w
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
         const struct msy_wc_entry *found = join.at[0];
-        const bool is_wanted = msy_wc_is_selected(edits->only, join.path);
+        const bool is_wanted = msy_wc_matches(edits->only, join.path);
         const bool is_pulled = msy_wc_is_selected(call->record.state.only, join.path);
         const struct msy_wc_entry *entry = is_wanted && is_pulled ? found : join.at[1];
         if (is_wanted && !is_pulled && found != NULL && found->kind != MSY_CONTENT_DIRECTORY &&

@@ -47,19 +47,10 @@ static meshsync_status push_check_options(struct msy_wc_push *push)
     return status == MESHSYNC_OK ? msy_wc_only_format(call, push->edits.only) : status;
 }
 
-static meshsync_status push_refuse_live(struct msy_wc_call *call, const char *shown)
-{
-    return msy_fail(call->error, MESHSYNC_E_STATE,
-                    "%s belongs to a live share or synced folder, which publishes its changes "
-                    "itself; tag that, or push a copy of the files",
-                    shown);
-}
-
 /* Runs before anything is created, so that a mistyped path leaves no trace. */
 static meshsync_status push_check_place(struct msy_wc_call *call, const char *path)
 {
     struct msy_wc_place *place = &call->place;
-    char marker[sizeof place->name + sizeof MSY_FOLDER_META];
     struct stat about;
     meshsync_status status = msy_wc_place_open(place, call->alloc, path, call->error);
     if (status == MESHSYNC_OK && fstatat(place->parent_fd, place->name, &about, 0) != 0) {
@@ -68,10 +59,7 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
                                 "%s does not exist, so there is nothing to push", place->shown)
                      : msy_fs_fail(place->shown, errno, "reading it", call->error);
     }
-    (void)snprintf(marker, sizeof marker, "%s/" MSY_FOLDER_META, place->name);
-    if (status == MESHSYNC_OK && fstatat(place->parent_fd, marker, &about, 0) == 0) {
-        status = push_refuse_live(call, place->shown);
-    }
+    status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
     msy_wc_place_close(place);
     place->parent_fd = -1;
     return status;
@@ -83,7 +71,10 @@ static meshsync_status push_check_space(struct msy_wc_call *call)
     meshsync_space_info info = {.size = sizeof info};
     meshsync_status status = msy_wc_manifest_read(call, &manifest);
     if (status == MESHSYNC_OK && strcmp(manifest.format, MSY_WC_FORMAT) != 0) {
-        return push_refuse_live(call, call->shown);
+        return msy_fail(call->error, MESHSYNC_E_STATE,
+                        "%s is a copy of a live share, which takes no pushes; push the files under "
+                        "another name",
+                        call->shown);
     }
     /* A pin must not turn another space of the node into a pushed path. */
     if (status == MESHSYNC_OK ||

@@ -144,7 +144,7 @@ void msy_wc_report_changes(struct msy_wc_call *call, const struct msy_wc_listing
         /* An empty directory loses its entry when it gets a file, but it is not removed. */
         const bool is_filled = old != NULL && old->kind == MSY_CONTENT_DIRECTORY &&
                                msy_wc_listing_has_below(after, join.path);
-        if (!is_filled && msy_wc_is_selected(only, join.path)) {
+        if (!is_filled && msy_wc_matches(only, join.path)) {
             msy_wc_report_change(call, old, join.at[1], is_listed);
         }
     }

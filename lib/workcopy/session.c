@@ -3,11 +3,13 @@
 #include "workcopy/session.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "api/check_arguments.h"
 #include "base/close_on_fork.h"
 #include "base/sized.h"
+#include "folder/names.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/range_lock.h"
@@ -37,7 +39,8 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
     call->shown = call->place.shown;
     while (status == MESHSYNC_OK &&
            (status = msy_wc_record_open(&call->record, &call->place, writes, call->error)) ==
-               MESHSYNC_E_BUSY) {
+               MESHSYNC_E_BUSY &&
+           !call->owns_node) {
         msy_wc_record_close(&call->record);
         status = msy_wc_pause(call, SESSION_RETRY_MS);
     }
@@ -50,6 +53,29 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
     }
     *call->error = call->pin_error;
     return status;
+}
+
+meshsync_status msy_wc_refuse_synced(struct msy_wc_call *call)
+{
+    char path[PATH_MAX + sizeof MSY_FOLDER_META + 1];
+    char shown[MSY_WC_SHOWN_BYTES];
+    struct stat about;
+    if (msy_fs_realpath(call->place.path, path) == NULL) {
+        memcpy(path, call->place.path, sizeof call->place.path);
+    }
+    for (char *end = path + strlen(path); end != NULL && end > path; end = strrchr(path, '/')) {
+        memcpy(end, "/" MSY_FOLDER_META, sizeof MSY_FOLDER_META + 1);
+        const bool is_synced = lstat(path, &about) == 0 && !msy_wc_is_node(AT_FDCWD, path);
+        *end = '\0';
+        if (is_synced) {
+            return msy_fail(call->error, MESHSYNC_E_STATE,
+                            "%s is a live share or synced folder, which publishes every change "
+                            "itself; push and pull a path outside it, or stop syncing it and "
+                            "delete its " MSY_FOLDER_META,
+                            msy_wc_show(path, shown));
+        }
+    }
+    return MESHSYNC_OK;
 }
 
 /* ---- The node ---- */

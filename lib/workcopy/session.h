@@ -5,8 +5,11 @@
 
 #include "workcopy/call.h"
 
-/* Opens the place and the record, and reads the pin. A writer waits for the record's lock. */
+/* Opens the place and the record, and reads the pin. A writer waits for the record's lock, but
+ * gets E_BUSY if it has opened the node, for which the lock's holder may be waiting. */
 meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes);
+/* Returns E_STATE if call->place is a synced folder, or lies in one. */
+meshsync_status msy_wc_refuse_synced(struct msy_wc_call *call);
 
 enum msy_wc_access {
     MSY_WC_READS = 0,
