@@ -10,7 +10,7 @@
  * 4 digits), by a tag, or by an alias. The alias "main" is the latest version.
  *
  * Each function opens the node, or attaches to the process that runs it, and closes it again.
- * `options`, `report` and `error` may be NULL. A function sets *report **also if it fails**, so that
+ * `options`, `report` and `error` may be NULL. A function sets *report even if it fails, so that
  * the caller can list the files or versions at fault. *report is NULL only if the arguments are
  * invalid or memory ran out. Repeating an interrupted call completes it.
  *

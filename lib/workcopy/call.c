@@ -9,7 +9,7 @@
 #include "folder/names.h"
 #include "system/clock.h"
 
-enum { CALL_PROGRESS_MS = 100 };
+enum { CALL_PROGRESS_MS = 100, CALL_PATTERN_BYTES_MAX = 2048 };
 
 meshsync_status msy_wc_no_memory(struct msy_wc_call *call)
 {
@@ -60,7 +60,7 @@ meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ON
     for (size_t i = 0; i < call->options.only_count; i++) {
         const char *pattern = call->options.only[i];
         const size_t added = strlen(pattern);
-        if (added == 0 || added >= PATH_MAX || strchr(pattern, '\n') != NULL ||
+        if (added == 0 || added >= CALL_PATTERN_BYTES_MAX || strchr(pattern, '\n') != NULL ||
             len + added + 2 > MSY_WC_ONLY_BYTES_MAX) {
             return msy_fail(call->error, MESHSYNC_E_INVALID,
                             "a pattern of --only is empty, is too long or has a line break");
@@ -74,7 +74,7 @@ meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ON
 
 bool msy_wc_matches(const char *only, const char *path)
 {
-    char pattern[PATH_MAX];
+    char pattern[CALL_PATTERN_BYTES_MAX];
     for (const char *at = only; *at != '\0'; at += *at == '\n') {
         const size_t len = strcspn(at, "\n");
         (void)snprintf(pattern, sizeof pattern, "%.*s", (int)len, at);

@@ -37,23 +37,8 @@ struct msy_wc_call {
     meshsync_workcopy_progress progress;
     uint64_t progress_ms;
     bool is_cancelled;
+    char scratch[PATH_MAX + NAME_MAX]; /* For one path at a time, which no stack has room for. */
 };
-
-/* The options that a call accepts, as bits beside those of enum meshsync_workcopy_flag. */
-enum { MSY_WC_TAKES_AT = 1 << 24, MSY_WC_TAKES_ONLY = 1 << 25, MSY_WC_TAKES_TAG = 1 << 26 };
-
-struct msy_wc_command {
-    const char *name;
-    uint32_t takes;
-    meshsync_status (*run)(struct msy_wc_call *call, const void *arguments);
-};
-
-/* Checks the options, runs a command, closes whatever the call has opened, and hands over the
- * report, whose `path`, `directory`, `space`, `version`, `pinned` and `error` it takes from the
- * call. Reports may be chained through `next`. It is defined in session.c. */
-meshsync_status msy_wc_run(const struct msy_wc_command *command, const void *arguments,
-                           const meshsync_workcopy_options *options,
-                           meshsync_workcopy_report **report, meshsync_error *error);
 
 static inline bool msy_wc_has_flag(const struct msy_wc_call *call, uint64_t flag)
 {

@@ -20,6 +20,7 @@ struct history_rows {
 struct history {
     struct msy_wc_call *call;
     struct msy_wc_heads heads;
+    struct msy_wc_version version;
     struct history_rows versions; /* Newest first. */
     struct history_rows names;    /* The other tags and aliases, in order of their digests. */
 };
@@ -55,8 +56,8 @@ static meshsync_status history_add(struct history *history, const struct msy_wc_
     const bool is_id = msy_wc_is_id(msy_key_name(tag->name));
     struct history_rows *rows = is_id ? &history->versions : &history->names;
     struct history_row row = {.tag = *tag};
-    struct msy_wc_version version = {.hlc = 0};
-    const meshsync_status status = is_id ? msy_wc_version_get(call, tag->name, &version)
+    struct msy_wc_version *version = &history->version;
+    const meshsync_status status = is_id ? msy_wc_version_get(call, tag->name, version)
                                          : msy_wc_tag_get(call, tag->name, MSY_WC_TARGET, &row.tag);
     if (status != MESHSYNC_OK) {
         if (!msy_wc_is_unusable(status) && status != MESHSYNC_E_CONFLICT &&
@@ -70,8 +71,8 @@ static meshsync_status history_add(struct history *history, const struct msy_wc_
         return msy_wc_no_memory(call);
     }
     memcpy(row.tag.name, tag->name, sizeof tag->name);
-    row.hlc = version.hlc;
-    row.is_spared = version.is_detached || version.tag[0] != '\0';
+    row.hlc = version->hlc;
+    row.is_spared = version->is_detached || version->tag[0] != '\0';
     rows->at[rows->count++] = row;
     return msy_wc_tick(call);
 }
@@ -101,18 +102,18 @@ static bool history_find_names(const struct history *history, const struct histo
                           history_by_digest, first);
 }
 
-static meshsync_status history_report(const struct history *history)
+static meshsync_status history_report(struct history *history)
 {
     const struct history_rows *names = &history->names;
-    struct msy_wc_version version;
+    struct msy_wc_version *version = &history->version;
     for (uint32_t i = 0, at = 0; i < history->versions.count; i++) {
         const struct history_row *row = &history->versions.at[i];
-        const meshsync_status status = msy_wc_version_get(history->call, row->tag.name, &version);
+        const meshsync_status status = msy_wc_version_get(history->call, row->tag.name, version);
         if (status != MESHSYNC_OK) {
             return status;
         }
         meshsync_workcopy_version *shown =
-            msy_wc_report_version(history->call, &version, &history->heads);
+            msy_wc_report_version(history->call, version, &history->heads);
         (void)history_find_names(history, row, &at);
         for (; at < names->count && history_by_digest(&names->at[at], row->tag.digest) == 0; at++) {
             if (strcmp(names->at[at].tag.name, MSY_WC_MAIN) != 0) {
@@ -200,24 +201,29 @@ static meshsync_status history_delete(const struct history *history)
 static meshsync_status history_run(struct msy_wc_call *call, const void *arguments)
 {
     const struct history_request *request = arguments;
-    struct history history = {.call = call};
+    struct history *history = msy_new(call->alloc, sizeof *history);
+    if (history == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    history->call = call;
     meshsync_status status = msy_wc_open_subject(call, &request->subject,
                                                  request->prunes ? MSY_WC_WRITES : MSY_WC_BROWSES);
     status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
-    status = status == MESHSYNC_OK ? history_read(&history) : status;
+    status = status == MESHSYNC_OK ? history_read(history) : status;
     if (status == MESHSYNC_OK && call->node != NULL && !call->has_synced &&
         !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) && !msy_wc_is_keeper(call)) {
         msy_wc_note(call, "no other machine was reached, so newer versions may exist");
     }
     if (status == MESHSYNC_OK && request->prunes) {
-        status = history_select(&history, request->keep);
+        status = history_select(history, request->keep);
         if (status == MESHSYNC_OK && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DRY_RUN)) {
-            status = history_delete(&history);
+            status = history_delete(history);
         }
     }
-    status = status == MESHSYNC_OK ? history_report(&history) : status;
-    msy_free(call->alloc, history.versions.at, history.versions.cap * sizeof(struct history_row));
-    msy_free(call->alloc, history.names.at, history.names.cap * sizeof(struct history_row));
+    status = status == MESHSYNC_OK ? history_report(history) : status;
+    msy_free(call->alloc, history->versions.at, history->versions.cap * sizeof(struct history_row));
+    msy_free(call->alloc, history->names.at, history->names.cap * sizeof(struct history_row));
+    msy_free(call->alloc, history, sizeof *history);
     return status;
 }
 

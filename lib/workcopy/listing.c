@@ -169,14 +169,19 @@ bool msy_wc_listing_find(const struct msy_wc_listing *listing, const char *path,
     return is_found;
 }
 
+static int listing_order_below(const void *slot, const void *directory)
+{
+    const char *path = ((const union msy_wc_slot *)slot)->path;
+    const size_t len = strlen(directory);
+    const int order = strncmp(path, directory, len);
+    return order != 0 ? order : (uint8_t)path[len] - '/';
+}
+
 bool msy_wc_listing_has_below(const struct msy_wc_listing *listing, const char *directory)
 {
-    char prefix[PATH_MAX + 1];
     uint32_t index = 0;
-    (void)snprintf(prefix, sizeof prefix, "%s/", directory);
-    (void)listing_seek(listing, prefix, &index);
-    return index < listing->count &&
-           strncmp(listing->slots[index].path, prefix, strlen(prefix)) == 0;
+    return msy_array_find(listing->slots, listing->count, sizeof *listing->slots, directory,
+                          listing_order_below, &index);
 }
 
 bool msy_wc_listing_is_parent(const struct msy_wc_listing *listing, uint32_t index)

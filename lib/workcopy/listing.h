@@ -76,9 +76,9 @@ struct msy_wc_join {
 };
 bool msy_wc_join_next(struct msy_wc_join *join);
 
-/* ---- listing_file.c: the copies in .meshwork/NAME, which outlive prunes, erasures and nodes ---- */
+/* ---- listing_file.c: the copies in .meshwork/NAME, which outlive prunes and nodes ---- */
 
-/* Stores a listing durably under `hash`, the listing hash of its version. It may lack erased files. */
+/* Stores a listing durably under the listing hash of its version. It may lack erased files. */
 meshsync_status msy_wc_listing_save(struct msy_wc_call *call, const struct msy_wc_listing *listing,
                                     const uint8_t hash[MESHSYNC_DIGEST_BYTES]);
 /* Deletes the listings that the saved record does not name. */

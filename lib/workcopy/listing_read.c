@@ -93,7 +93,7 @@ static meshsync_status listing_read_value(void *user, meshsync_bytes key,
 {
     const struct listing_reader *reader = user;
     struct msy_wc_entry entry;
-    char path[PATH_MAX];
+    char *path = reader->call->scratch;
     if (!msy_wc_entry_decode(key, &found->value, path, &entry)) {
         memcpy(path, key.data, key.len);
         path[key.len] = '\0';

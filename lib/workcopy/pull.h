@@ -4,6 +4,7 @@
 #define MSY_WORKCOPY_PULL_H
 
 #include "workcopy/manifest.h"
+#include "workcopy/session.h"
 
 enum {
     MSY_WC_PULL_TAKES = MSY_WC_TAKES_AT | MSY_WC_TAKES_ONLY | MESHSYNC_WORKCOPY_FORCE |

@@ -207,9 +207,8 @@ static meshsync_status push_find_base(struct msy_wc_push *push)
     push->trusts_base = !msy_wc_is_keeper(call);
     /* A prune may have freed bytes that an undelivered version took over from its parent. */
     if (state->pushing.name[0] != '\0' && push->base.parents_count > 0) {
-        struct msy_wc_version parent;
         push->trusts_base &=
-            msy_wc_version_resolve(call, push->base.parents[0], &parent) == MESHSYNC_OK;
+            msy_wc_version_resolve(call, push->base.parents[0], &push->parent) == MESHSYNC_OK;
     }
     return status == MESHSYNC_OK ? msy_wc_heads_get(call, &push->heads) : status;
 }
@@ -254,7 +253,7 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
     if (status != MESHSYNC_OK || is_current) {
         return status;
     }
-    /* The other members need this side's version too, whoever merges. */
+    /* The other members need this side's version too, so that any of them can merge. */
     if (state->pushing.name[0] != '\0') {
         (void)push_finish(push);
     } else if (push->heads.count > 1 && msy_wc_is_head(&push->heads, push->base.ref.name)) {
@@ -282,7 +281,7 @@ static meshsync_status push_check_links(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
     char first[MSY_WC_SHOWN_BYTES] = "";
-    char target[PATH_MAX];
+    char *target = call->scratch;
     struct msy_wc_entry entry;
     for (uint32_t i = 0; i < push->edits.files.count; i++) {
         msy_wc_listing_at(&push->edits.files, i, &entry);
@@ -369,16 +368,16 @@ static meshsync_status push_check_tag(struct msy_wc_push *push, bool is_new, boo
 static meshsync_status push_add_parent(struct msy_wc_push *push, const char *id)
 {
     struct msy_wc_version *version = &push->version;
-    struct msy_wc_version parent;
     for (uint32_t i = 0; i < version->parents_count; i++) {
         if (strcmp(version->parents[i], id) == 0) {
             return MESHSYNC_OK;
         }
     }
-    const meshsync_status status = msy_wc_version_get(push->call, id, &parent);
-    if (status == MESHSYNC_OK && parent.depth < PUSH_DEPTH_MAX) {
+    const meshsync_status status = msy_wc_version_get(push->call, id, &push->parent);
+    if (status == MESHSYNC_OK && push->parent.depth < PUSH_DEPTH_MAX) {
         memcpy(version->parents[version->parents_count++], id, MSY_WC_ID_BYTES);
-        version->depth = parent.depth < version->depth ? version->depth : parent.depth + 1;
+        version->depth =
+            push->parent.depth < version->depth ? version->depth : push->parent.depth + 1;
     }
     return msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
 }

@@ -10,7 +10,7 @@ struct msy_wc_push {
     struct msy_wc_call *call;
     struct msy_wc_heads heads;
     struct msy_wc_version base; /* It counts as pruned if the node lacks it. */
-    struct msy_wc_version version;
+    struct msy_wc_version version, parent;
     struct msy_wc_edits edits;
     struct msy_wc_listing files; /* Those of the new version, with whole roots and inline data. */
     bool trusts_base;            /* Another machine keeps the bytes of the base. */

@@ -69,7 +69,7 @@ static meshsync_status commit_read(void *user, meshsync_bytes key, const meshsyn
 {
     struct commit_pass *pass = user;
     struct msy_wc_entry entry;
-    char path[PATH_MAX];
+    char *path = pass->call->scratch;
     if (!msy_wc_entry_decode(key, &found->value, path, &entry)) {
         return commit_write(pass, key, NULL);
     }

@@ -268,6 +268,20 @@ static bool remote_has_keeper(struct msy_wc_call *call)
     return false;
 }
 
+/* Tiny files travel inside the changes, so every member keeps them. */
+static bool remote_has_contents(const struct msy_wc_call *call)
+{
+    meshsync_content_status *contents = msy_new(call->alloc, sizeof *contents);
+    if (contents == NULL) {
+        return true;
+    }
+    contents->size = sizeof *contents;
+    const bool has = meshsync_content_get_status(call->space, contents, NULL) != MESHSYNC_OK ||
+                     contents->count > 0;
+    msy_free(call->alloc, contents, sizeof *contents);
+    return has;
+}
+
 static meshsync_status remote_await_member(struct msy_wc_call *call,
                                            const struct msy_wc_version *version, bool insists)
 {
@@ -276,13 +290,10 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
                                               .user = call,
                                               .stall_ms = call->options.timeout_ms,
                                               .collection = MSY_WC_FILES};
-    meshsync_content_status contents = {.size = sizeof contents};
     meshsync_token token;
     meshsync_status status = remote_await_changes(call);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_content_get_status(call->space, &contents, call->error);
-    }
-    if (status == MESHSYNC_OK && !insists && contents.count > 0 && !remote_has_keeper(call)) {
+    if (status == MESHSYNC_OK && !insists && remote_has_contents(call) &&
+        !remote_has_keeper(call)) {
         return MESHSYNC_E_TIMEOUT;
     }
     const bool has_token = meshsync_token_parse(version->token, &token, NULL) == MESHSYNC_OK;

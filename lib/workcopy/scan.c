@@ -373,13 +373,19 @@ static meshsync_status scan_root(struct scan_walk *walk)
 meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan)
 {
     static const struct msy_wc_listing none = {.count = 0};
-    struct scan_walk walk = {
-        .call = call, .scan = scan, .base = scan->base != NULL ? scan->base : &none};
+    struct scan_walk *walk = msy_new(call->alloc, sizeof *walk);
+    if (walk == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    walk->call = call;
+    walk->scan = scan;
+    walk->base = scan->base != NULL ? scan->base : &none;
     scan->root_fd = -1;
     msy_buf_init(&scan->ignore, call->alloc, MSY_IGNORE_SETS_BYTES_MAX);
     msy_wc_phase(call, MESHSYNC_WORKCOPY_READING);
-    meshsync_status status = scan_root(&walk);
-    msy_wc_listing_fini(&walk.once_ignored);
+    meshsync_status status = scan_root(walk);
+    msy_wc_listing_fini(&walk->once_ignored);
+    msy_free(call->alloc, walk, sizeof *walk);
     status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &scan->ignored) : status;
     status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &scan->withheld) : status;
     return status == MESHSYNC_OK ? msy_wc_listing_finish(call, &scan->files) : status;

@@ -31,7 +31,7 @@ struct msy_wc_scan {
 /* Scans call->place, whatever the selection. Call msy_wc_scan_fini() after a failure too. */
 meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan);
 void msy_wc_scan_fini(struct msy_wc_scan *scan);
-/* Completes the entry of a scanned file, and stores its bytes if `space` is not NULL. Returns E_BUSY
+/* Completes a scanned file's entry, and stores its bytes if `space` is not NULL. Returns E_BUSY
  * if the file has changed since the scan. */
 meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_scan *scan,
                                  meshsync_space *space, struct msy_wc_entry *entry,

@@ -23,7 +23,7 @@ enum { SESSION_TIMEOUT_MS = 30000, SESSION_RETRY_MS = 20 };
 
 meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes)
 {
-    char name[PATH_MAX];
+    char *name = call->scratch;
     if (path == NULL) {
         return msy_fail(call->error, MESHSYNC_E_INVALID, "path is NULL");
     }
@@ -33,7 +33,7 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
     while (len > 1 && path[len - 1] == '/') {
         len--;
     }
-    (void)snprintf(name, sizeof name, "%.*s", (int)len, path);
+    (void)snprintf(name, sizeof call->scratch, "%.*s", (int)len, path);
     call->progress.path = call->report->path = msy_wc_report_text(call, name);
     meshsync_status status = msy_wc_place_open(&call->place, call->alloc, path, call->error);
     call->shown = call->place.shown;
@@ -57,7 +57,7 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
 
 meshsync_status msy_wc_refuse_synced(struct msy_wc_call *call)
 {
-    char path[PATH_MAX + sizeof MSY_FOLDER_META + 1];
+    char *path = call->scratch;
     char shown[MSY_WC_SHOWN_BYTES];
     struct stat about;
     if (msy_fs_realpath(call->place.path, path) == NULL) {
@@ -216,7 +216,7 @@ meshsync_space *msy_wc_find_space(meshsync_node *node, const uint8_t id[MESHSYNC
 static meshsync_status session_open_key(struct msy_wc_call *call, const char *keys,
                                         const uint8_t *id)
 {
-    char parent[PATH_MAX + sizeof MSY_WC_WORK_NAME];
+    char *parent = call->scratch;
     const size_t given = call->options.peers_count;
     const size_t count = given + call->pin.addresses_count;
     const char **peers = msy_new_array(call->alloc, count + 1, sizeof *peers);
@@ -226,7 +226,7 @@ static meshsync_status session_open_key(struct msy_wc_call *call, const char *ke
     for (size_t i = 0; i < count; i++) {
         peers[i] = i < given ? call->options.peers[i] : call->pin.addresses[i - given];
     }
-    (void)snprintf(parent, sizeof parent, "%s/" MSY_WC_WORK_NAME, call->place.parent);
+    (void)snprintf(parent, sizeof call->scratch, "%s/" MSY_WC_WORK_NAME, call->place.parent);
     const struct msy_key_request request = {.keys = keys,
                                             .space_id = id,
                                             .path = call->shown,

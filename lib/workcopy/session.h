@@ -5,6 +5,22 @@
 
 #include "workcopy/call.h"
 
+/* The options that a call accepts, as bits beside those of enum meshsync_workcopy_flag. */
+enum { MSY_WC_TAKES_AT = 1 << 24, MSY_WC_TAKES_ONLY = 1 << 25, MSY_WC_TAKES_TAG = 1 << 26 };
+
+struct msy_wc_command {
+    const char *name;
+    uint32_t takes;
+    meshsync_status (*run)(struct msy_wc_call *call, const void *arguments);
+};
+
+/* Checks the options, runs a command, closes whatever the call has opened, and hands over the
+ * report, whose `path`, `directory`, `space`, `version`, `pinned` and `error` it takes from the
+ * call. Reports may be chained through `next`. */
+meshsync_status msy_wc_run(const struct msy_wc_command *command, const void *arguments,
+                           const meshsync_workcopy_options *options,
+                           meshsync_workcopy_report **report, meshsync_error *error);
+
 /* Opens the place and the record, and reads the pin. A writer waits for the record's lock, but
  * gets E_BUSY if it has opened the node, for which the lock's holder may be waiting. */
 meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes);

@@ -303,6 +303,7 @@ meshsync_status msy_wc_heads_fail(struct msy_wc_call *call, const struct msy_wc_
 enum { VERSIONS_OURS = 1, VERSIONS_THEIRS = 2, VERSIONS_BOTH = 3 };
 
 struct versions_frontier {
+    struct msy_wc_version child, parent;
     uint32_t count;
     struct versions_line {
         uint64_t depth;
@@ -315,9 +316,9 @@ struct versions_frontier {
 static meshsync_status versions_reach(struct msy_wc_call *call, struct versions_frontier *frontier,
                                       const char *id, const struct versions_line *child)
 {
-    struct msy_wc_version version = {.depth = 0};
-    const meshsync_status status = msy_wc_version_get(call, id, &version);
-    if (status != MESHSYNC_OK || version.depth >= child->depth) {
+    struct msy_wc_version *version = &frontier->parent;
+    const meshsync_status status = msy_wc_version_get(call, id, version);
+    if (status != MESHSYNC_OK || version->depth >= child->depth) {
         return msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
     }
     uint32_t at = 0;
@@ -329,7 +330,7 @@ static meshsync_status versions_reach(struct msy_wc_call *call, struct versions_
                         "%s has too many parallel versions to merge; use --force", call->shown);
     }
     frontier->count += at == frontier->count;
-    frontier->lines[at].depth = version.depth;
+    frontier->lines[at].depth = version->depth;
     frontier->lines[at].sides |= child->sides;
     memcpy(frontier->lines[at].id, id, MSY_WC_ID_BYTES);
     return MESHSYNC_OK;
@@ -355,25 +356,29 @@ static bool versions_take(struct versions_frontier *frontier, struct versions_li
 meshsync_status msy_wc_ancestor(struct msy_wc_call *call, const char *const *ours, size_t count,
                                 const char *theirs, char ancestor[MSY_WC_ID_BYTES])
 {
-    struct versions_frontier frontier = {.count = 0};
+    struct versions_frontier *frontier = msy_new(call->alloc, sizeof *frontier);
+    ancestor[0] = '\0';
+    if (frontier == NULL) {
+        return msy_wc_no_memory(call);
+    }
     struct versions_line line = {.depth = UINT64_MAX, .sides = VERSIONS_THEIRS};
-    struct msy_wc_version version = {.depth = 0};
-    meshsync_status status = versions_reach(call, &frontier, theirs, &line);
+    struct msy_wc_version *version = &frontier->child;
+    meshsync_status status = versions_reach(call, frontier, theirs, &line);
     line.sides = VERSIONS_OURS;
     for (size_t i = 0; status == MESHSYNC_OK && i < count; i++) {
-        status = versions_reach(call, &frontier, ours[i], &line);
+        status = versions_reach(call, frontier, ours[i], &line);
     }
-    ancestor[0] = '\0';
-    while (status == MESHSYNC_OK && versions_take(&frontier, &line)) {
+    while (status == MESHSYNC_OK && versions_take(frontier, &line)) {
         if (line.sides == VERSIONS_BOTH) {
             memcpy(ancestor, line.id, sizeof line.id);
             break;
         }
-        status = msy_wc_version_get(call, line.id, &version);
-        for (uint32_t i = 0; status == MESHSYNC_OK && i < version.parents_count; i++) {
-            status = versions_reach(call, &frontier, version.parents[i], &line);
+        status = msy_wc_version_get(call, line.id, version);
+        for (uint32_t i = 0; status == MESHSYNC_OK && i < version->parents_count; i++) {
+            status = versions_reach(call, frontier, version->parents[i], &line);
         }
         status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
     }
+    msy_free(call->alloc, frontier, sizeof *frontier);
     return status;
 }

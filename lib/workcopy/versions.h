@@ -14,7 +14,7 @@ enum {
     MSY_WC_ID_BYTES = 22,
     MSY_WC_HEADS_MAX = 64, /* Further heads are not listed, and only a forced push replaces them. */
     MSY_WC_PARENTS_MAX = MSY_WC_HEADS_MAX + MSY_WC_MERGED_MAX + 1,
-    MSY_WC_CONTEXT_BYTES_MAX = 4096
+    MSY_WC_CONTEXT_BYTES_MAX = 2048
 };
 
 struct msy_wc_version {
