@@ -287,8 +287,11 @@ static uint64_t wire_transmit(unsigned from, unsigned to, uint64_t bytes)
         msy_xfer_append(&wire->flying, &packet->link, packet);
         if (is_paced) {
             wire->queued_bytes -= packet->len;
-            node_event(from, to,
-                       (struct msy_content_link){.type = MSY_CONTENT_SENT, .count = packet->len});
+            node_event(
+                from, to,
+                (struct msy_content_link){.type = MSY_CONTENT_SENT,
+                                          .count = packet->len,
+                                          .link_bytes_per_s = tnet.nodes[from].link_bytes_per_s});
         }
     }
     return bytes;

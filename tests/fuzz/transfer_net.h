@@ -27,6 +27,7 @@ struct tnet_node {
     struct msy_transfer *transfer;
     struct tnet_wire to[TNET_NODES_MAX];
     uint64_t due_us, bytes_per_ms;
+    uint64_t link_bytes_per_s; /* What TCP reports. */
     uint32_t completed, ended, evicted, failed, retries, damaged, closes, answers;
     meshsync_status error;
     struct msy_transfer_holders holders;

@@ -7,11 +7,13 @@
 #include "unit/folder/folder_kit.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 
 #include "base/entropy.h"
+#include "encrypted.h"
 #include "tries.h"
 
 enum { ROUNDS = 14, VERSIONS = 512, NAME_BYTES = 200 };
@@ -380,12 +382,66 @@ static void test_deleting_files_that_were_changing_places(void **state)
     }
 }
 
+static bool has_match(const char *directory, const char *pattern)
+{
+    char path[API_PATH_BYTES_MAX];
+    glob_t found;
+    api_join(path, directory, pattern);
+    const bool has = glob(path, 0, NULL, &found) == 0;
+    globfree(&found);
+    return has;
+}
+
+static void kill_if_staged(int fd)
+{
+    (void)fd;
+    if (has_match(hosts[B].directory, ".meshsync/new/[0-9a-f]*")) {
+        (void)raise(SIGKILL);
+    }
+}
+
+/* The reference arrives first, so that the folder awaits the content. */
+static void receive_until_staged(int host)
+{
+    meshsync_error error = {0};
+    char bundle[API_PATH_BYTES_MAX];
+    api_join(bundle, hosts_root, "bundle");
+    host_open(A);
+    host_open(host);
+    user_write_sized(A, "image", "pixels", 100000);
+    host_sync(A);
+    API_OK(test_bundle_create(hosts[A].space, bundle, NULL, NULL, &error));
+    API_OK(meshsync_bundle_apply(hosts[host].node, bundle, NULL, &error));
+    while (host_info(host).pending_files == 0) {
+        assert_int_equal(meshsync_folder_sync(hosts[host].space, "f", 20, NULL),
+                         MESHSYNC_E_TIMEOUT);
+    }
+    shim.on_sync = kill_if_staged;
+    host_connect(A);
+    host_connect(host);
+    host_sync(host);
+}
+
+static void test_a_file_that_bypassed_the_packs_survives_a_kill(void **state)
+{
+    (void)state;
+    hosts_begin(2);
+    host_close(A);
+    host_close(B);
+    assert_false(run_child(receive_until_staged, B, 0));
+    assert_int_equal(has_match(hosts[B].home, "content/*/data/*"), test_encrypted());
+    host_open(B);
+    host_sync(B);
+    assert_string_equal(user_tree(B), "image=pixels\n");
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_three_users, hosts_end),
         cmocka_unit_test_teardown(test_a_fault_at_every_effect, hosts_end),
         cmocka_unit_test_teardown(test_a_fault_in_a_new_directory, hosts_end),
+        cmocka_unit_test_teardown(test_a_file_that_bypassed_the_packs_survives_a_kill, hosts_end),
         cmocka_unit_test_teardown(test_directories_of_many_files, hosts_end),
         cmocka_unit_test_teardown(test_deleting_files_that_were_changing_places, hosts_end),
     };

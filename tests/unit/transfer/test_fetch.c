@@ -308,6 +308,32 @@ static void a_budget_counts_compressed_bytes(void **state)
     tnet_stop();
 }
 
+static uint64_t bytes_sent_at(uint64_t achieved_mb_per_s, uint64_t link_mb_per_s)
+{
+    start(2, 16 * MIB);
+    for (size_t i = 0; i < 16 * MIB; i += 1024) {
+        memset(data + i, 0, 512);
+    }
+    const struct msy_content_root root = tnet_add(0, data, 16 * MIB);
+    tnet.latency_ms = 1;
+    tnet.nodes[0].bytes_per_ms = 1000 * achieved_mb_per_s;
+    tnet.nodes[0].link_bytes_per_s = 1000000 * link_mb_per_s;
+    tnet_fetch(1, &root, NULL);
+    (void)tnet_until(&tnet.nodes[1].completed, 1, 9000);
+    assert_int_equal(tnet_present(1, &root, data), 16 * MIB);
+    const uint64_t bytes = tnet_bytes();
+    tnet_stop();
+    return bytes;
+}
+
+static void a_busy_host_does_not_compress_for_a_fast_link(void **state)
+{
+    (void)state;
+    assert_in_range(bytes_sent_at(60, 1000), 12 * MIB, 17 * MIB);
+    assert_in_range(bytes_sent_at(60, 60), 8 * MIB, 10 * MIB);
+    assert_in_range(bytes_sent_at(25, 1000), 8 * MIB, 9 * MIB); /* A forwarded port. */
+}
+
 static void a_metered_source_sends_a_content_over_several_rounds(void **state)
 {
     (void)state;
@@ -382,6 +408,7 @@ int main(void)
         cmocka_unit_test(a_stalled_fetch_says_why_and_resumes_at_once),
         cmocka_unit_test(unavailable_contents_make_room_and_are_recalled),
         cmocka_unit_test(a_metered_node_spends_its_budget_on_small_contents_first),
+        cmocka_unit_test(a_busy_host_does_not_compress_for_a_fast_link),
         cmocka_unit_test(a_budget_counts_compressed_bytes),
         cmocka_unit_test(a_metered_source_sends_a_content_over_several_rounds),
         cmocka_unit_test(cancelling_and_a_full_store_stop_the_sender),
