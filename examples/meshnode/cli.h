@@ -244,6 +244,19 @@ enum cli_option {
     CLI_OPT_PARAMS,
     CLI_OPT_SPACES,
     CLI_OPT_MEMORY,
+    CLI_OPT_TAG,
+    CLI_OPT_MESSAGE,
+    CLI_OPT_ONLY,
+    CLI_OPT_FORCE,
+    CLI_OPT_DETACH,
+    CLI_OPT_MERGE,
+    CLI_OPT_ALLOW_ERASED,
+    CLI_OPT_APPROVE,
+    CLI_OPT_OFFLINE,
+    CLI_OPT_KEEP_COUNT,
+    CLI_OPT_YES,
+    CLI_OPT_READ_KEY,
+    CLI_OPT_REVOKE_KEY,
     CLI_OPT_SECRET_FILE,
     CLI_OPT_SECRET_COMMAND,
     CLI_OPT_COUNT
@@ -461,6 +474,9 @@ meshsync_status cli_try_owner(struct cli_context *ctx, meshsync_error *error);
 int cli_reach_cold_tier(struct cli_context *ctx);
 /* Closes ctx->node, and then its cold tier. */
 meshsync_status cli_close_node(struct cli_context *ctx);
+
+/* Opens the node to add a change to its audit log, or warns. `space` is a name, or NULL. */
+void cli_audit_change(struct cli_context *ctx, const char *space);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);

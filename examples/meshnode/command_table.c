@@ -13,6 +13,7 @@
 #include "ml/rollout.h"
 #include "ml/rules.h"
 #include "ml/text.h"
+#include "versions/versions.h"
 
 #define WRITE_OPTIONS                                                                              \
     CLI_OPT_ACK, CLI_OPT_TIMEOUT, CLI_OPT_WHY, CLI_OPT_JOB, CLI_OPT_RUN, CLI_OPT_INPUT
@@ -171,7 +172,9 @@ static const char history_details[] =
 static const char diff_details[] =
     "A version is a tag, a version token, or a time such as 2026-07-01T12:00Z. The\n"
     "second version defaults to the current one. Exits with 0 if the versions are\n"
-    "equal, 1 if they differ, and 2 or more if they could not be compared.\n";
+    "equal, 1 if they differ, and 2 or more if they could not be compared.\n"
+    "'diff PATH [VERSION [VERSION]]' compares the files of a pushed path, by default\n"
+    "its base with the working copy. It takes --only PATTERN and the options of 'log'.\n";
 
 static const char tag_details[] =
     "Reads with --at NAME return the same data on every node, regardless of later or\n"
@@ -224,7 +227,8 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_ANYWAY, CLI_OPT_CONTENT_PATH, CLI_OPT_COLD_TIER, CREATE_OPTIONS),
      CLI_WRITES | CLI_CREATES, 0, 0, cmd_init},
     {"id", "", "Print the node's ID", NULL, 0, CLI_PRINTS, 0, 0, cmd_id},
-    {"status", "", "Show the node's spaces, statistics and peers", NULL, 0, CLI_PRINTS, 0, 0,
+    {"status", "", "Show the node's spaces, statistics and peers",
+     "'status PATH' instead lists the unpushed changes in a pushed path.\n", 0, CLI_PRINTS, 0, 0,
      cmd_status},
     {"ui", "", "Print a link to the web dashboard, valid for 12 hours", NULL, 0,
      CLI_RUNNING | CLI_PRINTS, 0, 0, cmd_ui},
@@ -242,18 +246,38 @@ static const struct cli_command commands[] = {
     {"share", "PATH", "Share a folder, file or table, and print the command that clones it",
      "PATH is a folder or a file, which --key makes a table. The command starts a node\n"
      "that listens on all interfaces, and keeps running. If the node already runs, it\n"
-     "serves the data instead. Repeat the command for a new ticket or an edited file.\n",
-     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_WORK_DIR, CLI_OPT_EXPIRES,
-                 CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_COPY_LINKS, CLI_OPT_HTTP,
-                 CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS, CREATE_OPTIONS),
+     "serves the data instead. Repeat the command for a new ticket or an edited file.\n"
+     "If PATH was pushed, only its pushed versions are shared.\n",
+     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_READ_KEY, CLI_OPT_REVOKE_KEY, CLI_OPT_WORK_DIR,
+                 CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_COPY_LINKS,
+                 CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS,
+                 CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_share},
     {"clone", "TICKET [PATH]", "Copy a shared folder, file or table to this machine",
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
      "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
-     CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR, FETCH_OPTIONS,
-                 NETWORK_OPTIONS, CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_ALLOW_ERASED, CLI_OPT_FOLLOW, CLI_OPT_LINKS,
+                 CLI_OPT_CURRENT, CLI_OPT_WORK_DIR, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
+    {"push", "PATH", "Record a version of a folder or file, and pin it in PATH.mesh",
+     "Commit PATH.mesh to Git, and use 'share' to give others access. On a clone, the\n"
+     "command waits until another machine holds the version, or else exits with 3.\n",
+     CLI_OPTIONS(CLI_OPT_TAG, CLI_OPT_MESSAGE, CLI_OPT_ONLY, CLI_OPT_FORCE, CLI_OPT_DETACH,
+                 CLI_OPT_COPY_LINKS, CLI_OPT_APPROVE, VERSIONS_NETWORK_OPTIONS, CREATE_OPTIONS),
+     CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_push},
+    {"pull", "[PATH]", "Get the version that PATH.mesh pins",
+     "Without PATH, pulls all pins in and below the current directory. Unpushed work is\n"
+     "never replaced without --force. A job needs only a read key in $MESHNODE_KEY.\n",
+     CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_FORCE, CLI_OPT_MERGE, CLI_OPT_ALLOW_ERASED,
+                 VERSIONS_NETWORK_OPTIONS),
+     CLI_LOCAL, 0, 1, cmd_pull},
+    {"log", "PATH", "List the versions of a pushed path, newest first", NULL,
+     CLI_OPTIONS(VERSIONS_NETWORK_OPTIONS), CLI_LOCAL | CLI_PRINTS, 1, 1, cmd_log},
+    {"prune", "PATH", "Delete the old versions of a pushed path, for everybody",
+     "Their pins stop working. Tagged and detached versions stay, as does 'main'.\n",
+     CLI_OPTIONS(CLI_OPT_KEEP_COUNT, CLI_OPT_YES, CLI_OPT_DRY_RUN, VERSIONS_NETWORK_OPTIONS),
+     CLI_LOCAL | CLI_WRITES, 1, 1, cmd_prune},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
      "its line. See docs/reference/configuration.md.\n",

@@ -369,22 +369,34 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
     }
 }
 
+void cli_audit_change(struct cli_context *ctx, const char *space)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const uint64_t begin_ms = monotonic_ms();
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        status = dispatch_attach(ctx, &error);
+        status = status == MESHSYNC_OK ? status : dispatch_try_open(ctx, false, 0, &error);
+    } while (status == MESHSYNC_E_STORE_LOCKED && monotonic_ms() - begin_ms < CLI_BUSY_MS_MAX);
+    if (status != MESHSYNC_OK) {
+        cli_warn(ctx, "the change was made, but is not in the audit log: %s", error.message);
+        return;
+    }
+    if (space != NULL && meshsync_space_find(ctx->node, space, &ctx->space, NULL) != MESHSYNC_OK) {
+        ctx->space = NULL;
+    }
+    audit_direct(ctx, CLI_EXIT_DONE);
+    (void)cli_close_node(ctx); /* The record is already durable. */
+}
+
 /* Runs a command that opens no node here. A change of keys is then added to the audit log. */
 static int dispatch_local(struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
-    meshsync_error error = {.status = MESHSYNC_OK};
     const int code = cli_run(ctx);
-    if (code != CLI_EXIT_DONE ||
-        (handler != cmd_key_protect && handler != cmd_key_unprotect && handler != cmd_encrypt)) {
-        return code;
-    }
-    if (dispatch_attach(ctx, &error) == MESHSYNC_OK || dispatch_open(ctx, &error) == MESHSYNC_OK) {
-        audit_direct(ctx, code);
-        (void)meshsync_node_close(ctx->node); /* The record is already durable. */
-        ctx->node = NULL;
-    } else {
-        cli_warn(ctx, "the change was made, but is not in the audit log: %s", error.message);
+    if (code == CLI_EXIT_DONE &&
+        (handler == cmd_key_protect || handler == cmd_key_unprotect || handler == cmd_encrypt)) {
+        cli_audit_change(ctx, NULL);
     }
     return code;
 }

@@ -14,6 +14,8 @@ static const struct {
     {"Everyday commands",
      {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "tag",
       "undo"}},
+    {"Versions of a data set (also 'status PATH' and 'diff PATH')",
+     {"push", "pull", "log", "prune"}},
     {"Spaces and access", {"space*", "access*"}},
     {"Keys, rows and collections",
      {"collection*", "del", "incr", "add", "remove", "members", "mset", "mget", "mdel", "list",

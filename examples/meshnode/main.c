@@ -14,9 +14,9 @@
 #include "compat.h"
 #include "first_process.h"
 #include "fs/fs.h"
-#include "home_paths.h"
 #include "init_rollback.h"
 #include "secret/unlock.h"
+#include "versions/versions.h"
 
 /* The command line, with leading global options moved after the command name. */
 struct main_words {
@@ -62,16 +62,6 @@ static bool main_order(int argc, char **argv, int leading, struct main_words *wo
         words->argv[words->argc++] = argv[i];
     }
     return true;
-}
-
-static const char *main_dir(const struct cli_args *args)
-{
-    static struct home_buffer expanded;
-    const char *dir = cli_text(args, CLI_OPT_DIR);
-    if (dir == NULL) {
-        dir = getenv("MESHNODE_DIR");
-    }
-    return dir != NULL && dir[0] != '\0' ? home_path(dir, &expanded) : "./meshnode-data";
 }
 
 static bool main_wants_json(int argc, char **argv)
@@ -134,19 +124,22 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
         const bool wants_help = words->argc == 2 && strcmp(words->argv[1], "--help") == 0;
         return wants_help ? main_help_group(ctx, first) : main_unknown(ctx, first);
     }
-    if (!cli_parse(ctx->command, words->argc - used, words->argv + used, &ctx->args, message)) {
+    if (!versions_parse(ctx, words->argc - used, words->argv + used, message)) {
         return cli_usage(ctx, "%s", message);
     }
     ctx->json = cli_given(&ctx->args, CLI_OPT_JSON);
-    ctx->dir = main_dir(&ctx->args);
     if (cli_given(&ctx->args, CLI_OPT_HELP)) {
         cli_help(ctx->command, &ctx->io);
         return CLI_EXIT_DONE;
     }
-    int code = cli_check(ctx);
+    int code = unlock_check_input(ctx);
+    code = code == CLI_EXIT_DONE ? versions_route(ctx) : code;
+    code = code == CLI_EXIT_DONE ? cli_check(ctx) : code;
     if (code == CLI_EXIT_DONE && ctx->command->handler != cmd_run) { /* 'run' has a file too. */
         code = compat_read_variable(ctx);
-        code = code == CLI_EXIT_DONE ? unlock_check(ctx) : code;
+        /* The ticket decides which node 'clone' uses. */
+        code =
+            code == CLI_EXIT_DONE && ctx->command->handler != cmd_clone ? unlock_check(ctx) : code;
     }
     if (code != CLI_EXIT_DONE) {
         return code;

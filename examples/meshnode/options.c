@@ -21,7 +21,7 @@ enum { PARSE_NUMBER_MARK = '\001' };
 #define PARSE_EVERY_USE CLI_OPT_LISTEN, CLI_OPT_INPUT, CLI_OPT_IGNORE
 #define PARSE_EVERY_VALUE                                                                          \
     CLI_OPT_ADVERTISE, CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT,               \
-        CLI_OPT_MISSING, CLI_OPT_DEVICES
+        CLI_OPT_MISSING, CLI_OPT_DEVICES, CLI_OPT_ONLY
 
 /* Help for options whose meaning depends on the command. */
 static const struct {
@@ -37,6 +37,16 @@ static const struct {
      "the ticket's expiry: a duration, a time or 'never' (default: 24h)"},
     {CLI_OPT_KEY, ",share,", "FIELD", "share a file as a table with this key, e.g. id or site,day"},
     {CLI_OPT_TIMEOUT, ",clone,", "S", "seconds, or a duration (default: 30 s without progress)"},
+    {CLI_OPT_TIMEOUT, ",push,pull,log,prune,", "S",
+     "longest wait without progress: seconds, or a duration (default: 30)"},
+    {CLI_OPT_DIR, ",push,pull,log,prune,", "DIR",
+     "the node (default: $MESHNODE_DIR, the path's last one, or ~/meshnode-data)"},
+    {CLI_OPT_VERBOSE, ",push,pull,log,prune,", NULL,
+     "report progress even if standard error is not a terminal"},
+    {CLI_OPT_AT, ",pull,clone,", "TAG", "get and pin this version: a tag, an id, or 'main'"},
+    {CLI_OPT_ONLY, ",push,", "PATTERN", "push only the changes to these files, e.g. 'val/**'"},
+    {CLI_OPT_FORCE, ",push,", NULL, "become 'main' although there are newer versions"},
+    {CLI_OPT_COPY_LINKS, ",push,", NULL, "record the targets of links that lead out of the path"},
     {CLI_OPT_FORMAT_OUT, ",sql,", "FORMAT", "table (default), csv, json or jsonl"},
     {CLI_OPT_DELETE, ",branch,", NULL, "delete the branch with its data"},
     {CLI_OPT_DRY_RUN, ",merge,", NULL,
@@ -90,6 +100,8 @@ static const struct {
     {"wi", CLI_OPT_WITH_INVITED, ",access revoke,"},
     {"wit", CLI_OPT_WITH_INVITED, ",access revoke,"},
     {"with", CLI_OPT_WITH_INVITED, ",access revoke,"},
+    {"a", CLI_OPT_ADVERTISE, ",clone,"},
+    {"re", CLI_OPT_RELAY_TICKET, ",share,"},
     {"n", CLI_OPT_NO_REMEMBER, ",run,"},
     {"no", CLI_OPT_NO_REMEMBER, ",run,"},
     {"no-", CLI_OPT_NO_REMEMBER, ",run,"},

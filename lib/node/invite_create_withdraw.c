@@ -2,12 +2,14 @@
 /* Creates tickets and their invite records, lists invitations, and withdraws them. */
 #include "node/invite_create_withdraw.h"
 
+#include "base/internal_collections.h"
 #include "base/path_encoding.h"
 #include "node/control_write.h"
 #include "node/courier_hooks.h"
 #include "node/grant_revoke.h"
 #include "node/key_rotation.h"
 #include "node/node_status.h"
+#include "secure/ticket_flags.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
@@ -21,6 +23,7 @@ struct invites_facts {
     struct msy_space_row_descriptor row; /* May hold a secret. */
     struct msy_rules_answer now;         /* This device's permissions. Set only for space version
                                             2. */
+    bool is_pushed;
 };
 
 static uint64_t invites_now_ms(const meshsync_node *node)
@@ -39,6 +42,13 @@ static meshsync_status invites_read_facts(meshsync_space *space, struct msy_stor
                                 &access);
         facts->now = (struct msy_rules_answer){
             .member = access.member, .actions = access.actions, .level = access.level};
+    }
+    if (status == MESHSYNC_OK) {
+        struct msy_schema versions;
+        status = msy_schema_find(txn, msy_space_in(txn, space->number),
+                                 msy_key_name(MSY_VERSIONS_COLLECTION), &versions);
+        facts->is_pushed = status == MESHSYNC_OK;
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     return status;
 }
@@ -187,6 +197,7 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
     if (status == MESHSYNC_OK) {
         invites_ticket(node, &facts.row, spec.expires_ms, &ticket);
         ticket.role = facts.row.version >= 2 && facts.row.label[0] == 0 ? spec.actions : 0;
+        ticket.uses_max = facts.is_pushed ? MSY_TICKET_PUSHED : 0;
         msy_sign_public(id, ticket.invite_seed);
         status = invites_addresses(node, &ticket, error);
         status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &ticket, error) : status;

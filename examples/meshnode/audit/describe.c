@@ -52,7 +52,7 @@ static enum audit_kind describe_kind(const struct cli_context *ctx, int code)
         return AUDIT_READ;
     }
     return describe_is(ctx, "profile,put,del,incr,add,remove,mset,mdel,list,text,txn,import,undo,"
-                            "branch,merge,sync,bundle "
+                            "branch,merge,push,sync,bundle "
                             "apply,folder sync,folder get,folder release,folder restore,")
                ? AUDIT_WRITE
                : AUDIT_ADMIN;
@@ -101,10 +101,10 @@ static void describe_arguments(const struct cli_context *ctx, struct audit_acces
 
 static void describe_options(const struct cli_context *ctx, char *detail)
 {
-    cli_options shown =
-        CLI_OPTIONS(CLI_OPT_ROLE, CLI_OPT_SPACE, CLI_OPT_EXPIRES, CLI_OPT_USES, CLI_OPT_LEVEL,
-                    CLI_OPT_SPACE_VERSION, CLI_OPT_TYPE, CLI_OPT_AS, CLI_OPT_TTL, CLI_OPT_RETENTION,
-                    CLI_OPT_KEEP_SPAN, CLI_OPT_QUOTA, CLI_OPT_ADDRESS, CLI_OPT_FIELD);
+    cli_options shown = CLI_OPTIONS(
+        CLI_OPT_ROLE, CLI_OPT_SPACE, CLI_OPT_EXPIRES, CLI_OPT_USES, CLI_OPT_LEVEL,
+        CLI_OPT_SPACE_VERSION, CLI_OPT_TYPE, CLI_OPT_AS, CLI_OPT_TTL, CLI_OPT_RETENTION,
+        CLI_OPT_KEEP_SPAN, CLI_OPT_QUOTA, CLI_OPT_ADDRESS, CLI_OPT_FIELD, CLI_OPT_KEEP_COUNT);
     for (int i = 0; i < ctx->args.given_count; i++) {
         const struct cli_use *use = &ctx->args.given[i];
         if (use->option != CLI_OPT_DIR && use->option != CLI_OPT_JSON) {

@@ -100,7 +100,8 @@ static const struct cli_command completion_no_command = {.name = "", .arguments 
 /* Completes a placeholder such as FILE or "off|critical|notes". */
 static void completion_value(struct io *io, const char *placeholder)
 {
-    if (strcmp(placeholder, "FILE") == 0 || strcmp(placeholder, "BUNDLE") == 0) {
+    if (strcmp(placeholder, "FILE") == 0 || strcmp(placeholder, "BUNDLE") == 0 ||
+        strcmp(placeholder, "PATH") == 0) {
         io_text(io, ":files\n");
     } else if (strcmp(placeholder, "DIR") == 0 || strcmp(placeholder, "DIRECTORY") == 0) {
         io_text(io, ":dirs\n");

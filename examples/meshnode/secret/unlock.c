@@ -217,8 +217,7 @@ static bool unlock_is_input(const char *path)
                             strcmp(path, "/dev/fd/0") == 0 || strcmp(path, "/proc/self/fd/0") == 0);
 }
 
-/* Returns true if the command might take the secret for its data. */
-static bool unlock_shares_input(const struct cli_context *ctx)
+int unlock_check_input(struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
     const bool reads = (ctx->command->flags & CLI_STDIN) != 0 || handler == cmd_restore ||
@@ -229,7 +228,11 @@ static bool unlock_shares_input(const struct cli_context *ctx)
     for (int i = 0; reads && i < ctx->args.argc; i++) {
         shares = shares || unlock_is_input(ctx->args.argv[i]);
     }
-    return shares && unlock_is_input(cli_text(&ctx->args, CLI_OPT_SECRET_FILE));
+    if (shares && unlock_is_input(cli_text(&ctx->args, CLI_OPT_SECRET_FILE))) {
+        return cli_usage(ctx, "standard input cannot carry both the secret and other input; use "
+                              "another file, or --secret-command");
+    }
+    return CLI_EXIT_DONE;
 }
 
 int unlock_check(struct cli_context *ctx)
@@ -245,10 +248,6 @@ int unlock_check(struct cli_context *ctx)
     meshsync_key_info info = {.size = sizeof info};
     if (source == NULL && !encrypt) {
         return CLI_EXIT_DONE;
-    }
-    if (unlock_shares_input(ctx)) {
-        return cli_usage(ctx, "standard input cannot carry both the secret and other input; use "
-                              "another file, or --secret-command");
     }
     const meshsync_status status = meshsync_key_inspect(ctx->dir, &info, NULL);
     if (status == MESHSYNC_E_NOT_FOUND && unlock_creates(ctx) && !encrypt &&

@@ -13,6 +13,8 @@ void cli_node_options(struct cli_context *ctx, meshsync_options *options);
 meshsync_status cli_node_open(const meshsync_options *options, meshsync_node **node,
                               meshsync_error *error);
 
+/* Refuses to read both the secret and data from standard input. Returns an exit code. */
+int unlock_check_input(struct cli_context *ctx);
 /* Compares the options with the node's protection. Returns an exit code. */
 int unlock_check(struct cli_context *ctx);
 /* Reads the secrets that 'run' will need, before it blocks signals. Returns an exit code. */

@@ -14,9 +14,12 @@
 #include "files/folder.h"
 #include "files/want.h"
 #include "input.h"
+#include "secret/unlock.h"
+#include "secure/ticket_flags.h"
 #include "share/confirmation.h"
 #include "share/destination.h"
 #include "share/marker.h"
+#include "share/pushed.h"
 #include "share/sharing.h"
 #include "share/source.h"
 #include "values/values.h"
@@ -26,6 +29,7 @@ enum { CLONE_FOLLOW_MS = 250 };
 enum {
     TICKET_SPACE_AT = 1,
     TICKET_RIGHTS_AT = 140,
+    TICKET_FLAGS_AT = 141,
     TICKET_NAME_AT = 147,
     TICKET_HEAD_BYTES = 213 /* Covers the longest name, in whole groups of base64. */
 };
@@ -492,6 +496,11 @@ static int clone_work(struct sharing *sharing)
                : code;
 }
 
+static bool clone_has_read_key(const struct clone *clone)
+{
+    return clone->sharing.ticket != NULL && strncmp(clone->sharing.ticket, "msk", 3) == 0;
+}
+
 /* The library validates the ticket first, so its fixed fields are all there. */
 static meshsync_status clone_decode_ticket(struct clone *clone)
 {
@@ -522,12 +531,27 @@ static int clone_read_ticket(struct clone *clone, const char *given)
          wrapped++) {
         free(sharing->ticket);
         sharing->ticket = pasted_ticket(text != NULL ? text : given, wrapped == 1);
-        status = sharing->ticket != NULL ? clone_decode_ticket(clone) : MESHSYNC_E_NO_MEMORY;
+        status = sharing->ticket == NULL     ? MESHSYNC_E_NO_MEMORY
+                 : clone_has_read_key(clone) ? MESHSYNC_OK
+                                             : clone_decode_ticket(clone);
     }
     free(text);
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK
                ? code
                : cli_error(sharing->ctx, status, &sharing->error);
+}
+
+static int clone_live(struct clone *clone, const char *path)
+{
+    struct cli_context *ctx = clone->sharing.ctx;
+    int code = pushed_refuse(ctx, CLI_OPTIONS(CLI_OPT_ONLY, CLI_OPT_ALLOW_ERASED),
+                             "needs a version, but this ticket is for a live share; add --at TAG");
+    if (path == NULL && marker_read(".", clone->ticket + TICKET_SPACE_AT, NULL)) {
+        path = ".";
+    }
+    code = code == CLI_EXIT_DONE ? unlock_check(ctx) : code;
+    code = code == CLI_EXIT_DONE && path != NULL ? sharing_locate(&clone->sharing, path) : code;
+    return code == CLI_EXIT_DONE ? sharing_host(&clone->sharing) : code;
 }
 
 int cmd_clone(struct cli_context *ctx, int argc, char **argv)
@@ -542,11 +566,13 @@ int cmd_clone(struct cli_context *ctx, int argc, char **argv)
     }
     int code = progress_begin(&clone.sharing.progress, ctx, "");
     code = code == CLI_EXIT_DONE ? clone_read_ticket(&clone, argv[0]) : code;
-    const char *path = argc > 1                                                 ? argv[1]
-                       : marker_read(".", clone.ticket + TICKET_SPACE_AT, NULL) ? "."
-                                                                                : NULL;
-    code = code == CLI_EXIT_DONE && path != NULL ? sharing_locate(&clone.sharing, path) : code;
-    code = code == CLI_EXIT_DONE ? sharing_host(&clone.sharing) : code;
+    if (code == CLI_EXIT_DONE) {
+        const char *path = argc > 1 ? argv[1] : NULL;
+        code = clone_has_read_key(&clone) || cli_given(&ctx->args, CLI_OPT_AT) ||
+                       (clone.ticket[TICKET_FLAGS_AT] & MSY_TICKET_PUSHED >> 24) != 0
+                   ? pushed_clone(ctx, clone.sharing.ticket, path)
+                   : clone_live(&clone, path);
+    }
     update_fini(&clone.sharing.update);
     free(clone.sharing.ticket);
     return code;

@@ -106,6 +106,9 @@ meshsync_status serving_record(struct sharing *sharing, const char *ticket)
     struct cli_context *ctx = sharing->ctx;
     const meshsync_bytes key = {meshsync_space_id(ctx->space), MESHSYNC_SPACE_ID_BYTES};
     char record[SERVING_RECORD_BYTES] = "";
+    if (ctx->beside && ticket == NULL) {
+        return MESHSYNC_OK; /* Without a record, the addresses of the last run are used. */
+    }
     if (ctx->beside) {
         serving_describe_ticket(ctx->space, ticket, record);
     }

@@ -5,7 +5,7 @@
 
 #include "share/sharing.h"
 
-/* Records how the node serves ctx->space now. */
+/* Records how the node serves ctx->space now. `ticket` may be NULL. */
 meshsync_status serving_record(struct sharing *sharing, const char *ticket);
 
 /* 'run' calls the rest, in this order. */

@@ -22,6 +22,7 @@
 #include "http/server.h"
 #include "share/marker.h"
 #include "share/project.h"
+#include "share/pushed.h"
 #include "share/serving.h"
 #include "share/sharing.h"
 #include "share/source.h"
@@ -443,14 +444,23 @@ static int share_await_relay(struct sharing *sharing)
     return code;
 }
 
+void share_print_server(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    char owner[64];
+    io_errf(&ctx->io, "The data is served %s%s.\n",
+            ctx->beside ? "by the running node, "
+                        : "until you press Ctrl-C. 'meshnode run --shares' serves it again",
+            ctx->beside ? cli_owner_name(ctx, owner) : "");
+}
+
 static int share_print(struct sharing *sharing, const meshsync_invite *invite, const char *ticket)
 {
     struct cli_context *ctx = sharing->ctx;
     const char *space = meshsync_space_name(ctx->space);
     const char *expires = cli_text(&ctx->args, CLI_OPT_EXPIRES);
-    const bool writes = invite->rights == MESHSYNC_ROLE_WRITER;
+    const bool writes = invite->rights != MESHSYNC_ROLE_READER;
     char name[SHARING_NAME_BYTES];
-    char owner[64];
     char url[HTTP_URL_BYTES];
     const bool has_http = http_server_url(url);
     sharing_name(sharing->path, true, name);
@@ -460,17 +470,21 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
             io_errf(&ctx->io, "Serving HTTP at %s. 'meshnode ui' prints a link to the dashboard.\n",
                     url);
         }
-        io_errf(&ctx->io, "Sharing %s as the space '%s'. On the other machine, run:\n",
-                sharing->path, space);
+        if (sharing->is_pushed) {
+            io_errf(&ctx->io, "Sharing the pushed versions of %s. On the other machine, run:\n",
+                    sharing->path);
+        } else {
+            io_errf(&ctx->io, "Sharing %s as the space '%s'. On the other machine, run:\n",
+                    sharing->path, space);
+        }
         io_printf(&ctx->io, "meshnode clone %s ./%s\n", ticket,
-                  manifest_is_file(&sharing->manifest) ? sharing->manifest.name : name);
+                  sharing->is_pushed || manifest_is_file(&sharing->manifest)
+                      ? sharing->manifest.name
+                      : name);
         io_flush(&ctx->io);
         io_errf(&ctx->io, "Anyone with this ticket can %s the data (expires: %s).\n",
                 writes ? "read and change" : "read", expires != NULL ? expires : "in 24 hours");
-        io_errf(&ctx->io, "The data is served %s%s.\n",
-                ctx->beside ? "by the running node, "
-                            : "until you press Ctrl-C. 'meshnode run --shares' serves it again",
-                ctx->beside ? cli_owner_name(ctx, owner) : "");
+        share_print_server(sharing);
     } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*}", "ticket", ticket, "space",
                                          space, "collection", sharing->manifest.collection, "role",
                                          writes ? "writer" : "reader", "expires_ms",
@@ -484,15 +498,30 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
                                            "the ticket could not be printed; repeat the command");
 }
 
-static int share_invite(struct sharing *sharing)
+int share_begin_serving(struct sharing *sharing, const char *ticket)
+{
+    struct cli_context *ctx = sharing->ctx;
+    int code =
+        cli_given(&ctx->args, CLI_OPT_RELAY_TICKET) ? share_await_relay(sharing) : CLI_EXIT_DONE;
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, serving_record(sharing, ticket)) : code;
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, project_follow_file(sharing)) : code;
+    if (code == CLI_EXIT_DONE && !ctx->beside) {
+        project_watch(ctx->dir);
+        sources_search();
+    }
+    return code;
+}
+
+int share_invite(struct sharing *sharing)
 {
     struct cli_context *ctx = sharing->ctx;
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
-    meshsync_invite invite = {.size = sizeof invite,
-                              .rights = cli_given(&ctx->args, CLI_OPT_WRITE)
-                                            ? MESHSYNC_ROLE_WRITER
-                                            : MESHSYNC_ROLE_READER};
+    /* A push creates a tag. */
+    const uint64_t writer = MESHSYNC_ROLE_WRITER | (sharing->is_pushed ? MESHSYNC_ACTION_TAG : 0);
+    meshsync_invite invite = {
+        .size = sizeof invite,
+        .rights = cli_given(&ctx->args, CLI_OPT_WRITE) ? writer : MESHSYNC_ROLE_READER};
     int code = share_read_expiry(ctx, &invite.expires_ms);
     if (code == CLI_EXIT_DONE) {
         const meshsync_status status =
@@ -505,15 +534,7 @@ static int share_invite(struct sharing *sharing)
                         "the node has no address that a clone could dial; restart it with "
                         "--listen, add --relay TICKET, or use another node with -d DIR");
     }
-    if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_RELAY_TICKET)) {
-        code = share_await_relay(sharing);
-    }
-    code = code == CLI_EXIT_DONE ? sharing_check(sharing, serving_record(sharing, ticket)) : code;
-    code = code == CLI_EXIT_DONE ? sharing_check(sharing, project_follow_file(sharing)) : code;
-    if (code == CLI_EXIT_DONE && !ctx->beside) {
-        project_watch(ctx->dir);
-        sources_search();
-    }
+    code = code == CLI_EXIT_DONE ? share_begin_serving(sharing, ticket) : code;
     code = code == CLI_EXIT_DONE ? share_print(sharing, &invite, ticket) : code;
     explicit_bzero(ticket, sizeof ticket);
     return code;
@@ -584,8 +605,23 @@ int cmd_share(struct cli_context *ctx, int argc, char **argv)
     struct sharing sharing = {
         .prepare = share_prepare, .work = share_work, .stays = true, .ctx = ctx, .fd = -1};
     uint64_t expires_ms = 0;
+    struct msy_wc_lookup found;
     int code = share_read_expiry(ctx, &expires_ms);
-    code = code == CLI_EXIT_DONE ? sharing_locate(&sharing, argv[0]) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_status pushed = versions_lookup(ctx, argv[0], &found, &sharing.error);
+    if (pushed != MESHSYNC_E_NOT_FOUND) {
+        return pushed == MESHSYNC_OK ? pushed_share(ctx, &found)
+                                     : cli_error(ctx, pushed, &sharing.error);
+    }
+    if (cli_given(&ctx->args, CLI_OPT_READ_KEY) || cli_given(&ctx->args, CLI_OPT_REVOKE_KEY)) {
+        return cli_fail(
+            ctx, MESHSYNC_E_NOT_FOUND,
+            "read keys are for pushed paths, and '%s' has no version; run 'meshnode push' first",
+            argv[0]);
+    }
+    code = sharing_locate(&sharing, argv[0]);
     code = code == CLI_EXIT_DONE ? share_open(&sharing, argv[0]) : code;
     code = code == CLI_EXIT_DONE ? sharing_host(&sharing) : code;
     if (sharing.fd >= 0) {

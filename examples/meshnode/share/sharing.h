@@ -61,6 +61,7 @@ struct sharing {
     bool is_new; /* True if this command has created the space. */
     /* True if the path was given with a final slash. */
     bool names_directory;
+    bool is_pushed; /* manifest.name is then the path to suggest, quoted for a shell. */
 };
 
 /* ---- host.c ---- */
@@ -105,6 +106,14 @@ meshsync_status local_record_write(struct sharing *sharing, const char *collecti
 /* A missing record reads as zeros. */
 meshsync_status file_record_read(struct sharing *sharing, struct file_record *record);
 meshsync_status file_record_write(struct sharing *sharing, struct file_record *record);
+
+/* ---- share.c ---- */
+/* Creates and prints a ticket for ctx->space. */
+int share_invite(struct sharing *sharing);
+/* Waits for the relay, and records the addresses. `ticket` may be NULL. */
+int share_begin_serving(struct sharing *sharing, const char *ticket);
+/* Says how long the data is served. */
+void share_print_server(struct sharing *sharing);
 
 /* ---- clone_table.c ---- */
 /* Writes the table or single file. Sets *written unless the sharer was changing the table. */

@@ -1,0 +1,206 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses the node of a command, and decides whether an argument names a space or a pushed path. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "commands.h"
+#include "home_paths.h"
+#include "secret/unlock.h"
+#include "share/sharing.h"
+#include "versions/versions.h"
+
+/* The second forms of two commands, whose help describes them. A running node never gets them. */
+static const struct cli_command route_status = {.name = "status",
+                                                .arguments = "PATH",
+                                                .options = CLI_OPTIONS(CLI_OPT_VERBOSE),
+                                                .flags = CLI_LOCAL | CLI_PRINTS,
+                                                .args_min = 1,
+                                                .args_max = 1,
+                                                .handler = cmd_path_status};
+static const struct cli_command route_diff = {
+    .name = "diff",
+    .arguments = "PATH [VERSION [VERSION]]",
+    .options = CLI_OPTIONS(CLI_OPT_ONLY, VERSIONS_NETWORK_OPTIONS),
+    .flags = CLI_LOCAL | CLI_PRINTS,
+    .args_min = 1,
+    .args_max = 3,
+    .handler = cmd_path_diff};
+
+/* Returns the node that the user has chosen, or NULL. */
+static const char *route_given(const struct cli_context *ctx)
+{
+    static struct home_buffer expanded;
+    const char *dir = cli_text(&ctx->args, CLI_OPT_DIR);
+    dir = dir != NULL ? dir : getenv("MESHNODE_DIR");
+    return dir != NULL && dir[0] != '\0' ? home_path(dir, &expanded) : NULL;
+}
+
+static void route_use(struct cli_context *ctx, const char *node)
+{
+    static char dir[PATH_MAX]; /* main() uses it after the command. */
+    if (node[0] != '\0' && route_given(ctx) == NULL) {
+        (void)snprintf(dir, sizeof dir, "%s", node);
+        ctx->dir = dir;
+    }
+}
+
+/* Chooses the node of a command that names no pushed path. */
+static meshsync_status route_default(struct cli_context *ctx, meshsync_error *error)
+{
+    const cli_handler handler = ctx->command->handler;
+    const char *given = route_given(ctx);
+    char node[PATH_MAX];
+    ctx->dir = given != NULL ? given : "./" SHARING_NODE_NAME;
+    if (given != NULL || handler == cmd_share || handler == cmd_clone ||
+        !cli_accepts(ctx->command, CLI_OPT_SECRET_FILE) || access(ctx->dir, F_OK) == 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_wc_lookup_here(node, error);
+    if (status == MESHSYNC_OK) {
+        route_use(ctx, node);
+    }
+    return status == MESHSYNC_E_NOT_FOUND || cli_given(&ctx->args, CLI_OPT_CONFIG) ? MESHSYNC_OK
+                                                                                   : status;
+}
+
+meshsync_status versions_lookup(const struct cli_context *ctx, const char *path,
+                                struct msy_wc_lookup *found, meshsync_error *error)
+{
+    struct home_buffer expanded;
+    return msy_wc_lookup(path != NULL ? home_path(path, &expanded) : NULL, route_given(ctx), found,
+                         error);
+}
+
+void versions_choose_node(struct cli_context *ctx, const char *path)
+{
+    struct msy_wc_lookup found;
+    (void)versions_lookup(ctx, path, &found, NULL); /* The command itself reports a failure. */
+    route_use(ctx, found.node);
+}
+
+static meshsync_status route_open(struct cli_context *ctx, meshsync_node **node,
+                                  meshsync_error *error)
+{
+    meshsync_options options;
+    cli_node_options(ctx, &options);
+    options.mode = MESHSYNC_MODE_READ;
+    return cli_node_open(&options, node, error);
+}
+
+/* The name of an ordinary space keeps its meaning. That of a pushed path's space does not, because
+ * it may belong to a path of the same name in another project. */
+static bool route_is_path(struct cli_context *ctx, const char *name)
+{
+    meshsync_collection_info versions = {.size = sizeof versions};
+    struct msy_wc_lookup found;
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    const char *dot = strrchr(name, '.');
+    if (versions_lookup(ctx, name, &found, NULL) == MESHSYNC_E_NOT_FOUND) {
+        return false;
+    }
+    const bool is_path =
+        (dot != NULL && strcmp(dot, ".mesh") == 0) || route_open(ctx, &node, NULL) != MESHSYNC_OK ||
+        meshsync_space_find(node, name, &space, NULL) != MESHSYNC_OK ||
+        meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &versions, NULL) == MESHSYNC_OK;
+    (void)meshsync_node_close(node); /* Nothing was written. */
+    return is_path;
+}
+
+bool versions_parse(struct cli_context *ctx, int argc, char **argv,
+                    char message[CLI_MESSAGE_BYTES_MAX])
+{
+    const cli_handler handler = ctx->command->handler;
+    const struct cli_command *second = handler == cmd_status ? &route_status
+                                       : handler == cmd_diff ? &route_diff
+                                                             : NULL;
+    if (second != NULL && cli_parse(second, argc, argv, &ctx->args, message) &&
+        !cli_given(&ctx->args, CLI_OPT_HELP)) {
+        (void)route_default(ctx, NULL); /* versions_route() reports a failure. */
+        if (ctx->args.argc == 1 || route_is_path(ctx, ctx->args.argv[0])) {
+            ctx->command = second;
+            return true;
+        }
+    }
+    cli_args_fini(&ctx->args);
+    return cli_parse(ctx->command, argc, argv, &ctx->args, message);
+}
+
+/* Returns the number of leading arguments that name an existing space. */
+static int route_count_spaces(const struct cli_context *ctx)
+{
+    const struct cli_command *command = ctx->command;
+    const char *first = command->arguments + (command->arguments[0] == '[');
+    if (ctx->args.argc == 0 || command->handler == cmd_space_create ||
+        (command->handler == cmd_sql && ctx->args.argc == 1)) {
+        return 0;
+    }
+    return strcmp(first, "SPACE...") == 0
+               ? ctx->args.argc
+               : strncmp(first, "SPACE", 5) == 0 ||
+                     (strncmp(command->name, "space ", 6) == 0 && strncmp(first, "NAME", 4) == 0);
+}
+
+/* Replaces a path with the name of its space. The first argument also selects the node. */
+static int route_replace(struct cli_context *ctx, int index)
+{
+    static char names[CLI_GIVEN_MAX][MESHSYNC_NAME_BYTES_MAX + 1];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct msy_wc_lookup found;
+    meshsync_node *node = NULL;
+    char **argument = &ctx->args.argv[index];
+    if (index >= CLI_GIVEN_MAX) {
+        return cli_usage(ctx, "too many paths: at most %d are allowed", CLI_GIVEN_MAX);
+    }
+    meshsync_status status = versions_lookup(ctx, *argument, &found, &error);
+    if (status == MESHSYNC_OK) {
+        route_use(ctx, index == 0 ? found.node : "");
+        status = route_open(ctx, &node, &error);
+    }
+    meshsync_space *space = status == MESHSYNC_OK ? sharing_space(node, found.space) : NULL;
+    int code = CLI_EXIT_DONE;
+    if (space != NULL) {
+        (void)snprintf(names[index], sizeof names[index], "%s", meshsync_space_name(space));
+        *argument = names[index];
+    } else {
+        code = status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+                   ? cli_fail(ctx, MESHSYNC_E_NOT_FOUND, VERSIONS_NOT_ON_NODE, ctx->dir, *argument)
+                   : cli_error(ctx, status, &error);
+    }
+    (void)meshsync_node_close(node); /* Nothing was written. */
+    return code;
+}
+
+int versions_route(struct cli_context *ctx)
+{
+    const cli_handler handler = ctx->command->handler;
+    const char *first = ctx->args.argv[0];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct msy_wc_lookup found;
+    meshsync_status status = route_default(ctx, &error);
+    const bool is_second = ctx->command == &route_status || ctx->command == &route_diff;
+    const bool is_pushed = (is_second || handler == cmd_share) &&
+                           versions_lookup(ctx, first, &found, NULL) != MESHSYNC_E_NOT_FOUND;
+    if (is_second && !is_pushed) {
+        return cli_usage(
+            ctx, "'%s' was never pushed or pulled here; run 'meshnode push' first, or %s", first,
+            handler == cmd_path_diff ? "give a space and a version"
+                                     : "omit it for the status of the node");
+    }
+    if (is_pushed || handler == cmd_push || handler == cmd_pull || handler == cmd_log ||
+        handler == cmd_prune) {
+        versions_choose_node(ctx, first);
+        return CLI_EXIT_DONE;
+    }
+    int code = CLI_EXIT_DONE;
+    for (int i = 0; i < route_count_spaces(ctx) && code == CLI_EXIT_DONE; i++) {
+        if (route_is_path(ctx, ctx->args.argv[i])) {
+            code = route_replace(ctx, i);
+            status = MESHSYNC_OK;
+        }
+    }
+    return status == MESHSYNC_OK ? code
+                                 : cli_usage(ctx, "%s; select one with -d DIR", error.message);
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The commands for pushed paths. They always run in the user's process, where the library opens the
+ * node or attaches to its owner. Functions that return int return an exit code. */
+#ifndef MESHNODE_VERSIONS_VERSIONS_H
+#define MESHNODE_VERSIONS_VERSIONS_H
+
+#include "cli.h"
+#include "workcopy/lookup.h"
+
+/* Options of the commands that contact other machines. */
+#define VERSIONS_NETWORK_OPTIONS                                                                   \
+    CLI_OPT_PEER, CLI_OPT_PROXY, CLI_OPT_OFFLINE, CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE
+
+/* Takes the node and the path. */
+#define VERSIONS_NOT_ON_NODE                                                                       \
+    "the node in '%s' does not have '%s'; clone it with a ticket, or select another node with -d " \
+    "DIR"
+
+/* ---- path_commands.c ---- */
+int cmd_push(struct cli_context *ctx, int argc, char **argv);
+int cmd_pull(struct cli_context *ctx, int argc, char **argv);
+int cmd_log(struct cli_context *ctx, int argc, char **argv);
+int cmd_prune(struct cli_context *ctx, int argc, char **argv);
+int cmd_path_status(struct cli_context *ctx, int argc, char **argv);
+int cmd_path_diff(struct cli_context *ctx, int argc, char **argv);
+/* Does the work of 'clone' for one version. `path` may be NULL. */
+int versions_clone(struct cli_context *ctx, const char *ticket, const char *path);
+
+/* ---- route.c ---- */
+/* Like cli_parse() for ctx->command, which it replaces if 'status' or 'diff' names a path. */
+bool versions_parse(struct cli_context *ctx, int argc, char **argv,
+                    char message[CLI_MESSAGE_BYTES_MAX]);
+/* Sets ctx->dir. If a pushed path stands for a space, replaces that argument with the space. */
+int versions_route(struct cli_context *ctx);
+/* Calls msy_wc_lookup() with the node that the user has chosen. */
+meshsync_status versions_lookup(const struct cli_context *ctx, const char *path,
+                                struct msy_wc_lookup *found, meshsync_error *error);
+/* Sets ctx->dir to the node that a push or pull of `path` uses. `path` may be NULL. */
+void versions_choose_node(struct cli_context *ctx, const char *path);
+
+#endif

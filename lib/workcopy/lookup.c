@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the pins and records that say which node a command should use. */
+#include "workcopy/lookup.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/tree.h"
+#include "workcopy/pin.h"
+
+struct lookup_copy {
+    struct msy_wc_place place;
+    struct msy_wc_record record;
+    struct msy_wc_pin pin;
+};
+
+struct lookup_search {
+    struct msy_wc_lookup found;
+    char *node;
+    meshsync_error *error;
+    meshsync_status status;
+};
+
+static meshsync_status lookup_read(struct lookup_copy *copy, const char *given,
+                                   struct msy_wc_lookup *found, meshsync_error *error)
+{
+    const struct msy_wc_state *state = &copy->record.state;
+    meshsync_status status = msy_wc_record_open(&copy->record, &copy->place, false, error);
+    if (status == MESHSYNC_OK) {
+        const meshsync_status pinned = msy_wc_pin_read(&copy->place, &copy->pin, error);
+        const bool has_pin = pinned == MESHSYNC_OK || pinned == MESHSYNC_E_CONFLICT;
+        /* A first push that failed may have left a record without a version. */
+        const bool has_base = state->base.name[0] != '\0';
+        memcpy(found->space, has_pin ? copy->pin.space : state->space, sizeof found->space);
+        memcpy(found->path, copy->place.path, sizeof found->path);
+        status = msy_wc_choose_node(&copy->place, given, state->node, found->node,
+                                    has_pin || has_base ? error : NULL);
+        if (!has_pin && !has_base) {
+            status = pinned == MESHSYNC_E_TYPE ? MESHSYNC_E_NOT_FOUND : pinned;
+        }
+    }
+    msy_wc_record_close(&copy->record);
+    return status;
+}
+
+meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc_lookup *found,
+                              meshsync_error *error)
+{
+    struct msy_alloc alloc;
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    memset(found, 0, sizeof *found);
+    if (msy_wc_choose_node(NULL, given, NULL, found->node, NULL) != MESHSYNC_OK) {
+        found->node[0] = '\0';
+    }
+    if (path == NULL) {
+        return status;
+    }
+    struct lookup_copy *copy = msy_new(&alloc, sizeof *copy);
+    if (copy == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    if (msy_wc_place_open(&copy->place, &alloc, path, NULL) == MESHSYNC_OK) {
+        status = lookup_read(copy, given, found, error);
+    }
+    msy_wc_place_close(&copy->place);
+    msy_free(&alloc, copy, sizeof *copy);
+    return status;
+}
+
+static int lookup_visit(void *user, int dir_fd, const char *name)
+{
+    struct lookup_search *search = user;
+    char pin[NAME_MAX + sizeof MSY_WC_PIN_SUFFIX];
+    (void)dir_fd;
+    (void)snprintf(pin, sizeof pin, "%s" MSY_WC_PIN_SUFFIX, name);
+    if (msy_wc_lookup(pin, NULL, &search->found, NULL) != MESHSYNC_OK) {
+        return 0;
+    }
+    if (search->status == MESHSYNC_E_NOT_FOUND) {
+        memcpy(search->node, search->found.node, PATH_MAX);
+        search->status = MESHSYNC_OK;
+    } else if (strcmp(search->node, search->found.node) != 0) {
+        search->status = msy_fail(search->error, MESHSYNC_E_INVALID,
+                                  "the paths here use different nodes, such as %.80s and %.80s",
+                                  search->node, search->found.node);
+    }
+    return 0;
+}
+
+meshsync_status msy_wc_lookup_here(char node[PATH_MAX], meshsync_error *error)
+{
+    struct lookup_search search = {.node = node, .error = error, .status = MESHSYNC_E_NOT_FOUND};
+    node[0] = '\0';
+    /* Records that cannot be read name no node. */
+    (void)msy_fs_each(AT_FDCWD, MSY_WC_WORK_NAME, lookup_visit, &search);
+    return search.status;
+}
