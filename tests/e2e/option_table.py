@@ -509,13 +509,29 @@ SHARING = "tests/e2e/test_share.py"
 HOSTING = borrowed("run", "listen advertise peer lan lan-group map-ports router proxy no-proxy "
                           "exchange no-remember rate peer-rate burst day-bytes hours encrypt cost "
                           "verbose")
+PUSHED = "tests/e2e/test_version_commands.py"
+PUSHED_FLAG = Option(shown_by=PUSHED, alone=True)
+PUSHED_NAME = Option("a", "b", shown_by=PUSHED, alone=True)
+REMOTE = {**borrowed("run", "peer proxy verbose"), "offline": PUSHED_FLAG,
+          "timeout": replace(SECONDS, shown_by=PUSHED)}
+SELECTION = {"at": PUSHED_NAME, "only": PUSHED_NAME, "allow-erased": PUSHED_FLAG}
+COMMANDS["push"] = Command("push absent", {
+    **REMOTE, **borrowed("run", "encrypt cost"),
+    **dict.fromkeys(("tag", "message", "only"), PUSHED_NAME),
+    **dict.fromkeys(("force", "detach", "copy-links", "approve"), PUSHED_FLAG)})
+COMMANDS["pull"] = Command("pull absent", {
+    **REMOTE, **SELECTION, "force": PUSHED_FLAG, "merge": PUSHED_FLAG})
+COMMANDS["log"] = Command("log absent", REMOTE)
+COMMANDS["prune"] = Command("prune absent --keep 1", {
+    **REMOTE, "keep": Option("1", "2", "all", base="prune absent", shown_by=PUSHED),
+    "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})
 # Both command lines fail at their path, before they start a node.
 COMMANDS["share"] = Command("share absent", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
                                     "quote short-rows list duplicates skip-missing-keys missing "
                                     "date-order spreadsheet"),
-    **borrowed("run", "http"),
+    **borrowed("run", "http"), "read-key": PUSHED_NAME, "revoke-key": PUSHED_NAME,
     "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING),
     "expires": replace(SPAN, shown_by=SHARING),
     "copy-links": Option(shown_by="tests/e2e/test_share_results.py"),
@@ -524,4 +540,6 @@ COMMANDS["clone"] = Command("clone {ticket} .", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
     "current": Option(shown_by=RETENTION),
+    **{word: replace(option, base="clone {ticket} copy --at a --timeout 0")
+       for word, option in SELECTION.items()},
     "links": Option("all", "inside", "some", shown_by=SHARING)})

@@ -54,6 +54,10 @@ def cases(world):
         "config check": [Case(EVIL), Case("-", data=b"[node]\nrate = " + RAW)],
         "share": [Case(EVIL + "?")],
         "clone": [quiet(EVIL, EVIL)],
+        "push": [Case(EVIL + "?")],  # test_version_commands.py has hostile files and messages.
+        "pull": [Case(EVIL + "?")],
+        "log": [Case(EVIL + "?")],
+        "prune": [Case(EVIL + "?", "--keep", "1")],
         "reload": [quiet()],
         "completion": [Case(EVIL), quiet("bash")],
         "status": [Case()],
