@@ -5,6 +5,7 @@ what the reference says. Live shares and ordinary spaces keep their meaning besi
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -97,7 +98,7 @@ def older_commands(checks, place):
     """Two projects on one node have a path of the same name."""
     ada = Machine(place, "older")
     for project in ("p", "q"):
-        ada.write(f"{project}/images/secret", project)
+        ada.write(f"{project}/images/secret", project * 9000)
         ada.write(f"{project}/images/kept", project)
         ada.must("push", "images", cwd=project)
     node = str(ada.home.resolve() / "meshnode-data")
@@ -113,10 +114,12 @@ def older_commands(checks, place):
     checks.equal([sorted(ada.tree(f"{project}/images")) for project in "pq"],
                  [["kept", "secret"], ["kept"]], "erase")
     checks.that(not ada.run("doctor", "images", "--json", cwd="q").error(), "doctor")
-    ada.must("backup", "../backup", cwd="p")
+    ada.must("backup", "../backup", "--content", cwd="p")
     os.rename(node, ada.home / "lost")
     ada.must("restore", "../backup", cwd="p")
-    checks.equal(len(ada.must("log", "images", "--json", cwd="p").lines()), 1, "restore")
+    shutil.rmtree(ada.home / "p/images")
+    ada.must("pull", cwd="p")
+    checks.equal(ada.text("p/images/secret"), "p" * 9000, "restore")
     checks.equal(list(ada.home.glob("?/meshnode-data")), [], "no node is inside a project")
 
     ada.write("p/lab/a", "1")
