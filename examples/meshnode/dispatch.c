@@ -27,6 +27,7 @@
 #include "secret/unlock.h"
 #include "streams.h"
 #include "tier/setup.h"
+#include "workcopy/session.h"
 
 enum {
     DISPATCH_SLICE_MS = 250,               /* Time to wait for the writer lock in each attempt. */
@@ -372,9 +373,10 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
 void cli_audit_change(struct cli_context *ctx, const char *space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    const uint64_t begin_ms = monotonic_ms();
+    uint64_t begin_ms = monotonic_ms();
     meshsync_status status = MESHSYNC_OK;
     do {
+        begin_ms = msy_wc_node_is_borrowed(ctx->dir) ? monotonic_ms() : begin_ms;
         status = dispatch_attach(ctx, &error);
         status = status == MESHSYNC_OK ? status : dispatch_try_open(ctx, false, 0, &error);
     } while (status == MESHSYNC_E_STORE_LOCKED && monotonic_ms() - begin_ms < CLI_BUSY_MS_MAX);

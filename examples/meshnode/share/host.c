@@ -17,6 +17,7 @@
 #include "fs/kernel.h"
 #include "home_paths.h"
 #include "share/sharing.h"
+#include "workcopy/session.h"
 
 enum {
     HOST_RETRIES = 20,   /* For several clones at once, or an owner that is slow to exit. */
@@ -282,6 +283,14 @@ static int host_attempt(struct host *host)
     struct cli_context *ctx = &host->ctx;
     ctx->node = NULL;
     ctx->space = NULL;
+    while (msy_wc_node_is_borrowed(ctx->dir)) {
+        host->sharing->progress.action = "waiting";
+        (void)progress_report(
+            &host->sharing->progress,
+            &(meshsync_content_progress){.reason = "a push or pull is using the node"});
+        (void)poll(NULL, 0, SHARING_POLL_MS);
+    }
+    progress_clear(&host->sharing->progress);
     /* An owner that is starting or exiting refuses at once. A frozen one is not asked again. */
     const uint64_t begin_ms = monotonic_ms();
     const meshsync_status status = cli_try_owner(ctx, &host->sharing->error);
