@@ -16,8 +16,8 @@ struct lookup_copy {
 };
 
 struct lookup_search {
-    struct msy_wc_lookup found;
-    char *node;
+    struct msy_wc_lookup *found;
+    char node[PATH_MAX];
     meshsync_error *error;
     meshsync_status status;
 };
@@ -75,25 +75,25 @@ static int lookup_visit(void *user, int dir_fd, const char *name)
     char pin[NAME_MAX + sizeof MSY_WC_PIN_SUFFIX];
     (void)dir_fd;
     (void)snprintf(pin, sizeof pin, "%s" MSY_WC_PIN_SUFFIX, name);
-    if (msy_wc_lookup(pin, NULL, &search->found, NULL) != MESHSYNC_OK) {
+    if (msy_wc_lookup(pin, NULL, search->found, NULL) != MESHSYNC_OK) {
         return 0;
     }
     if (search->status == MESHSYNC_E_NOT_FOUND) {
-        memcpy(search->node, search->found.node, PATH_MAX);
+        memcpy(search->node, search->found->node, PATH_MAX);
         search->status = MESHSYNC_OK;
-    } else if (strcmp(search->node, search->found.node) != 0) {
+    } else if (strcmp(search->node, search->found->node) != 0) {
         search->status = msy_fail(search->error, MESHSYNC_E_INVALID,
                                   "the paths here use different nodes, such as %.80s and %.80s",
-                                  search->node, search->found.node);
+                                  search->node, search->found->node);
     }
     return 0;
 }
 
-meshsync_status msy_wc_lookup_here(char node[PATH_MAX], meshsync_error *error)
+meshsync_status msy_wc_lookup_here(struct msy_wc_lookup *found, meshsync_error *error)
 {
-    struct lookup_search search = {.node = node, .error = error, .status = MESHSYNC_E_NOT_FOUND};
-    node[0] = '\0';
+    struct lookup_search search = {.found = found, .error = error, .status = MESHSYNC_E_NOT_FOUND};
     /* Records that cannot be read name no node. */
     (void)msy_fs_each(AT_FDCWD, MSY_WC_WORK_NAME, lookup_visit, &search);
+    memcpy(found->node, search.node, sizeof found->node);
     return search.status;
 }

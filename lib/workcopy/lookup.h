@@ -16,8 +16,8 @@ struct msy_wc_lookup {
  * node that a first push would use, or "". `given` is the user's choice of a node, or NULL. */
 meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc_lookup *found,
                               meshsync_error *error);
-/* Gets the node of the working copies in the current directory. Returns E_NOT_FOUND if they have
- * none, and E_INVALID if they have several. */
-meshsync_status msy_wc_lookup_here(char node[PATH_MAX], meshsync_error *error);
+/* Sets found->node to the node of the working copies in the current directory. Returns E_NOT_FOUND
+ * if there are none, and E_INVALID if they use several nodes. */
+meshsync_status msy_wc_lookup_here(struct msy_wc_lookup *found, meshsync_error *error);
 
 #endif

@@ -61,7 +61,8 @@ def reports(checks, place):
     ada.write("outside", "x")
     (ada.home / "d/link").symlink_to("../outside")
     fails(checks, ada.run("push", "d", "--detach"), 2, "--copy-links")
-    checks.equal(report("push", "d", "--detach", "--copy-links")["latest"], second["version"], "main")
+    checks.equal(report("push", "d", "--detach", "--copy-links")["latest"], second["version"],
+                 "--detach leaves main alone")
     fails(checks, ada.run("status", "other"), 2, "push")
     checks.that("push" in [line["command"] for line in ada.must("audit", "log", "--json").lines()],
                 "a push is audited")
@@ -106,8 +107,8 @@ def older_commands(checks, place):
     checks.equal([ada.must("get", "images", "files", "kept", "--file", "-", cwd=project).out
                   for project in "pq"], ["p", "q"], "each project means its own path")
     ada.must("tag", "q/images", "prod", "--as", "main")
-    checks.equal([ada.must("log", "images", "--json", cwd=project).one()["tags"] for project in "pq"],
-                 [[], ["prod"]], "tag")
+    checks.equal([ada.must("log", "images", "--json", cwd=project).one()["tags"]
+                  for project in "pq"], [[], ["prod"]], "tag")
     ada.must("erase", "images", "files", "secret", cwd="q")
     checks.that(ada.run("pull", cwd="q").code > 0, "an erased file is missed")
     ada.must("pull", "--allow-erased")

@@ -74,7 +74,8 @@ class Month:
         self.people = {name: self.machine(name) for name in self.known}
         for name, machine in self.people.items():
             machine.write("new.jpg", self.random.randbytes(300_000))
-            self.must(machine, f"git init --bare {self.origin} && git clone {self.origin} repo", ".")
+            self.must(machine, f"git init --bare {self.origin} && git clone {self.origin} repo",
+                      ".")
             if name == "ada":
                 machine.write("repo/build_images.py", BUILD_IMAGES)
                 self.must(machine, "git add . && git commit -m Start && git push && "
@@ -125,7 +126,7 @@ class Month:
                     for side in [mine if theirs.get(name) == base.get(name) else theirs]
                     if name in side}
         self.known[who] = self.ancestors[version]
-        self.checks.equal(ids(self.people[who].text("repo/images.mesh")), [version], f"{words}: pin")
+        self.checks.equal(ids(self.people[who].text("repo/images.mesh")), [version], "the pin")
         prefix = (value(words, "--only") or "").removesuffix("**")
         return {name: item for name, item in theirs.items() if name.startswith(prefix)}
 
@@ -148,7 +149,8 @@ class Month:
         if shown:
             self.checks.equal(answer.out, shown, line)
         if words[1] != "access":
-            self.checks.that(not re.search(r"warning|\bspace\b|collection", answer.out + answer.err),
+            said = answer.out + answer.err
+            self.checks.that(not re.search(r"warning|\bspace\b|collection", said),
                              f"{line} speaks of paths and versions", answer)
         if code == 0 and words[1] == "push":
             self.pushed(who, words, wanted)

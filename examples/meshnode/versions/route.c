@@ -51,15 +51,15 @@ static meshsync_status route_default(struct cli_context *ctx, meshsync_error *er
 {
     const cli_handler handler = ctx->command->handler;
     const char *given = route_given(ctx);
-    char node[PATH_MAX];
+    struct msy_wc_lookup found;
     ctx->dir = given != NULL ? given : "./" SHARING_NODE_NAME;
     if (given != NULL || handler == cmd_share || handler == cmd_clone ||
         !cli_accepts(ctx->command, CLI_OPT_SECRET_FILE) || access(ctx->dir, F_OK) == 0) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_wc_lookup_here(node, error);
+    const meshsync_status status = msy_wc_lookup_here(&found, error);
     if (status == MESHSYNC_OK) {
-        route_use(ctx, node);
+        route_use(ctx, found.node);
     }
     return status == MESHSYNC_E_NOT_FOUND || cli_given(&ctx->args, CLI_OPT_CONFIG) ? MESHSYNC_OK
                                                                                    : status;
