@@ -303,6 +303,7 @@ TEST_SUPPORT := \
     tests/fault/api_cases_rules.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \
+    tests/fault/api_cases_workcopy.c \
     tests/fault/api_fixture.c \
     tests/fault/damage.c \
     tests/fault/disk_rebuild.c \

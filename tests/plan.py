@@ -162,6 +162,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_find_random", "python/test_text_merges", "python/test_text_conflicts",
+        "python/test_versions_model", "python/test_push_cases",
         "e2e/test_late_rights", "e2e/test_released_stores", "e2e/test_session_refusals",
         "e2e/test_pinned_tags", "e2e/test_streams", "e2e/test_times", "fault/test_shrink",
         "history/test_history", "unit/api/test_store_full", "unit/files/test_peers",
@@ -848,8 +849,9 @@ def beyond_check(make):
                    targets=plain("meshnode", "drivers", "python")),
             *tests("plain", ["fault/test_alloc_api"], MESHSYNC_FIRST=2),  # ASan has the sweep.
             # Seeds that the check has not reached.
-            *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60")
-              if job.name.endswith("test_key_histories")),
+            *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60",
+                                          MESHSYNC_VERSION_SEEDS="1:16")
+              if job.name.endswith(("test_key_histories", "test_versions_model"))),
             *tests("plain", DEEP, label="more", effort=2, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
             *asan_tests(without(programs(), ASAN_LONG), 0.15),

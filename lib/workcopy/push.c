@@ -157,6 +157,26 @@ static meshsync_status push_advance_base(struct msy_wc_call *call)
     return push_save_record(call);
 }
 
+static meshsync_status push_restock(void *user)
+{
+    struct msy_wc_push *push = user;
+    struct msy_wc_call *call = push->call;
+    const size_t notes_count = call->report->notes_count;
+    msy_wc_edits_fini(&push->edits);
+    msy_wc_listing_fini(&push->files);
+    push->trusts_base = false;
+    meshsync_status status = msy_wc_listing_load(call, &push->base.ref, &push->edits.base);
+    status = status == MESHSYNC_OK ? msy_wc_edits_find(call, &push->edits) : status;
+    call->report->notes_count = notes_count;
+    return status == MESHSYNC_OK ? msy_wc_push_store(push) : status;
+}
+
+static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
+{
+    const struct msy_wc_delivery delivery = {&push->base, is_required, push_restock, push};
+    return msy_wc_deliver(push->call, &delivery);
+}
+
 /* Delivers the base, and pins it. */
 static meshsync_status push_finish(struct msy_wc_push *push)
 {
@@ -164,9 +184,9 @@ static meshsync_status push_finish(struct msy_wc_push *push)
     struct msy_wc_state *state = &call->record.state;
     const struct msy_wc_ref pinned = call->pin.version;
     const bool is_keeper = msy_wc_is_keeper(call);
-    meshsync_status status = msy_wc_deliver(call, &push->base,
-                                            !is_keeper && state->pushing.name[0] != '\0' &&
-                                                !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE));
+    meshsync_status status =
+        push_deliver(push, !is_keeper && state->pushing.name[0] != '\0' &&
+                               !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE));
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -205,11 +225,6 @@ static meshsync_status push_find_base(struct msy_wc_push *push)
         status = MESHSYNC_OK;
     }
     push->trusts_base = !msy_wc_is_keeper(call);
-    /* A prune may have freed bytes that an undelivered version took over from its parent. */
-    if (state->pushing.name[0] != '\0' && push->base.parents_count > 0) {
-        push->trusts_base &=
-            msy_wc_version_resolve(call, push->base.parents[0], &push->parent) == MESHSYNC_OK;
-    }
     return status == MESHSYNC_OK ? msy_wc_heads_get(call, &push->heads) : status;
 }
 
@@ -257,7 +272,7 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
     if (state->pushing.name[0] != '\0') {
         (void)push_finish(push);
     } else if (push->heads.count > 1 && msy_wc_is_head(&push->heads, push->base.ref.name)) {
-        (void)msy_wc_deliver(call, &push->base, false);
+        (void)push_deliver(push, false);
     }
     if (push->heads.count > 1) {
         return msy_wc_refuse_heads(call, &push->heads);

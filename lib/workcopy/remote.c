@@ -283,7 +283,7 @@ static bool remote_has_contents(const struct msy_wc_call *call)
 }
 
 static meshsync_status remote_await_member(struct msy_wc_call *call,
-                                           const struct msy_wc_version *version, bool insists)
+                                           const struct msy_wc_delivery *delivery)
 {
     const meshsync_content_options options = {.size = sizeof options,
                                               .progress = msy_wc_forward_progress,
@@ -292,14 +292,23 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
                                               .collection = MSY_WC_FILES};
     meshsync_token token;
     meshsync_status status = remote_await_changes(call);
-    if (status == MESHSYNC_OK && !insists && remote_has_contents(call) &&
+    if (status == MESHSYNC_OK && !delivery->is_required && remote_has_contents(call) &&
         !remote_has_keeper(call)) {
         return MESHSYNC_E_TIMEOUT;
     }
-    const bool has_token = meshsync_token_parse(version->token, &token, NULL) == MESHSYNC_OK;
-    return status == MESHSYNC_OK ? meshsync_content_wait(call->space, has_token ? &token : NULL, 1,
-                                                         &options, call->error)
-                                 : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_token *at =
+        meshsync_token_parse(delivery->version->token, &token, NULL) == MESHSYNC_OK ? &token : NULL;
+    status = meshsync_content_wait(call->space, at, 1, &options, call->error);
+    /* A prune or a restore may have taken bytes from the member that only the working copy has. */
+    if (status == MESHSYNC_E_TIMEOUT && !msy_wc_is_keeper(call) && remote_has_keeper(call) &&
+        (status = delivery->restock(delivery->user)) == MESHSYNC_OK) {
+        msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
+        status = meshsync_content_wait(call->space, at, 1, &options, call->error);
+    }
+    return status;
 }
 
 static meshsync_status remote_await_relay(struct msy_wc_call *call)
@@ -324,8 +333,7 @@ static meshsync_status remote_await_relay(struct msy_wc_call *call)
     return status;
 }
 
-meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_version *version,
-                               bool is_required)
+meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_delivery *delivery)
 {
     const char *holder = "the relay";
     meshsync_status status = MESHSYNC_E_TIMEOUT;
@@ -335,7 +343,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_ver
         status = remote_await_relay(call);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
             holder = "another machine";
-            status = remote_await_member(call, version, is_required);
+            status = remote_await_member(call, delivery);
         }
     }
     call->report->copies = status == MESHSYNC_OK;
@@ -346,7 +354,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_ver
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
         return status;
     }
-    if (!is_required) {
+    if (!delivery->is_required) {
         msy_wc_note(
             call, "the version is held only on this machine%s",
             call->report->created != 0 || remote_is_alone(call) ? "" : ", as far as it can tell");
@@ -358,7 +366,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_ver
     return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
                     "version %s of %s is held only on this machine, so the pin is unchanged; push "
                     "again when a machine that shares the path is reachable",
-                    version->ref.name, call->shown);
+                    delivery->version->ref.name, call->shown);
 }
 
 void msy_wc_announce(struct msy_wc_call *call)

@@ -11,10 +11,15 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call);
 /* Connects, and waits until this node has what the reachable members have. If none is reachable,
  * it soon returns OK, and call->has_synced stays false. Returns E_REFUSED after a revocation. */
 meshsync_status msy_wc_sync(struct msy_wc_call *call);
-/* Hands a version to another place, and reports where it is held. If no place takes it, that is
- * E_TIMEOUT only if `is_required`. */
-meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_version *version,
-                               bool is_required);
+struct msy_wc_delivery {
+    const struct msy_wc_version *version;
+    bool is_required; /* It is E_TIMEOUT if no place takes the version. */
+    /* Stores the files that the node has left to a member, which turns out to lack some. */
+    meshsync_status (*restock)(void *user);
+    void *user;
+};
+/* Hands a version to another place, and reports where it is held. */
+meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_delivery *delivery);
 /* True if this node keeps the bytes of all versions, which a clone does not. */
 bool msy_wc_is_keeper(const struct msy_wc_call *call);
 /* Puts the addresses on which the node listens, or last did, first in call->pin. */

@@ -72,7 +72,10 @@ task_set_layout:json cache_expiries:key cache_select:columns
 query_open:options query_close:view query_purge:view query_find:query query_nearest:query
 quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
 branch_next:related cold_flush:options
-""".split()
+workcopy_pull:path workcopy_clone:path workcopy_diff:before workcopy_diff:after
+""".split() + [f"workcopy_{name}:{parameter}" for parameter in ("options", "report")
+               for name in ("push", "pull", "clone", "status", "log", "diff", "prune", "locate",
+                            "space_log", "space_diff", "report_free")]
 
 
 class Bytes(ctypes.Structure):

@@ -958,6 +958,11 @@ const struct api_case api_cases[] = {
      "meshsync_folder_publish meshsync_folder_at meshsync_folder_get_info meshsync_file_key "
      "meshsync_file_path meshsync_folder_verify meshsync_folder_stall_at",
      case_folder},
+    {"meshsync_workcopy_push meshsync_workcopy_report_free", case_push},
+    {"meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "
+     "meshsync_workcopy_log meshsync_workcopy_diff meshsync_workcopy_prune "
+     "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff",
+     case_pushed},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "
      "meshsync_mailbox_repair",

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The cases of the public functions for push and pull. */
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <meshsync/workcopy.h>
+
+#include "fault/api_cases.h"
+
+#define AND_THEN(call) (status = status == MESHSYNC_OK ? (call) : status)
+
+meshsync_status case_push(struct api_world *world)
+{
+    const meshsync_workcopy_options options = {.size = sizeof options, .node = world->nodes[0]};
+    meshsync_workcopy_report *report = NULL;
+    char path[API_PATH_BYTES_MAX];
+    api_join(path, world->folder, "pushed");
+    world->number++;
+    case_pause(world, true);
+    const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    assert_int_equal(write(fd, &world->number, sizeof world->number), sizeof world->number);
+    assert_int_equal(close(fd), 0);
+    case_pause(world, false);
+    const meshsync_status status = meshsync_workcopy_push(path, &options, &report, &world->error);
+    assert_true(status != MESHSYNC_OK ||
+                (report->created == 1 && strcmp(report->pinned, report->version) == 0));
+    meshsync_workcopy_report_free(report);
+    return status;
+}
+
+meshsync_status case_pushed(struct api_world *world)
+{
+    meshsync_workcopy_options options = {.size = sizeof options, .node = world->nodes[0]};
+    meshsync_workcopy_report *report = NULL;
+    meshsync_error *error = &world->error;
+    meshsync_space *space = NULL;
+    char path[API_PATH_BYTES_MAX];
+    api_join(path, world->folder, "pushed");
+    assert_int_not_equal(meshsync_workcopy_clone("no ticket", path, &options, NULL, NULL),
+                         MESHSYNC_OK);
+    meshsync_status status = meshsync_workcopy_locate(path, &options, &report, error);
+    AND_THEN(meshsync_space_find(options.node, report->space, &space, error));
+    meshsync_workcopy_report_free(report);
+    AND_THEN(meshsync_workcopy_pull(path, &options, NULL, error));
+    AND_THEN(meshsync_workcopy_prune(path, 1, &options, NULL, error));
+    AND_THEN(meshsync_workcopy_status(path, &options, NULL, error));
+    AND_THEN(meshsync_workcopy_log(path, &options, NULL, error));
+    AND_THEN(meshsync_workcopy_diff(path, "main", NULL, &options, NULL, error));
+    AND_THEN(meshsync_workcopy_space_log(space, NULL, error));
+    return AND_THEN(meshsync_workcopy_space_diff(space, "", "main", NULL, error));
+}
