@@ -27,13 +27,11 @@ static meshsync_node *remote_node(const struct msy_wc_call *call)
     return msy_check_node(call->node, &node, NULL) == MESHSYNC_OK ? node : NULL;
 }
 
-/* Returns STOPPED if there is no relay. */
+/* Returns -1 if there is no relay. */
 static int32_t remote_relay_state(const struct msy_wc_call *call)
 {
     meshsync_space_relay relay = {.size = sizeof relay};
-    return meshsync_space_relay_get(call->space, &relay, NULL) == MESHSYNC_OK
-               ? relay.state
-               : MESHSYNC_SPACE_RELAY_STOPPED;
+    return meshsync_space_relay_get(call->space, &relay, NULL) == MESHSYNC_OK ? relay.state : -1;
 }
 
 static bool remote_has_peer(const struct msy_wc_call *call)
@@ -123,7 +121,7 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call)
 /* ---- Receiving ---- */
 
 struct remote_survey {
-    bool is_synced, is_fetching, is_greeting, is_dialling;
+    bool is_synced, is_fetching, is_greeting, is_dialling, is_connected;
 };
 
 static void remote_survey_links(const struct msy_wc_call *call, struct remote_survey *survey)
@@ -131,6 +129,7 @@ static void remote_survey_links(const struct msy_wc_call *call, struct remote_su
     meshsync_peer_info link = {.size = sizeof link};
     uint32_t count = 0;
     for (; meshsync_peer_at(call->node, count, &link) == MESHSYNC_OK; count++) {
+        survey->is_connected |= link.state >= MESHSYNC_PEER_SYNCING;
         survey->is_dialling |= link.state <= MESHSYNC_PEER_DIALING && link.last_heard_ms == 0 &&
                                link.last_error == MESHSYNC_OK;
         survey->is_greeting |=
@@ -162,13 +161,28 @@ static struct remote_survey remote_survey(const struct msy_wc_call *call)
     const int32_t relay = remote_relay_state(call);
     survey.is_synced |= relay == MESHSYNC_SPACE_RELAY_LIVE || relay == MESHSYNC_SPACE_RELAY_FULL;
     survey.is_greeting |= relay == MESHSYNC_SPACE_RELAY_CONNECTING;
+    survey.is_dialling |= relay == MESHSYNC_SPACE_RELAY_STOPPED;
+    /* A newcomer is refused until a member has admitted it. */
+    if (gap.has_data == 0) {
+        survey.is_greeting |=
+            survey.is_connected || survey.is_synced || relay == MESHSYNC_SPACE_RELAY_WAITING;
+        survey.is_synced = false;
+    }
     return survey;
 }
 
-static meshsync_status remote_check_access(struct msy_wc_call *call)
+static meshsync_status remote_check_access(struct msy_wc_call *call, bool is_late)
 {
     meshsync_refusal refusal = {.size = sizeof refusal};
     const meshsync_status status = meshsync_space_refusal(call->space, &refusal, call->error);
+    if (status == MESHSYNC_OK && is_late && refusal.reason > MESHSYNC_REFUSAL_NOT_SYNCED) {
+        return msy_fail(call->error, MESHSYNC_E_TIMEOUT, "%s", refusal.message);
+    }
+    if (is_late && remote_relay_state(call) == MESHSYNC_SPACE_RELAY_WAITING) {
+        return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
+                        "the relay has this machine's request to join; repeat this after a member "
+                        "has pushed, pulled or shared the path");
+    }
     if (status != MESHSYNC_OK || refusal.reason < MESHSYNC_REFUSAL_TICKET_USED_UP) {
         return status;
     }
@@ -213,9 +227,11 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
              waited_ms < (survey.is_synced ? REMOTE_FURTHER_MS : REMOTE_DIAL_MS));
         call->has_synced = survey.is_synced && !survey.is_fetching;
         if (!waits || remote_is_late(call, &deadline)) {
-            return remote_check_access(call);
+            return remote_check_access(call, waits);
         }
-        status = msy_wc_pause(call, REMOTE_POLL_MS);
+        /* The node remembers an earlier refusal until a member has answered again. */
+        status = waited_ms > REMOTE_REPORT_MS ? remote_check_access(call, false) : status;
+        status = status == MESHSYNC_OK ? msy_wc_pause(call, REMOTE_POLL_MS) : status;
     }
     return status;
 }

@@ -7,6 +7,7 @@ import os
 import shutil
 import struct
 import tarfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -76,7 +77,7 @@ def test_what_a_version_leaves_out():
     kept = {".meshignore": b"*.tmp\n", "/".join(["n" * 200] * 3): BIG}
     write("d", **kept, **{"cache/x.tmp": b"", "sub/.git/config": b""})
     os.mkfifo("d/pipe")
-    ms.open("d/node", start=False).close()
+    ms.open("d/node").close()
     assert "pipe" in ms.push("d").notes[0]
     assert pulled("main") == kept and len(os.listdir("fresh")) == 2
 
@@ -105,15 +106,12 @@ def test_the_listing_hash_is_the_documented_one():
     assert chain.hex() in Path("d.mesh").read_text()
 
 
-def at_phase(phase, action):
-    """Return a progress function that runs `action` once."""
-    pending = [action]
-    return lambda progress: pending and phase(progress) and pending.pop()() and None
-
-
 def test_a_changing_file_fails_the_push():
     write("d", a=BIG, b=BIG)
-    change = at_phase(lambda now: now.total_files, lambda: write("d", b=BIG * 2))
+
+    def change(_):
+        write("d", b=Path("d/b").read_bytes() + b"+")
+        time.sleep(0.12)  # The next report is then due.
     with pytest.raises(ms.Error, match="b changed"):
         ms.push("d", progress=change)
     assert not Path("d.mesh").exists()
@@ -124,7 +122,10 @@ def test_a_changing_file_fails_the_push():
 def test_a_push_that_is_overtaken_becomes_a_second_head(owner):
     write("d", b=b"owner", c=BIG * 2)
     write("copy", b=b"clone", e=BIG * 3)
-    overtake = at_phase(lambda now: now.phase == "recording", lambda: ms.push("copy"))
+
+    def overtake(now):
+        if now.phase == "recording" and ms.status("copy").files:
+            ms.push("copy")
     report = ms.push("d", node=owner, progress=overtake)
     theirs = ms.status("copy").version
     assert report.heads == 2 and theirs in report.notes[-1]
@@ -147,8 +148,8 @@ def test_a_clone_pins_only_what_is_delivered(owner):
     with pytest.raises(ms.Timeout, match="only on this machine") as late:
         ms.push("copy", tag="v2", timeout=1)
     assert Path("copy.mesh").read_text() == pin
-    with ms.open("owner", listen="127.0.0.1:0") as node:
-        report = ms.push("copy", tag="v2", peers=node.address)
+    with ms.open("owner") as node:
+        report = ms.push("copy", tag="v2", peers=node.listen("127.0.0.1:0"))
         assert (report.pinned, report.copies) == (late.value.reports[0].version, 1)
     assert pulled("v2", "owner") == tree("copy")
 
@@ -180,7 +181,7 @@ def test_readers_and_revoked_members_cannot_push(owner):
         ms.push("read")
     write("copy", b=b"before")
     kept = ms.push("copy").version
-    with ms.open("clone", start=False) as clone:
+    with ms.open("clone", network=False) as clone:
         space.revoke(clone.id)
     with pytest.raises(ms.Refused, match="revoked"):
         ms.push("copy")
@@ -193,9 +194,8 @@ def test_a_relay_holds_the_version():
     with ms.open("relay", listen="127.0.0.1:0") as relay:
         with ms.open("meshnode-data") as node:
             node.space("d").add_relay(relay.create_mailbox("box"))
-            ticket = node.space("d").invite(role="member")
+            ms.clone(node.space("d").invite(role="member"), "copy", node="clone")
         assert "relay" in ms.push("d").notes[0]
-        ms.clone(ticket, "copy", node="clone")
         write("copy", b=BIG * 2)
         assert ms.push("copy").copies == 1
         assert pulled("main") == {"a": BIG, "b": BIG * 2}
@@ -240,7 +240,7 @@ def test_kept_versions():
     """Release 0.5 pushed v1, a version that it pruned, a common base, a branch and two heads."""
     with tarfile.open(Path(__file__).parents[3] / "tests/vectors/versions-1.tar.xz") as archive:
         archive.extractall(**{"filter": "tar"} if hasattr(tarfile, "tar_filter") else {})
-    with ms.open("node", start=False) as node:
+    with ms.open("node", network=False) as node:
         log = ms.log("d", node=node).versions
         assert [(one.message, one.tags, one.is_head, one.is_detached) for one in log] == [
             ("ours", (), True, False), ("theirs", (), True, False), ("branch", (), False, True),

@@ -100,7 +100,7 @@ class World:
         """Only a push waits until the owner has a clone's versions, so this waits for it."""
         if member.known - self.owner.known:
             with ms.open(member.node) as node:
-                space = node.spaces()[0]
+                space = node.space(node.spaces()[0])
                 space.wait(peers=1, timeout=60)
                 self.space.files("files").wait(timeout=60)
             self.owner.known |= member.known
@@ -196,7 +196,7 @@ class World:
             return
         if not member.backup:
             member.backup = self.root / f"backup{self.rng.getrandbits(32)}", set(member.known)
-            with ms.open(member.node, start=False) as node:
+            with ms.open(member.node, network=False) as node:
                 node.backup(member.backup[0], content=True)
             return
         self.connect(member)
