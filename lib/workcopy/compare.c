@@ -80,6 +80,10 @@ static void compare_advise(const struct comparison *comparison, bool is_detached
     } else if (latest[0] != '\0' && strcmp(latest, state->base.name) != 0 && !is_detached) {
         msy_wc_note(call, "a newer version exists, %s; pull with --at main to get it", latest);
     }
+    if (call->space != NULL && msy_wc_has_backlog(call) && !msy_wc_is_keeper(call)) {
+        msy_wc_note(call,
+                    "the last pushed version may be only on this machine; a push delivers it");
+    }
     if (state->merged[0][0] == '\0') {
         msy_wc_note_heads(call, &comparison->heads);
     }

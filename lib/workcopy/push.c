@@ -173,7 +173,8 @@ static meshsync_status push_restock(void *user)
 
 static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
 {
-    const struct msy_wc_delivery delivery = {&push->base, is_required, push_restock, push};
+    const struct msy_wc_delivery delivery = {&push->base, is_required, push->has_backlog,
+                                             push_restock, push};
     return msy_wc_deliver(push->call, &delivery);
 }
 
@@ -224,6 +225,7 @@ static meshsync_status push_find_base(struct msy_wc_push *push)
         push->base = (struct msy_wc_version){.is_pruned = true};
         status = MESHSYNC_OK;
     }
+    push->has_backlog = msy_wc_has_backlog(call);
     push->trusts_base = !msy_wc_is_keeper(call);
     return status == MESHSYNC_OK ? msy_wc_heads_get(call, &push->heads) : status;
 }
@@ -271,7 +273,7 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
     /* The other members need this side's version too, so that any of them can merge. */
     if (state->pushing.name[0] != '\0') {
         (void)push_finish(push);
-    } else if (push->heads.count > 1 && msy_wc_is_head(&push->heads, push->base.ref.name)) {
+    } else if (push->has_backlog && !push->base.is_pruned) {
         (void)push_deliver(push, false);
     }
     if (push->heads.count > 1) {
@@ -430,8 +432,12 @@ static meshsync_status push_record(struct msy_wc_push *push)
     status = status == MESHSYNC_OK ? msy_wc_listing_save(call, &push->files, ref->hash) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_commit(push) : status;
     if (status == MESHSYNC_OK) {
+        const int mark = openat(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME,
+                                O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
+        msy_fs_close(mark);
         call->record.state.pushing = *ref;
-        status = push_save_record(call);
+        status = mark >= 0 ? push_save_record(call)
+                           : msy_fs_fail(call->shown, errno, "recording the push", call->error);
     }
     status = status == MESHSYNC_OK ? msy_wc_push_publish(push) : status;
     call->report->created = status == MESHSYNC_OK;

@@ -13,7 +13,8 @@ struct msy_wc_push {
     struct msy_wc_version version, parent;
     struct msy_wc_edits edits;
     struct msy_wc_listing files; /* Those of the new version, with whole roots and inline data. */
-    bool trusts_base;            /* Another machine keeps the bytes of the base. */
+    bool has_backlog;
+    bool trusts_base; /* Another machine keeps the bytes of the base. */
 };
 
 /* Turns edits.files into `files`, and makes their bytes durable. */

@@ -2,11 +2,14 @@
 /* Dials the members of a path, and waits for their versions and for their copies. */
 #include "workcopy/remote.h"
 
+#include <unistd.h>
+
 #include <meshsync/catch_up.h>
 #include <meshsync/space_relay.h>
 
 #include "api/check_arguments.h"
 #include "base/deadline.h"
+#include "fs/kernel.h"
 #include "net/net.h"
 #include "node/node_status.h"
 #include "system/clock.h"
@@ -238,6 +241,11 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
 
 /* ---- Sending ---- */
 
+bool msy_wc_has_backlog(const struct msy_wc_call *call)
+{
+    return msy_fs_access(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME, F_OK) == 0;
+}
+
 bool msy_wc_is_keeper(const struct msy_wc_call *call)
 {
     meshsync_content_rule rule = {.size = sizeof rule};
@@ -301,11 +309,11 @@ static bool remote_has_contents(const struct msy_wc_call *call)
 static meshsync_status remote_await_member(struct msy_wc_call *call,
                                            const struct msy_wc_delivery *delivery)
 {
-    const meshsync_content_options options = {.size = sizeof options,
-                                              .progress = msy_wc_forward_progress,
-                                              .user = call,
-                                              .stall_ms = call->options.timeout_ms,
-                                              .collection = MSY_WC_FILES};
+    meshsync_content_options options = {.size = sizeof options,
+                                        .progress = msy_wc_forward_progress,
+                                        .user = call,
+                                        .stall_ms = call->options.timeout_ms,
+                                        .collection = MSY_WC_FILES};
     meshsync_token token;
     meshsync_status status = remote_await_changes(call);
     if (status == MESHSYNC_OK && !delivery->is_required && remote_has_contents(call) &&
@@ -323,6 +331,12 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
         (status = delivery->restock(delivery->user)) == MESHSYNC_OK) {
         msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
         status = meshsync_content_wait(call->space, at, 1, &options, call->error);
+    }
+    options.collection = NULL; /* This wait covers all tags, so its cost grows with them. */
+    if (status == MESHSYNC_OK && delivery->has_backlog &&
+        meshsync_content_wait(call->space, at, 1, &options, call->error) != MESHSYNC_OK) {
+        msy_wc_note(call, "some files of earlier versions are on no other machine");
+        return remote_has_peer(call) ? msy_wc_tick(call) : call->error->status;
     }
     return status;
 }
@@ -364,6 +378,7 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
     }
     call->report->copies = status == MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
+        (void)unlinkat(call->record.dir_fd, MSY_WC_UNDELIVERED_NAME, 0);
         msy_wc_note(call, "the version is held by %s%s",
                     msy_wc_is_keeper(call) ? "this machine and by " : "", holder);
     }

@@ -11,9 +11,14 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call);
 /* Connects, and waits until this node has what the reachable members have. If none is reachable,
  * it soon returns OK, and call->has_synced stays false. Returns E_REFUSED after a revocation. */
 meshsync_status msy_wc_sync(struct msy_wc_call *call);
+/* An empty file in .meshwork/NAME, from the recording of a version until a delivery succeeds. */
+#define MSY_WC_UNDELIVERED_NAME "undelivered"
+bool msy_wc_has_backlog(const struct msy_wc_call *call);
+
 struct msy_wc_delivery {
     const struct msy_wc_version *version;
     bool is_required; /* It is E_TIMEOUT if no place takes the version. */
+    bool has_backlog; /* Earlier versions may be undelivered too. */
     /* Stores the files that the node has left to a member, which turns out to lack some. */
     meshsync_status (*restock)(void *user);
     void *user;

@@ -154,6 +154,16 @@ def test_a_clone_pins_only_what_is_delivered(owner):
     assert pulled("v2", "owner") == tree("copy")
 
 
+def test_a_push_delivers_earlier_offline_versions(owner):
+    large = os.urandom(20_000_000)
+    write("copy", b=large)
+    earlier = ms.push("copy", offline=True).version
+    assert "only on this machine" in ms.status("copy").notes[0]
+    write("copy", b=b"small")
+    ms.push("copy")
+    assert not ms.status("copy").notes and pulled(earlier, owner) == {"a": BIG, "b": large}
+
+
 def test_a_clone_supplies_bytes_that_a_prune_has_freed(owner):
     write("copy", b=b"offline")
     mine = ms.push("copy", offline=True, detach=True).version

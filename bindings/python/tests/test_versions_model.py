@@ -102,7 +102,7 @@ class World:
             with ms.open(member.node) as node:
                 space = node.space(node.spaces()[0])
                 space.wait(peers=1, timeout=60)
-                self.space.files("files").wait(timeout=60)
+                self.space.contents.wait(timeout=60)
             self.owner.known |= member.known
         member.known |= self.owner.known
 
