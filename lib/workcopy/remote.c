@@ -132,7 +132,7 @@ static void remote_survey_links(const struct msy_wc_call *call, struct remote_su
     meshsync_peer_info link = {.size = sizeof link};
     uint32_t count = 0;
     for (; meshsync_peer_at(call->node, count, &link) == MESHSYNC_OK; count++) {
-        survey->is_connected |= link.state >= MESHSYNC_PEER_SYNCING;
+        survey->is_connected |= link.state >= MESHSYNC_PEER_SYNCING || link.bytes_in > 0;
         survey->is_dialling |= link.state <= MESHSYNC_PEER_DIALING && link.last_heard_ms == 0 &&
                                link.last_error == MESHSYNC_OK;
         survey->is_greeting |=
@@ -219,9 +219,14 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
     meshsync_status status = msy_wc_connect(call);
     struct msy_deadline deadline = remote_deadline(call);
     const uint64_t begin_ms = msy_clock_mono_ms();
+    const bool is_clone = call->is_online && !msy_wc_is_keeper(call);
+    bool was_connected = false;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     while (status == MESHSYNC_OK && call->is_online) {
-        const struct remote_survey survey = remote_survey(call);
+        struct remote_survey survey = remote_survey(call);
+        /* A session may open this space after others, or break and be dialled again. */
+        was_connected = was_connected || survey.is_connected;
+        survey.is_dialling |= is_clone && was_connected && !survey.is_synced;
         const uint64_t waited_ms = msy_clock_mono_ms() - begin_ms;
         const bool waits =
             survey.is_fetching ||
