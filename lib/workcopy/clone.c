@@ -15,6 +15,7 @@ enum { CLONE_PINS_BYTES_MAX = 16 << 20 };
 
 struct clone_arguments {
     const char *ticket, *path;
+    char *learned; /* Receives the default path if another command has locked it. */
 };
 
 struct clone {
@@ -24,6 +25,7 @@ struct clone {
     struct msy_wc_place place; /* These two serve the search for a pin. */
     struct msy_wc_pin pin;
     char path[PATH_MAX];
+    char *learned;
 };
 
 static bool clone_has_pin(struct clone *clone, const char *path, bool must_be_tracked)
@@ -40,13 +42,16 @@ static bool clone_has_pin(struct clone *clone, const char *path, bool must_be_tr
     return has;
 }
 
-/* Sets clone->path if this is the path itself, or if Git has brought its pin. */
+/* Sets clone->path if this is the path itself, if it is here, or if Git has brought its pin. */
 static meshsync_status clone_find_pin(struct clone *clone)
 {
     struct msy_buf paths;
     const bool is_in_git = getcwd(clone->path, PATH_MAX) != NULL && msy_git_is_around(clone->path);
     clone->path[0] = '\0';
-    if (clone_has_pin(clone, ".", false) || !is_in_git) {
+    const char *name = clone->ticket.name;
+    if (clone_has_pin(clone, ".", false) ||
+        (name[0] != '.' && strchr(name, '/') == NULL && clone_has_pin(clone, name, false)) ||
+        !is_in_git) {
         return MESHSYNC_OK;
     }
     msy_buf_init(&paths, clone->call->alloc, CLONE_PINS_BYTES_MAX);
@@ -186,6 +191,9 @@ static meshsync_status clone_work(struct clone *clone, const char *text)
     if (status == MESHSYNC_OK && !has_path) {
         (void)snprintf(clone->path, PATH_MAX, "%s" MSY_WC_PIN_SUFFIX, clone->manifest.name);
         status = clone_open_path(clone);
+        if (status == MESHSYNC_E_BUSY) {
+            memcpy(clone->learned, call->place.pin_name, sizeof call->place.pin_name);
+        }
     }
     return status == MESHSYNC_OK ? clone_pull(clone) : status;
 }
@@ -203,6 +211,7 @@ static meshsync_status clone_run(struct msy_wc_call *call, const void *arguments
         return msy_wc_no_memory(call);
     }
     clone->call = call;
+    clone->learned = given->learned;
     (void)snprintf(clone->path, PATH_MAX, "%s", given->path != NULL ? given->path : "");
     const meshsync_status status = clone_work(clone, given->ticket);
     msy_ticket_wipe(&clone->ticket);
@@ -215,5 +224,14 @@ meshsync_status meshsync_workcopy_clone(const char *ticket, const char *path,
                                         meshsync_workcopy_report **report, meshsync_error *error)
 {
     static const struct msy_wc_command command = {"clone", MSY_WC_PULL_TAKES, clone_run};
-    return msy_wc_run(&command, &(struct clone_arguments){ticket, path}, options, report, error);
+    char learned[NAME_MAX + 1] = "";
+    struct clone_arguments given = {ticket, path, learned};
+    const meshsync_status status = msy_wc_run(&command, &given, options, report, error);
+    if (learned[0] == '\0') {
+        return status;
+    }
+    /* That command may be waiting for the node, so the path's lock must come first. */
+    meshsync_workcopy_report_free(report != NULL ? *report : NULL);
+    given.path = learned;
+    return msy_wc_run(&command, &given, options, report, error);
 }
