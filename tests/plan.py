@@ -852,6 +852,11 @@ def beyond_check(make):
             *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60",
                                           MESHSYNC_VERSION_SEEDS="1:16")
               if job.name.endswith(("test_key_histories", "test_versions_model"))),
+            *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60")
+              if job.name.endswith("test_key_histories")),
+            *scripts("e2e", ["test_pull_faults"], label="more", arguments=["--all"]),
+            *scripts("e2e", ["test_pull"], label="more", arguments=["model"], PULL_ROUNDS=300,
+                     PULL_SEED=seed()),
             *tests("plain", DEEP, label="more", effort=2, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
             *asan_tests(without(programs(), ASAN_LONG), 0.15),

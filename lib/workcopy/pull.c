@@ -4,11 +4,13 @@
 
 #include <stdio.h>
 
+#include "system/clock.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
 #include "workcopy/update.h"
 
 enum { PULL_PINS_BYTES_MAX = 16 << 20 }; /* The paths of about 100,000 pins. */
+enum { PULL_RETRY_MS = 50 };
 
 struct pull {
     struct msy_wc_call *call;
@@ -19,10 +21,39 @@ struct pull {
     uint32_t sides_count;
 };
 
+static bool pull_lacks_pinned(struct msy_wc_call *call)
+{
+    struct msy_wc_version *version = msy_new(call->alloc, sizeof *version);
+    const char *id = call->pin.version.name;
+    const bool lacks = version != NULL && msy_wc_is_id(msy_key_name(id)) &&
+                       msy_wc_version_get(call, id, version) == MESHSYNC_E_NOT_FOUND;
+    msy_free(call->alloc, version, sizeof *version);
+    return lacks;
+}
+
+/* A job may start before the sharer listens, and a clone may have to await its admission. */
+static meshsync_status pull_await(struct msy_wc_call *call, struct msy_wc_manifest *manifest)
+{
+    const uint64_t until_ms = msy_clock_mono_ms() + call->options.timeout_ms;
+    const bool is_pinned = call->options.at == NULL && call->pin_error.status == MESHSYNC_OK;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        status = msy_wc_sync(call);
+        status = status == MESHSYNC_OK ? msy_wc_manifest_read(call, manifest) : status;
+        const bool lacks =
+            status == MESHSYNC_E_NOT_FOUND ||
+            (status == MESHSYNC_OK && is_pinned && !call->has_synced && pull_lacks_pinned(call));
+        if (!lacks || !call->is_online || msy_clock_mono_ms() >= until_ms) {
+            break;
+        }
+        status = msy_wc_pause(call, PULL_RETRY_MS);
+    }
+    return status;
+}
+
 meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manifest *manifest)
 {
-    meshsync_status status = msy_wc_sync(call);
-    status = status == MESHSYNC_OK ? msy_wc_manifest_read(call, manifest) : status;
+    const meshsync_status status = pull_await(call, manifest);
     if (status == MESHSYNC_E_NOT_FOUND && !call->has_synced) {
         return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
                         "cannot reach the sharer%s%.60s; check that 'meshnode share' runs and that "
@@ -101,7 +132,6 @@ static void pull_mention_others(struct pull *pull, const char *at)
     struct msy_wc_call *call = pull->call;
     const struct msy_wc_heads *heads = &pull->heads;
     const char *base = call->record.state.base.name;
-    meshsync_content_rule rule = {.size = sizeof rule};
     char ancestor[MSY_WC_ID_BYTES];
     if (heads->count > 1 && pull->sides_count == 0) {
         msy_wc_note(call, "%s and %s were pushed independently; --at main --merge combines them",
@@ -113,10 +143,8 @@ static void pull_mention_others(struct pull *pull, const char *at)
         msy_wc_note(call, "the newer version %s exists; pull with --at main to get and pin it",
                     heads->main);
     }
-    /* A node without rules keeps all files, and so is where the others push to. */
     if (at != NULL && strcmp(at, MSY_WC_MAIN) == 0 && !call->has_synced &&
-        !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) &&
-        meshsync_content_rule_at(call->space, 0, &rule, NULL) == MESHSYNC_OK) {
+        !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) && !msy_wc_is_keeper(call)) {
         msy_wc_note(call, "no other machine has answered, so a newer version may exist");
     }
 }
@@ -148,11 +176,29 @@ meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_man
     return status;
 }
 
+/* A mistyped path must not get a record. */
+static bool pull_is_known(struct msy_wc_call *call, const char *path)
+{
+    struct msy_wc_place *place = &call->place;
+    char record[NAME_MAX + sizeof MSY_WC_WORK_NAME "/"];
+    struct stat found;
+    const bool is_open = msy_wc_place_open(place, call->alloc, path, NULL) == MESHSYNC_OK;
+    (void)snprintf(record, sizeof record, MSY_WC_WORK_NAME "/%s", place->name);
+    const bool is_known = !is_open || fstatat(place->parent_fd, record, &found, 0) == 0 ||
+                          msy_wc_pin_read(place, &call->pin, call->error) != MESHSYNC_E_NOT_FOUND;
+    msy_wc_place_close(place);
+    return is_known;
+}
+
 static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
 {
     const struct msy_wc_state *state = &call->record.state;
     const char *at = call->options.at;
     struct msy_wc_manifest manifest;
+    if (!pull_is_known(call, path)) {
+        call->report->path = msy_wc_report_text(call, path);
+        return MESHSYNC_E_NOT_FOUND;
+    }
     meshsync_status status = msy_wc_open_path(call, path, true);
     if (status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
         if (!call->record.exists || (at == NULL && state->pulling.name[0] == '\0')) {

@@ -133,10 +133,21 @@ static int record_hide(int work_fd)
     return failure;
 }
 
+static bool record_stays_executable(int fd)
+{
+    struct stat file;
+    if (fstat(fd, &file) != 0 || (file.st_mode & S_IXUSR) == 0) {
+        return false;
+    }
+    (void)fchmod(fd, file.st_mode & 0666); /* The cause may be 'chmod -R'. */
+    return fstat(fd, &file) == 0 && (file.st_mode & S_IXUSR) != 0;
+}
+
 static int record_lock(struct msy_wc_record *record, bool writes)
 {
     const int fd = openat(record->dir_fd, "lock",
                           O_RDWR | O_NOFOLLOW | O_CLOEXEC | (writes ? O_CREAT : 0), 0666);
+    record->lacks_modes = fd >= 0 && record_stays_executable(fd);
     if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) != 0) {
         msy_fs_close(fd);
         return writes ? errno : 0;

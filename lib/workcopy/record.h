@@ -31,6 +31,7 @@ struct msy_wc_record {
     int dir_fd;  /* .meshwork/NAME, or -1 if a reader found none. */
     int lock_fd; /* -1 unless this command has the lock, and so may write into `dir_fd`. */
     bool exists;
+    bool lacks_modes; /* The file system shows every file as executable, as FAT does. */
     struct msy_wc_state state;
 };
 

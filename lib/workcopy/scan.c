@@ -161,7 +161,11 @@ static meshsync_status scan_add(struct scan_walk *walk, const struct scan_level 
     meshsync_status status = MESHSYNC_OK;
     if (S_ISREG(about->st_mode)) {
         entry.kind = MSY_CONTENT_FILE;
-        entry.is_executable = (about->st_mode & S_IXUSR) != 0;
+        struct msy_wc_entry old;
+        entry.is_executable =
+            walk->call->record.lacks_modes
+                ? msy_wc_listing_find(walk->base, entry.path, &old) && old.is_executable
+                : (about->st_mode & S_IXUSR) != 0;
         entry.root.size = (uint64_t)about->st_size;
     } else {
         entry.kind = S_ISLNK(about->st_mode) ? MSY_CONTENT_SYMLINK : MSY_CONTENT_DIRECTORY;

@@ -7,33 +7,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "api/read.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "node/git_ignore.h"
 #include "workcopy/erased.h"
+#include "workcopy/remote.h"
 #include "workcopy/session.h"
 
 static bool update_is_live(const struct msy_wc_update *update)
 {
     return strcmp(update->manifest->format, MSY_WC_FORMAT) != 0;
-}
-
-/* Follows aliases. */
-static meshsync_status update_find_tag(meshsync_space *space, const char *name,
-                                       char found[MSY_WC_NAME_BYTES], meshsync_error *error)
-{
-    meshsync_snapshot *handle = NULL, *snapshot = NULL;
-    struct msy_tag tag = {.lsn = 0};
-    meshsync_status status = meshsync_snapshot_open(space, &handle, error);
-    status = status == MESHSYNC_OK ? msy_read_acquire(handle, &snapshot, error) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_read_release(
-            snapshot, msy_tag_resolve(snapshot->txn, snapshot->view.space, name, &tag, error));
-        memcpy(found, tag.name, sizeof tag.name);
-    }
-    meshsync_snapshot_close(handle);
-    return status;
 }
 
 /* Gives a single file the path "". `named`, which may be NULL, receives the listing as it was. */
@@ -105,8 +88,9 @@ static meshsync_status update_read_tag(struct msy_wc_update *update, const struc
     struct msy_wc_call *call = update->call;
     struct msy_wc_version *version = &update->version;
     update->target.is_file = strcmp(update->manifest->format, "file") == 0;
-    meshsync_status status =
-        update_find_tag(call->space, goal->name, version->ref.name, call->error);
+    struct msy_wc_tag tag = {.name = ""};
+    meshsync_status status = msy_wc_tag_get(call, goal->name, MSY_WC_TARGET, &tag);
+    memcpy(version->ref.name, tag.name, sizeof tag.name);
     if (status == MESHSYNC_OK && !msy_wc_pin_can_name(version->ref.name)) {
         return msy_fail(call->error, MESHSYNC_E_INVALID,
                         "a pin cannot hold the name of that tag; give its version another tag");
@@ -195,11 +179,16 @@ static meshsync_status update_read_base(struct msy_wc_update *update)
 {
     struct msy_wc_call *call = update->call;
     const struct msy_wc_state *state = &call->record.state;
-    meshsync_space *space = msy_wc_find_space(call->node, state->space);
-    char name[MSY_WC_NAME_BYTES];
+    meshsync_space *pinned = call->space;
+    struct msy_wc_tag tag;
+    call->space = msy_wc_find_space(call->node, state->space);
     update->is_base_kept =
         state->base.name[0] == '\0' ||
-        (space != NULL && update_find_tag(space, state->base.name, name, NULL) == MESHSYNC_OK);
+        (call->space != NULL &&
+         msy_wc_tag_get(call, state->base.name, MSY_WC_TARGET, &tag) == MESHSYNC_OK);
+    call->space = pinned;
+    update->stores_base = update->is_base_kept && update_is_same_data(call) &&
+                          !update_is_live(update) && msy_wc_is_keeper(call);
     const meshsync_status status = msy_wc_listing_load(call, &state->base, &update->base);
     if (status != MESHSYNC_OK && update->forces && !update->merges) {
         msy_wc_listing_fini(&update->base);
@@ -362,7 +351,11 @@ static meshsync_status update_record_base(struct msy_wc_update *update)
     memcpy(state->space, call->pin.space, sizeof state->space);
     (void)snprintf(state->only, sizeof state->only, "%s", update->only);
     state->base = update->version.ref;
-    state->pulling = state->pushing = (struct msy_wc_ref){.name = ""};
+    state->pulling = (struct msy_wc_ref){.name = ""};
+    /* A push must still deliver the base, but not return to an earlier one. */
+    if (strcmp(state->pushing.name, state->base.name) != 0 || state->merged[0][0] != '\0') {
+        state->pushing = state->pulling;
+    }
     return msy_wc_record_save(&call->record, call->error);
 }
 

@@ -49,6 +49,7 @@ struct msy_wc_update {
     bool resumes;      /* An earlier pull was interrupted. */
     bool has_ancestor; /* Otherwise a merge starts from the base. */
     bool is_base_kept;
+    bool stores_base;  /* This node is meant to have all its bytes. */
     bool follows_root; /* The path is a link that a push has trusted. */
 
     struct msy_wc_step *steps; /* In order of path. */

@@ -81,7 +81,9 @@ static meshsync_status install_compare(struct install *install, const struct msy
         if (status != MESHSYNC_OK) {
             return status;
         }
-        now.is_executable = (file.st_mode & S_IXUSR) != 0;
+        now.is_executable = install->update->call->record.lacks_modes
+                                ? expected->is_executable
+                                : (file.st_mode & S_IXUSR) != 0;
     }
     *is_equal = msy_wc_entry_equal(&now, expected);
     return MESHSYNC_OK;
@@ -251,8 +253,7 @@ static meshsync_status install_prune(struct install *install)
     const struct msy_wc_sides *sides = &install->sides;
     char *path = update->scratch;
     const struct msy_wc_entry *local = sides->local, *wanted = sides->wanted;
-    msy_wc_report_change(update->call, msy_wc_has_bytes(local) ? local : NULL,
-                         msy_wc_has_bytes(wanted) ? wanted : NULL, false);
+    msy_wc_report_change(update->call, local, wanted, false);
     if (wanted != NULL) {
         return MESHSYNC_OK;
     }

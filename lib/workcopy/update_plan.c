@@ -5,20 +5,30 @@
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
+#include "files/bulk.h"
 #include "files/ignore.h"
 #include "folder/names.h"
 #include "workcopy/update.h"
 
 enum { PLAN_LOCAL, PLAN_BASE, PLAN_TARGET, PLAN_ANCESTOR, PLAN_ERASED };
 
-enum plan_problem { PLAN_EDITED, PLAN_CONFLICT, PLAN_UNSELECTED, PLAN_UNKEPT, PLAN_PROBLEMS };
+enum plan_problem {
+    PLAN_EDITED,
+    PLAN_CONFLICT,
+    PLAN_UNSELECTED,
+    PLAN_UNKEPT,
+    PLAN_UNSTORED,
+    PLAN_PROBLEMS
+};
 static const char *const plan_texts[PLAN_PROBLEMS][2] = {
     {"has changes that are not pushed",
      "push them, keep them with --merge, or discard them with --force"},
     {"has files that both sides changed",
      "copy yours elsewhere, and add --force to --merge to take theirs"},
     {"needs files for the merge that are not selected", "add --only '**'"},
-    {"has files that no kept version has", "copy them elsewhere, or discard them with --force"}};
+    {"has files that no kept version has", "copy them elsewhere, or discard them with --force"},
+    {"has files that its node has lost",
+     "store them again by pushing with --detach, or discard them with --force"}};
 
 struct msy_wc_by_id {
     uint64_t prefix; /* Of the content id. */
@@ -111,6 +121,19 @@ static bool plan_is_disposable(const struct plan *plan)
            strcmp(msy_file_name(plan->join.path), MSY_WC_COPY_NAME) == 0;
 }
 
+/* A node that was restored without its files has versions whose only bytes are in the path. */
+static bool plan_is_stored(const struct plan *plan, struct msy_content_root root)
+{
+    bool is_kept = false;
+    /* A cached id lacks the height of its tree. */
+    for (root.levels = 0; !is_kept && root.levels <= MSY_CONTENT_LEVELS_MAX; root.levels++) {
+        is_kept =
+            msy_bulk_is_kept(plan->update->call->space, &root, &is_kept, NULL) == MESHSYNC_OK &&
+            is_kept;
+    }
+    return is_kept;
+}
+
 static meshsync_status plan_add(struct plan *plan, const struct msy_wc_entry *wanted,
                                 bool needs_copy)
 {
@@ -124,7 +147,13 @@ static meshsync_status plan_add(struct plan *plan, const struct msy_wc_entry *wa
                         update->steps_count + 1, sizeof *update->steps)) {
         return msy_wc_no_memory(update->call);
     }
-    needs_copy = needs_copy && !update->forces && !plan_is_disposable(plan);
+    const bool is_guarded = !update->forces && !plan_is_disposable(plan);
+    needs_copy = needs_copy && is_guarded;
+    if (is_guarded && update->stores_base &&
+        msy_wc_entry_equal(join->at[PLAN_LOCAL], join->at[PLAN_BASE]) &&
+        !plan_is_stored(plan, join->entries[PLAN_LOCAL].root)) {
+        plan_object(plan, PLAN_UNSTORED, &join->entries[PLAN_LOCAL], MESHSYNC_WORKCOPY_MODIFIED);
+    }
     update->steps[update->steps_count++] = (struct msy_wc_step){
         .local = join->at[PLAN_LOCAL] != NULL ? join->next[PLAN_LOCAL] - 1 : MSY_WC_NONE,
         .wanted =
@@ -233,7 +262,7 @@ static meshsync_status plan_check_shape(struct plan *plan)
         char shown[MSY_WC_SHOWN_BYTES];
         msy_wc_listing_at(&plan->result, i, &entry);
         if (msy_wc_has_bytes(&entry) &&
-            (entry.path[0] == '\0' || msy_wc_listing_has_below(&plan->result, entry.path))) {
+            (entry.path[0] == '\0' || msy_wc_listing_is_parent(&plan->result, i))) {
             return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                             "cannot merge '%s': '%s' is a file on one side and a directory on the "
                             "other; rename yours, and merge again",

@@ -117,18 +117,20 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
         *call->error = stage->revoked;
         return stage->revoked.status;
     }
-    if (fetch.failed_index < count && status != MESHSYNC_E_CANCELLED) {
-        struct msy_wc_sides sides;
-        char shown[MSY_WC_SHOWN_BYTES];
+    struct msy_wc_sides sides = {.path = ""};
+    char shown[MSY_WC_SHOWN_BYTES];
+    if (fetch.failed_index < count) {
         msy_wc_step_get(stage->update, stage->steps[fetch.failed_index], &sides);
-        (void)msy_wc_blame(stage->update, sides.wanted, MESHSYNC_WORKCOPY_ADDED, shown);
     }
-    (void)msy_fail(call->error, status,
-                   "cannot fetch the files of '%s': %.110s; %srepeat to resume", call->shown,
-                   cause.message,
-                   status == MESHSYNC_E_TIMEOUT     ? "run 'meshnode share' where they are, and "
-                   : status == MESHSYNC_E_DISK_FULL ? "free some disk space, and "
-                                                    : "");
+    (void)msy_fail(
+        call->error, status, "cannot fetch '%s%s%s': %s%s", call->shown,
+        sides.path[0] != '\0' ? "/" : "", msy_wc_show(sides.path, shown),
+        status == MESHSYNC_E_DISK_FULL
+            ? "the disk or the node's store is full; free some space, and repeat to resume"
+            : cause.message,
+        status == MESHSYNC_E_TIMEOUT
+            ? "; run 'meshnode share' where it was pushed, and repeat to resume"
+            : "");
     call->error->system_errno = cause.system_errno;
     return status;
 }

@@ -5,6 +5,7 @@ edits on a file system that counts only seconds."""
 
 import contextlib
 import os
+import re
 import subprocess
 import sys
 
@@ -37,7 +38,7 @@ def squeezed(user, disk, *words):
         answer = user.run(*words)
         says = answer.err.lower()
         user.checks.that(answer.code == 0 if free == size else
-                         answer.code > 0 and ("full" in says or "no space" in says),
+                         answer.code > 0 and re.search("full|no space|disk space", says),
                          f"{words[0]} with {free} free bytes", answer)
     remove(disk / "filler")
 

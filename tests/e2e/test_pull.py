@@ -114,6 +114,8 @@ def links(ada):
 
 
 def pins(ada):
+    ada.refuses("no pin")
+    ada.checks.equal(os.listdir(ada.home), [], "a mistyped path leaves nothing")
     two_versions(ada)
     pin = ada.text("d.mesh")
     windows = ("\ufeff# ours\n" + pin).replace("\n", "\r\n").encode()
@@ -193,6 +195,17 @@ def pruned_and_erased(ada):
     ada.pulls(rest, "--allow-erased", "--at", "main", path="f")
     ada.write("e/a", "edited")
     ada.refuses("not pushed", "--allow-erased", path="e")
+
+
+def restored_node(ada):
+    ada.push(ONE)
+    ada.must("backup", "without-files")
+    remove(ada.home / "meshnode-data")
+    ada.must("restore", "without-files")
+    ada.refuses("has lost ('a')", "--only", "sub")
+    ada.must("push", "d", "--detach")
+    ada.must("pull", "d", "--only", "sub")
+    ada.pulls(ONE, "--only", "**")
 
 
 def in_git(ada):
@@ -304,7 +317,7 @@ def kept(ada):
 
 def test(checks):
     for case in (shapes, edits, ignored, links, pins, forged, pruned_and_erased, in_git,
-                 selected_merge, model, kept):
+                 restored_node, selected_merge, model, kept):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))

@@ -36,8 +36,9 @@ def faults(user, *words):
     remove(saved)
     shutil.copytree(user.home, saved, symlinks=True)
     traced(user, user.must, words, CALLS, "-f")
+    trace = Path(user.place.path("trace")).read_text()
     counts, points = collections.Counter(), {}
-    for thread, call in re.findall(r"^(\d+) +(\w+)\(", Path(user.place.path("trace")).read_text(), re.M):
+    for thread, call in re.findall(r"^(\d+) +(\w+)\(", trace, re.M):
         counts[thread, call] += 1  # strace counts for each thread.
         points |= {(call, counts[thread, call], how): 0 for how in ("signal=KILL", "error=ENOSPC")}
     step, failures = 1 if "--all" in sys.argv else len(points) // 6 | 1, 0
@@ -72,7 +73,7 @@ def pull(ada):
                         all(entry in (OLD.get(name), NEW.get(name), EMPTY)
                             for name, entry in now.items()), f"whole files: {what}")
         if now not in (OLD, NEW):
-            ada.checks.that(ada.run("push", "d", "--force").code > 0, f"no mixture is pushed: {what}")
+            ada.checks.that(ada.run("push", "d", "--force").code > 0, f"a mixture: {what}")
             ada.write("d/same", "edited")
             ada.refuses("('same')", "--at", "main")
             ada.write("d/same", "")
@@ -91,7 +92,8 @@ def merge(ada):
     for what, _ in faults(ada, *words):
         repeats(ada, what, *words)
         ada.has({name: NEW[name] for name in NEW if name != "same"} | {"own": b"own"}, what)
-        ada.checks.equal(len(ada.must("push", "d", "--json").one()["versions"][0]["parents"]), 2, what)
+        pushed = ada.must("push", "d", "--json").one()["versions"][0]
+        ada.checks.equal(len(pushed["parents"]), 2, what)
 
 
 def push(ada):
@@ -133,8 +135,17 @@ def edited_meanwhile(ada):
         ada.pulls(OLD, "--force")
 
 
+def without_modes(ada):
+    """On FAT and many network mounts, every file is executable, and chmod does nothing."""
+    ada.push({"plain": b"1", "script": ("x", b"1")})
+    for file in (ada.d / "plain", ada.home / ".meshwork/d/lock"):
+        file.chmod(0o755)
+    traced(ada, ada.must, ("pull",), "fchmod", "-f", "--inject=fchmod:retval=0")
+    ada.refuses("('plain')")
+
+
 def test(checks):
-    for case in (pull, merge, push, clone, edited_meanwhile):
+    for case in (pull, merge, push, clone, edited_meanwhile, without_modes):
         if case.__name__ in sys.argv or not {*sys.argv[1:]} - {"--all"}:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))

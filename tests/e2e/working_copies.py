@@ -29,7 +29,8 @@ def read_tree(path, name="."):
     if path.is_symlink():
         return {name: ("link", os.readlink(path))}
     if path.is_file():
-        return {name: ("x", path.read_bytes()) if path.stat().st_mode & 0o100 else path.read_bytes()}
+        data = path.read_bytes()
+        return {name: ("x", data) if path.stat().st_mode & 0o100 else data}
     tree = {}
     for child in path.iterdir() if path.exists() else ():
         tree |= read_tree(child, os.path.normpath(f"{name}/{child.name}"))
