@@ -10,12 +10,14 @@
 #include "api/check_arguments.h"
 #include "base/internal_collections.h"
 #include "base/json_scan.h"
+#include "base/same_data.h"
 
 struct promotion {
     meshsync_space *handle, *space;
     meshsync_snapshot *snapshot;
     meshsync_error *error;
     struct msy_tag tag;
+    struct msy_data_hint hint;
     char alias[MESHSYNC_PATH_BYTES_MAX + 1];
 };
 
@@ -68,13 +70,11 @@ static bool promotion_has_digest(const struct msy_tag *tag, struct msy_json_span
 }
 
 /* Recognizes a failed version, or a later tag of its data. A plan of release 0.3 has no digest. */
-static bool promotion_matches(const struct promotion *at, struct msy_json_span tag,
+static bool promotion_matches(struct promotion *at, struct msy_json_span tag,
                               struct msy_json_span digest)
 {
     char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     struct msy_tag failed;
-    meshsync_diff *diff = NULL;
-    meshsync_difference found = {.size = sizeof found, .collection = MSY_RESERVED_PREFIX};
     if (promotion_has_digest(&at->tag, digest)) {
         return true;
     }
@@ -84,12 +84,7 @@ static bool promotion_matches(const struct promotion *at, struct msy_json_span t
         (digest.len > 0 && !promotion_has_digest(&failed, digest))) {
         return false;
     }
-    meshsync_status status = meshsync_diff_open(at->handle, name, at->tag.name, NULL, &diff, NULL);
-    while (status == MESHSYNC_OK && msy_collection_is_reserved(found.collection)) {
-        status = meshsync_diff_next(diff, &found, NULL);
-    }
-    meshsync_diff_close(diff);
-    return status == MESHSYNC_E_END;
+    return msy_data_compare(&at->hint, at->handle, name, at->tag.name, NULL) == MESHSYNC_E_END;
 }
 
 /* Returns E_END, because one warning is enough. */
@@ -116,7 +111,7 @@ static meshsync_status promotion_get(const struct promotion *at, const char *fie
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status promotion_check_failures(const struct promotion *at)
+static meshsync_status promotion_check_failures(struct promotion *at)
 {
     meshsync_entry entry;
     meshsync_status status = promotion_get(at, "failures", &entry);
@@ -137,7 +132,7 @@ static meshsync_status promotion_check_failures(const struct promotion *at)
 }
 
 /* A device of release 0.3 leaves only its report. Gets the id of the plan if it has the version. */
-static meshsync_status promotion_find_plan(const struct promotion *at, char *id, size_t size)
+static meshsync_status promotion_find_plan(struct promotion *at, char *id, size_t size)
 {
     meshsync_entry entry;
     const meshsync_status status = promotion_get(at, "plan", &entry);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/internal_collections.h"
+#include "base/same_data.h"
 #include "ml/common/tags.h"
 #include "ml/rollout/evaluate.h"
 
@@ -82,6 +82,7 @@ struct failures_search {
     meshsync_space *space;
     meshsync_error *error;
     meshsync_tag tag;
+    struct msy_data_hint hint;
     meshsync_rollout_warning warning;
 };
 
@@ -93,22 +94,16 @@ static bool failures_has_digest(const meshsync_tag *tag, const char *digest)
 }
 
 /* A later tag of unchanged data has another digest, because plans and tags are part of it. */
-static meshsync_status failures_compare(const struct failures_search *search, const char *name,
+static meshsync_status failures_compare(struct failures_search *search, const char *name,
                                         const char *digest, bool *is_same)
 {
     meshsync_tag failed;
-    meshsync_diff *diff = NULL;
-    meshsync_difference found = {.size = sizeof found, .collection = MSY_RESERVED_PREFIX};
     *is_same = failures_has_digest(&search->tag, digest);
     meshsync_status status = msy_ml_tag_find(search->space, name, &failed, search->error);
     if (status == MESHSYNC_OK && !*is_same && failures_has_digest(&failed, digest) &&
         failed.hlc < search->tag.hlc) {
         status =
-            meshsync_diff_open(search->space, name, search->tag.name, NULL, &diff, search->error);
-        while (status == MESHSYNC_OK && msy_collection_is_reserved(found.collection)) {
-            status = meshsync_diff_next(diff, &found, search->error);
-        }
-        meshsync_diff_close(diff);
+            msy_data_compare(&search->hint, search->space, name, search->tag.name, search->error);
         *is_same = status == MESHSYNC_E_END;
     }
     /* A version that cannot be read here is known by its digest alone. */
