@@ -3,6 +3,7 @@
  * managing invitations. */
 #include "core.h"
 
+#include <meshsync/contact.h>
 #include <string.h>
 
 /* The access control lists that can be iterated. For each list, a library function takes one item
@@ -124,6 +125,38 @@ static PyObject *access_list(PyObject *module, PyObject *args)
     return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
                ? access_all(space, &iterator)
                : NULL;
+}
+
+static meshsync_status access_add_contact(const meshsync_contact *contact, void *all)
+{
+    const uint64_t ms =
+        contact->session_ms > contact->changed_ms ? contact->session_ms : contact->changed_ms;
+    PyObject *one = Py_BuildValue("(NKN)", core_hex(contact->device, sizeof contact->device),
+                                  (unsigned long long)ms, PyBool_FromLong(contact->departed));
+    const int failed = one == NULL || PyList_Append(all, one) != 0;
+    Py_XDECREF(one);
+    return failed ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+}
+
+/* access_contacts(space): lists (device, contact_ms, departed). */
+static PyObject *access_contacts(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    PyObject *all = PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
+                        ? PyList_New(0)
+                        : NULL;
+    if (all == NULL) {
+        return NULL;
+    }
+    const meshsync_status status =
+        meshsync_contact_list(space->handle, access_add_contact, all, &error);
+    if (status != MESHSYNC_OK) {
+        Py_DECREF(all);
+        return PyErr_Occurred() != NULL ? NULL : core_raise(status, &error);
+    }
+    return all;
 }
 
 /* access_invited(space, device): lists the members that the device invited or admitted, directly or
@@ -444,6 +477,7 @@ static PyObject *access_withdraw(PyObject *module, PyObject *args)
 static PyMethodDef access_functions[] = {
     {"access", access_list, METH_VARARGS, NULL},
     {"access_explain", access_explain, METH_VARARGS, NULL},
+    {"access_contacts", access_contacts, METH_VARARGS, NULL},
     {"access_invited", access_invited, METH_VARARGS, NULL},
     {"access_decisions", access_decisions, METH_VARARGS, NULL},
     {"access_invitations", access_invitations, METH_VARARGS, NULL},

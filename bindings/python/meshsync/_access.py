@@ -3,8 +3,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
 import itertools
 import re
+import time
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
@@ -12,7 +15,7 @@ from typing import Any
 
 from . import _core
 from ._arguments import flag, integer
-from ._errors import Invalid, NotFound, Refused
+from ._errors import Error, Invalid, NotFound, Refused
 from ._history import converter
 from ._log import logger, warn_unless_caught_up
 from ._space_base import SpaceBase
@@ -74,6 +77,12 @@ class Access:
     """The ID of the invitation that the device joined with. None in a space of version 1."""
     withdrawn_ticket: bool = False
     """Whether the device's membership depends on a ticket that has been withdrawn."""
+    last_contact: datetime | None = dataclasses.field(default=None, compare=False)
+    """In the result of access(), the time of the device's last change or of its last session with
+    this node, whichever is later.
+    """
+    departed: bool = dataclasses.field(default=False, compare=False)
+    """In the result of access(), whether the device has announced that it left the space."""
 
     @property
     def admitted_by(self) -> str | None:
@@ -261,7 +270,15 @@ class AccessMixin(SpaceBase):
 
     def access(self) -> list[Access]:
         """List the devices of the space, founder first, with their rights and how they joined."""
-        return devices(self)
+        found = {one.device: one for one in devices(self)}
+        contacts = _core.access_contacts(self)
+        with contextlib.suppress(Error):  # A node without a network has only stored contacts.
+            contacts += [(peer["id"], int(time.time() * 1000), False) for peer in self.peers()]
+        for device, at_ms, departed in contacts:
+            if device in found and at_ms:
+                found[device] = dataclasses.replace(
+                    found[device], last_contact=from_us(at_ms * 1000), departed=departed)
+        return list(found.values())
 
     def explain(self, device: str | Access, action: str, table: str | None = None,
                 key: Key | None = None) -> Access:

@@ -16,6 +16,7 @@ def test_devices_and_their_rights(pair):
     assert founder.rights == guest.rights == {"read", "write", "delete", "tag", "invite"}
     assert founder.joined <= guest.invited <= guest.joined and guest.joined.tzinfo is not None
     assert there.access() == here.access()
+    assert guest.last_contact >= guest.joined and not guest.departed
 
 
 def test_explaining(space):
