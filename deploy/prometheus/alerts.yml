@@ -20,6 +20,7 @@ groups:
           meshsync_space_peers == 0
           and (meshsync_space_devices > 1 or meshsync_space_admitted == 0)
           unless meshsync_space_relay_up == 1
+          unless meshsync_space_awaits_members == 1
         for: 5m
         labels:
           severity: critical

@@ -46,6 +46,18 @@ tests:
           - {labels: '{alertname="Isolated"}', value: 1}
           - {labels: '{alertname="RelayFailed"}', value: 1}
 
+  - name: the only device of a hub sleeps
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x9
+      - series: 'meshsync_space_devices{space="s"}'
+        values: 2x9
+      - series: 'meshsync_space_awaits_members{space="s"}'
+        values: 1x9
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+
   - name: a new node reaches no member
     interval: 1m
     input_series:

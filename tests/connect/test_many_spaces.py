@@ -47,6 +47,17 @@ def seen(events):
     return [(e["data"]["space"], e["data"]["op"], e["data"].get("key")) for e in events]
 
 
+def no_match_yet(checks, place):
+    node = place.node("empty", "other")
+    tap = Tap(node, **MANY)
+    node.start()
+    tap.attach()
+    checks.that("no space matches" in node.must("doctor").out, "a note that fails nothing")
+    enrol(node, "device-1", k="v")
+    tap.until(key="k")
+    checks.that("no space matches" not in node.must("connector", "list").out, "the note ends")
+
+
 def thousand(checks, place):
     node = place.node("thousand", "other")
     rows = [(n, f"device-{i}", i * 7 % 1000 + n) for i in range(1000) for n in range(1 + i % 3)]
@@ -222,7 +233,7 @@ def test(checks):
     with Place("many-spaces") as place:
         os.chmod(place.write("relay", RELAY), 0o755)
         concurrently(checks, [thousand, turns, interrupted_reset, restored_hub, reports, postgres,
-                              broker], place)
+                              broker, no_match_yet], place)
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 from diagnosis import SECONDS, do, id_of, paste, run_scenes
+from scrape import samples
 from support import MESHNODE, main, until
 from test_relayed_spaces import admit, begin, sync
 
@@ -117,11 +118,14 @@ def sleepers(scene, checks):
     a.stop()
     checks.that(began_ms <= row(a, reader)["last_contact_ms"] <= time.time() * 1000, "a session")
     postdate(scene, a)
-    assert a.start()
+    assert a.start(extra=["--metrics", "0"])
+    awaits = 'space_awaits_members{space="s"}'
     checks.equal(scene.codes(a), [], "the hub is not isolated")
+    checks.that(until(lambda: samples(a)[awaits], SECONDS), "nor for the alert")
     checks.that("2 members are away" in notes(scene, a), "one note for all", notes(scene, a))
     do(a, "peer", "add", address)
     scene.finds(a, "dial-failed")
+    checks.equal(samples(a)[awaits], 0, "a node that dials is no hub")
     assert writer.start()
     a.stop()
     scene.finds(writer, "isolated")

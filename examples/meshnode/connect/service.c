@@ -204,6 +204,18 @@ bool connectors_next(struct connector_status *status)
     return next != NULL;
 }
 
+bool connector_pattern_matches(meshsync_node *node, const char *pattern)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
+        const char *name = meshsync_space_name(space);
+        if (name != NULL && fnmatch(pattern, name, 0) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool service_add_notes(const struct supervisor *own, json_t *notes)
 {
     const struct connector_settings *settings = own->connector.settings;
@@ -213,6 +225,11 @@ static bool service_add_notes(const struct supervisor *own, json_t *notes)
                 json_array_append_new(
                     notes, json_sprintf("skips what source/%s writes", settings->name)) == 0;
     daemon_settings_release(all);
+    if (good && settings->many_spaces &&
+        !connector_pattern_matches(own->connector.node, settings->space)) {
+        return json_array_append_new(
+                   notes, json_sprintf("no space matches '%s' yet", settings->space)) == 0;
+    }
     if (meshsync_space_find(own->connector.node, settings->space, &space, NULL) != MESHSYNC_OK) {
         return good;
     }

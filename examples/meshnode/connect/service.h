@@ -49,6 +49,8 @@ void connectors_prepare(meshsync_node *node, const struct settings *settings);
 /* Whether a report on `space` includes the connector. The state of a sink with a pattern tells of
  * other spaces, so it is only for a reader who `sees_all` of them. */
 bool connector_belongs_to(const struct connector_status *status, const char *space, bool sees_all);
+/* True if the node has a space whose name matches. */
+bool connector_pattern_matches(meshsync_node *node, const char *pattern);
 /* Advances *status, which starts as zeros, to the next connector in the order of the labels.
  * Returns false after the last. */
 bool connectors_next(struct connector_status *status);

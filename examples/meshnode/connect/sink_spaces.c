@@ -251,10 +251,6 @@ static bool rota_pass(struct rota *rota)
             return false;
         }
     }
-    if (rota->witness == NULL) {
-        (void)snprintf(sink->turns.problem, sizeof sink->turns.problem,
-                       "no space matches '%s' yet; create or join one", sink->settings->space);
-    }
     rota->passed_ms = monotonic_ms();
     return true;
 }

@@ -53,6 +53,9 @@ void check_connectors(struct report *report, meshsync_node *node, struct finding
                             connector_state_name(at.state), at.lag_ms / 1000,
                             at.restarts + (at.state == CONNECTOR_FAILED));
         }
+        if (at.many_spaces && !connector_pattern_matches(node, at.space)) {
+            report_note(report, "%s: no space matches '%s' yet", at.label, at.space);
+        }
         check_connector_warnings(report, node, &origin, at.label, replicated);
         if (at.dead_letters > 0) {
             report_add(report, &origin, FINDING_DEAD_LETTERS, NULL, "%s has rejected messages",

@@ -15,6 +15,7 @@
 #include "health/expiries.h"
 #include "health/liveness.h"
 #include "health/readiness.h"
+#include "metrics/hub.h"
 #include "ml/rules.h"
 #include "output_queue.h"
 #include "secret/unlock.h"
@@ -35,6 +36,7 @@ struct scrape {
     uint32_t self;   /* Ids as number_of_id() gives them. */
     uint32_t *alive; /* Owned. */
     size_t alive_count;
+    struct hub_facts hub;
     struct {
         char label[ID_LABEL_BYTES];
         bool has_clock;
@@ -450,6 +452,12 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     if (scrape_ok(scrape, meshsync_space_refusal(space, &refusal, NULL))) {
         exposition_count(page, "space_admitted", refusal.reason == MESHSYNC_REFUSAL_NONE,
                          "1 if this device is admitted to the space");
+        meshsync_space_peer peer = {.size = sizeof peer};
+        exposition_count(page, "space_awaits_members",
+                         refusal.reason == MESHSYNC_REFUSAL_NONE &&
+                             meshsync_space_peer_at(space, 0, &peer, NULL) == MESHSYNC_E_END &&
+                             hub_awaits_members(&scrape->hub, scrape->daemon, space, &info),
+                         "1 if no peer is connected and that is no fault, as on a hub");
     }
     exposition_histogram(page, "replication_latency_seconds", &latency,
                          "time from a write on another node to its arrival, sampled");
@@ -545,4 +553,5 @@ void metrics_collect(struct daemon *daemon, struct latency *latency, struct expo
     label_one(page, NULL, NULL);
     exposition_count(page, "scrape_errors", scrape.errors, "reads that failed during this scrape");
     free(scrape.alive);
+    free(scrape.hub.configured);
 }
