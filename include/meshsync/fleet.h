@@ -4,7 +4,8 @@
  * @brief Fleets: reports of read-only devices, and reads across the spaces of a hub.
  *
  * A report is a short text that a device publishes about itself. It needs only the right to read,
- * and is no part of any collection, so an erasure does not reach it. Earlier releases replicate
+ * and is no part of any collection. Erasing a key deletes the reports on the topic
+ * "COLLECTION/KEY", and compaction then discards their text. Earlier releases replicate
  * reports without showing them. Topics that begin with "meshsync." are reserved.
  */
 #ifndef MESHSYNC_FLEET_H

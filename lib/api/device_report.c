@@ -4,11 +4,10 @@
 
 #include "api/check_arguments.h"
 #include "base/path_encoding.h"
+#include "node/report_record.h"
 
-enum {
-    DEVICE_REPORT_MARK = 0xff,          /* No folder's record begins with it. */
-    DEVICE_REPORT_OVERWRITES_MAX = 1000 /* Other devices' writes behind which a report is found. */
-};
+/* Other devices' writes behind which a report is found. */
+enum { DEVICE_REPORT_OVERWRITES_MAX = 1000 };
 
 struct device_report {
     meshsync_space *space;
@@ -22,7 +21,7 @@ struct device_report {
 static meshsync_status device_report_path(struct device_report *at, const char *topic,
                                           meshsync_error *error)
 {
-    uint8_t name[1 + MESHSYNC_NODE_ID_BYTES + MESHSYNC_TOPIC_BYTES_MAX + 1] = {DEVICE_REPORT_MARK};
+    uint8_t name[1 + MESHSYNC_NODE_ID_BYTES + MESHSYNC_TOPIC_BYTES_MAX + 1] = {MSY_REPORT_MARK};
     const meshsync_status status = msy_check_given(topic, "topic", error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -92,15 +91,9 @@ meshsync_status meshsync_report_set(meshsync_space *space, const char *topic, co
 static void device_report_take(struct device_report *at, const uint8_t *author,
                                meshsync_bytes array)
 {
-    struct msy_cursor cursor;
     meshsync_bytes text;
-    uint32_t count = 0;
-    uint64_t version = 0;
-    msy_cursor_init(&cursor, array);
-    if (memcmp(author, at->device, MESHSYNC_NODE_ID_BYTES) == 0 && msy_mp_array(&cursor, &count) &&
-        count >= 2 && msy_mp_uint(&cursor, &version) && version == 1 &&
-        msy_mp_str(&cursor, &text) && text.len < MESHSYNC_REPORT_BYTES_MAX &&
-        at->found++ == at->index) {
+    if (memcmp(author, at->device, MESHSYNC_NODE_ID_BYTES) == 0 &&
+        msy_report_record_text(array, &text) && at->found++ == at->index) {
         memcpy(at->text, text.data, text.len);
         at->text[text.len] = '\0';
     }
@@ -143,6 +136,9 @@ static meshsync_status device_report_recover(struct device_report *at,
          i++) {
         meshsync_history_change change = {.size = sizeof change};
         status = msy_keylog_next(log, of->txn, &change, &error);
+        if (status == MESHSYNC_OK && change.excluded == 0 && change.erasure != 0) {
+            break;
+        }
         if (status == MESHSYNC_OK && change.excluded == 0 && change.ops_count > 0 &&
             change.ops[0].value.type == MESHSYNC_VALUE_MSGPACK) {
             device_report_take(at, change.device, change.ops[0].value.bytes);

@@ -8,6 +8,7 @@
 #include "node/derived_copies.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
+#include "node/report_record.h"
 
 /* Maximum number of keys erased by one change. The limit is low because each key needs a large
  * CLEAR op, which lists every device that has written. */
@@ -43,8 +44,9 @@ meshsync_status msy_erasure_type(meshsync_space *space, const char *collection, 
 }
 
 /* Adds the next keys to a commit request, up to ERASURE_CHANGE_KEYS of them. */
-static meshsync_status erasure_fill(struct msy_work *work, const meshsync_erasure *erasure,
-                                    struct msy_cursor *keys, meshsync_error *error)
+static meshsync_status erasure_fill(meshsync_space *space, struct msy_work *work,
+                                    const meshsync_erasure *erasure, struct msy_cursor *keys,
+                                    meshsync_error *error)
 {
     const meshsync_lineage lineage = {.size = sizeof lineage, .why = erasure->why};
     struct msy_intent intent = {.type = MSY_INTENT_CLEAR,
@@ -57,6 +59,8 @@ static meshsync_status erasure_fill(struct msy_work *work, const meshsync_erasur
          i++) {
         status = msy_request_add(&work->request, &intent);
     }
+    status =
+        status == MESHSYNC_OK ? msy_report_records_erase(space, &work->request, error) : status;
     work->request.meta = msy_buf_bytes(&work->bytes);
     return status == MESHSYNC_OK ? msy_erased_add(&work->request) : status;
 }
@@ -68,7 +72,7 @@ static meshsync_status erasure_commit(meshsync_space *space, const meshsync_eras
     struct msy_answer answer;
     struct msy_work *work = msy_work_new(space->node);
     meshsync_status status =
-        work == NULL ? MESHSYNC_E_NO_MEMORY : erasure_fill(work, erasure, keys, error);
+        work == NULL ? MESHSYNC_E_NO_MEMORY : erasure_fill(space, work, erasure, keys, error);
     if (status != MESHSYNC_OK) {
         if (work != NULL) {
             work->release(work);

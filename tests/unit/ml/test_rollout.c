@@ -240,6 +240,19 @@ static void test_reports_of_readers(void **state)
     expect_begin("v7", "rolled back");
     API_OK(meshsync_tag_alias(space, "prod", "v8", NULL, &error));
     assert_int_equal(warnings_with_reason, 1);
+
+    const meshsync_bytes key = meshsync_bytes_of("prod");
+    const meshsync_erasure erasure = {.size = sizeof erasure,
+                                      .collection = "meshsync.rollouts",
+                                      .paths = &(meshsync_path){&key, 1},
+                                      .paths_count = 1};
+    id[0] ^= 1;
+    API_OK(meshsync_report_set(space, "meshsync.rollouts/prod2", "kept", &error));
+    API_OK(meshsync_report_at(space, id, "meshsync.rollouts/prod", 0, text, &error));
+    API_OK(meshsync_erase(space, &erasure, NULL, &error));
+    API_FAILS(MESHSYNC_E_END,
+              meshsync_report_at(space, id, "meshsync.rollouts/prod", 0, text, &error));
+    API_OK(meshsync_report_at(space, id, "meshsync.rollouts/prod2", 0, text, &error));
 }
 
 int main(void)
