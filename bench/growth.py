@@ -15,6 +15,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -337,7 +338,7 @@ PASTS: dict[str, Callable[[Any, str, str], Any]] = {
     "drops of one table": lambda space, *_: drop_table(space, "scratch"),
     "deleted branches": lambda space, name, _: delete_branch(space, name),
     "deletions of one branch": lambda space, *_: delete_branch(space, "scratch"),
-    "expired tickets": lambda space, *_: space.invite(expires=1),
+    "expired tickets": lambda space, *_: space.invite(expires=timedelta(seconds=1)),
     "earlier grants": lambda space, _, device: [space.grant(device, role)
                                                 for role in ("reader", "writer")],
 }

@@ -46,7 +46,8 @@ void warn_if_write_stays_local(struct cli_context *ctx)
                        cmd_profile_reads(ctx) || cmd_branch_reads(ctx) || cmd_rollout_reads(ctx) ||
                        cmd_text_reads(ctx) || (handler == cmd_tag && cmd_tag_reads(args)) ||
                        (handler == cmd_erase && args->argc == 1);
-    if (ctx->space != NULL && !local && !reads) {
+    const bool warned = handler == cmd_space_invite && !cli_given(args, CLI_OPT_WITHDRAW);
+    if (ctx->space != NULL && !local && !reads && !warned) {
         warn_if_not_admitted(ctx, ctx->space);
     }
     if (ctx->space != NULL && !local && (!reads || cli_given(args, CLI_OPT_DRY_RUN))) {

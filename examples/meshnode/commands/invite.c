@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'space invite' command, which creates, lists and withdraws tickets. */
 #include <inttypes.h>
-#include <pthread.h>
+#include <meshsync/ticket.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -67,38 +67,6 @@ static int invite_read_options(struct cli_context *ctx, meshsync_invite *request
     return CLI_EXIT_DONE;
 }
 
-/* XORs the IDs of this device's invitations into id. */
-static void invite_mix_ids(struct cli_context *ctx, meshsync_space *space, uint8_t *id)
-{
-    uint8_t self[MESHSYNC_NODE_ID_BYTES];
-    meshsync_invite invite = {.size = sizeof invite};
-    const meshsync_status status = meshsync_node_id(ctx->node, self);
-    while (status == MESHSYNC_OK && meshsync_invite_next(space, &invite, NULL) == MESHSYNC_OK) {
-        const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
-        for (size_t i = 0; own && i < sizeof invite.id; i++) {
-            id[i] ^= invite.id[i];
-        }
-    }
-}
-
-/* Creates an invitation and determines its ID, which the library does not return. All invitation
- * IDs are XORed together, once before and once after the creation, so the old IDs cancel out. If
- * the invitations cannot be listed, the resulting ID matches no invitation. */
-static meshsync_status invite_create(struct cli_context *ctx, meshsync_space *space,
-                                     const meshsync_invite *request, char *text, uint8_t *id,
-                                     meshsync_error *error)
-{
-    /* Prevents other clients from creating an invitation between the two calls to
-     * invite_mix_ids(). */
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    (void)pthread_mutex_lock(&lock);
-    invite_mix_ids(ctx, space, id);
-    const meshsync_status status = meshsync_invite_create(space, request, text, error);
-    invite_mix_ids(ctx, space, id);
-    (void)pthread_mutex_unlock(&lock);
-    return status;
-}
-
 static int invite_roll_back(struct cli_context *ctx, meshsync_space *space, const uint8_t *id)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -124,7 +92,14 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
         return no_memory(ctx);
     }
     uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
-    meshsync_status status = invite_create(ctx, space, &request, text, id, &error);
+    /* After the write, this question would evaluate all permissions again. */
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    meshsync_status status = meshsync_space_refusal(space, &refusal, &error);
+    status = status == MESHSYNC_OK ? meshsync_invite_create(space, &request, text, &error) : status;
+    status = status == MESHSYNC_OK ? meshsync_ticket_id(text, id, &error) : status;
+    if (status == MESHSYNC_OK && refusal.reason != MESHSYNC_REFUSAL_NONE) {
+        cli_warn(ctx, "%s", refusal.message);
+    }
     code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
                                  : cli_error(ctx, status, &error);
     explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* The ticket is secret. */
