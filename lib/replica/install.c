@@ -70,7 +70,10 @@ static meshsync_status install_start(struct msy_replica *replica, struct msy_spa
     job->lean = replica->install->lean == old->number;
     replica->install->job = job;
     replica->hidden = &job->copy;
-    return install_complete(replica, old->number, job->staged, &job->staged_count);
+    const meshsync_status status =
+        install_complete(replica, old->number, job->staged, &job->staged_count);
+    msy_install_claim(job);
+    return status;
 }
 
 /* Gives up the complete images of a space for now. See msy_staged_postpone(). */
@@ -346,7 +349,9 @@ meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_r
         msy_store_use_reserve(replica->txn);
         return msy_sweep_background(replica, event->limiter != NULL ? event->limiter : &never);
     }
-    space = space != NULL ? space : msy_install_rebuilding(replica);
+    if (space == NULL && replica->install != NULL && !replica->install->rebuild.adopts) {
+        space = msy_install_rebuilding(replica);
+    }
     *more = space != NULL;
     status = space != NULL ? install_start(replica, space) : MESHSYNC_OK;
     return status == MESHSYNC_OK && space != NULL ? install_step(replica, event->limiter) : status;

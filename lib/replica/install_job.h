@@ -106,7 +106,7 @@ struct msy_install_job {
     uint8_t from[MSY_KEY_BYTES_MAX + 1]; /* The next key of that table or image. */
     size_t from_len;
     struct msy_staging staged[MSY_STAGING_IMAGES_MAX]; /* The first images are these. */
-    uint32_t staged_count;                             /* 0 in a rebuild. */
+    uint32_t staged_count;                             /* 0 in a local rebuild. */
     bool begun;
     struct msy_install_image *images;
     uint32_t images_count, images_cap;
@@ -123,8 +123,10 @@ struct msy_install_job {
     bool legacy; /* True if the current copy has stubs that no image covers. */
     bool forced; /* True if a staged snapshot was signed with MSY_CERT_FORCED. */
     bool lost;   /* True if changes of the current copy contradict the images, and were left out. */
-    bool redacted; /* True if a live op was redacted. */
-    bool pending;  /* True if a staged change went into the pending queue. */
+    bool rebuilds;  /* True if it serves the requested rebuild. */
+    bool distrusts; /* True to do without the snapshots of the current copy. */
+    bool redacted;  /* True if a live op was redacted. */
+    bool pending;   /* True if a staged change went into the pending queue. */
     /* Owned. Changes that have left that queue, oldest first. After MSY_INSTALL_LATE, they wait
      * for the swap. */
     struct msy_pending_item *ready, *ready_last;
@@ -160,6 +162,12 @@ struct msy_install {
     struct {
         uint32_t space; /* First number of the space for which one was last requested, or 0. */
         meshsync_status status; /* E_BUSY until it has ended. */
+        bool voided;            /* True if the current copy holds a void snapshot. */
+        bool adopts;            /* True if it needs an image from `member`. */
+        bool anyway;            /* True if changes may be lost. */
+        bool lacking;           /* True if an image was given up because changes would be lost. */
+        uint8_t member[32];
+        uint64_t active_ms; /* The time of the last progress. */
     } rebuild;
 };
 
@@ -184,6 +192,15 @@ static inline bool msy_install_has_verdicts(const struct msy_install_job *job)
 /* Records a problem, unless there is one already. Returns MESHSYNC_OK. */
 meshsync_status msy_install_problem(struct msy_install_job *job, enum msy_install_problem problem,
                                     uint32_t culprit, const char *reason);
+
+/* Returns true while a rebuild of the space wants a member's image, whatever the space holds. */
+static inline bool msy_install_adopts(const struct msy_replica *replica,
+                                      const struct msy_space_state *space)
+{
+    const struct msy_install *install = replica->install;
+    return install != NULL && install->rebuild.adopts && install->rebuild.space == space->first &&
+           install->rebuild.status == MESHSYNC_E_BUSY;
+}
 
 /* ---- install_job.c ---- */
 

@@ -172,7 +172,7 @@ static meshsync_status plan_carry_slot(struct msy_install_job *job, const struct
                                        const struct msy_slot *slot)
 {
     meshsync_status status = MESHSYNC_OK;
-    bool contained = false;
+    bool contained = job->distrusts && slot->kind == MSY_SLOT_SNAPSHOT;
     for (uint32_t i = 0; i < job->staged_count && msy_slot_seals(slot) && !contained; i++) {
         const struct msy_pins staged = {pins->txn, job->staged[i].area, 1};
         status =
@@ -272,7 +272,10 @@ meshsync_status msy_install_copy_rows(struct msy_install_job *job)
                 {MSY_TABLE_NAMES, MSY_NAME_ROW_NUMBER},
                 {MSY_TABLE_NAMES, MSY_NAME_ROW_FLOOR},
                 {MSY_TABLE_PEERS, PLAN_WHOLE_TABLE}};
-    return plan_advance(job, plan_copy_row(job, rows[job->item].table, rows[job->item].type),
+    const int type = rows[job->item].type;
+    const bool skips = job->distrusts && type == MSY_NAME_ROW_FLOOR; /* Snapshots justify floors. */
+    return plan_advance(job,
+                        skips ? MESHSYNC_E_END : plan_copy_row(job, rows[job->item].table, type),
                         sizeof rows / sizeof rows[0]);
 }
 
@@ -447,6 +450,10 @@ meshsync_status msy_install_queue_old(struct msy_install_job *job)
     }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (job->distrusts && !covered) {
+        job->lost = true;
+        return MESHSYNC_OK;
     }
     job->legacy = job->legacy || !covered;
     job->needed_bytes += record.change.len;

@@ -439,7 +439,9 @@ static meshsync_status stage_prepare(struct stage *at)
         at->result = MSY_STAGED_COMPLETE;
         return MESHSYNC_OK;
     }
-    status = stage_is_held(replica->txn, at->space->number, &at->cert, &held);
+    if (!msy_install_adopts(replica, at->space)) {
+        status = stage_is_held(replica->txn, at->space->number, &at->cert, &held);
+    }
     if (status != MESHSYNC_OK || held) {
         at->result = MSY_STAGED_HELD;
         return status == MESHSYNC_OK ? msy_staged_drop(replica, at->space->number, &at->stored)
@@ -510,7 +512,7 @@ static meshsync_status stage_review_one(struct msy_replica *replica, struct msy_
     enum msy_staged_result result = MSY_STAGED_HELD;
     bool held = false;
     meshsync_status status = msy_pins_get_slot(&pins, &slot);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !msy_install_adopts(replica, space)) {
         status = stage_is_held(replica->txn, space->number, &slot.cert, &held);
     }
     const bool damaged = status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND;

@@ -313,7 +313,8 @@ static void swap_memory(struct msy_install_job *job, const struct msy_space_stat
     if (copy->row.joining && old->row.joining) { /* It may have a new ticket. */
         memcpy(copy->row.invite_seed, old->row.invite_seed, sizeof copy->row.invite_seed);
     }
-    copy->row.left = copy->row.left || old->row.left;
+    const bool resumes = job->rebuilds && replica->install->rebuild.voided;
+    copy->row.left = !resumes && (copy->row.left || old->row.left);
     copy->row.detached = old->row.detached && !copy->row.left;
     copy->warned = old->warned;
     copy->erasure_hold_ms = old->erasure_hold_ms;
@@ -451,7 +452,7 @@ meshsync_status msy_install_swap(struct msy_install_job *job)
         return status == MESHSYNC_OK ? msy_install_problem(job, MSY_INSTALL_STALE, 0, NULL)
                                      : status;
     }
-    status = job->staged_count == 0 ? msy_install_rebuilt(job) : MESHSYNC_OK;
+    status = job->rebuilds ? msy_install_rebuilt(job) : MESHSYNC_OK;
     if (status != MESHSYNC_OK || job->problem != 0) {
         return status;
     }
@@ -465,7 +466,7 @@ meshsync_status msy_install_swap(struct msy_install_job *job)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const bool keep = cloned || job->staged_count == 0 || (job->forced && !old->row.joining);
+    const bool keep = cloned || job->rebuilds || (job->forced && !old->row.joining);
     swap_memory(job, old);
     status = swap_retire(job, old, keep);
     status = status == MESHSYNC_OK ? swap_publish(job) : status;

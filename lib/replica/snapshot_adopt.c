@@ -5,6 +5,7 @@
 #include "replica/access_update.h"
 #include "replica/common.h"
 #include "replica/image_build.h"
+#include "replica/install_job.h"
 #include "replica/snapshot_build.h"
 
 /* A node that holds this many snapshots takes another only if that one replaces them or seals a
@@ -26,7 +27,8 @@ static meshsync_status adopt_check_certificate(struct adopt *at)
     struct msy_replica *replica = at->replica;
     bool known = true;
     bool allowed = true;
-    if (msy_build_failure(replica, at->space, &at->cert) == MSY_BUILD_REFUSED) {
+    if (msy_build_failure(replica, at->space, &at->cert) == MSY_BUILD_REFUSED &&
+        !msy_install_adopts(replica, at->space)) {
         at->result = MSY_OFFER_REFUSED;
         return MESHSYNC_OK;
     }
@@ -180,7 +182,9 @@ static meshsync_status adopt_decide(struct adopt *at)
     if (status == MESHSYNC_OK) {
         status = msy_history_unreconciled(at->replica->txn, at->space->number, &unreconciled);
     }
-    if (status == MESHSYNC_OK && !unreconciled) { /* Only installing reconciles a store. */
+    /* Only installing corrects a store whose own log cannot be trusted. */
+    const bool installs = unreconciled || msy_install_adopts(at->replica, at->space);
+    if (status == MESHSYNC_OK && !installs) {
         status = msy_seal_contained(at->replica->txn, at->space->number, &at->cert, 0, &held);
         at->result = held ? MSY_OFFER_HELD : at->result;
     }
@@ -194,7 +198,7 @@ static meshsync_status adopt_decide(struct adopt *at)
     if (status != MESHSYNC_OK || at->result != 0) {
         return status;
     }
-    if (unreconciled || (at->cert.flags & MSY_CERT_FORCED) != 0) {
+    if (installs || (at->cert.flags & MSY_CERT_FORCED) != 0) {
         at->result = MSY_OFFER_NEEDS_IMAGE;
     } else if (!has_cut) {
         at->result = MSY_OFFER_NEEDS_CHANGES;

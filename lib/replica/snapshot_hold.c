@@ -123,6 +123,6 @@ meshsync_status msy_seal_check_void(struct msy_replica *replica, struct msy_spac
     return status == MESHSYNC_OK
                ? msy_seal_alarm(replica, space, signer,
                                 "is void: that device was stolen. This node has stopped "
-                                "syncing: leave the space, erasing the local copy, and join again")
+                                "syncing: resync the space with a member")
                : status;
 }

@@ -6,6 +6,7 @@
 #include "replica/background.h"
 #include "replica/common.h"
 #include "replica/image_lease.h"
+#include "replica/install_job.h"
 #include "replica/snapshot_build.h"
 #include "replica/snapshot_sign.h"
 
@@ -104,7 +105,7 @@ meshsync_status msy_seal_pass(struct msy_replica *replica, bool ticks)
          i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         const struct msy_seal_state *seal = &space->seal;
-        if (space->erased || space->row.left) {
+        if (space->erased || space->row.left || msy_install_adopts(replica, space)) {
             space->seal.controls = 0; /* Look again if the node rejoins. */
             continue;
         }

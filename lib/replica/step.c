@@ -344,9 +344,10 @@ static meshsync_status replica_event(struct msy_replica *replica,
     case MSY_REPLICA_ERASURE:
         return open ? msy_erasure_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
-    case MSY_REPLICA_COMPACT:
-        return open && !space->row.left ? replica_compact(replica, space, &events[0])
-                                        : replica_no_space(replica, events, 1);
+    case MSY_REPLICA_COMPACT: /* A void snapshot makes a node leave, and a rebuild ends that. */
+        return open && (!space->row.left || events[0].erase != 0)
+                   ? replica_compact(replica, space, &events[0])
+                   : replica_no_space(replica, events, 1);
     }
     return MESHSYNC_E_INTERNAL;
 }

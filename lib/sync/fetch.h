@@ -158,6 +158,7 @@ struct msy_fetch_space {
     struct msy_offer *offers; /* Owned, sorted by id. */
     uint32_t offers_count;
     uint32_t offers_cap;
+    uint8_t chosen[32]; /* The only device whose snapshots count, or zeros. */
     struct msy_download download;
     struct msy_tags_space tags;
     /* The last prefix that went to the replica, and until when the store may still lack it. */
@@ -172,6 +173,13 @@ struct msy_fetch_space {
     struct msy_fetch_parallel *parts; /* Owned state of the parallel fetch, or NULL. */
     uint64_t parts_backoff_ms;        /* Earliest time for the next parallel fetch. */
 };
+
+static inline bool msy_fetch_trusts(const struct msy_fetch_space *fetch, const uint8_t device[32])
+{
+    static const uint8_t anyone[32] = {0};
+    return memcmp(fetch->chosen, anyone, sizeof anyone) == 0 ||
+           memcmp(fetch->chosen, device, sizeof anyone) == 0;
+}
 
 /* A batch that was submitted to the replica and is not yet answered. */
 struct msy_submit {

@@ -167,6 +167,7 @@ static struct msy_channel *download_holder(struct msy_mesh *mesh, struct msy_mes
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         const uint32_t fails = channel->fetch->image_fails;
         if (link->number != space->fetch->download.link &&
+            msy_fetch_trusts(space->fetch, link->device) &&
             msy_snapshot_ids_have(msy_buf_bytes(&channel->fetch->held), id) &&
             download_may_ask(mesh, space, link, channel) &&
             (best == NULL || fails < best->fetch->image_fails ||

@@ -76,7 +76,8 @@ static meshsync_status offers_collect(struct msy_mesh *mesh, struct msy_mesh_spa
     meshsync_status status = MESHSYNC_OK;
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         const struct msy_buf *ids = &channel->fetch->held;
-        for (size_t i = 0; i < ids->len && status == MESHSYNC_OK; i += MSY_CERT_ID_BYTES) {
+        const size_t len = msy_fetch_trusts(fetch, link->device) ? ids->len : 0;
+        for (size_t i = 0; i < len && status == MESHSYNC_OK; i += MSY_CERT_ID_BYTES) {
             status = offers_list(mesh, space, ids->data + i);
         }
     }
@@ -327,6 +328,33 @@ void msy_offers_repeat(struct msy_mesh *mesh, struct msy_mesh_space *space, uint
             offer->tries += 1;
         }
         msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
+    }
+}
+
+void msy_offers_choose(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                       const uint8_t device[32])
+{
+    struct msy_fetch_space *fetch = space->fetch;
+    if (memcmp(fetch->chosen, device, sizeof fetch->chosen) == 0) {
+        return;
+    }
+    memcpy(fetch->chosen, device, sizeof fetch->chosen);
+    msy_fetch_image_cancel(mesh, space, fetch->download.id);
+    while (fetch->offers_count > 0) {
+        msy_buf_fini(&fetch->offers[--fetch->offers_count].certificate);
+    }
+    msy_mesh_fail(mesh, offers_collect(mesh, space));
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
+}
+
+void msy_offers_adopted(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    static const uint8_t nobody[32] = {0};
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    while (!msy_fetch_trusts(space->fetch, nobody) &&
+           msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link) != NULL) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "a space was resynced");
     }
 }
 

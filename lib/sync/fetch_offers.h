@@ -26,6 +26,12 @@ void msy_offers_answered(struct msy_mesh *mesh, struct msy_mesh_space *space,
                          const struct msy_submit *submit, enum msy_mesh_answer answer);
 /* Offers again the certificates whose last answer is in the set `answers`. */
 void msy_offers_repeat(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t answers);
+/* Starts over with only the snapshots of `device`, or with those of all peers if it is zeros. */
+void msy_offers_choose(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                       const uint8_t device[32]);
+/* Call this after a swap. With a chosen device, it may have lowered the version vector, which only
+ * a new session can report. */
+void msy_offers_adopted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 /* Call this after a commit, which may have completed a cut or set the unreconciled mark. */
 void msy_offers_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           struct msy_mesh_space *space);

@@ -29,6 +29,10 @@ void msy_sync_snapshots(struct msy_mesh *mesh, const struct msy_mesh_event *even
     if (space == NULL) {
         return;
     }
+    if (event->lsn_first != 0) { /* A resync with a member runs, or has ended. */
+        msy_offers_choose(mesh, space, event->device);
+        return;
+    }
     const meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
         msy_sync_load_space(mesh, txn, space);
@@ -59,4 +63,5 @@ void msy_sync_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
     msy_advertise_all(mesh, space);
     msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms);
     mesh->acked = true;
+    msy_offers_adopted(mesh, space);
 }

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from diagnosis import SECONDS, Scene, do, id_of, paste, run_scenes
 from scrape import must
-from support import Checks, Node, main
+from support import Checks, Node, converged, main, until
 
 SAMPLE = Path(__file__).resolve().parents[1] / "vectors/diverged-1.tar.gz"
 DIFFERENCE = {"collection": "m", "change": "added", "key": "k", "field": ["f"],
@@ -75,8 +75,73 @@ def compacted(scene: Scene, checks: Checks) -> None:
         checks.equal(do(node, "digest", "s"), do(wrong, "digest", "s"), "converged")
 
 
+def stolen(scene: Scene, history: str) -> tuple[Node, Node]:
+    """The victim accepts a snapshot that the founder voids, and writes while they are apart."""
+    founder = scene.founder()
+    do(founder, "collection", "s", "n", "--type", "counter")
+    thief, victim = scene.member(founder, "thief"), scene.member(founder, "victim")
+    do(founder, "access", "grant", "s", id_of(thief), "signer")
+    for value in ("first", "true"):
+        do(founder, "put", "s", "c", "k", value * 200)
+        do(founder, "incr", "s", "n", "k", "1")
+    if history == "compacted before":
+        do(founder, "space", "compact", "s")
+    scene.carry(founder, thief)
+    scene.carry(founder, victim)
+    for value in ("wrong", "false"):
+        do(thief, "put", "s", "c", "k", value * 200)
+    scene.carry(thief, victim)
+    do(thief, "space", "compact", "s")
+    scene.carry(thief, victim)
+    if history == "compacted after":
+        assert do(victim, "space", "compact", "s")["changes"]
+    do(victim, "put", "s", "c", "unsent", "mine")
+    do(victim, "incr", "s", "n", "k", "40")
+    do(founder, "access", "revoke", "s", id_of(thief), "--stolen")
+    do(founder, "bundle", "create", "s", scene.place.path("news"))
+    victim.run("bundle", "apply", scene.place.path("news"))
+    assert founder.start() and victim.start(peers=[founder.address()])
+    return founder, victim
+
+
+def recovers(scene: Scene, checks: Checks, founder: Node, victim: Node, more: str = "") -> None:
+    command = scene.finds(victim, "snapshot-void", exits=())["next"]
+    done = paste(f"{command} --json --timeout {SECONDS // 2} {more}")
+    checks.equal(lines(done.stdout)[-1:], [{"replaced": True, "confirmed": True}], done.stderr)
+    assert done.returncode == 0
+    checks.that("falsefalse" in done.stdout, "the difference is exported", done)
+    do(victim, "put", "s", "c", "later", "v")
+    checks.that(converged([founder, victim], "s", SECONDS), "it syncs again")
+    for node in (founder, victim):
+        checks.equal(do(node, "get", "s", "c", "k")["value"], "true" * 200, "the true value")
+        checks.equal(do(node, "get", "s", "n", "k")["value"], 2 if more else 42, "the counter")
+        checks.that("mine" in (done.stdout if more else must(node, "get", "s", "c", "unsent")),
+                    "the unsent write is kept, or else exported")
+        must(node, "verify", "s")
+    checks.that("snapshot-void" not in scene.codes(victim), "no finding")
+
+
+def void_with_history(scene: Scene, checks: Checks) -> None:
+    recovers(scene, checks, *stolen(scene, "complete"))
+
+
+def void_without_history(scene: Scene, checks: Checks) -> None:
+    recovers(scene, checks, *stolen(scene, "compacted before"))
+
+
+def void_and_compacted(scene: Scene, checks: Checks) -> None:
+    founder, victim = stolen(scene, "compacted after")
+    command = ("space", "resync", "s", id_of(founder), "--timeout", "1")
+    checks.that("compact the space on the member" in victim.run(*command).err, "no snapshot")
+    scene.finds(victim, "snapshot-void", exits=())
+    do(founder, "space", "compact", "s")
+    checks.that(until(lambda: "--anyway" in victim.run(*command).err, SECONDS), "no silent loss")
+    recovers(scene, checks, founder, victim, "--anyway")
+
+
 def test(checks: Checks) -> None:
-    run_scenes(checks, connected, offline, compacted)
+    run_scenes(checks, connected, offline, compacted, void_with_history, void_without_history,
+               void_and_compacted)
 
 
 if __name__ == "__main__":

@@ -812,6 +812,7 @@ const struct api_case api_cases[] = {
      "meshsync_restore_into meshsync_key_inspect meshsync_salvage meshsync_node_journal_damage",
      case_encryption},
     {"meshsync_report_set meshsync_report_at meshsync_snapshot_open_beside", case_fleet},
+    {"meshsync_ticket_id meshsync_space_resync", case_ticket_and_resync},
     {"meshsync_key_rotate meshsync_key_discard", case_rotate},
     {"meshsync_set_aside", case_set_aside},
     {"meshsync_node_stats meshsync_node_alarm", case_stats},

@@ -7,6 +7,7 @@
 
 /* api_cases_keys.c, and what it uses of api_cases.c */
 meshsync_status case_encryption(struct api_world *world);
+meshsync_status case_ticket_and_resync(struct api_world *world);
 meshsync_status case_fleet(struct api_world *world);
 meshsync_status case_rotate(struct api_world *world);
 meshsync_status case_restore(struct api_world *world);

@@ -7,6 +7,8 @@
 
 #include <meshsync/fleet.h>
 #include <meshsync/private.h>
+#include <meshsync/resync.h>
+#include <meshsync/ticket.h>
 
 #include "encrypted.h"
 #include "fault/api_cases.h"
@@ -162,6 +164,20 @@ meshsync_status case_shrink(struct api_world *world)
     const meshsync_options options = case_options(world, world->files[0]);
     const meshsync_status status = test_shrink(options.path, NULL, &world->error);
     return status == MESHSYNC_OK ? meshsync_migrate(&options, "0.4", &world->error) : status;
+}
+
+meshsync_status case_ticket_and_resync(struct api_world *world)
+{
+    meshsync_space *space = world->spaces[0];
+    meshsync_error *error = &world->error;
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_invite invite = {.size = sizeof invite};
+    meshsync_status status = meshsync_invite_create(space, &invite, ticket, error);
+    status = status == MESHSYNC_OK ? meshsync_ticket_id(ticket, id, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_space_resync(space, id, 0, 0, error) : status;
+    assert_int_not_equal(status, MESHSYNC_OK); /* No member has that id. */
+    return status == MESHSYNC_E_CONFLICT || status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
 
 meshsync_status case_fleet(struct api_world *world)

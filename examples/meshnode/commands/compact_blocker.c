@@ -85,12 +85,19 @@ static void blocker_write_remedy(struct blocker *blocker, const meshsync_space_i
                        grant);
         return;
     case MESHSYNC_HELD_BY_STOLEN:
-        (void)snprintf(out, size,
-                       "run 'meshnode space leave %s --erase', and join again with a new ticket",
-                       space);
+        (void)snprintf(out, size, "run 'meshnode space resync %s MEMBER'", space);
         return;
     default: return;
     }
+}
+
+bool blocker_is_void(meshsync_space *space)
+{
+    const meshsync_compact_options options = {
+        .size = sizeof options, .dry_run = 1, .flags = MESHSYNC_COMPACT_STATUS};
+    meshsync_compact_report report = {.size = sizeof report};
+    return meshsync_space_compact(space, &options, &report, NULL) == MESHSYNC_OK &&
+           report.held_by == MESHSYNC_HELD_BY_STOLEN;
 }
 
 meshsync_status blocker_compact(struct cli_context *ctx, meshsync_space *space,

@@ -23,5 +23,7 @@ meshsync_status blocker_compact(struct cli_context *ctx, meshsync_space *space,
 bool blocker_put(json_t *object, const struct blocker *blocker);
 /* Prints the rest of a line about a blocking device: what is kept, and the remedy. */
 void blocker_print(struct cli_context *ctx, const struct blocker *blocker);
+/* True if a void snapshot has stopped the space from syncing. */
+bool blocker_is_void(meshsync_space *space);
 
 #endif

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'space resync' command, which ends a lasting digest mismatch with a member. Both nodes have
- * the same signed changes, so the member's state is computed from those instead of downloaded. */
+/* The 'space resync' command, which ends a lasting digest mismatch with a member. The node first
+ * computes its state again, and adopts the member's snapshot only if that does not help. */
+#include <meshsync/resync.h>
 #include <poll.h>
 #include <string.h>
 
 #include "commands.h"
 #include "commands/access.h"
+#include "commands/compact_blocker.h"
 #include "commit.h"
 #include "lookup.h"
 
@@ -26,24 +28,57 @@ static int32_t resync_agreement(const struct cli_context *ctx, const uint8_t *de
     return RESYNC_NOT_CONNECTED;
 }
 
-/* Rebuilds the space, and prints the values that have changed. */
-static int resync_rebuild(struct cli_context *ctx, char *name, bool *replaced)
+static bool resync_has_copy(const struct cli_context *ctx)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    return meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK &&
+           info.previous_copy != 0;
+}
+
+static bool resync_differs(struct cli_context *ctx, const uint8_t *device, uint64_t timeout_ms)
+{
+    const uint64_t begin_ms = monotonic_ms();
+    while (resync_agreement(ctx, device) == MESHSYNC_AGREEMENT_UNKNOWN &&
+           monotonic_ms() - begin_ms < timeout_ms && io_alive(&ctx->io)) {
+        (void)poll(NULL, 0, RESYNC_POLL_MS);
+    }
+    return resync_agreement(ctx, device) == MESHSYNC_AGREEMENT_DIFFERENT;
+}
+
+/* Rebuilds the space, and prints the values that have changed. `device` may be NULL. */
+static int resync_rebuild(struct cli_context *ctx, char *name, const uint8_t *device,
+                          uint64_t timeout_ms, bool *replaced)
 {
     const meshsync_compact_options options = {.size = sizeof options,
                                               .flags = MESHSYNC_COMPACT_REBUILD};
-    meshsync_space_info info = {.size = sizeof info};
+    const uint32_t flags =
+        cli_given(&ctx->args, CLI_OPT_RESYNC_ANYWAY) ? MESHSYNC_RESYNC_ANYWAY : 0;
     meshsync_error error = {.status = MESHSYNC_OK};
     char previous[] = MESHSYNC_PREVIOUS_COPY;
-    meshsync_status status = meshsync_space_get_info(ctx->space, &info, &error);
-    const bool had_copy = info.previous_copy != 0; /* A rebuild never replaces that. */
-    if (status == MESHSYNC_OK) {
-        status = meshsync_space_compact(ctx->space, &options, NULL, &error);
+    const bool had_copy = resync_has_copy(ctx); /* A rebuild never replaces that. */
+    meshsync_status status = meshsync_space_compact(ctx->space, &options, NULL, &error);
+    const bool unchanged = status == MESHSYNC_OK && had_copy == resync_has_copy(ctx);
+    if (device != NULL && (status == MESHSYNC_E_FORGOTTEN ||
+                           (unchanged && resync_differs(ctx, device, timeout_ms)))) {
+        status = meshsync_space_resync(ctx->space, device, flags, timeout_ms, &error);
+        if (status == MESHSYNC_E_FORGOTTEN) {
+            return cli_fail(ctx, status,
+                            "%s; if that does not help, no member can accept them, and --anyway "
+                            "leaves them in the version 'previous-copy'",
+                            error.message);
+        }
+        if (status == MESHSYNC_E_TIMEOUT && unchanged) {
+            return cli_fail(ctx, status,
+                            "this node's state follows from its log, so run 'meshnode space "
+                            "resync' on that member; if this node holds a false snapshot, run "
+                            "'meshnode space compact' there instead, and try again");
+        }
+        status = status == MESHSYNC_E_CONFLICT ? MESHSYNC_OK : status; /* The member is wrong. */
     }
-    status = status == MESHSYNC_OK ? meshsync_space_get_info(ctx->space, &info, &error) : status;
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    *replaced = !had_copy && info.previous_copy != 0;
+    *replaced = !had_copy && resync_has_copy(ctx);
     const int code = *replaced ? cmd_diff(ctx, 2, (char *[]){name, previous}) : CLI_EXIT_DONE;
     if (!ctx->json) {
         io_text(&ctx->io, *replaced ? "replaced this node's state; the old one is the version "
@@ -87,16 +122,21 @@ int cmd_space_resync(struct cli_context *ctx, int argc, char **argv)
     bool replaced = false;
     int code = read_timeout(ctx, RESYNC_TIMEOUT_MS, &timeout_ms);
     code = code == CLI_EXIT_DONE ? find_space(ctx, argv[0], &space) : code;
+    if (code == CLI_EXIT_DONE && argc == 1 && cli_given(&ctx->args, CLI_OPT_RESYNC_ANYWAY)) {
+        return cli_usage(ctx, "--anyway needs the member whose state to adopt");
+    }
     if (code == CLI_EXIT_DONE && argc > 1) {
         code = access_find_device(ctx, space, argv[1], device);
     }
     if (code == CLI_EXIT_DONE && argc > 1 &&
-        resync_agreement(ctx, device) == RESYNC_NOT_CONNECTED) {
+        resync_agreement(ctx, device) == RESYNC_NOT_CONNECTED && !blocker_is_void(space)) {
         return cli_fail(ctx, MESHSYNC_E_STATE,
                         "this node is not connected to that member; connect them, or omit the "
                         "member and compare 'meshnode digest' on both afterwards");
     }
-    code = code == CLI_EXIT_DONE ? resync_rebuild(ctx, argv[0], &replaced) : code;
+    code = code == CLI_EXIT_DONE
+               ? resync_rebuild(ctx, argv[0], argc > 1 ? device : NULL, timeout_ms, &replaced)
+               : code;
     if (code == CLI_EXIT_DONE && argc > 1) {
         code = resync_confirm(ctx, device, replaced, timeout_ms);
     }

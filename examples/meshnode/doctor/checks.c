@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "commands/compact_blocker.h"
 #include "commands/rotation.h"
 #include "files/folder.h"
 
@@ -61,6 +62,23 @@ static void check_store(struct probe *probe)
     }
 }
 
+/* Names the member that this node is most likely to reach. */
+static void check_report_void(struct probe *probe)
+{
+    const struct device *best = &probe->self;
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        const struct device *other = &probe->devices[i];
+        const int gain = 2 * (other->configured - best->configured) + other->met - best->met;
+        if (best == &probe->self || gain > 0 ||
+            (gain == 0 && other->contact_ms > best->contact_ms)) {
+            best = other;
+        }
+    }
+    report_add(probe->report, &probe->origin, FINDING_SNAPSHOT_VOID, best->id,
+               "this node has stopped syncing, because it holds a void snapshot");
+    report_evidence(probe->report, "its signer was revoked as stolen, so the data may be wrong");
+}
+
 /* Returns false if the device is no longer a member, which makes further checks pointless. */
 static bool check_admission(struct probe *probe)
 {
@@ -77,6 +95,10 @@ static bool check_admission(struct probe *probe)
         summary = "this device was removed from the space";
         break;
     case MESHSYNC_REFUSAL_LEFT:
+        if (blocker_is_void(probe->space)) {
+            check_report_void(probe);
+            return false;
+        }
         kind = FINDING_SPACE_LEFT;
         summary = "this device has left the space";
         break;

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "commands.h"
+#include "commands/compact_blocker.h"
 #include "doctor/checks.h"
 #include "doctor/survey.h"
 #include "health/expiries.h"
@@ -130,7 +131,8 @@ static void doctor_add_all_spaces(struct doctor *doctor)
     for (uint32_t i = 0; (status = meshsync_space_at(doctor->ctx->node, i, &space)) == MESHSYNC_OK;
          i++) {
         meshsync_space_info info = {.size = sizeof info};
-        if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left != 0) {
+        if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left != 0 &&
+            !blocker_is_void(space)) {
             report_note(&doctor->report, "space '%s' was left, so it does not sync", info.name);
         } else {
             doctor_add_space(doctor, space);

@@ -79,6 +79,8 @@ static const struct kind {
     [FINDING_PEER_BEHIND] = {"peer-behind", KIND_SPACE, "peer-stuck", "M survey S"},
     [FINDING_DIGESTS_DIFFER] = {"digests-differ", KIND_ERROR | KIND_SPACE, "diverged",
                                 "M space resync S W"},
+    [FINDING_SNAPSHOT_VOID] = {"snapshot-void", KIND_ERROR | KIND_SPACE, "diverged",
+                               "M space resync S W"},
     [FINDING_COLD_DETACHED] = {"cold-detached", KIND_ERROR | KIND_SPACE, "cold-tier-failing",
                                "M content info S"},
     [FINDING_COLD_FAILING] = {"cold-failing", KIND_ERROR | KIND_SPACE, "cold-tier-failing",

@@ -269,6 +269,59 @@ static void test_signer_cannot_forge_a_change(void **state)
     pair_close(&pair);
 }
 
+static void test_resync_replaces_a_false_snapshot(void **state)
+{
+    (void)state;
+    for (int32_t version = 1; version <= 3; version++) {
+        struct pair pair;
+        struct download load;
+        struct msy_cursor cursor;
+        struct msy_image_row row;
+        bool omitted = false;
+        pair_open(&pair, version);
+        assert_true(download_open(&load, &pair.hub, 0));
+        download_read(&load, &pair.node, INSTALL_BYTES_MAX);
+        struct msy_buf good = load.rows;
+        msy_buf_init(&load.rows, good.alloc, INSTALL_BYTES_MAX);
+        memset(load.cert.digest, 0, sizeof load.cert.digest);
+        for (msy_cursor_init(&cursor, msy_buf_bytes(&good)); msy_cursor_left(&cursor) > 0;) {
+            OK(msy_image_row_read(&cursor, &row));
+            if (!omitted && row.type == MSY_IMAGE_CHANGE && msy_change_has_data(row.body)) {
+                omitted = true;
+                continue;
+            }
+            msy_image_digest_add(&msy_hasher_default, load.cert.digest, &row);
+            OK(msy_image_row_write(&row, &load.rows));
+        }
+        sign_again(&load, &pair.hub);
+        OK(download_submit(&load, &pair.node, &pair.reports));
+        finish_work(&pair.node, &pair.reports);
+        msy_buf_fini(&good);
+        download_close(&load);
+        put_keys(&pair.node, 90, 2, 10);
+        send_changes(&pair.hub, &pair.node, 0);
+        const meshsync_digest wrong = digest_of(&pair.node), right = digest_of(&pair.hub);
+        assert_memory_not_equal(wrong.digest, right.digest, sizeof right.digest);
+
+        assert_true(download_open(&load, &pair.hub, 0));
+        struct msy_replica_event offer = {
+            .type = MSY_REPLICA_OFFER, .space = pair.node.space, .bytes = load.cert.bytes};
+        struct msy_replica_event resync = {.type = MSY_REPLICA_COMPACT,
+                                           .space = pair.node.space,
+                                           .erase = MSY_COPY_REBUILD,
+                                           .bytes = {load.sender, sizeof load.sender}};
+        assert_int_equal(kit_step(&pair.node, &offer).offer, MSY_OFFER_HELD);
+        OK(kit_step(&pair.node, &resync).status);
+        assert_int_equal(kit_step(&pair.node, &offer).offer, MSY_OFFER_NEEDS_IMAGE);
+        download_all(&load, &pair.node, 100, &pair.reports);
+        finish_work(&pair.node, &pair.reports);
+        assert_int_equal(pair.reports.swaps, 2);
+        assert_converges(&pair.node, &pair.hub);
+        download_close(&load);
+        pair_close(&pair);
+    }
+}
+
 static void test_bad_peer_does_not_block_a_good_one(void **state)
 {
     struct pair pair;
@@ -886,6 +939,7 @@ int main(void)
         cmocka_unit_test(test_every_altered_row_is_refused),
         cmocka_unit_test(test_bad_certificates_are_refused),
         cmocka_unit_test(test_signer_cannot_forge_a_change),
+        cmocka_unit_test(test_resync_replaces_a_false_snapshot),
         cmocka_unit_test(test_bad_peer_does_not_block_a_good_one),
         cmocka_unit_test(test_abandoned_download_expires),
         cmocka_unit_test(test_large_change_is_applied_in_slices),
