@@ -188,7 +188,9 @@ static meshsync_status promotion_check_readers(const struct promotion *at, const
     return status;
 }
 
-static meshsync_status promotion_scan(struct promotion *at, meshsync_scan *scan)
+/* Inlining would exceed the limit for a stack frame. */
+__attribute__((noinline)) static meshsync_status promotion_scan(struct promotion *at,
+                                                                meshsync_scan *scan)
 {
     char plan[64] = "";
     meshsync_entry entry;

@@ -3,7 +3,6 @@
 #include <meshsync/ticket.h>
 
 #include "api/check_arguments.h"
-#include "secure/ticket_format.h"
 
 meshsync_status meshsync_ticket_id(const char *ticket, uint8_t id[MESHSYNC_NODE_ID_BYTES],
                                    meshsync_error *error)

@@ -6,8 +6,8 @@
 #include "replica/install_job.h"
 
 /* Handles a COMPACT event with MSY_COPY_REBUILD or MSY_COPY_POLL. If its `bytes` name a member,
- * that member's snapshot replaces those of this node. `lsn` is then the timeout in milliseconds, and
- * `force` allows changes to be lost. */
+ * that member's snapshot replaces those of this node. `lsn` is then the timeout in milliseconds,
+ * and `force` allows changes to be lost. */
 meshsync_status msy_install_rebuild(struct msy_replica *replica, struct msy_space_state *space,
                                     const struct msy_replica_event *event);
 /* Returns the space whose rebuild has not ended, or NULL. */

@@ -347,17 +347,6 @@ void msy_offers_choose(struct msy_mesh *mesh, struct msy_mesh_space *space,
     msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
 }
 
-void msy_offers_adopted(struct msy_mesh *mesh, const struct msy_mesh_space *space)
-{
-    static const uint8_t nobody[32] = {0};
-    uint32_t at = 0;
-    struct msy_mesh_link *link = NULL;
-    while (!msy_fetch_trusts(space->fetch, nobody) &&
-           msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link) != NULL) {
-        msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "a space was resynced");
-    }
-}
-
 void msy_offers_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           struct msy_mesh_space *space)
 {

@@ -29,9 +29,6 @@ void msy_offers_repeat(struct msy_mesh *mesh, struct msy_mesh_space *space, uint
 /* Starts over with only the snapshots of `device`, or with those of all peers if it is zeros. */
 void msy_offers_choose(struct msy_mesh *mesh, struct msy_mesh_space *space,
                        const uint8_t device[32]);
-/* Call this after a swap. With a chosen device, it may have lowered the version vector, which only
- * a new session can report. */
-void msy_offers_adopted(struct msy_mesh *mesh, const struct msy_mesh_space *space);
 /* Call this after a commit, which may have completed a cut or set the unreconciled mark. */
 void msy_offers_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           struct msy_mesh_space *space);

@@ -33,6 +33,13 @@ void msy_sync_snapshots(struct msy_mesh *mesh, const struct msy_mesh_event *even
         msy_offers_choose(mesh, space, event->device);
         return;
     }
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    /* A resync has left out changes. Only a new session can report a lower version vector. */
+    while (event->lsn_last != 0 &&
+           msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link) != NULL) {
+        msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "a space was resynced");
+    }
     const meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
         msy_sync_load_space(mesh, txn, space);
@@ -63,5 +70,4 @@ void msy_sync_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
     msy_advertise_all(mesh, space);
     msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms);
     mesh->acked = true;
-    msy_offers_adopted(mesh, space);
 }

@@ -117,6 +117,23 @@ def test_every_promotion_of_a_failed_version_warns(space):
         space.alias("edge", "copy")
 
 
+def test_each_of_many_failed_versions_is_recognized(space):
+    table = publish(space).table("models")
+    states = [{"m": "a", "n": "a"}, {"m": "b", "n": "a"}, {"m": "b", "n": "b"}]
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        for i, state in enumerate(states):
+            table.update(state)
+            space.tag(f"bad{i}")
+            space.rollout("prod", f"bad{i}", percent=100)
+            fail(space)
+    for i, state in enumerate(states):
+        table.update(state)
+        space.tag(f"again{i}")
+        with pytest.warns(Warning, match=f'has the data of "bad{i}"'):
+            space.alias("edge", f"again{i}")
+
+
 def test_widening_after_a_tolerated_failure_warns(space):
     publish(space).rollout("prod", "v8", devices="*", max_failures=2)
     fail(space)

@@ -14,7 +14,7 @@ struct hub_facts {
     size_t count;
 };
 
-/* Returns false if in doubt, so that a failed read silences no alert. */
+/* Returns false after a failed read, so that it silences no alert. */
 bool hub_awaits_members(struct hub_facts *facts, const struct daemon *daemon, meshsync_space *space,
                         const meshsync_space_info *info);
 
