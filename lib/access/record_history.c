@@ -488,6 +488,7 @@ struct query_member {
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];
     uint8_t invite[32];
     uint64_t at_ms;
+    uint32_t records; /* Valid or not. */
     bool found;
 };
 
@@ -501,6 +502,7 @@ static meshsync_status query_visit_member(void *user, const struct msy_pathlog_c
     uint64_t at_ms = 0;
     meshsync_bytes array;
     (void)op;
+    member->records += 1;
     if (!msy_control_array(payload, &array) || !msy_access_read_member(array, invite, proof) ||
         (member->found &&
          (member->wanted == NULL || memcmp(invite, member->wanted, sizeof invite) != 0))) {
@@ -565,7 +567,14 @@ meshsync_status msy_query_origin(struct msy_store_txn *txn, uint32_t space,
     memset(origin, 0, sizeof *origin);
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_query_init(&query, &alloc);
-    meshsync_status status = msy_query_read(&query, txn, space, device);
+    struct query_member member = {.txn = txn, .space = space, .device = device};
+    meshsync_status status = query_member(&member);
+    query.has_invite = status == MESHSYNC_OK && member.found;
+    query.joined_ms = member.at_ms;
+    memcpy(query.invite, member.invite, sizeof query.invite);
+    if (query.has_invite && member.records > 1) { /* The decisions only choose among the records. */
+        status = msy_query_read(&query, txn, space, device);
+    }
     origin->joined_ms = query.joined_ms;
     if (query.has_invite) {
         status = msy_query_invite(txn, space, query.invite, &invite);
