@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "commands.h"
 #include "connect/letters_erase.h"
 #include "files/links.h"
@@ -74,7 +75,8 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
         return code;
     }
     struct dependents copies = {.ctx = ctx};
-    if (erasure != NULL) {
+    const bool reports = erasure != NULL && strcmp(erasure->collection, MSY_ROLLOUTS) == 0;
+    if (erasure != NULL && !reports) {
         dependents_find(ctx, erasure->collection, erasure, &copies);
     }
     const meshsync_status status = copies.status == MESHSYNC_E_CANCELLED && !io_alive(&ctx->io)
@@ -90,6 +92,10 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     if (status != MESHSYNC_OK) {
         json_decref(copies.list);
         return cli_error(ctx, status, &error);
+    }
+    if (reports) {
+        cli_warn(ctx, "a reader's report stays in each node's log until that reader has reported "
+                      "again and the node has run 'space compact'");
     }
     if (erasure != NULL && report.values == 0) {
         erase_warn_if_dropped(ctx, erasure->collection);
