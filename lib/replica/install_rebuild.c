@@ -54,19 +54,23 @@ static const char *rebuilt_failure(meshsync_status status, bool adopts)
                  "store's size limit";
 }
 
-/* Lets the space sync, and asks the signers for a snapshot of all changes. A signer must not ask,
- * because it would answer with its own state. */
+/* Lets a space with a void snapshot sync. The mesh must load it before it hears of the member. */
+static meshsync_status rebuilt_resume(struct msy_replica *replica, struct msy_space_state *space)
+{
+    space->row.left = false;
+    msy_replica_space_changed(replica, space);
+    return msy_replica_effect(replica, MSY_REPLICA_SPACES) != NULL
+               ? msy_replica_put_row(replica, space)
+               : MESHSYNC_E_NO_MEMORY;
+}
+
+/* Asks the signers for a snapshot of all changes. A signer must not ask, because it would answer
+ * with its own state. */
 static meshsync_status rebuilt_ask(struct msy_replica *replica, struct msy_space_state *space)
 {
     enum msy_signer_role role = MSY_SIGNER_NONE;
     uint64_t sealed = 0;
-    meshsync_status status = MESHSYNC_OK;
-    if (space->row.left && replica->install->rebuild.voided) {
-        space->row.left = false;
-        msy_replica_space_changed(replica, space);
-        status = msy_replica_put_row(replica, space);
-    }
-    status = status == MESHSYNC_OK ? msy_sign_role(replica, space, &role) : status;
+    meshsync_status status = msy_sign_role(replica, space, &role);
     status = status == MESHSYNC_OK ? msy_sign_sealed_lsn(replica, space, &sealed) : status;
     return status == MESHSYNC_OK && role == MSY_SIGNER_NONE && space->row.version >= 2 &&
                    !space->row.left
@@ -106,6 +110,9 @@ static meshsync_status rebuilt_start(struct msy_replica *replica, struct msy_spa
     install->rebuild.anyway = event->force != 0;
     install->rebuild.active_ms = replica->now_ms;
     install->rebuild.status = slots.held > 0 ? MESHSYNC_E_BUSY : MESHSYNC_E_CONFLICT;
+    if (install->rebuild.voided) {
+        return rebuilt_resume(replica, space);
+    }
     return slots.held > 0 ? rebuilt_ask(replica, space) : MESHSYNC_OK;
 }
 
@@ -132,6 +139,7 @@ static meshsync_status rebuilt_watch(struct msy_replica *replica, struct msy_spa
         }
         install->rebuild.active_ms = active_ms < replica->now_ms ? active_ms : replica->now_ms;
         if (replica->now_ms - install->rebuild.active_ms <= timeout_ms) {
+            effect->lsn_last = install->rebuild.voided;
             memcpy(effect->device, install->rebuild.member, sizeof effect->device);
             return MESHSYNC_OK;
         }

@@ -423,7 +423,8 @@ static meshsync_status swap_report(struct msy_install_job *job, bool cloned, boo
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = job->copy.first;
-    effect->lsn_last = job->distrusts && job->lost; /* See msy_sync_snapshots(). */
+    /* See msy_sync_snapshots(). */
+    effect->lsn_last = job->distrusts && (job->lost || replica->install->rebuild.voided);
     msy_replica_log(replica, MSY_LOG_INFO, job->copy.first, "%s \"%s\"",
                     job->staged_count > 0 ? "installed a snapshot of" : "rebuilt",
                     job->copy.row.name);

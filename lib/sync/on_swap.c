@@ -11,6 +11,7 @@
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
 #include "sync/fetch_tags.h"
+#include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_snapshots.h"
 
@@ -30,12 +31,14 @@ void msy_sync_snapshots(struct msy_mesh *mesh, const struct msy_mesh_event *even
         return;
     }
     if (event->lsn_first != 0) { /* A resync with a member runs, or has ended. */
+        space->serve->withholds = event->lsn_last != 0;
         msy_offers_choose(mesh, space, event->device);
         return;
     }
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
-    /* A resync has left out changes. Only a new session can report a lower version vector. */
+    /* A resync has withheld or left out changes. Only a new session can lower our vector. */
+    space->serve->withholds = space->serve->withholds && event->lsn_last == 0;
     while (event->lsn_last != 0 &&
            msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link) != NULL) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "a space was resynced");

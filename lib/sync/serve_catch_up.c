@@ -111,6 +111,10 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
     const bool again = mesh->now_ms >= channel->serve->held_again_ms;
     meshsync_status status = MESHSYNC_OK;
     msy_vector_reset(&mesh->tips);
+    const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    if (space != NULL && space->serve->withholds) {
+        return MESHSYNC_OK;
+    }
     while (status == MESHSYNC_OK && msy_tips_next(tips, &tip)) {
         struct msy_epoch epoch;
         bool holds = false;

@@ -119,6 +119,7 @@ def recovers(scene: Scene, checks: Checks, founder: Node, victim: Node, more: st
                     "the unsent write is kept, or else exported")
         must(node, "verify", "s")
     checks.that("snapshot-void" not in scene.codes(victim), "no finding")
+    checks.that("missing-causes" not in scene.codes(founder), "the member waits for nothing")
 
 
 def void_with_history(scene: Scene, checks: Checks) -> None:
