@@ -11,7 +11,6 @@
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
 #include "sync/fetch_tags.h"
-#include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_snapshots.h"
 
@@ -31,14 +30,16 @@ void msy_sync_snapshots(struct msy_mesh *mesh, const struct msy_mesh_event *even
         return;
     }
     if (event->lsn_first != 0) { /* A resync with a member runs, or has ended. */
-        space->serve->withholds = event->lsn_last != 0;
+        msy_serve_withhold(space, event->lsn_last != 0);
         msy_offers_choose(mesh, space, event->device);
         return;
     }
     uint32_t at = 0;
     struct msy_mesh_link *link = NULL;
     /* A resync has withheld or left out changes. Only a new session can lower our vector. */
-    space->serve->withholds = space->serve->withholds && event->lsn_last == 0;
+    if (event->lsn_last != 0) {
+        msy_serve_withhold(space, false);
+    }
     while (event->lsn_last != 0 &&
            msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link) != NULL) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_BUSY, "a space was resynced");

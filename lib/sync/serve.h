@@ -93,8 +93,7 @@ struct msy_serve_link {
 };
 
 struct msy_serve_space {
-    /* True during a resync after a void snapshot. Peers would wait forever for the causes of our changes. */
-    bool withholds;
+    bool withholds; /* See msy_serve_withhold(). */
     bool has_contents;
     bool held_stale;        /* True if the held snapshots could not be read. */
     struct msy_ranks ranks; /* Priorities of the space's collections. */

@@ -112,10 +112,8 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
     meshsync_status status = MESHSYNC_OK;
     msy_vector_reset(&mesh->tips);
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    if (space != NULL && space->serve->withholds) {
-        return MESHSYNC_OK;
-    }
-    while (status == MESHSYNC_OK && msy_tips_next(tips, &tip)) {
+    const bool withholds = space != NULL && space->serve->withholds;
+    while (!withholds && status == MESHSYNC_OK && msy_tips_next(tips, &tip)) {
         struct msy_epoch epoch;
         bool holds = false;
         status = serve_find(txn, channel->space, &tip);

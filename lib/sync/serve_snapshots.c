@@ -135,3 +135,8 @@ meshsync_status msy_serve_certificate(struct msy_mesh *mesh, struct msy_mesh_lin
     /* If the snapshot was released, the peer is about to get our new list. */
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
+
+void msy_serve_withhold(struct msy_mesh_space *space, bool withholds)
+{
+    space->serve->withholds = withholds;
+}

@@ -20,5 +20,8 @@ void msy_serve_snapshots_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
 /* Answers a request for the certificate with this id. */
 meshsync_status msy_serve_certificate(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                       const struct msy_channel *channel, const uint8_t id[32]);
+/* Stops or resumes answering requests for changes. After a void snapshot, peers could wait forever
+ * for their causes. */
+void msy_serve_withhold(struct msy_mesh_space *space, bool withholds);
 
 #endif
