@@ -30,6 +30,7 @@ struct msy_tag_scan {
     bool is_unsaved; /* A round has looked at a tag since the last stamp. */
     bool is_repeat;  /* An earlier generation has recorded the uses of this tag. */
     uint64_t retry_at_ms;
+    uint32_t busy_count; /* Each tag that is being fetched delays the next round by 1 ms. */
     uint8_t generation[TAG_SCAN_GENERATION_BYTES];
     struct msy_files_key checked;
     char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last tag that this round has passed. */
@@ -312,8 +313,10 @@ static meshsync_status tag_scan_slice(struct msy_files_space *own, struct msy_st
     status = status == MESHSYNC_OK ? msy_references_open(own->space, tag->name, &snapshot) : status;
     if (msy_references_unreadable(status)) {
         tags->is_waiting = tags->is_waiting || status == MESHSYNC_E_BUSY;
+        tags->busy_count += status == MESHSYNC_E_BUSY ? 1 : 0;
         tags->retry_at_ms =
-            own->files->now_ms + (tags->is_waiting ? TAG_SCAN_BUSY_MS : TAG_SCAN_RETRY_MS);
+            own->files->now_ms +
+            (tags->is_waiting ? TAG_SCAN_BUSY_MS + tags->busy_count : TAG_SCAN_RETRY_MS);
         status = is_owed ? msy_tag_scan_repeat(own) : MESHSYNC_E_END;
         return status == MESHSYNC_OK ? msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(NULL, 0))
                                      : status;
@@ -417,7 +420,7 @@ meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms)
         tags->phase = TAG_SCAN_CHECK;
         tags->has_changed = tags->is_waiting = tags->is_partial = false;
         tags->retry_at_ms = UINT64_MAX;
-        tags->new_count = 0;
+        tags->new_count = tags->busy_count = 0;
         tags->finished[0] = '\0';
         memset(&tags->checked, 0, sizeof tags->checked);
         memset(&tags->swept, 0, sizeof tags->swept);

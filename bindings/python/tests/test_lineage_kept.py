@@ -176,3 +176,20 @@ def test_a_tag_does_not_keep_the_notes_of_erased_commits(space, tmp_path, exchan
             assert [(step.run, step.why) for step in steps if step.run] == [
                 ("later", None), ("other", "public"), ("load", None)]
             assert steps.compacted is not None
+
+
+def test_tags_from_many_openings_keep_their_lineage(tmp_path):
+    tags = []
+    for n in range(48):
+        with ms.open(tmp_path / "node", network=False) as node:
+            space = node.space("lab")
+            for table in "abc" if n == 0 else "abc"[n % 3]:
+                write(space, table, f"run{n}", "lab/a", key="k")
+            if n % 7 < 6:  # Some tags cover two openings, and one names an earlier version.
+                tags.append(f"v{n}")
+                space.tag(tags[-1], version="v40" if n == 44 else None)
+    with ms.open(tmp_path / "node", network=False) as node:
+        space = node.space("lab")
+        expected = traced(space, tags[-8:])
+        space.compact(force=True)
+        assert traced(space, tags[-8:]) == expected
