@@ -2,6 +2,7 @@
 /* Collects receipts, and judges each by the members at the time of booking. */
 #include "courier/receipt.h"
 
+#include "archive/bundle.h"
 #include "courier/blob_secret.h"
 #include "courier/compression.h"
 #include "courier/recipients.h"

@@ -3,6 +3,7 @@
 #include "courier/view.h"
 
 #include "access/recipients.h"
+#include "archive/bundle.h"
 #include "base/dynamic_array.h"
 #include "secure/aead.h"
 
