@@ -21,7 +21,7 @@ PACKAGE_LAYERS = (
     ("_core", "_escape"),
     ("_charts", "_messages"),
     ("_errors", "_log"),
-    ("_optional", "_s3_settings", "_values"),
+    ("_optional", "_path_report", "_s3_settings", "_values"),
     ("_cells", "_outlook", "_s3_errors", "_times"),
     ("_arguments",),
     ("_deadline", "_secrets", "_temporary", "_directories"),
@@ -46,14 +46,14 @@ PACKAGE_LAYERS = (
     ("_access", "_conflicts", "_counters_sets_maps", "_file_parts", "_frozen", "_text"),
     ("_bundles", "_compaction", "_diff", "_freeze", "_tags", "_undo"),
     ("_files", "_tagged"),
-    ("_dask", "_publish", "_task_forms"),
+    ("_dask", "_pushed_files", "_publish", "_task_forms"),
     ("_cluster", "_federated"),
     ("_rollout",),
     ("_branch",),
     ("_erasure",),
     ("_node", "_torch_files"),
     ("_file_batch", "_open"),
-    ("_feast_search", "_file_listing", "_fs_ahead", "_fs_reader", "_old_pickles"),
+    ("_feast_search", "_file_listing", "_fs_ahead", "_fs_reader", "_old_pickles", "_workcopy"),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )
@@ -76,6 +76,7 @@ CORE_LAYERS = (
      "profile", "rules", "space_relay", "catch_up", "local_files",
      "mailbox", "branch", "rollout", "federated", "node",
      "space", "table", "tags", "text", "undo", "watch_queue", "zero_copy"),
+    ("workcopy",),
     ("module",),
 )
 

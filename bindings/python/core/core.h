@@ -419,6 +419,11 @@ PyObject *core_stream_capsule(struct ArrowArrayStream stream);
 /* Returns an "arrow_array_stream" capsule that yields the batch. Each call shares its buffers. */
 PyObject *core_batch_stream(struct core_batch *batch);
 
+/* ---- node.c ---- */
+
+/* Initializes the options with which the package opens every node. See core_secret_attach(). */
+void core_node_defaults(meshsync_options *options, PyObject *supplier);
+
 /* ---- Registration: module.c calls these to add each file's types and functions ---- */
 
 int core_add_node(PyObject *module);
@@ -449,5 +454,6 @@ int core_add_content(PyObject *module);
 int core_add_local_files(PyObject *module);
 int core_add_folder(PyObject *module);
 int core_add_mailbox(PyObject *module);
+int core_add_workcopy(PyObject *module);
 
 #endif

@@ -196,7 +196,7 @@ PyMODINIT_FUNC PyInit__core(void)
         core_add_space_relay(module) != 0 || core_add_catch_up(module) != 0 ||
         core_add_content(module) != 0 || core_add_local_files(module) != 0 ||
         core_add_secret(module) != 0 || core_add_folder(module) != 0 ||
-        core_add_mailbox(module) != 0) {
+        core_add_mailbox(module) != 0 || core_add_workcopy(module) != 0) {
         Py_XDECREF(module);
         return NULL;
     }

@@ -105,6 +105,15 @@ static const char *node_variable(const char *name, const char *other)
     return value != NULL ? value : getenv(other);
 }
 
+void core_node_defaults(meshsync_options *options, PyObject *supplier)
+{
+    meshsync_options_init(options, sizeof *options);
+    options->log = core_log_push;
+    options->fallback_proxy = node_variable("https_proxy", "HTTPS_PROXY");
+    options->no_proxy = node_variable("no_proxy", "NO_PROXY");
+    core_secret_attach(options, supplier);
+}
+
 /* Node(path, {name: text}, supplier=None): the option names are those of meshsync_options_set(). */
 static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
@@ -117,12 +126,8 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
     if (!PyArg_ParseTuple(args, "sO!|O", &path, &PyDict_Type, &given, &supplier)) {
         return NULL;
     }
-    meshsync_options_init(&options, sizeof options);
+    core_node_defaults(&options, supplier);
     options.path = path;
-    options.log = core_log_push;
-    options.fallback_proxy = node_variable("https_proxy", "HTTPS_PROXY");
-    options.no_proxy = node_variable("no_proxy", "NO_PROXY");
-    core_secret_attach(&options, supplier);
     if (node_options(given, &options) != 0) {
         return NULL;
     }

@@ -2,6 +2,8 @@
 /* Wraps the library functions that create, delete, list and verify tags and aliases. */
 #include "core.h"
 
+#include <string.h>
+
 enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE };
 
 /* tag(space, what, name, of, note) -> (version, warning). The `of` argument is the version to tag,
@@ -31,23 +33,28 @@ static PyObject *tags_write(PyObject *module, PyObject *args)
                                  : Py_BuildValue("ss", text, result.warning);
 }
 
-/* tags(space) -> [(name, of, note, hlc, device, device name, version, digest, clash), ...] */
+/* tags(space[, after, last]) -> [(name, of, note, hlc, device, device name, version, digest,
+ * clash), ...] */
 static PyObject *tags_list(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
+    const char *after = "", *last = NULL;
     meshsync_tag tag = {.size = sizeof tag};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!", core.space, &space) || core_check(space->node) != 0) {
+    if (!PyArg_ParseTuple(args, "O!|ss", core.space, &space, &after, &last) ||
+        core_check(space->node) != 0) {
         return NULL;
     }
     PyObject *all = PyList_New(0);
     while (all != NULL) {
         char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
-        const meshsync_status status = meshsync_tag_next(space->handle, tag.name, &tag, &error);
-        if (status == MESHSYNC_E_END) {
+        const meshsync_status status = meshsync_tag_next(space->handle, after, &tag, &error);
+        if (status == MESHSYNC_E_END ||
+            (status == MESHSYNC_OK && last != NULL && strcmp(tag.name, last) > 0)) {
             break;
         }
+        after = tag.name;
         meshsync_token_format(&tag.version, version);
         PyObject *one =
             status != MESHSYNC_OK

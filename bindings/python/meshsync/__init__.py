@@ -70,6 +70,7 @@ from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
 from ._open import migrate, open, restore, salvage, shrink
 from ._outlook import Outlook, SyncReport, Trend, Unusual
+from ._path_report import PathChange, PathReport, PathVersion
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
@@ -89,6 +90,7 @@ from ._undo import Undone
 from ._values import Content, Extension
 from ._wait import CatchUp
 from ._watch import Event, Watch
+from ._workcopy import clone, diff, log, prune, pull, push, status
 
 _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 
@@ -113,4 +115,6 @@ __all__ = [
     "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
     "WrongType", "clean", "discard_keys", "drift", "encrypt", "migrate", "open", "protect",
     "protection", "restore", "rotate_key", "salvage", "shrink", "unprotect",
+    "PathChange", "PathReport", "PathVersion", "clone", "diff", "log", "prune", "pull", "push",
+    "status",
 ]

@@ -7,6 +7,7 @@ Most classes also derive from the matching built-in exception. For example, NotF
 from __future__ import annotations
 
 import threading
+from typing import Any
 
 from ._core import for_python
 from ._escape import escaped
@@ -21,6 +22,8 @@ class Error(Exception):
     """The name of the status, such as "MESHSYNC_E_LIMIT"."""
     errno: int | None = None
     """The underlying operating system error number, or None."""
+    reports: tuple[Any, ...] = ()
+    """After a call such as pull(), a PathReport for each path, with the files at fault."""
 
     def __str__(self) -> str:
         text = str(self.args[0]) if self.args else ""

@@ -89,7 +89,7 @@ class Files:
         self._opened = space, snapshot, TableBase._make(space, name, snapshot, None)
         self._process = os.getpid()
         self._source: tuple[Callable[..., Files], tuple[Any, ...]] | None = None
-        described, is_map = self._table._describe()
+        described, is_map = self._opened[2]._describe()
         if described.names or described.key or is_map:
             raise WrongType(f"table {name!r} has columns or a typed key, and cannot hold files: "
                             "use another name")

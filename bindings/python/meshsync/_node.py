@@ -52,6 +52,7 @@ from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
 from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
+from ._pushed_files import MAIN, PushedFiles, is_pushed, main_of
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
@@ -467,7 +468,12 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
     # Files.
 
     def files(self, name: str) -> Files:
-        """Open a table as a tree of files of any size, creating it if necessary."""
+        """Open a table as a tree of files of any size, creating it if necessary.
+
+        The table "files" of a pushed path is read-only, and shows the version "main".
+        """
+        if is_pushed(self, name):
+            return PushedFiles(self)._inheritable()
         is_new = self._collection(name) is None
         self.table(name)
         return Files(self, name, None, is_new)._inheritable()
@@ -503,8 +509,9 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         Raises:
             Forgotten: This node has compacted that version.
         """
-        tag = _tags.resolve(self, version) if isinstance(version, str) else None
-        name = tag.name if tag is not None else version_of(version)
+        wanted = main_of(self) if version == MAIN and is_pushed(self) else version
+        tag = _tags.resolve(self, wanted) if isinstance(wanted, str) else None
+        name = tag.name if tag is not None else version_of(wanted)
         snapshot = Snapshot(self, name)
         snapshot.space, snapshot.version, snapshot._opened_at = self, str(version), name
         snapshot.digest, snapshot.tag = ("", "") if tag is None else (tag.digest, tag.name)
@@ -571,6 +578,14 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             uses = integer("uses", uses, 1, _arguments.U64_MAX)
         mine = flag("mine", mine)
         return Ticket(_access.ticket(self, _arguments.expiry_ms(expires), uses, role, mine))
+
+    def create_read_key(self, name: str) -> Ticket:
+        """Create a secret with which any number of jobs can pull(). They do not become members."""
+        return Ticket(_core.read_key(self, _arguments.text("name", name), False))
+
+    def revoke_read_key(self, name: str) -> None:
+        """Revoke all read keys that have this name."""
+        _core.read_key(self, _arguments.text("name", name), True)
 
     def leave(self, *, erase: bool = False) -> None:
         """Stop syncing the space. The local data is kept unless `erase` is true."""

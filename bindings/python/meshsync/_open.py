@@ -31,6 +31,7 @@ from ._files import Files
 from ._node import Node, Space, Table
 from ._node_base import NodeBase
 from ._progress import Meter, Reporter
+from ._pushed_files import is_pushed
 from ._secrets import Location, Secret, SecretCommand, SecretFile, Source
 
 _open_lock = threading.Lock()
@@ -316,6 +317,8 @@ def _reopen_files(path: str | Location, name: str | tuple[str, str], table: str,
         except Refused:
             node = open(path, read_only=True)
     space = _pickled_space(node, name)
+    if version is None and is_pushed(space, table):
+        return space.files(table)
     return Files(space, table, None if version is None else space.at(version))._inheritable()
 
 

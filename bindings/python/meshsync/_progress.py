@@ -40,9 +40,11 @@ class Progress(NamedTuple):
     reason: str
     """Why the call is not making progress, or ""."""
     phase: str = ""
-    """"checking out" once checkout() has fetched the files and counts them again, or else ""."""
+    """The step of a call that counts several times, such as "checking out" or "fetching", or ""."""
 
     def __str__(self) -> str:
+        if self.phase and not (self.total_bytes or self.total_files):  # The totals are unknown.
+            return self.phase + (f": {self.done_files} files" if self.done_files else "")
         parts = [f"{_size(self.done_bytes)} of {_size(self.total_bytes)}"]
         if self.total_files > 1:
             parts.append(f"{self.done_files} of {self.total_files} files")

@@ -13,6 +13,7 @@ from ._values import from_us
 
 _CREATE, _ALIAS, _DELETE = 0, 1, 2
 _ALIASES_MAX = 8
+_NAME_BYTES_MAX = 64
 
 
 class Tag(NamedTuple):
@@ -33,21 +34,27 @@ class Tag(NamedTuple):
     """Whether two nodes concurrently gave this name to different data. Delete such a tag."""
 
 
-def tags(space: _core.Space) -> list[Tag]:
+def tags(space: _core.Space, *bounds: str) -> list[Tag]:
     return [Tag(name, of, note, from_us((hlc >> 16) * 1000), device, device_name, version, digest,
                 clash)
             for name, of, note, hlc, device, device_name, version, digest, clash
-            in _core.tags(space)]
+            in _core.tags(space, *bounds)]
+
+
+def _find(space: _core.Space, name: str) -> Tag | None:
+    """List only the tags just before the name, since a pushed path has one for each version."""
+    is_plain = name.isprintable() and len(name.encode()) <= _NAME_BYTES_MAX
+    near = tags(space, name[:-1], name) if is_plain else tags(space)
+    return next((one for one in near if one.name == name), None)
 
 
 def resolve(space: _core.Space, name: str) -> Tag | None:
     """Return the tag for a name, following aliases, or None if no usable tag has that name."""
-    found = {one.name: one for one in tags(space)}
-    one = found.get(name)
+    one = _find(space, name)
     for _ in range(_ALIASES_MAX):
         if one is None or not one.of:
             break
-        one = found.get(one.of)
+        one = _find(space, one.of)
     return one if one is not None and not one.of and not one.clash else None
 
 

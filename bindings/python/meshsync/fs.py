@@ -34,6 +34,7 @@ from ._fs_reader import _Reader
 from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
 from ._progress import Meter
+from ._pushed_files import MAIN, READ_ONLY, is_pushed
 
 _NAME_BYTES_MAX = 64
 # A call that reads many files renews its snapshot after this time, before the snapshot expires.
@@ -197,6 +198,7 @@ class MeshFileSystem(PlansReads):
     """Exposes spaces and tables as folders, and contents, bytes and str values as files.
 
     "lab@v7" is the space "lab" at the tag or alias "v7". Reads fetch only the ranges they need.
+    A pushed path is read-only, and its default version is "main".
 
     Create a space with mkdir() or through the node. A table is created with its first file. If
     another process has the node open for writing, the file system writes through that process.
@@ -298,6 +300,7 @@ class MeshFileSystem(PlansReads):
 
     def _snapshot(self, name: str) -> Snapshot:
         space, tag = self._space(name), self._split(name)[1]
+        tag = MAIN if tag is None and is_pushed(space) else tag
         try:
             return space._unnamed_snapshot() if tag is None else space.at(tag)
         except (NotFound, Invalid) as error:
@@ -571,11 +574,14 @@ class MeshFileSystem(PlansReads):
 
     # Writing.
 
-    def _check_writable(self, path: Path) -> None:
+    def _check_writable(self, path: Path, erases: bool = False) -> None:
         if self._read_only:
             raise ReadOnly(f"{path}: the node is open for reading only")
         if self._split(path.space)[1] is not None:
             raise ReadOnly(f'{path}: the files at a tag cannot change: remove the "@" and the tag')
+        with contextlib.suppress(FileNotFoundError):
+            if not erases and is_pushed(self._space(path.space)):
+                raise ReadOnly(f"{path}: {READ_ONLY}")
 
     def _check_target(self, path: Path) -> None:
         """Raise if a file cannot be written at a path."""
@@ -765,7 +771,7 @@ class MeshFileSystem(PlansReads):
         The file may already be deleted. See Space.erase() for `why` and the result.
         """
         at = self._path(path)
-        self._check_writable(at)
+        self._check_writable(at, erases=True)
         if self._intrans:
             raise WrongState("an erasure cannot be part of a transaction: erase the file after it")
         with self._literally():

@@ -25,6 +25,7 @@ OTHER = "ab" * 32
 RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
 SELECT = {"path": "d", "include": ["*"], "exclude": "b"}
 WAIT = {"timeout": 20, "progress": False}
+REMOTE = {"peers": [], "offline": False, "timeout": 20}
 NO_SECRET = {"secret": None, "secret_file": None, "secret_command": None}
 REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v"}}
 # Classes that programs construct. The package constructs all others.
@@ -178,6 +179,13 @@ class World:
         self.Node.add_peer(self.Node.addresses[0])
         return self.Node.addresses[0]
 
+    @cached_property
+    def pushed(self):
+        """The arguments that name a pushed path."""
+        (self.folder / "pushed").write_text("1")
+        ms.push(self.folder / "pushed", node=self.Node)
+        return dict(path=self.folder / "pushed", node=self.Node)
+
     def state(self):
         """Return all state that a refused call could have changed."""
         files = {os.path.join(folder, name) for folder, folders, names in os.walk(self.folder)
@@ -201,6 +209,20 @@ class Client(list):
 
 # Valid arguments, with a value for every parameter.
 CALLS = {
+    "push": lambda w: dict(w.pushed | REMOTE, tag="v", message="m", only=None, force=False,
+                           detach=False, copy_links=False, approve=False, progress=False),
+    "pull": lambda w: dict(w.pushed | REMOTE, at="main", only=None, force=False, merge=False,
+                           allow_erased=False, key=None, progress=False),
+    "clone": lambda w: dict(w.pushed | WAIT, ticket=w.Node.space("pushed").invite(), at="main",
+                            path=w.folder / "clone", node=w.folder / "second", only=None,
+                            allow_erased=False, peers=[]),
+    "status": lambda w: dict(w.pushed, progress=False),
+    "log": lambda w: dict(w.pushed | REMOTE, key=None),
+    "diff": lambda w: dict(w.pushed | REMOTE, before="main", after="main", only=None, key=None,
+                           progress=False),
+    "prune": lambda w: dict(w.pushed | REMOTE, keep=1, dry_run=False),
+    "Space.create_read_key": lambda w: dict(name="ci"),
+    "Space.revoke_read_key": lambda w: w.Space.create_read_key("ci") and dict(name="ci"),
     "Node.budget": lambda w: w.task_settings and dict(name="b"),
     "Node.set_budget": lambda w: dict(name="b", epsilon=1.0, delta=1e-6, spent=0.5),
     "Space.create_task": lambda w: dict(w.task_settings, like={"a": 0}),

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Wraps workcopy.h and read_key.h. Texts cross as bytes, because paths need not be UTF-8. */
+#include "core.h"
+
+#include <meshsync/read_key.h>
+#include <meshsync/workcopy.h>
+#include <string.h>
+
+#include "signals.h"
+
+struct workcopy {
+    const char *command, *path, *first, *second;
+    unsigned long long keep;
+    struct core_node *node; /* NULL if the library opens the node. */
+    PyObject *progress;
+    meshsync_options node_options;
+    meshsync_workcopy_options options;
+};
+
+/* An exception stays set until the call returns, as one from the supplier of the secret does. */
+static int32_t workcopy_progress(void *user, const meshsync_workcopy_progress *progress)
+{
+    const struct workcopy *call = user;
+    const PyGILState_STATE state = PyGILState_Ensure();
+    if (call->progress != Py_None && PyErr_Occurred() == NULL) {
+        Py_XDECREF(PyObject_CallFunction(
+            call->progress, "yiKKKK", progress->path, (int)progress->phase,
+            (unsigned long long)progress->done_bytes, (unsigned long long)progress->total_bytes,
+            (unsigned long long)progress->done_files, (unsigned long long)progress->total_files));
+    }
+    const bool cancel = PyErr_Occurred() != NULL || (call->node != NULL && call->node->closed);
+    PyGILState_Release(state);
+    return cancel;
+}
+
+typedef PyObject *(*workcopy_item_fn)(const void *items, size_t index);
+
+static PyObject *workcopy_tuple(const void *items, size_t count, workcopy_item_fn convert)
+{
+    PyObject *all = PyErr_Occurred() ? NULL : PyTuple_New((Py_ssize_t)count);
+    for (size_t i = 0; all != NULL && i < count; i++) {
+        PyObject *item = convert(items, i);
+        if (item == NULL || PyTuple_SetItem(all, (Py_ssize_t)i, item) != 0) {
+            Py_CLEAR(all);
+        }
+    }
+    return all;
+}
+
+static PyObject *workcopy_text(const void *items, size_t index)
+{
+    return PyBytes_FromString(((const char *const *)items)[index]);
+}
+
+static PyObject *workcopy_file(const void *items, size_t index)
+{
+    const meshsync_workcopy_file *file = (const meshsync_workcopy_file *)items + index;
+    return Py_BuildValue("(yiKK)", file->path, (int)file->change,
+                         (unsigned long long)file->bytes_before, (unsigned long long)file->bytes);
+}
+
+static PyObject *workcopy_version(const void *items, size_t index)
+{
+    const meshsync_workcopy_version *one = ((const meshsync_workcopy_version *const *)items)[index];
+    return Py_BuildValue("((yyy)NNKKKK)", one->id, one->message, one->author,
+                         workcopy_tuple(one->tags, one->tags_count, workcopy_text),
+                         workcopy_tuple(one->parents, one->parents_count, workcopy_text),
+                         (unsigned long long)one->time_ms, (unsigned long long)one->files,
+                         (unsigned long long)one->bytes, (unsigned long long)one->marks);
+}
+
+static PyObject *workcopy_error(meshsync_status status, const meshsync_error *error)
+{
+    return status == MESHSYNC_OK
+               ? Py_NewRef(Py_None)
+               : Py_BuildValue(
+                     "(isiy)", (int)status, meshsync_status_name(status), (int)error->system_errno,
+                     error->message[0] != '\0' ? error->message : meshsync_strerror(status));
+}
+
+static PyObject *workcopy_reports(const meshsync_workcopy_report *one)
+{
+    PyObject *all = PyList_New(0);
+    for (; all != NULL && one != NULL; one = one->next) {
+        PyObject *item = Py_BuildValue(
+            "(yy(yyyy)NNN(KKKKKK)iiN)", one->path, one->directory, one->space, one->version,
+            one->pinned, one->latest,
+            workcopy_tuple(one->versions, one->versions_count, workcopy_version),
+            workcopy_tuple(one->files, one->files_count, workcopy_file),
+            workcopy_tuple(one->notes, one->notes_count, workcopy_text),
+            (unsigned long long)one->added, (unsigned long long)one->modified,
+            (unsigned long long)one->removed, (unsigned long long)one->bytes,
+            (unsigned long long)one->heads, (unsigned long long)one->copies, (int)one->created,
+            (int)one->interrupted, workcopy_error(one->error.status, &one->error));
+        if (item == NULL || PyList_Append(all, item) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(item);
+    }
+    return all;
+}
+
+static meshsync_status workcopy_dispatch(const struct workcopy *call,
+                                         meshsync_workcopy_report **report, meshsync_error *error)
+{
+    const meshsync_workcopy_options *options = &call->options;
+    if (strcmp(call->command, "push") == 0) {
+        return meshsync_workcopy_push(call->path, options, report, error);
+    }
+    if (strcmp(call->command, "pull") == 0) {
+        return meshsync_workcopy_pull(call->path, options, report, error);
+    }
+    if (strcmp(call->command, "clone") == 0) {
+        return meshsync_workcopy_clone(call->first, call->path, options, report, error);
+    }
+    if (strcmp(call->command, "diff") == 0) {
+        return meshsync_workcopy_diff(call->path, call->first, call->second, options, report,
+                                      error);
+    }
+    if (strcmp(call->command, "prune") == 0) {
+        return meshsync_workcopy_prune(call->path, call->keep, options, report, error);
+    }
+    return strcmp(call->command, "log") == 0
+               ? meshsync_workcopy_log(call->path, options, report, error)
+               : meshsync_workcopy_status(call->path, options, report, error);
+}
+
+static PyObject *workcopy_run(struct workcopy *call)
+{
+    meshsync_workcopy_report *report = NULL;
+    meshsync_error error = {.status = 0};
+    /* The lock makes close() fail in the progress function, where it would wait for this call. */
+    struct core_lock lock = {0};
+    if (call->node != NULL && core_lock_object(call->node, &lock) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status = workcopy_dispatch(call, &report, &error);
+    PyEval_RestoreThread(state);
+    if (call->node != NULL) {
+        core_unlock_object(call->node, &lock);
+    }
+    const bool raised =
+        core_signal_raise() || PyErr_Occurred() != NULL ||
+        (status != MESHSYNC_OK && call->node != NULL && core_check(call->node) != 0);
+    PyObject *result =
+        raised ? NULL
+               : Py_BuildValue("(NN)", workcopy_error(status, &error), workcopy_reports(report));
+    meshsync_workcopy_report_free(report);
+    return result;
+}
+
+/* Converts bytes or None, for PyArg_ParseTuple(). */
+static int workcopy_text_from(PyObject *object, void *out)
+{
+    return object == Py_None || PyBytes_AsStringAndSize(object, (char **)out, NULL) == 0;
+}
+
+/* Borrows the bytes in a tuple. The caller frees the array. */
+static const char **workcopy_texts_from(PyObject *tuple, size_t *count)
+{
+    *count = (size_t)PyTuple_Size(tuple);
+    const char **texts = PyMem_Calloc(*count + 1, sizeof *texts);
+    if (texts == NULL) {
+        PyErr_NoMemory();
+        return NULL;
+    }
+    for (size_t i = 0; i < *count; i++) {
+        if (!workcopy_text_from(PyTuple_GetItem(tuple, (Py_ssize_t)i), &texts[i])) {
+            PyMem_Free(texts);
+            return NULL;
+        }
+    }
+    return texts;
+}
+
+/* workcopy(command, (path, first, second, directory, key, at, tag, message), peers, only,
+ * (keep, flags, timeout_ms), node or supplier of a secret, progress) -> (error, reports) */
+static PyObject *workcopy_call(PyObject *module, PyObject *args)
+{
+    struct workcopy call = {
+        .options = {.size = sizeof call.options, .progress = workcopy_progress}};
+    meshsync_workcopy_options *options = &call.options;
+    int (*const text)(PyObject *, void *) = workcopy_text_from;
+    PyObject *peers = NULL, *only = NULL, *node = NULL;
+    unsigned long long flags = 0, timeout_ms = 0;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "s(O&O&O&O&O&O&O&O&)O!O!(KKK)OO", &call.command, text, &call.path,
+                          text, &call.first, text, &call.second, text, &options->directory, text,
+                          &options->key, text, &options->at, text, &options->tag, text,
+                          &options->message, &PyTuple_Type, &peers, &PyTuple_Type, &only,
+                          &call.keep, &flags, &timeout_ms, &node, &call.progress)) {
+        return NULL;
+    }
+    if (PyObject_TypeCheck(node, core.node)) {
+        call.node = (struct core_node *)node;
+        options->node = call.node->handle;
+    } else {
+        core_node_defaults(&call.node_options, node);
+        options->node_options = &call.node_options;
+    }
+    const char **addresses = workcopy_texts_from(peers, &options->peers_count);
+    const char **patterns =
+        addresses == NULL ? NULL : workcopy_texts_from(only, &options->only_count);
+    options->peers = addresses;
+    options->only = patterns;
+    options->flags = flags;
+    options->timeout_ms = timeout_ms;
+    options->user = &call;
+    PyObject *result = patterns == NULL ? NULL : workcopy_run(&call);
+    PyMem_Free(addresses);
+    PyMem_Free(patterns);
+    return result;
+}
+
+/* read_key(space, name, revokes): returns the new key, or "". */
+static PyObject *workcopy_read_key(PyObject *module, PyObject *args)
+{
+    char text[MESHSYNC_READ_KEY_BYTES_MAX] = "";
+    struct core_space *space = NULL;
+    const char *name = NULL;
+    int revokes = 0;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sp", core.space, &space, &name, &revokes) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status =
+        revokes ? meshsync_read_key_revoke(space->handle, name, &error)
+                : meshsync_read_key_create(space->handle, name, text, &error);
+    core_acquire_gil(space->node, state);
+    return status == MESHSYNC_OK ? PyUnicode_FromString(text) : core_raise(status, &error);
+}
+
+int core_add_workcopy(PyObject *module)
+{
+    static PyMethodDef functions[] = {
+        {"workcopy", workcopy_call, METH_VARARGS, NULL},
+        {"read_key", workcopy_read_key, METH_VARARGS, NULL},
+        {NULL, NULL, 0, NULL},
+    };
+    return core_add_functions(module, functions);
+}

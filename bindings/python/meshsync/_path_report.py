@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The results of push(), pull() and the other functions on a pushed path."""
+
+from __future__ import annotations
+
+import os
+import re
+from datetime import UTC, datetime, timedelta
+from typing import Any, NamedTuple
+
+from ._errors import of_status
+
+_CHANGES = ("added", "modified", "removed", "conflict", "erased", "outside", "withheld")
+_SWITCH = re.compile(r"(?<![\w/-])--(force|merge|detach|copy-links|allow-erased|approve|offline)\b")
+_VALUED = re.compile(r"(?<![\w/-])--(at|only|tag|peer)\b(?: '?(main|push-\w+|\*\*)'?)?")
+_EPOCH = datetime.fromtimestamp(0, UTC)
+
+
+class PathVersion(NamedTuple):
+    """A version of a pushed path."""
+
+    id: str
+    message: str
+    author: str
+    tags: tuple[str, ...]
+    parents: tuple[str, ...]
+    time: datetime
+    files: int
+    bytes: int
+    is_main: bool
+    is_head: bool
+    """No push has replaced it. Several heads need a merge."""
+    is_detached: bool
+    is_pruned: bool
+
+
+class PathChange(NamedTuple):
+    """A file that differs, or that made a call fail."""
+
+    path: str
+    change: str
+    """One of added, modified, removed, conflict, erased, outside (a link) and withheld."""
+    bytes_before: int
+    bytes: int
+
+
+class PathReport(NamedTuple):
+    """The outcome of a call for one path. A text that does not apply is ""."""
+
+    path: str
+    directory: str
+    """The folder of the node."""
+    space: str
+    """The name of the space that holds the versions, in its table "files"."""
+    version: str
+    """The version on which the path is now based."""
+    pinned: str
+    latest: str
+    """The version "main", or "" if there are several heads."""
+    versions: tuple[PathVersion, ...]
+    files: tuple[PathChange, ...]
+    """All differences for status() and diff(). Otherwise, files that need attention."""
+    notes: tuple[str, ...]
+    added: int
+    modified: int
+    removed: int
+    bytes: int
+    """The size of the added and modified files, or the bytes that prune() has freed."""
+    heads: int
+    copies: int
+    """After push(), 1 if another machine is known to hold the version, or else 0."""
+    created: bool
+    """Whether push() has made a new version."""
+    interrupted: bool
+    """Whether status() has found a pull that did not finish."""
+    error: str
+
+
+def _text(data: bytes) -> str:
+    return data.decode(errors="replace")
+
+
+def _in_python(message: bytes) -> str:
+    """Replace the flags of meshnode with keyword arguments."""
+    text = _SWITCH.sub(lambda found: found[1].replace("-", "_") + "=True", _text(message))
+    return _VALUED.sub(lambda found: found[1].replace("peer", "peers")
+                       + (f'="{found[2]}"' if found[2] else "="), text)
+
+
+def error_of(code: int, name: str, errno: int, message: bytes) -> BaseException:
+    return of_status(code, name, errno, _in_python(message))
+
+
+def _version_of(row: tuple[Any, ...]) -> PathVersion:
+    texts, tags, parents, time_ms, files, size, marks = row
+    return PathVersion._make((*map(_text, texts), tuple(map(_text, tags)),
+                              tuple(map(_text, parents)), _EPOCH + timedelta(milliseconds=time_ms),
+                              files, size, *(bool(marks >> bit & 1) for bit in range(4))))
+
+
+def report_of(row: tuple[Any, ...]) -> PathReport:
+    path, directory, names, versions, files, notes, counts, created, interrupted, error = row
+    changes = (PathChange(os.fsdecode(name), _CHANGES[change - 1], before, after)
+               for name, change, before, after in files)
+    return PathReport._make((os.fsdecode(path), os.fsdecode(directory), *map(_text, names),
+                             tuple(map(_version_of, versions)), tuple(changes),
+                             tuple(map(_in_python, notes)), *counts, bool(created),
+                             bool(interrupted), str(error_of(*error)) if error else ""))

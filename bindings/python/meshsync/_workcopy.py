@@ -1,0 +1,217 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Push and pull: exact versions of a directory or file, pinned in Git."""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable, Sequence
+from typing import overload
+
+from . import _arguments, _core, _log, _open, _secrets
+from ._contents import LocalPath
+from ._errors import Error, SecretError
+from ._escape import escaped
+from ._node import Node
+from ._path_report import PathReport, error_of, report_of
+from ._progress import Meter, Reporter
+
+# In the order of their bits and numbers in workcopy.h.
+_FLAGS = ("force", "detach", "copy_links", "merge", "allow_erased", "dry_run", "offline", "approve")
+_PHASES = ("connecting", "reading", "recording", "sending", "fetching", "installing")
+_TIMEOUT_MS_MAX = 36_525 * 86_400_000  # The library's longest duration.
+_NOTED_FILES_MAX = 20  # In a traceback. The error's reports have the others.
+
+
+def _path(path: LocalPath | None) -> bytes | None:
+    return None if path is None else os.fsencode(os.path.expanduser(path))
+
+
+def _text(name: str, value: str | None) -> bytes | None:
+    if value is not None and not isinstance(value, str):  # Its repr could show a key or a ticket.
+        raise TypeError(f"{name} must be a str, not {type(value).__name__}")
+    return None if value is None else value.encode()
+
+
+def _supply_secret(is_new: bool) -> object:
+    if _secrets._credential() is None:
+        raise SecretError("the node is locked: pass node=meshsync.open(folder, secret=...)")
+    return _secrets.Source("")(is_new)
+
+
+def _reporter(meter: Meter) -> Callable[..., None] | None:
+    current = None
+
+    def report(path: bytes, phase: int, done: int, total: int, done_files: int, files: int) -> None:
+        nonlocal current
+        if current != (path, phase):
+            current = path, phase
+            meter.begin(_PHASES[phase - 1])
+        meter.report(done, total, done_files, files, 0, "")
+    return None if meter.callback is None else report
+
+
+def _describe(error: Error, reports: list[PathReport]) -> None:
+    """Attach the reports, and show the files at fault in the traceback."""
+    error.reports = tuple(reports)
+    failed = [report for report in reports if report.error]
+    for report in failed:
+        if len(failed) > 1:
+            error.add_note(escaped(f"{report.path}: {report.error}"))
+        for file in report.files[:_NOTED_FILES_MAX]:
+            error.add_note(escaped(f"{file.change}: {file.path}"))
+
+
+def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *,
+          first: bytes | None = None, second: bytes | None = None, keep: int = 0,
+          key: str | None = None, at: str | None = None, tag: str | None = None,
+          message: str | None = None, peers: str | Sequence[str] = (),
+          only: str | Sequence[str] | None = None, timeout: float | None = None,
+          progress: Reporter = False, **flags: bool) -> list[PathReport]:
+    if node is not None and not isinstance(node, Node):
+        folder = os.path.realpath(os.path.expanduser(node))
+        node = _open._find(folder, "owner", "auto", "client") or node
+    texts = (_path(path), first, second, None if isinstance(node, Node) else _path(node),
+             _text("key", key), _text("at", at), _text("tag", tag), _text("message", message))
+    addresses = tuple(map(os.fsencode, _arguments.texts("peers", peers)))
+    patterns = () if only is None else tuple(map(os.fsencode, _arguments.texts("only", only)))
+    if only is not None and not patterns:
+        raise ValueError('only has no patterns: pass at least one, or "**" for all files')
+    bits = sum(_arguments.flag(name, on) << _FLAGS.index(name) for name, on in flags.items())
+    timeout_ms = 0 if timeout is None else int(
+        min(max(_arguments.timeout("timeout", timeout) * 1000, 1), _TIMEOUT_MS_MAX))
+    _log.start()
+    with Meter(None, progress) as meter:
+        failure, rows = _core.workcopy(
+            command, texts, addresses, patterns, (keep, bits, timeout_ms),
+            (node._inner or node) if isinstance(node, Node) else _supply_secret, _reporter(meter))
+        reports = [report_of(row) for row in rows]
+        if failure is not None:
+            if isinstance(error := error_of(*failure), Error):
+                _describe(error, reports)
+            raise error
+    for report in reports:
+        is_urgent = report.heads > 1 or (command == "push" and not report.copies)
+        for note in report.notes:
+            _log.logger.log(logging.WARNING if is_urgent else logging.INFO, "%s", escaped(note))
+    return reports
+
+
+def push(path: LocalPath, *, tag: str | None = None, message: str | None = None,
+         only: str | Sequence[str] | None = None, force: bool = False, detach: bool = False,
+         copy_links: bool = False, approve: bool = False, node: Node | LocalPath | None = None,
+         peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
+         progress: Reporter = False) -> PathReport:
+    """Record exactly what is in a directory or file, and write its pin PATH.mesh.
+
+    A warning is logged if only this machine holds the version. Repeating an interrupted call
+    completes it. The last five arguments mean the same in the other functions.
+
+    Args:
+        path: The directory or file, or its pin.
+        tag: A permanent name for the version.
+        message: A description of the version.
+        only: Record only the changes of the files that match these patterns.
+        force: Replace versions that others have pushed meanwhile.
+        detach: Accept any base, and leave "main" alone, as for a Git branch.
+        copy_links: Record the targets of links that lead out of the path.
+        approve: Include the files that a pulled .meshignore has stopped ignoring.
+        node: An open node, or its folder. The default is $MESHNODE_DIR, the node that the path last
+            used, an existing ./meshnode-data, or ~/meshnode-data.
+        peers: Addresses to dial besides the known ones.
+        offline: Neither contact nor wait for other machines.
+        timeout: The longest wait without progress. The default is 30 seconds.
+        progress: True to print the progress, or a function that receives each Progress.
+
+    Raises:
+        Conflict: Somebody has pushed meanwhile. First call pull(path, at="main", merge=True).
+        Timeout: This is a clone, and no other machine holds the version yet. The pin is unchanged.
+    """
+    return _call("push", path, node, tag=tag, message=message, only=only, force=force,
+                 detach=detach, copy_links=copy_links, approve=approve, peers=peers,
+                 offline=offline, timeout=timeout, progress=progress)[0]
+
+
+@overload
+def pull(path: LocalPath, *, at: str | None = ..., only: str | Sequence[str] | None = ...,
+         force: bool = ..., merge: bool = ..., allow_erased: bool = ..., key: str | None = ...,
+         node: Node | LocalPath | None = ..., peers: str | Sequence[str] = ..., offline: bool = ...,
+         timeout: float | None = ..., progress: Reporter = ...) -> PathReport: ...
+@overload
+def pull(path: None = ..., *, at: str | None = ..., only: str | Sequence[str] | None = ...,
+         force: bool = ..., merge: bool = ..., allow_erased: bool = ..., key: str | None = ...,
+         node: Node | LocalPath | None = ..., peers: str | Sequence[str] = ..., offline: bool = ...,
+         timeout: float | None = ..., progress: Reporter = ...) -> list[PathReport]: ...
+def pull(path: LocalPath | None = None, *, at: str | None = None,
+         only: str | Sequence[str] | None = None, force: bool = False, merge: bool = False,
+         allow_erased: bool = False, key: str | None = None, node: Node | LocalPath | None = None,
+         peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
+         progress: Reporter = False) -> PathReport | list[PathReport]:
+    """Make a path equal to its pinned version.
+
+    Args:
+        path: The path or its pin. Without it, all pins in and below the working directory are
+            pulled, and the result is a list.
+        at: The version to get and to pin: an id, a tag, or "main" for the latest.
+        only: Get only the files that match these patterns. Later pulls do so too, until "**".
+        force: Discard local changes.
+        merge: Keep local changes, and merge by file.
+        allow_erased: Accept that erased files are missing.
+        key: A read key, which needs no node. The default is $MESHNODE_KEY.
+
+    Raises:
+        Conflict: Unpushed work would be lost. The error's `reports` list the files.
+        Timeout: No reachable machine has the version.
+    """
+    reports = _call("pull", path, node, at=at, only=only, force=force, merge=merge,
+                    allow_erased=allow_erased, key=key, peers=peers, offline=offline,
+                    timeout=timeout, progress=progress)
+    return reports if path is None else reports[0]
+
+
+def clone(ticket: str, path: LocalPath | None = None, *, at: str | None = None,
+          only: str | Sequence[str] | None = None, allow_erased: bool = False,
+          node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
+          timeout: float | None = None, progress: Reporter = False) -> PathReport:
+    """Join a pushed path, and pull "main" or `at`. By default, the path keeps its name."""
+    return _call("clone", path, node, first=_text("ticket", ticket), at=at, only=only,
+                 allow_erased=allow_erased, peers=peers, timeout=timeout, progress=progress)[0]
+
+
+def status(path: LocalPath, *, node: Node | LocalPath | None = None,
+           progress: Reporter = False) -> PathReport:
+    """List, in `files`, the changes since the last push or pull. No peer is contacted."""
+    return _call("status", path, node, progress=progress)[0]
+
+
+def log(path: LocalPath, *, key: str | None = None, node: Node | LocalPath | None = None,
+        peers: str | Sequence[str] = (), offline: bool = False,
+        timeout: float | None = None) -> PathReport:
+    """List, in `versions`, the versions of a pushed path, newest first."""
+    return _call("log", path, node, key=key, peers=peers, offline=offline, timeout=timeout)[0]
+
+
+def diff(path: LocalPath, before: str | None = None, after: str | None = None, *,
+         only: str | Sequence[str] | None = None, key: str | None = None,
+         node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
+         offline: bool = False, timeout: float | None = None,
+         progress: Reporter = False) -> PathReport:
+    """List, in `files`, the differences between two versions of a pushed path.
+
+    `before` defaults to the version of the last push or pull, and `after` to the local files.
+    """
+    return _call("diff", path, node, first=_text("before", before), second=_text("after", after),
+                 only=only, key=key, peers=peers, offline=offline, timeout=timeout,
+                 progress=progress)[0]
+
+
+def prune(path: LocalPath, *, keep: int, dry_run: bool = False,
+          node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
+          offline: bool = False, timeout: float | None = None) -> PathReport:
+    """Delete old versions for all members, and list them in `versions`. Their pins stop working.
+
+    The newest `keep` versions stay, as do tagged and detached ones, the heads, and the path's own.
+    With `dry_run`, nothing is deleted.
+    """
+    return _call("prune", path, node, keep=_arguments.integer("keep", keep, 0, _arguments.U64_MAX),
+                 dry_run=dry_run, peers=peers, offline=offline, timeout=timeout)[0]
