@@ -17,7 +17,9 @@ SCALARS = {"char": "byte", "void": "byte", "size_t": "int", "double": "float64",
 # The C enum, its prefix, and the Go prefix of each public type's constants.
 ENUMS = {"Code": ("meshsync_status_code", "MESHSYNC_E_", "Err"),
          "EventKind": ("meshsync_event_type", "MESHSYNC_EVENT_", "Event"),
-         "PeerState": ("meshsync_peer_state", "MESHSYNC_PEER_", "Peer")}
+         "PeerState": ("meshsync_peer_state", "MESHSYNC_PEER_", "Peer"),
+         "Phase": ("meshsync_workcopy_phase", "MESHSYNC_WORKCOPY_", "Phase"),
+         "ChangeKind": ("meshsync_workcopy_change", "MESHSYNC_WORKCOPY_", "Change")}
 
 
 def camel(name: str) -> str:
@@ -92,7 +94,8 @@ def function(api: Api, name: str) -> tuple[str, str]:
         arguments.append(argument)
         if own != "error_":
             parameters.append(f"{own} {go_type(api, c)}")
-        if (sized := api["structs"].get(base(c))) and sized["members"][0]["name"] == "size":
+        sized = api["structs"].get(base(c))
+        if sized and "**" not in c and sized["members"][0]["name"] == "size":
             body += [f"if {own} != nil {{", f"\t{own}.Size = {sized['size']}", "}"]
     call = f"C.go_{name}({', '.join(arguments)})"
     result, last = {
@@ -112,6 +115,7 @@ def declarations(api: Api) -> Iterator[str]:
             for name in re.findall(r"\b(?:c|raw)\.(\w+)", path.read_text(encoding="utf-8"))}
     functions = {name: function(api, name) for name in api["functions"] if camel(name) in used}
     yield "package raw\n\n/*\n#include <meshsync/meshsync.h>\n#include <meshsync/rules.h>"
+    yield "#include <meshsync/workcopy.h>"
     yield from (wrapper for wrapper, _ in functions.values())
     yield '*/\nimport "C"\n\nimport "unsafe"\n'
     for values in (api["constants"], *api["enums"].values()):
@@ -121,6 +125,7 @@ def declarations(api: Api) -> Iterator[str]:
     yield ""
     yield from (f"type {camel(name)} uintptr" for name in api["handles"])
     types = [one["type"] for name in functions for one in api["functions"][name]["parameters"]]
+    types += (name for name in api["structs"] if camel(name) in used)
     for name in sorted(structs_in(api, types)):
         yield from struct(api, name)
     yield from (method for _, method in functions.values())

@@ -20,6 +20,9 @@ ENUMS = {
                   "The cause of an error."),
     "EventKind": ("meshsync_event_type", "MESHSYNC_EVENT_", (), "The type of an event."),
     "PeerState": ("meshsync_peer_state", "MESHSYNC_PEER_", (), "The state of a connection."),
+    "Phase": ("meshsync_workcopy_phase", "MESHSYNC_WORKCOPY_", (), "A step of a push or a pull."),
+    "ChangeKind": ("meshsync_workcopy_change", "MESHSYNC_WORKCOPY_", (),
+                   "How a file of a pushed path differs, or why it made a call fail."),
 }
 
 

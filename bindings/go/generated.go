@@ -83,3 +83,24 @@ const (
 	PeerLive     PeerState = 4
 	PeerRefused  PeerState = 5
 )
+
+// The C API reference describes these values under meshsync_workcopy_phase.
+const (
+	PhaseConnecting Phase = 1
+	PhaseReading    Phase = 2
+	PhaseRecording  Phase = 3
+	PhaseSending    Phase = 4
+	PhaseFetching   Phase = 5
+	PhaseInstalling Phase = 6
+)
+
+// The C API reference describes these values under meshsync_workcopy_change.
+const (
+	ChangeAdded    ChangeKind = 1
+	ChangeModified ChangeKind = 2
+	ChangeRemoved  ChangeKind = 3
+	ChangeConflict ChangeKind = 4
+	ChangeErased   ChangeKind = 5
+	ChangeOutside  ChangeKind = 6
+	ChangeWithheld ChangeKind = 7
+)

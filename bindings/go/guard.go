@@ -137,6 +137,13 @@ func (n *node) cause(ctx context.Context, err error) error {
 	return cmp.Or(ctx.Err(), context.Cause(n.life), err)
 }
 
+// interruptWith lets a flag cancel the calls of this goroutine, until the result is called.
+func interruptWith(c *raw.Call, flag *byte) (end func()) {
+	runtime.LockOSThread() // The handler belongs to the thread.
+	c.SetInterrupt(raw.OnInterrupt, flag)
+	return func() { c.SetInterrupt(nil, nil); runtime.UnlockOSThread() }
+}
+
 // interruptible runs long calls. Those that take content options must pass the given ones.
 func (n *node) interruptible(ctx context.Context, fn func(*raw.Call, *raw.ContentOptions)) error {
 	if err := ctx.Err(); err != nil {
@@ -145,10 +152,7 @@ func (n *node) interruptible(ctx context.Context, fn func(*raw.Call, *raw.Conten
 	flag, release := n.cancelFlag(ctx)
 	defer release()
 	return n.cause(ctx, n.do(func(c *raw.Call) {
-		runtime.LockOSThread() // The handler belongs to the thread.
-		defer runtime.UnlockOSThread()
-		c.SetInterrupt(raw.OnInterrupt, flag)
-		defer c.SetInterrupt(nil, nil)
+		defer interruptWith(c, flag)()
 		fn(c, &raw.ContentOptions{Progress: raw.OnProgress, User: flag})
 	}))
 }

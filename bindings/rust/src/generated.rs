@@ -74,3 +74,20 @@ c_enum! { PeerState "The state of a connection."
     Live = MESHSYNC_PEER_LIVE,
     Refused = MESHSYNC_PEER_REFUSED,
 }
+c_enum! { Phase "A step of a push or a pull."
+    Connecting = MESHSYNC_WORKCOPY_CONNECTING,
+    Reading = MESHSYNC_WORKCOPY_READING,
+    Recording = MESHSYNC_WORKCOPY_RECORDING,
+    Sending = MESHSYNC_WORKCOPY_SENDING,
+    Fetching = MESHSYNC_WORKCOPY_FETCHING,
+    Installing = MESHSYNC_WORKCOPY_INSTALLING,
+}
+c_enum! { ChangeKind "How a file of a pushed path differs, or why it made a call fail."
+    Added = MESHSYNC_WORKCOPY_ADDED,
+    Modified = MESHSYNC_WORKCOPY_MODIFIED,
+    Removed = MESHSYNC_WORKCOPY_REMOVED,
+    Conflict = MESHSYNC_WORKCOPY_CONFLICT,
+    Erased = MESHSYNC_WORKCOPY_ERASED,
+    Outside = MESHSYNC_WORKCOPY_OUTSIDE,
+    Withheld = MESHSYNC_WORKCOPY_WITHHELD,
+}

@@ -10,7 +10,8 @@
 // 1. Every handle keeps its node open, so closing overlaps no call. Leaking one leaks the node.
 // 2. A handle that allows one call at a time is not Sync, or takes &mut self.
 // 3. Only a held snapshot lends bytes. All others are copied before any of the user's code runs.
-// 4. The library never calls the user's code, so no panic or nested call crosses C frames.
+// 4. The library calls the user's code only for the progress of a push or a pull. That callback
+//    catches panics, and the call borrows no handle but a node.
 
 #[macro_use]
 mod ffi;
@@ -40,6 +41,7 @@ mod transaction;
 mod value;
 mod verify;
 mod watch;
+pub mod workcopy;
 
 pub use collection::{Collection, CollectionDefinition, Condition, Context, Entry, Sibling, View};
 pub use error::{Error, Result};

@@ -7,6 +7,7 @@ package raw
 /*
 #include <meshsync/meshsync.h>
 #include <meshsync/rules.h>
+#include <meshsync/workcopy.h>
 static const char * go_meshsync_strerror(meshsync_status status_)
 { return meshsync_strerror(status_); }
 static meshsync_status go_meshsync_hex_parse(char * text_, char * data_, size_t len_, char * error_)
@@ -203,6 +204,22 @@ static meshsync_status go_meshsync_tag_next(uintptr_t space_, char * after_, cha
 { return meshsync_tag_next((meshsync_space *)space_, (const char *)after_, (meshsync_tag *)tag_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_rules_enable(uintptr_t node_, char * error_)
 { return meshsync_rules_enable((meshsync_node *)node_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_push(char * path_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_push((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_pull(char * path_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_pull((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_clone(char * ticket_, char * path_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_clone((const char *)ticket_, (const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_status(char * path_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_status((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_log(char * path_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_log((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_diff(char * path_, char * before_, char * after_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_diff((const char *)path_, (const char *)before_, (const char *)after_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_workcopy_prune(char * path_, uint64_t keep_, void * options_, void * report_, char * error_)
+{ return meshsync_workcopy_prune((const char *)path_, keep_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
+static void go_meshsync_workcopy_report_free(void * report_)
+{ meshsync_workcopy_report_free((meshsync_workcopy_report *)report_); }
 */
 import "C"
 
@@ -277,6 +294,18 @@ const KIND_DECIMAL = 25
 const MODE_READ = 1
 const MODE_CLIENT = 2
 const ROW_UPDATE = 1
+const WORKCOPY_FORCE = 1
+const WORKCOPY_DETACH = 2
+const WORKCOPY_COPY_LINKS = 4
+const WORKCOPY_MERGE = 8
+const WORKCOPY_ALLOW_ERASED = 16
+const WORKCOPY_DRY_RUN = 32
+const WORKCOPY_OFFLINE = 64
+const WORKCOPY_APPROVE = 128
+const WORKCOPY_IS_MAIN = 1
+const WORKCOPY_IS_HEAD = 2
+const WORKCOPY_IS_DETACHED = 4
+const WORKCOPY_IS_PRUNED = 8
 
 type Content uintptr
 type ContentWriter uintptr
@@ -986,6 +1015,152 @@ var _ [24]int = [unsafe.Offsetof(Value{}.Real)]int{}
 var _ [32]int = [unsafe.Offsetof(Value{}.Type)]int{}
 var _ [36]int = [unsafe.Offsetof(Value{}.Reserved)]int{}
 
+type WorkcopyFile struct {
+	Path        *byte
+	BytesBefore uint64
+	Bytes       uint64
+	Change      int32
+	Kind        int32
+}
+
+var _ [32]int = [unsafe.Sizeof(WorkcopyFile{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyFile{}.BytesBefore)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyFile{}.Bytes)]int{}
+var _ [24]int = [unsafe.Offsetof(WorkcopyFile{}.Change)]int{}
+var _ [28]int = [unsafe.Offsetof(WorkcopyFile{}.Kind)]int{}
+
+type WorkcopyOptions struct {
+	Size        int
+	Node        Node
+	NodeOptions *Options
+	Directory   *byte
+	Key         *byte
+	Peers       **byte
+	PeersCount  int
+	At          *byte
+	Only        **byte
+	OnlyCount   int
+	Tag         *byte
+	Message     *byte
+	Flags       uint64
+	TimeoutMs   uint64
+	Progress    unsafe.Pointer
+	User        *byte
+}
+
+var _ [128]int = [unsafe.Sizeof(WorkcopyOptions{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyOptions{}.Node)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyOptions{}.NodeOptions)]int{}
+var _ [24]int = [unsafe.Offsetof(WorkcopyOptions{}.Directory)]int{}
+var _ [32]int = [unsafe.Offsetof(WorkcopyOptions{}.Key)]int{}
+var _ [40]int = [unsafe.Offsetof(WorkcopyOptions{}.Peers)]int{}
+var _ [48]int = [unsafe.Offsetof(WorkcopyOptions{}.PeersCount)]int{}
+var _ [56]int = [unsafe.Offsetof(WorkcopyOptions{}.At)]int{}
+var _ [64]int = [unsafe.Offsetof(WorkcopyOptions{}.Only)]int{}
+var _ [72]int = [unsafe.Offsetof(WorkcopyOptions{}.OnlyCount)]int{}
+var _ [80]int = [unsafe.Offsetof(WorkcopyOptions{}.Tag)]int{}
+var _ [88]int = [unsafe.Offsetof(WorkcopyOptions{}.Message)]int{}
+var _ [96]int = [unsafe.Offsetof(WorkcopyOptions{}.Flags)]int{}
+var _ [104]int = [unsafe.Offsetof(WorkcopyOptions{}.TimeoutMs)]int{}
+var _ [112]int = [unsafe.Offsetof(WorkcopyOptions{}.Progress)]int{}
+var _ [120]int = [unsafe.Offsetof(WorkcopyOptions{}.User)]int{}
+
+type WorkcopyProgress struct {
+	Size       int
+	Path       *byte
+	DoneFiles  uint64
+	TotalFiles uint64
+	DoneBytes  uint64
+	TotalBytes uint64
+	Phase      uint64
+}
+
+var _ [56]int = [unsafe.Sizeof(WorkcopyProgress{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyProgress{}.Path)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyProgress{}.DoneFiles)]int{}
+var _ [24]int = [unsafe.Offsetof(WorkcopyProgress{}.TotalFiles)]int{}
+var _ [32]int = [unsafe.Offsetof(WorkcopyProgress{}.DoneBytes)]int{}
+var _ [40]int = [unsafe.Offsetof(WorkcopyProgress{}.TotalBytes)]int{}
+var _ [48]int = [unsafe.Offsetof(WorkcopyProgress{}.Phase)]int{}
+
+type WorkcopyReport struct {
+	Size          int
+	Path          *byte
+	Directory     *byte
+	Space         *byte
+	Version       *byte
+	Pinned        *byte
+	Latest        *byte
+	Versions      **WorkcopyVersion
+	VersionsCount int
+	Files         *WorkcopyFile
+	FilesCount    int
+	Notes         **byte
+	NotesCount    int
+	Added         uint64
+	Modified      uint64
+	Removed       uint64
+	Bytes         uint64
+	Heads         uint64
+	Created       uint64
+	Copies        uint64
+	Interrupted   uint64
+	Error         Error
+	Next          *WorkcopyReport
+}
+
+var _ [432]int = [unsafe.Sizeof(WorkcopyReport{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyReport{}.Path)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyReport{}.Directory)]int{}
+var _ [24]int = [unsafe.Offsetof(WorkcopyReport{}.Space)]int{}
+var _ [32]int = [unsafe.Offsetof(WorkcopyReport{}.Version)]int{}
+var _ [40]int = [unsafe.Offsetof(WorkcopyReport{}.Pinned)]int{}
+var _ [48]int = [unsafe.Offsetof(WorkcopyReport{}.Latest)]int{}
+var _ [56]int = [unsafe.Offsetof(WorkcopyReport{}.Versions)]int{}
+var _ [64]int = [unsafe.Offsetof(WorkcopyReport{}.VersionsCount)]int{}
+var _ [72]int = [unsafe.Offsetof(WorkcopyReport{}.Files)]int{}
+var _ [80]int = [unsafe.Offsetof(WorkcopyReport{}.FilesCount)]int{}
+var _ [88]int = [unsafe.Offsetof(WorkcopyReport{}.Notes)]int{}
+var _ [96]int = [unsafe.Offsetof(WorkcopyReport{}.NotesCount)]int{}
+var _ [104]int = [unsafe.Offsetof(WorkcopyReport{}.Added)]int{}
+var _ [112]int = [unsafe.Offsetof(WorkcopyReport{}.Modified)]int{}
+var _ [120]int = [unsafe.Offsetof(WorkcopyReport{}.Removed)]int{}
+var _ [128]int = [unsafe.Offsetof(WorkcopyReport{}.Bytes)]int{}
+var _ [136]int = [unsafe.Offsetof(WorkcopyReport{}.Heads)]int{}
+var _ [144]int = [unsafe.Offsetof(WorkcopyReport{}.Created)]int{}
+var _ [152]int = [unsafe.Offsetof(WorkcopyReport{}.Copies)]int{}
+var _ [160]int = [unsafe.Offsetof(WorkcopyReport{}.Interrupted)]int{}
+var _ [168]int = [unsafe.Offsetof(WorkcopyReport{}.Error)]int{}
+var _ [424]int = [unsafe.Offsetof(WorkcopyReport{}.Next)]int{}
+
+type WorkcopyVersion struct {
+	Size         int
+	Id           *byte
+	Message      *byte
+	Author       *byte
+	Tags         **byte
+	TagsCount    int
+	Parents      **byte
+	ParentsCount int
+	TimeMs       uint64
+	Files        uint64
+	Bytes        uint64
+	Marks        uint64
+}
+
+var _ [96]int = [unsafe.Sizeof(WorkcopyVersion{})]int{}
+var _ [8]int = [unsafe.Offsetof(WorkcopyVersion{}.Id)]int{}
+var _ [16]int = [unsafe.Offsetof(WorkcopyVersion{}.Message)]int{}
+var _ [24]int = [unsafe.Offsetof(WorkcopyVersion{}.Author)]int{}
+var _ [32]int = [unsafe.Offsetof(WorkcopyVersion{}.Tags)]int{}
+var _ [40]int = [unsafe.Offsetof(WorkcopyVersion{}.TagsCount)]int{}
+var _ [48]int = [unsafe.Offsetof(WorkcopyVersion{}.Parents)]int{}
+var _ [56]int = [unsafe.Offsetof(WorkcopyVersion{}.ParentsCount)]int{}
+var _ [64]int = [unsafe.Offsetof(WorkcopyVersion{}.TimeMs)]int{}
+var _ [72]int = [unsafe.Offsetof(WorkcopyVersion{}.Files)]int{}
+var _ [80]int = [unsafe.Offsetof(WorkcopyVersion{}.Bytes)]int{}
+var _ [88]int = [unsafe.Offsetof(WorkcopyVersion{}.Marks)]int{}
+
 func (c *Call) Strerror(status_ int32) string {
 	return C.GoString(C.go_meshsync_strerror(C.meshsync_status(status_)))
 }
@@ -1463,4 +1638,60 @@ func (c *Call) TagNext(space_ Space, after_ *byte, tag_ *Tag) bool {
 
 func (c *Call) RulesEnable(node_ Node) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_rules_enable(C.uintptr_t(node_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyPush(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_push((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyPull(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_pull((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyClone(ticket_ *byte, path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_clone((*C.char)(unsafe.Pointer(ticket_)), (*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyStatus(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_status((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyLog(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_log((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyDiff(path_ *byte, before_ *byte, after_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_diff((*C.char)(unsafe.Pointer(path_)), (*C.char)(unsafe.Pointer(before_)), (*C.char)(unsafe.Pointer(after_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyPrune(path_ *byte, keep_ uint64, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
+	if options_ != nil {
+		options_.Size = 128
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_workcopy_prune((*C.char)(unsafe.Pointer(path_)), C.uint64_t(keep_), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WorkcopyReportFree(report_ *WorkcopyReport) {
+	if report_ != nil {
+		report_.Size = 432
+	}
+	C.go_meshsync_workcopy_report_free(unsafe.Pointer(report_))
 }

@@ -49,6 +49,7 @@ pub const MESHSYNC_QUERY_BYTES_DEFAULT: usize = 1073741824;
 pub const MESHSYNC_QUERY_COLUMNS_MAX: usize = 64;
 pub const MESHSYNC_QUERY_ELEMENTS_MAX: usize = 65536;
 pub const MESHSYNC_QUEUE_EVENTS_MAX: usize = 65536;
+pub const MESHSYNC_READ_KEY_BYTES_MAX: usize = 4096;
 pub const MESHSYNC_RECOVERY_KEY_BYTES: usize = 75;
 pub const MESHSYNC_REFERENCE_BYTES_MAX: usize = 256;
 pub const MESHSYNC_REPORT_BYTES_MAX: usize = 8192;
@@ -202,6 +203,7 @@ pub const MESHSYNC_ACCESS_REMOVED: meshsync_access_reason = 8;
 pub const MESHSYNC_ACCESS_LET_IN: meshsync_access_reason = 9;
 pub const MESHSYNC_ACCESS_CLOSED: meshsync_access_reason = 10;
 pub const MESHSYNC_ACCESS_UNLABELLED: meshsync_access_reason = 11;
+pub const MESHSYNC_ACCESS_READ_KEY: meshsync_access_reason = 12;
 pub type meshsync_upgrade = i32;
 pub const MESHSYNC_UPGRADE_IF_READY: meshsync_upgrade = 0;
 pub const MESHSYNC_UPGRADE_ANYWAY: meshsync_upgrade = 1;
@@ -537,6 +539,35 @@ pub const MESHSYNC_CANDIDATE_COLUMNS: meshsync_candidate_form = 2;
 pub type meshsync_rules_use = i32;
 pub const MESHSYNC_RULES_APPLY: meshsync_rules_use = 0;
 pub const MESHSYNC_RULES_IGNORE: meshsync_rules_use = 1;
+pub type meshsync_workcopy_phase = i32;
+pub const MESHSYNC_WORKCOPY_CONNECTING: meshsync_workcopy_phase = 1;
+pub const MESHSYNC_WORKCOPY_READING: meshsync_workcopy_phase = 2;
+pub const MESHSYNC_WORKCOPY_RECORDING: meshsync_workcopy_phase = 3;
+pub const MESHSYNC_WORKCOPY_SENDING: meshsync_workcopy_phase = 4;
+pub const MESHSYNC_WORKCOPY_FETCHING: meshsync_workcopy_phase = 5;
+pub const MESHSYNC_WORKCOPY_INSTALLING: meshsync_workcopy_phase = 6;
+pub type meshsync_workcopy_flag = i32;
+pub const MESHSYNC_WORKCOPY_FORCE: meshsync_workcopy_flag = 1;
+pub const MESHSYNC_WORKCOPY_DETACH: meshsync_workcopy_flag = 2;
+pub const MESHSYNC_WORKCOPY_COPY_LINKS: meshsync_workcopy_flag = 4;
+pub const MESHSYNC_WORKCOPY_MERGE: meshsync_workcopy_flag = 8;
+pub const MESHSYNC_WORKCOPY_ALLOW_ERASED: meshsync_workcopy_flag = 16;
+pub const MESHSYNC_WORKCOPY_DRY_RUN: meshsync_workcopy_flag = 32;
+pub const MESHSYNC_WORKCOPY_OFFLINE: meshsync_workcopy_flag = 64;
+pub const MESHSYNC_WORKCOPY_APPROVE: meshsync_workcopy_flag = 128;
+pub type meshsync_workcopy_change = i32;
+pub const MESHSYNC_WORKCOPY_ADDED: meshsync_workcopy_change = 1;
+pub const MESHSYNC_WORKCOPY_MODIFIED: meshsync_workcopy_change = 2;
+pub const MESHSYNC_WORKCOPY_REMOVED: meshsync_workcopy_change = 3;
+pub const MESHSYNC_WORKCOPY_CONFLICT: meshsync_workcopy_change = 4;
+pub const MESHSYNC_WORKCOPY_ERASED: meshsync_workcopy_change = 5;
+pub const MESHSYNC_WORKCOPY_OUTSIDE: meshsync_workcopy_change = 6;
+pub const MESHSYNC_WORKCOPY_WITHHELD: meshsync_workcopy_change = 7;
+pub type meshsync_workcopy_mark = i32;
+pub const MESHSYNC_WORKCOPY_IS_MAIN: meshsync_workcopy_mark = 1;
+pub const MESHSYNC_WORKCOPY_IS_HEAD: meshsync_workcopy_mark = 2;
+pub const MESHSYNC_WORKCOPY_IS_DETACHED: meshsync_workcopy_mark = 4;
+pub const MESHSYNC_WORKCOPY_IS_PRUNED: meshsync_workcopy_mark = 8;
 handle!(meshsync_content);
 handle!(meshsync_content_writer);
 handle!(meshsync_diff);
@@ -620,6 +651,8 @@ pub type meshsync_checker_check_fn = Option<unsafe extern "C" fn(*mut c_void, *c
 pub type meshsync_checker_compare_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_candidate, *const meshsync_candidate) -> i32>;
 /// Returns 1 if the rules rank devices but do not list this id, and otherwise 0. If they list an id from which the writer inherits (see meshsync_access_inherited_at()), `compare` receives that id.
 pub type meshsync_checker_unlisted_fn = Option<unsafe extern "C" fn(*mut c_void, *const u8) -> i32>;
+/// Receives progress on the calling thread, about ten times a second. It returns 0 to continue, or any other value to end the call with MESHSYNC_E_CANCELLED, as the interrupt handler also can.
+pub type meshsync_workcopy_progress_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_workcopy_progress) -> i32>;
 /// Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3595,6 +3628,167 @@ pub struct meshsync_text {
 }
 default!(meshsync_text);
 layout!(meshsync_text 88: text 0, len 8, version 16, items 24, conflicts 32, conflicts_count 40, alternatives 48, alternatives_count 56, partial 64, key 72);
+/// The progress of one phase.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_progress {
+    /// The sizeof of the struct, set by the library.
+    pub size: usize,
+    /// The path that the call is working on, or "".
+    pub path: *const c_char,
+    /// Files completed.
+    pub done_files: u64,
+    /// Files in all, or 0 if unknown.
+    pub total_files: u64,
+    /// Bytes completed.
+    pub done_bytes: u64,
+    /// Bytes in all, or 0 if unknown.
+    pub total_bytes: u64,
+    /// enum meshsync_workcopy_phase.
+    pub phase: u64,
+}
+default!(meshsync_workcopy_progress, size);
+layout!(meshsync_workcopy_progress 56: size 0, path 8, done_files 16, total_files 24, done_bytes 32, total_bytes 40, phase 48);
+/// The options of a call. Zeros select the defaults. An option that does not apply is refused.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_options {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// An open node to use. It reaches peers only if it is started.
+    pub node: *mut meshsync_node,
+    /// Options for opening the node, such as its secret.
+    pub node_options: *const meshsync_options,
+    /// The node's folder. The default is $MESHNODE_DIR, the node that the path last used, an existing ./meshnode-data, or ~/meshnode-data.
+    pub directory: *const c_char,
+    /// Read keys, for use with a temporary node. The default is $MESHNODE_KEY.
+    pub key: *const c_char,
+    /// Addresses to dial besides the known ones.
+    pub peers: *const *const c_char,
+    /// Number of addresses.
+    pub peers_count: usize,
+    /// pull, clone: the version to get and to pin.
+    pub at: *const c_char,
+    /// pull, clone, push, diff: patterns that select files or their directories. A pull remembers them, and "**" selects all.
+    pub only: *const *const c_char,
+    /// Number of patterns.
+    pub only_count: usize,
+    /// push: a permanent name for the version.
+    pub tag: *const c_char,
+    /// push: at most MESHSYNC_TAG_NOTE_BYTES_MAX bytes of UTF-8.
+    pub message: *const c_char,
+    /// Bits of enum meshsync_workcopy_flag.
+    pub flags: u64,
+    /// The longest wait without progress. 0 selects 30 seconds.
+    pub timeout_ms: u64,
+    /// The progress callback, or NULL.
+    pub progress: meshsync_workcopy_progress_fn,
+    /// Passed to `progress`.
+    pub user: *mut c_void,
+}
+default!(meshsync_workcopy_options, size);
+layout!(meshsync_workcopy_options 128: size 0, node 8, node_options 16, directory 24, key 32, peers 40, peers_count 48, at 56, only 64, only_count 72, tag 80, message 88, flags 96, timeout_ms 104, progress 112, user 120);
+/// A file in a report. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_file {
+    /// Relative to the pushed path. It need not be UTF-8.
+    pub path: *const c_char,
+    /// Its earlier length, or 0.
+    pub bytes_before: u64,
+    /// Its length, or 0.
+    pub bytes: u64,
+    /// enum meshsync_workcopy_change.
+    pub change: i32,
+    /// enum meshsync_content_kind.
+    pub kind: i32,
+}
+default!(meshsync_workcopy_file);
+layout!(meshsync_workcopy_file 32: path 0, bytes_before 8, bytes 16, change 24, kind 28);
+/// A version in a report. No string is NULL.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_version {
+    /// The sizeof of the struct, set by the library.
+    pub size: usize,
+    /// The id.
+    pub id: *const c_char,
+    /// The message, or "".
+    pub message: *const c_char,
+    /// The name of the device that pushed, or the start of its id.
+    pub author: *const c_char,
+    /// Its tags. A log also lists later tags and other aliases.
+    pub tags: *const *const c_char,
+    /// Number of tags.
+    pub tags_count: usize,
+    /// The ids of the versions from which it derives.
+    pub parents: *const *const c_char,
+    /// Number of parents.
+    pub parents_count: usize,
+    /// When it was pushed, in Unix milliseconds.
+    pub time_ms: u64,
+    /// Number of files, links and empty directories.
+    pub files: u64,
+    /// Their total length.
+    pub bytes: u64,
+    /// Bits of enum meshsync_workcopy_mark.
+    pub marks: u64,
+}
+default!(meshsync_workcopy_version, size);
+layout!(meshsync_workcopy_version 96: size 0, id 8, message 16, author 24, tags 32, tags_count 40, parents 48, parents_count 56, time_ms 64, files 72, bytes 80, marks 88);
+/// The result of a call. The library allocates it. No string is NULL; an unknown one is "".
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_report {
+    /// The sizeof of the struct, set by the library.
+    pub size: usize,
+    /// The path, without ".mesh".
+    pub path: *const c_char,
+    /// The folder of the node, unless that was temporary.
+    pub directory: *const c_char,
+    /// The local name of the space that holds the versions.
+    pub space: *const c_char,
+    /// The id of the version on which the path is now based.
+    pub version: *const c_char,
+    /// The id in the pin.
+    pub pinned: *const c_char,
+    /// The id of "main", or "" if there are several heads.
+    pub latest: *const c_char,
+    /// See each function.
+    pub versions: *const *const meshsync_workcopy_version,
+    /// Number of versions.
+    pub versions_count: usize,
+    /// status, diff: all differences, in order of path. Otherwise up to 1,000 files that need attention.
+    pub files: *const meshsync_workcopy_file,
+    /// Number of files.
+    pub files_count: usize,
+    /// Sentences for the user, such as that a newer version exists.
+    pub notes: *const *const c_char,
+    /// Number of notes.
+    pub notes_count: usize,
+    /// Number of added files.
+    pub added: u64,
+    /// Number of modified files.
+    pub modified: u64,
+    /// Number of removed files.
+    pub removed: u64,
+    /// The length of the added and modified files. prune: the bytes freed.
+    pub bytes: u64,
+    /// Number of heads. More than 1 needs a merge.
+    pub heads: u64,
+    /// push: 1 if it made a version, or 0 if nothing had changed.
+    pub created: u64,
+    /// push: 1 if another machine is known to hold the version, or else 0.
+    pub copies: u64,
+    /// status: 1 if a pull has not finished.
+    pub interrupted: u64,
+    /// The outcome for this path.
+    pub error: meshsync_error,
+    /// A pull of all pins: the next one, or NULL.
+    pub next: *const meshsync_workcopy_report,
+}
+default!(meshsync_workcopy_report, size);
+layout!(meshsync_workcopy_report 432: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424);
 unsafe extern "C" {
     /// Return a short English description of a status. The result is a static string, never NULL.
     pub fn meshsync_strerror(status: meshsync_status) -> *const c_char;
@@ -4130,6 +4324,10 @@ unsafe extern "C" {
     pub fn meshsync_node_alarm(node: *mut meshsync_node, message: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Close a queue. NULL is a no-op. One at a time per queue.
     pub fn meshsync_queue_close(queue: *mut meshsync_queue);
+    /// Create a read key. Like a ticket, it holds this node's addresses and the space's relay. The library does not store the key.
+    pub fn meshsync_read_key_create(space: *mut meshsync_space, name: *const c_char, text: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Revoke all read keys with a name, and any device that the holder of one has admitted.
+    pub fn meshsync_read_key_revoke(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Create a mailbox, and optionally its first ticket; see meshsync_mailbox_ticket().
     pub fn meshsync_mailbox_create(node: *mut meshsync_node, name: *const c_char, quota_bytes: u64, address: *const c_char, ticket: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Issue a ticket for a mailbox, and invalidate its earlier tickets. The first device that presents the ticket becomes the mailbox's only administrator, and then lists the other devices. The stored data stays, so a new ticket also recovers a mailbox whose administrators are lost.
@@ -4428,4 +4626,26 @@ unsafe extern "C" {
     pub fn meshsync_text_next_conflict(snapshot: *mut meshsync_snapshot, collection: *const c_char, text: *mut *mut meshsync_text, error: *mut meshsync_error) -> meshsync_status;
     /// Free the result of meshsync_text_read(). Accepts NULL. Any.
     pub fn meshsync_text_free(text: *mut meshsync_text);
+    /// Record exactly what is in a directory or file, and write its pin. If nothing has changed, no version is made. The report lists the version, or all heads if they are the cause of a failure.
+    pub fn meshsync_workcopy_push(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Make a path equal to its pinned version, or to options-\>at. The report lists that version.
+    pub fn meshsync_workcopy_pull(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Join a pushed path with a ticket, and pull it as meshsync_workcopy_pull() does.
+    pub fn meshsync_workcopy_clone(ticket: *const c_char, path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the files that were changed since the last push or pull. The report's versions are that base, and then the other heads that this node knows. No peer is contacted.
+    pub fn meshsync_workcopy_status(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the versions of a path that are not pruned, newest first.
+    pub fn meshsync_workcopy_log(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the files that differ between two versions. The report lists those versions.
+    pub fn meshsync_workcopy_diff(path: *const c_char, before: *const c_char, after: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Delete old versions for all members, and free their bytes. Their pins stop working. The report lists them. These versions stay: the newest the path's base and pin, the heads and their common ancestor, and those that are detached or have a tag or alias.
+    pub fn meshsync_workcopy_prune(path: *const c_char, keep: u64, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Find the node and the space of a pushed path, for example to invite somebody. The report has `directory`, `space`, `version` and `pinned`.
+    pub fn meshsync_workcopy_locate(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_log(), but for a node that has the space and no working copy.
+    pub fn meshsync_workcopy_space_log(space: *mut meshsync_space, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_diff(), but for a space. Neither version may be NULL.
+    pub fn meshsync_workcopy_space_diff(space: *mut meshsync_space, before: *const c_char, after: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Free a report and those that follow it. NULL is a no-op. Any.
+    pub fn meshsync_workcopy_report_free(report: *mut meshsync_workcopy_report);
 }

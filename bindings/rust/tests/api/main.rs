@@ -12,6 +12,7 @@ mod structs;
 mod tables;
 mod transactions;
 mod vectors;
+mod versions;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};

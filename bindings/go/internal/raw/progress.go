@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The only callback that runs Go code. A file with an export may define nothing in C.
+
+package raw
+
+// extern int meshsync_go_workcopy(void *user, void *progress);
+import "C"
+
+import (
+	"runtime/cgo"
+	"unsafe"
+)
+
+// OnWorkcopy calls the func(*WorkcopyProgress) whose cgo.Handle is at its user pointer. That
+// function must not panic, and returns true to cancel the call.
+var OnWorkcopy unsafe.Pointer = C.meshsync_go_workcopy
+
+//export meshsync_go_workcopy
+func meshsync_go_workcopy(user, progress unsafe.Pointer) C.int {
+	if (*cgo.Handle)(user).Value().(func(*WorkcopyProgress) bool)((*WorkcopyProgress)(progress)) {
+		return 1
+	}
+	return 0
+}

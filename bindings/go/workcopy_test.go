@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Push and Pull move exact versions, report the files at fault, and can be cancelled.
+
+package meshsync
+
+import (
+	"context"
+	"os"
+	"testing"
+)
+
+func TestPushAndPull(t *testing.T) {
+	defer os.Chdir(must(os.Getwd()))
+	check(os.Chdir(t.TempDir()))
+	check(os.Mkdir("d", 0o777))
+	write := func(path, text string) { check(os.WriteFile(path, []byte(text), 0o666)) }
+	node := newNode(t)
+	check(node.Start())
+	must(node.Listen("127.0.0.1:0"))
+	here := &PathOptions{Node: node}
+	write("d/a", "1")
+	write("d/b", "1")
+
+	cancelled, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stop := &PathOptions{Node: node, Progress: func(PathProgress) { cancel() }}
+	fails(t, errOf(Push(cancelled, "d", stop)), context.Canceled)
+	func() {
+		defer func() { equal(t, recover(), "d") }()
+		must(Push(ctx, "d", &PathOptions{Node: node, Progress: func(p PathProgress) { panic(p.Path) }}))
+	}()
+	first := must(Push(ctx, "d", &PathOptions{Node: node, Tag: "v1", Message: "first"}))
+	equal(t, []any{first.Created, first.Added, first.Copies}, []any{true, uint64(2), 0})
+
+	write("d/a", "22")
+	changes := []PathChange{{"a", ChangeModified, 1, 2}}
+	equal(t, must(Status(ctx, "d", here)).Files, changes)
+	refused, err := Pull(ctx, "d", here)
+	fails(t, err, ErrConflict, " Force")
+	equal(t, refused.Files[0].Path, "a")
+	fails(t, errOf(Push(ctx, "d", &PathOptions{Node: node, Merge: true})), ErrInvalid)
+	second := must(Push(ctx, "d", here))
+	equal(t, must(Diff(ctx, "d", "v1", "main", here)).Files, changes)
+	log := must(Log(ctx, "d", here)).Versions
+	equal(t, []any{log[0].Main, log[0].Parents, log[1].Tags, log[1].Message},
+		[]any{true, []string{first.Version}, []string{"v1"}, "first"})
+	write("d/a", "333")
+	must(Push(ctx, "d", here))
+	equal(t, must(Prune(ctx, "d", 1, here)).Versions[0].ID, second.Version)
+	check(os.RemoveAll("d"))
+	equal(t, len(must(PullAll(ctx, here))), 1)
+	equal(t, string(must(os.ReadFile("d/a"))), "333")
+
+	ticket := must(must(node.Space(first.Space)).Invite(InviteOptions{}))
+	must(Clone(ctx, ticket, "e", &PathOptions{Directory: "other", At: "v1", Only: []string{"a"}}))
+	equal(t, string(must(os.ReadFile("e/a"))), "1")
+	fails(t, errOf(os.Stat("e/b")), os.ErrNotExist)
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Push and pull move exact versions, report the files at fault, and can be cancelled.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{fs, ops::ControlFlow};
+
+use meshsync::workcopy::*;
+
+use crate::{ChangeKind, ErrorKind, Outcome, fails, folder, offline};
+
+#[test]
+fn push_and_pull() -> Outcome {
+    let home = folder();
+    let [path, a, copy, other] = ["d", "d/a", "e", "other"].map(|name| home.0.join(name));
+    fs::create_dir_all(&path)?;
+    fs::write(&a, "1")?;
+    fs::write(path.join("b"), "1")?;
+    let node = offline().open(home.0.join("node"))?;
+    node.start()?;
+    node.listen("127.0.0.1:0")?;
+    let here = Options { node: Some(&node), ..Default::default() };
+
+    let stopped = push(&path, Options { progress: Some(&|_| ControlFlow::Break(())), ..here });
+    assert_eq!(stopped.unwrap_err().error.kind(), ErrorKind::Cancelled);
+    let panics = || push(&path, Options { progress: Some(&|_| panic!("on purpose")), ..here });
+    assert!(catch_unwind(AssertUnwindSafe(panics)).is_err());
+    let first = push(&path, Options { tag: Some("v1"), message: Some("first"), ..here })?;
+    assert_eq!((first.created, first.added, first.copies), (true, 2, 0));
+
+    fs::write(&a, "22")?;
+    let edits = status(&path, here)?;
+    let refused = pull(&path, here).unwrap_err();
+    assert_eq!(refused.reports[0].files[0].path.as_os_str(), "a");
+    fails::<()>(Err(refused.into()), ErrorKind::Conflict, "Options::force");
+    let second = push(&path, here)?;
+    for report in [edits, diff(&path, Some("v1"), Some("main"), here)?] {
+        assert!(matches!(
+            report.files[..],
+            [Change { kind: ChangeKind::Modified, bytes_before: 1, bytes: 2, .. }]
+        ));
+    }
+    let [new, old] = &log(&path, here)?.versions[..] else { panic!("expected two versions") };
+    assert!(new.is_main && new.parents == [first.version]);
+    assert!(old.tags == ["v1"] && old.message == "first");
+    fs::write(&a, "333")?;
+    push(&path, here)?;
+    assert_eq!(prune(&path, 1, here)?.versions[0].id, second.version);
+
+    let ticket = node.space(&first.space)?.invite(Default::default())?;
+    let there = Options { directory: Some(&other), ..Default::default() };
+    clone(&ticket, Some(&copy), Options { at: Some("v1"), only: &["a"], ..there })?;
+    assert_eq!(fs::read(copy.join("a"))?, b"1");
+    pull(&copy, Options { at: Some("main"), ..there })?;
+    assert_eq!((fs::read(copy.join("a"))?, copy.join("b").exists()), (b"333".into(), false));
+    Ok(())
+}
