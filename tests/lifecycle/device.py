@@ -65,7 +65,9 @@ class Device:
         return self.role in ("member", "admin")
 
     def _argv(self, line: str) -> list[str]:
-        unlock = ["--secret-file", "secret"] if self.encrypted and not self.process else []
+        # The commands for pushed paths read the store themselves, even beside a running node.
+        opens = not self.process or line.startswith(("push ", "pull ", "log "))
+        unlock = ["--secret-file", "secret"] if self.encrypted and opens else []
         return ["meshnode", "-d", self.home, "--json", *shlex.split(line), *unlock]
 
     def cli(self, line: str, stdin: str = "", check: bool = True) -> Reply:

@@ -250,7 +250,8 @@ def revocation(world: World) -> None:
 
 def rotation(world: World) -> None:
     """The next sync revokes the old key. That ends its tickets and makes its backup useless."""
-    device = world.pick(lambda device: not device.old_id and not is_inviting(world, device))
+    device = world.pick(lambda device: not device.old_id and not is_inviting(world, device)
+                        and (device is not world.founder or world.recovery_key))
     world.begin("rotation", device)
     device.stop()
     world.try_killed(device, "key rotate")

@@ -131,13 +131,21 @@ def value_in_encrypted_log(world: World, feature: Any) -> Proof:
     return lambda: search_log(world.founder, world.model.destroyed()), "values in"
 
 
+def wrong_version(world: World, feature: Any) -> Proof:
+    """A pin leads to the files of the next version."""
+    feature.act(world.founder)
+    old, new = feature.versions(world.founder)
+    old.pin = new.pin
+    return on_founder(world, "the files of push-")
+
+
 FAULTS = {f"{fault.__name__.replace('_', ' ')} in {name}": (fault, name) for fault, names in (
     (lost_sibling, "tables columns files folders"), (removal_wins, "sets"),
     (rename_copies, "files"), (lost_correction, "text"), (partial_transaction, "transactions"),
     (lost_transaction, "transactions"), (late_transaction, "transactions"),
     (lost_unsent_file, "folders"), (needless_hold, "folders"),
     (readable_history, "tables columns files"), (readable_reference, "files"),
-    (value_in_encrypted_log, "tables")) for name in names.split()}
+    (wrong_version, "versions"), (value_in_encrypted_log, "tables")) for name in names.split()}
 
 
 def is_noticed(shell: Shell, name: str) -> bool:

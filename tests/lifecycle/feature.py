@@ -5,6 +5,7 @@ automatically. It needs only act() and check()."""
 from __future__ import annotations
 
 import importlib
+from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -24,6 +25,7 @@ class Feature:
     weight = 1  # How often it acts, relative to the others. With 0, it only checks.
     inapplicable: dict[str, str] = {}  # Events and routes that cannot concern it, with reasons.
     can_lose = True  # Whether the model knows the outcome if its unsent changes are lost.
+    owns_space = False  # It creates the space, and so runs only if it is selected.
 
     def __init_subclass__(cls) -> None:
         cls.name = cls.__module__.rpartition(".")[2]
@@ -45,6 +47,9 @@ class Feature:
 
     def has_state(self, device: Device) -> bool:
         return bool(self.view(device))
+
+    def create_space(self, founder: Device) -> None:
+        """Creates "lab", if the feature owns the space."""
 
     def set_up(self, founder: Device) -> None:
         """Runs before the first sync."""
@@ -111,3 +116,8 @@ def discover() -> list[type[Feature]]:
     return [kind for module in modules for kind in vars(module).values()
             if isinstance(kind, type) and issubclass(kind, Feature)
             and kind.__module__ == module.__name__]
+
+
+def select(names: Collection[str]) -> list[type[Feature]]:
+    """The named features, or else all that can share a space."""
+    return [kind for kind in discover() if (kind.name in names if names else not kind.owns_space)]

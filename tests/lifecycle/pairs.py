@@ -4,7 +4,7 @@
 from collections import Counter
 
 from events import EVENTS, INAPPLICABLE
-from feature import discover
+from feature import select
 from links import CONDITIONS, GOOD
 from routes import ROUTES
 
@@ -14,11 +14,11 @@ CASES = [*(f"siblings in {name}" for name in ("tables", "columns", "files", "fol
 LINKS = [condition.name for condition in CONDITIONS if condition is not GOOD]
 
 
-def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
+def report(counts: Counter[tuple[str, str]], can_mount: bool, only: list[str]) -> bool:
     """Prints the number of seeds for each pair. Returns whether no possible pair is missing."""
-    features = [feature.name for feature in discover()]
+    features = [feature.name for feature in select(only)]
     reasons = {(feature.name, other): reason
-               for feature in discover() for other, reason in feature.inapplicable.items()}
+               for feature in select(only) for other, reason in feature.inapplicable.items()}
     reasons |= INAPPLICABLE | {(link, "bundles"): "bundles need no link" for link in LINKS}
     applicable = []
     for rows, columns in ((features, [*EVENTS]),

@@ -157,7 +157,7 @@ def main() -> int:
                     failed.append(seeds[future])
         finally:
             pool.shutdown(cancel_futures=True)
-    is_complete = bool(counts) and pairs.report(counts, args.in_namespace)
+    is_complete = bool(counts) and pairs.report(counts, args.in_namespace, args.features)
     print(f"{args.seeds - len(failed)} of {args.seeds} seeds passed"
           + (f"; failed: {sorted(failed)}" if failed else ""))
     return 1 if failed or (args.all_pairs and not is_complete) else 0

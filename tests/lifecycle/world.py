@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any
 
 from device import SECRET, Device
-from feature import Feature, discover
+from feature import Feature, select
 from links import GOOD, Condition
 from model import Fact, Model
 from routes import ROUTES, Bundles
@@ -28,7 +28,7 @@ class World:
         self.model = Model()
         self.link = link
         self.route = ROUTES[route](self)
-        self.features = [kind(self) for kind in discover() if not only or kind.name in only]
+        self.features = [kind(self) for kind in select(only)]
         self.founder = Device(shell, "office", "admin")
         self.devices = [self.founder]
         self.revoked: list[Device] = []
@@ -41,7 +41,10 @@ class World:
     def set_up(self) -> None:
         self.shell.append("secret", SECRET)
         self.shell.run("chmod", "600", "secret")
-        self.recovery_key = self.founder.cli("space create lab")["recovery_key"]
+        if owners := [feature for feature in self.features if feature.owns_space]:
+            owners[0].create_space(self.founder)
+        else:
+            self.recovery_key = self.founder.cli("space create lab")["recovery_key"]
         self.founder.id = self.founder.cli("id")["id"]
         self.record(self.founder, "access", self.founder.name, "admin")
         self.founder.cli("collection lab scratch --type register")  # The model ignores it.
