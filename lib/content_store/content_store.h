@@ -180,6 +180,7 @@ struct msy_cstore_info {
     bool was_replaced; /* Some use is not live. */
     bool is_split;     /* Stored as shared pieces, all of which count in `disk_bytes`. */
     bool is_old;       /* Marked as MSY_CSTORE_OLD within the last MSY_CSTORE_OLD_MS. */
+    bool was_given;    /* Fetched and given away just now, so late duplicates may still arrive. */
     bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
 };
 /* Succeeds for an unknown content too, with zero in all but `root`. */
@@ -377,8 +378,7 @@ bool msy_cstore_is_on(const struct msy_cstore *store, uint64_t device);
  * file is renamed to that, unsynced, and gets `mode`. Returns E_UNSUPPORTED if it stays. */
 meshsync_status msy_cstore_give_away(struct msy_cstore *store, const struct msy_content_root *root,
                                      int dir_fd, const char *name, uint32_t mode);
-meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_content_root *root,
-                                    const char *path);
+meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_content_root *root);
 /* Drops the store's own copy if an in-place copy exists and retention allows it. Call this once a
  * saved file is durable and registered. */
 meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,

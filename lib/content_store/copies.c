@@ -110,6 +110,7 @@ static meshsync_status copies_update(struct msy_cstore *store, const struct msy_
         record.is.stale_copies == 0) { /* Otherwise some list nodes may be missing. */
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
+    msy_cs_end_loan(store, &record);
     msy_cs_copy_set(store, &record, path, stamp, state);
     msy_cs_save(store, &record);
     return msy_cs_end(store);
@@ -288,6 +289,7 @@ static meshsync_status copies_move(struct msy_cstore *store, const struct msy_co
     }
     msy_cs_file_close(&file);
     *number = record.is.file;
+    msy_cs_end_loan(store, &record);
     msy_cs_copy_set(store, &record, path, &stamp, moves ? MSY_CS_COPY_FRESH : MSY_CS_COPY_STALE);
     if (moves) {
         msy_cs_drop_bytes(store, &record);
@@ -377,6 +379,7 @@ meshsync_status msy_cstore_give_away(struct msy_cstore *store, const struct msy_
     }
     msy_cs_drop_bytes(store, &record);
     copies_drop_unneeded_lists(store, &record);
+    record.is.flags |= MSY_CS_GIVEN;
     record.is.flags &= ~(uint64_t)(MSY_CSTORE_PASSING | MSY_CSTORE_OUTBOUND);
     msy_cs_save(store, &record);
     if (name != NULL && msy_cs_ok(store) &&
@@ -386,15 +389,13 @@ meshsync_status msy_cstore_give_away(struct msy_cstore *store, const struct msy_
     return msy_cs_end(store);
 }
 
-meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_content_root *root,
-                                    const char *path)
+meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_content_root *root)
 {
-    const struct msy_cstore_stamp none = {0};
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    msy_cs_copy_set(store, &record, path, &none, MSY_CS_COPY_FORGOTTEN);
-    if (record.was.copies + record.was.stale_copies > 0) {
+    if ((record.is.flags & MSY_CS_LENT) != 0) {
+        msy_cs_end_loan(store, &record);
         copies_drop_unneeded_lists(store, &record);
     }
     msy_cs_save(store, &record);

@@ -323,17 +323,20 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
         msy_cs_key_numbered(&key, MSY_CS_UNFINISHED, writer->lists);
         msy_cs_delete(store, msy_cs_bytes(&key));
     }
+    msy_cs_end_loan(store, &record);
     if (takes_bytes) {
         ingest_store_bytes(writer, &record);
     } else if (is_in_place) {
         msy_cs_copy_set(store, &record, writer->path, &added->stamp, MSY_CS_COPY_FRESH);
+        record.is.flags |= is_lent ? MSY_CS_LENT : 0u;
     } else if (writer->purpose == INGEST_ADOPT) {
         (void)msy_cs_check(store, MESHSYNC_E_CONFLICT);
     }
     if (writer->purpose == INGEST_ADD || (is_in_place && !is_lent)) {
         ingest_count_add(writer, &record);
     } else if ((record.is.flags & MSY_CS_ERASED) != 0 ||
-               (is_lent && !msy_cs_is_cache(&record.is))) {
+               (is_lent &&
+                (!msy_cs_is_cache(&record.is) || record.is.copies + record.is.stale_copies > 1))) {
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
     record.is.flags |= writer->purpose != INGEST_COPY_IN && !is_lent ? MSY_CSTORE_KEEP : 0;

@@ -128,6 +128,7 @@ void msy_cs_attach(struct msy_cstore *store, struct msy_cs_record *record, uint6
     uint8_t root[MSY_CS_ROOT_BYTES];
     record->is.file = file;
     record->is.offset = offset;
+    record->is.flags &= ~(uint64_t)MSY_CS_GIVEN;
     record->is.disk_bytes = msy_cs_is_pack(file) ? msy_cs_entry_bytes(store, record->root.size) : 0;
     msy_cs_root_encode(&record->root, root);
     msy_cs_put(store, placement_entry_key(record, &key), msy_bytes(root, sizeof root));

@@ -9,6 +9,7 @@
 /* One operation updates the rows of all pieces of a content. */
 #define RECORD_SPLIT_BYTES_MAX (UINT64_C(16) << 30)
 enum { RECORD_REFETCH_PRIORITY = 2 };
+enum { RECORD_GIVEN_MS = 60 * 1000 }; /* Longer than requested bytes are in flight. */
 /* Reads that are further apart than this show that a cache entry is worth keeping. */
 enum { RECORD_REREAD_MS = 60 * 1000 };
 
@@ -248,6 +249,17 @@ bool msy_cs_is_new(const struct msy_cstore *store, const struct msy_cs_record *r
            msy_cs_now(store) < record->is.added_ms + MSY_CSTORE_ADDED_SAFE_MS;
 }
 
+void msy_cs_end_loan(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    struct msy_cs_key copies;
+    if ((record->is.flags & MSY_CS_LENT) != 0) {
+        msy_cs_key_content(&copies, &record->root, MSY_CS_COPY);
+        msy_cs_delete_all(store, msy_cs_bytes(&copies));
+        record->is.copies = record->is.stale_copies = 0;
+        record->is.flags &= ~(uint64_t)MSY_CS_LENT;
+    }
+}
+
 /* ---- Holds and pins ---- */
 
 static int record_order_holds(const void *item, const void *key)
@@ -329,6 +341,7 @@ static meshsync_status record_set_pin(struct msy_cstore *store, const struct msy
         msy_cs_put(store, msy_cs_bytes(&by_content), owner);
         msy_cs_put(store, msy_cs_bytes(&by_owner), msy_bytes(NULL, 0));
         record.is.pins++;
+        msy_cs_end_loan(store, &record);
     } else if (!pins && exists) {
         msy_cs_delete(store, msy_cs_bytes(&by_content));
         msy_cs_delete(store, msy_cs_bytes(&by_owner));
@@ -401,7 +414,8 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
         .is_split = msy_cs_is_split(is),
         .is_old =
             (is->flags & MSY_CS_OLD) != 0 && msy_cs_now(store) < is->touched_ms + MSY_CSTORE_OLD_MS,
-        .is_used = is->uses > 0,
+        .was_given = (is->flags & MSY_CS_GIVEN) != 0 &&
+                     msy_cs_now(store) - is->touched_ms<RECORD_GIVEN_MS, .is_used = is->uses> 0,
         .is_live = is->live_uses > 0,
         .is_queued = is->position != 0,
         .is_pinned = is->pins > 0,
@@ -580,6 +594,7 @@ meshsync_status msy_cstore_enqueue(struct msy_cstore *store, const struct msy_co
     }
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
+    msy_cs_end_loan(store, &record);
     record.is.flags |= flags;
     if ((flags & MSY_CSTORE_KEEP) != 0) {
         record.is.flags &= ~(uint64_t)MSY_CSTORE_EXPENDABLE;

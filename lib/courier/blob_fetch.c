@@ -114,6 +114,9 @@ static bool fetch_rewinds(struct msy_blobs *blobs)
 /* The index of a restored or new device has no use for a file that is only in the history. */
 static bool fetch_is_known(const struct msy_files_space *own, const struct msy_cstore_info *info)
 {
+    if (info->was_given && !info->is_queued) {
+        return msy_leases_hint(own->leases, &(struct msy_transfer_fetch){.root = info->root});
+    }
     return info->is_used || (info->is_held && !msy_leases_is_erased(own->leases, &info->root));
 }
 
@@ -167,8 +170,11 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, struct msy_blob_job 
         *base = blobs->guessed;
         return MESHSYNC_OK;
     }
+    (void)msy_leases_hint(own->leases, &hint);
     msy_places_hint(own, &hint);
-    if (hint.has_base && msy_cstore_find(own->store, hint.base, &info) == MESHSYNC_OK &&
+    if (hint.has_base &&
+        (hint.is_base_lent ? msy_cstore_find_local(own->store, hint.base, &info)
+                           : msy_cstore_find(own->store, hint.base, &info)) == MESHSYNC_OK &&
         info.is_complete) {
         *base = info.root;
     } else if (hint.root.levels > 0) {

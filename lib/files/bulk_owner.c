@@ -12,6 +12,7 @@ meshsync_status msy_bulk_gather(struct msy_files_space *own, meshsync_bytes data
                                 meshsync_error *error)
 {
     struct msy_cstore_totals totals;
+    struct msy_content_root root;
     struct msy_cursor in;
     if (data.len == 0 || data.len / 2 > (size_t)MSY_FILES_SLICE_ITEMS * MSY_ROOT_BYTES) {
         return MESHSYNC_E_PROTOCOL;
@@ -20,7 +21,6 @@ meshsync_status msy_bulk_gather(struct msy_files_space *own, meshsync_bytes data
                                       .bases = data.data + data.len / 2};
     meshsync_status status = msy_cstore_totals(own->store, &totals);
     for (msy_cursor_init(&in, demand.roots); status == MESHSYNC_OK && msy_cursor_left(&in) > 0;) {
-        struct msy_content_root root;
         struct msy_cstore_info info;
         status = msy_root_read(&in, &root) ? msy_cstore_info(own->store, &root, &info)
                                            : MESHSYNC_E_PROTOCOL;
@@ -30,8 +30,14 @@ meshsync_status msy_bulk_gather(struct msy_files_space *own, meshsync_bytes data
             status = msy_cstore_set_flags(own->store, &root, MSY_CSTORE_OUTBOUND | passing, 0);
         }
     }
-    return status == MESHSYNC_OK ? msy_leases_demand(own, &demand, deadline_ms, state, error)
-                                 : status;
+    status =
+        status == MESHSYNC_OK ? msy_leases_demand(own, &demand, deadline_ms, state, error) : status;
+    /* If a relay was faster, the transfer must not miss a content once it is given away. */
+    msy_cursor_init(&in, demand.roots);
+    for (uint64_t i = 0; i < state->done_count && msy_root_read(&in, &root); i++) {
+        msy_transfer_cancel_waited(own->files->transfer, own->space->number, root.id);
+    }
+    return status;
 }
 
 /* Returns NULL if the text has no end. */
@@ -79,7 +85,7 @@ meshsync_status msy_bulk_lend(struct msy_files_space *own, const struct msy_file
         return MESHSYNC_E_PROTOCOL;
     }
     if (request->number == 0) {
-        return msy_cstore_end_loan(own->store, &root, path);
+        return msy_cstore_end_loan(own->store, &root);
     }
     meshsync_status status = msy_cstore_check_copies(own->store, &root);
     status = status == MESHSYNC_OK ? msy_cstore_info(own->store, &root, &info) : status;

@@ -25,7 +25,9 @@ struct lease {
     struct msy_content_root root;
     uint64_t until_ms;
     meshsync_status failure; /* Of the last attempt. */
-    uint64_t emptied_end;    /* The end of the range for which its chunks were last dropped. */
+    bool has_base;
+    uint8_t base[MSY_CONTENT_ID_BYTES];
+    uint64_t emptied_end; /* The end of the range for which its chunks were last dropped. */
 };
 
 struct msy_leases {
@@ -256,15 +258,25 @@ static meshsync_status leases_fetch(struct msy_files_space *own,
     return msy_transfer_fetch(own->files->transfer, own->space->number, fetch);
 }
 
-static void leases_set_base(const struct msy_demand *demand, size_t index,
-                            struct msy_transfer_fetch *fetch)
+bool msy_leases_hint(const struct msy_leases *leases, struct msy_transfer_fetch *fetch)
+{
+    uint32_t at = 0;
+    const struct lease *lease = leases_find(leases, &fetch->root, &at);
+    if (lease != NULL && lease->has_base) {
+        fetch->has_base = fetch->is_base_lent = true;
+        memcpy(fetch->base, lease->base, sizeof fetch->base);
+    }
+    return lease != NULL;
+}
+
+static void leases_set_base(struct lease *lease, const struct msy_demand *demand, size_t index)
 {
     struct msy_content_root base = {.size = 0};
     struct msy_cursor in;
     if (demand->bases != NULL) {
         msy_cursor_init(&in, msy_bytes(demand->bases + index * MSY_ROOT_BYTES, MSY_ROOT_BYTES));
-        fetch->has_base = fetch->is_base_lent = msy_root_read(&in, &base);
-        memcpy(fetch->base, base.id, sizeof fetch->base);
+        lease->has_base = msy_root_read(&in, &base);
+        memcpy(lease->base, base.id, sizeof lease->base);
     }
 }
 
@@ -303,7 +315,8 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
                    : MESHSYNC_OK;
     }
     lease->failure = MESHSYNC_OK;
-    leases_set_base(demand, index, &fetch);
+    leases_set_base(lease, demand, index);
+    (void)msy_leases_hint(own->leases, &fetch);
     msy_places_hint(own, &fetch);
     if (is_missing) {
         status = leases_fetch(own, &fetch);

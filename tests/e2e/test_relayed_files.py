@@ -6,8 +6,9 @@ import shutil
 from pathlib import Path
 
 from diagnosis import SECONDS, do, run_scenes
+from sharers import Machine
 from support import digests, main, until
-from test_relayed_spaces import admit, begin, sync
+from test_relayed_spaces import admit, begin, relay_for, sync
 
 MB = 1000000
 
@@ -129,5 +130,36 @@ def folders(scene, checks):
     checks.that(until(lambda: (here / "f0").read_bytes() == data, SECONDS), "an edit returns")
 
 
+def pulls(scene, checks):
+    _, ticket = relay_for(scene, quota="50MB")
+    ada, ben = Machine(scene.place, "ada"), Machine(scene.place, "ben")
+
+    def received():
+        return ben.must("relay", "status", "d", "--json").one()["in_bytes"]
+
+    for index in range(60):
+        ada.write(f"d/{index}", os.urandom(50000))
+    ada.write("d/large", large := os.urandom(3 * MB))
+    ada.must("push", "d")
+    ada.must("relay", "add", "d", "-", data=ticket + "\n")
+    ada.must("sync")
+    ben.must("space", "join", ada.must("space", "invite", "d", "--json").one()["ticket"])
+    ben.must("content", "want", "d", "ask")
+    for machine in (ben, ada):
+        machine.must("sync")
+    ben.start("run", "--listen", "127.0.0.1:0")
+    assert until((ben.home / "meshnode-data/control.sock").exists, SECONDS)
+    for limit in (7 * MB, MB):
+        before = received()
+        ben.write("d.mesh", ada.text("d.mesh"))
+        ben.must("pull")
+        checks.that(ben.tree("d") == ada.tree("d"), "a pull gets the pushed bytes")
+        checks.that(0 < received() - before < limit, "and only new chunks", received() - before)
+        left = sum(path.stat().st_size for path in ben.home.glob("meshnode-data/content/*/data/*"))
+        checks.that(left < MB / 2, "the node keeps no second copy", left)
+        ada.write("d/large", large + b"more")
+        ada.must("push", "d")
+
+
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, edits, garbage, restored, pages, folders))
+    main(lambda checks: run_scenes(checks, edits, garbage, restored, pages, folders, pulls))

@@ -11,8 +11,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/check_arguments.h"
 #include "encrypted.h"
 #include "files/bulk.h"
+#include "files/files.h"
 #include "fs/fs.h"
 
 enum { FILES_MAX = 64, OVERHEAD = 32 * KIB };
@@ -209,6 +211,29 @@ static void a_retained_content_outlives_its_working_file(void **state)
     assert_true(is_kept);
 }
 
+/* A killed fetch leaves its loans behind. */
+static void a_lent_file_does_not_satisfy_a_rule(void **state)
+{
+    struct msy_cstore_added added;
+    struct msy_cstore *store = NULL;
+    meshsync_space *space = NULL;
+    (void)state;
+    (void)offer(1, LARGE);
+    site_settle(0, 1);
+    const struct msy_content_root root = write_old(1, LARGE);
+    const struct msy_cstore_source source = {
+        .fd = msy_fs_open_user(AT_FDCWD, old_path, O_RDONLY), .in_place = old_path, .lent = &root};
+    API_OK(msy_check_space(sites[1].space, &space, &error));
+    API_OK(msy_files_store(space, false, &store, &error));
+    API_OK(msy_cstore_add_file(store, &source, &added, &error));
+    msy_fs_close(source.fd);
+    site_want(1, MESHSYNC_WANT_ALL, 0);
+    site_settle(0, 1);
+    site_close(0);
+    (void)write_old(2, LARGE);
+    site_check(1, &references[0], 1, LARGE);
+}
+
 static void files_may_exceed_the_cache(void **state)
 {
     meshsync_reference newer;
@@ -243,6 +268,7 @@ int main(int argc, char **argv)
         AS("encrypted", an_old_file_saves_bytes_unless_it_was_edited),
         AS("owner", an_interrupted_fetch_continues),
         AS("client", a_retained_content_outlives_its_working_file),
+        AS("owner", a_lent_file_does_not_satisfy_a_rule),
         AS("tight", files_may_exceed_the_cache),
     };
     program = argv[0];
