@@ -40,6 +40,7 @@ assert download.sync("s", "r", "py.bin", client=client).payload.read() == b"\0\x
 for names, arguments, options in (
         ("spaces status peers nodes doctor", (), {}), ("diff", ("s",), {"from_": "k"}),
         ("space collections conflicts tags devices connectors digest content", ("s",), {}),
+        ("versions version_diff", ("s",), {}),
         ("quarantine scan", ("s", "r"), {}), ("history holders", ("s", "r", "k"), {})):
     for name in names.split():
         route = importlib.import_module(f"meshnode_client.api.default.{name}")

@@ -16,6 +16,7 @@ import web_tools
 sys.path.insert(0, str(web_tools.ROOT / "tests" / "e2e"))
 import outlook_file
 from proxy import Mesh
+from sharers import Machine
 from support import Place, converged, main, until
 
 API = web_tools.playwright()
@@ -140,6 +141,7 @@ def empty_states(scene):
     scene.shows("This is the only node")
     for view, text in (("Topology", "This node"), ("Lag", "No other nodes"),
                        ("Conflicts", "No conflicts"), ("Files", "No files"),
+                       ("Versions", "No versions"),
                        ("Drift", "Choose two sides"), ("Data", "No collections")):
         scene.press(view)
         scene.shows(text)
@@ -402,6 +404,62 @@ def keyboard_and_theme(scene):
     page.get_by_label("Theme").select_option("System")
 
 
+def versions(scene):
+    ada, bob = Machine(scene.place, "ada"), Machine(scene.place, "bob")
+    ada.env["MESHNODE_DIR"] = scene.amber.folder
+    scene.amber.stop()  # The proxy admits only the three nodes.
+    assert scene.amber.start(extra=["--http", scene.origin.removeprefix("http://")])
+    names = [f"train/{number:03}.png" for number in range(101)]
+    ids = "table[aria-label=Versions] a"
+
+    def push(machine, name, *words):
+        machine.write(f"photos/{name}", "new")
+        return machine.run("push", "photos", "--json", *words).one().get("version")
+
+    def differ(*rows):
+        for column in (0, 1):
+            scene.lists(f"table[aria-label='Changed files'] td:nth-child({column + 1})",
+                        [row[column] for row in rows])
+
+    for name in names:
+        ada.write(f"photos/{name}", name)
+    pushed = [push(ada, names[0], "--tag", "v1", "-m", HTML)]
+    scene.go("versions?space=photos")
+    scene.shows(HTML, "v1", "main")
+    differ(*((name, "added") for name in names[:100]))
+    (ada.home / "photos" / names[1]).unlink()
+    ada.write(f"photos/{HTML}", "x")
+    pushed.append(push(ada, names[2], "-m", "Fix two labels"))
+    differ((HTML, "added"), (names[1], "removed"), (names[2], "modified"))
+    scene.page.get_by_label("To", exact=True).select_option(f"{pushed[0]} (v1)")
+    scene.shows("No differences")
+    scene.page.get_by_label("From", exact=True).select_option(pushed[1])
+    differ((HTML, "removed"), (names[1], "added"), (names[2], "modified"))
+    scene.press(pushed[0])
+    scene.press("Next")
+    differ((names[100], "added"))
+
+    bob.must("clone", ada.share("photos", "--write"))
+    push(bob, "bob", "--offline")
+    pushed.append(push(ada, "ada"))
+    bob.must("sync")
+    scene.shows("2 versions were pushed independently")
+    scene.press(pushed[1])
+    scene.shows("removed")
+    scene.inspect("versions")
+    newer = [push(ada, f"more-{number}", "--force") for number in range(5)]
+    scene.shows("9 kept")
+    scene.press("Next")
+    scene.lists(ids, pushed[:1])
+    scene.press("First")
+    ada.must("prune", "photos", "--keep", "1", "--yes")
+    scene.lists(ids, [newer[-1], pushed[0]])
+    scene.shows("could not be loaded", "pruned")
+    scene.press(newer[-1])
+    scene.shows("The previous version was pruned", "more-0")
+    scene.go("overview?space=lab")
+
+
 def node_down(scene):
     scene.amber.kill()
     scene.shows("The node is not responding", "Not updating", "Last known state")
@@ -582,7 +640,7 @@ def link_with_tls(scene):
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
          file_transfer, keyboard_and_theme, drift, sql,
-         connectors, outlook, revoked, node_down, tokens,
+         connectors, outlook, revoked, node_down, versions, tokens,
          link_with_tls)
 
 

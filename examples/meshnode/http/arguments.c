@@ -78,8 +78,8 @@ static bool parameter_apply(struct request *request, const struct http_parameter
                  {"page_size", ROUTE_LIST | ROUTE_MAY_LIST, &request->page.size_text},
                  {"field", ROUTE_FIELD, &request->field},
                  {"source", ROUTE_SOURCE, &positions->from},
-                 {"from", ROUTE_VERSIONS | ROUTE_SOURCES, &positions->from},
-                 {"to", ROUTE_VERSIONS | ROUTE_SOURCES, &positions->to}};
+                 {"from", ROUTE_VERSIONS | ROUTE_SOURCES | ROUTE_PUSHED, &positions->from},
+                 {"to", ROUTE_VERSIONS | ROUTE_SOURCES | ROUTE_PUSHED, &positions->to}};
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         if ((request->flags & named[i].flag) != 0 && http_text_is(name, named[i].name)) {
             *named[i].text = parameter->value.data;
@@ -135,6 +135,13 @@ static bool arguments_of_url(struct request *request)
         if (i > 2 || (request->flags & ROUTE_SCOPED) == 0) {
             add_argument(request, segment.data);
         }
+    }
+    if ((request->flags & ROUTE_PUSHED) != 0) {
+        static char latest[] = "main";
+        add_argument(request,
+                     positions.to == NULL && positions.from != NULL ? latest : positions.to);
+        add_argument(request, positions.from);
+        return true;
     }
     add_argument(request, request->field);
     add_argument(request, positions.from);

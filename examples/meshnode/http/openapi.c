@@ -190,6 +190,8 @@ static const struct {
     {ROUTE_FIELD, false, "field", "query", "a field of a map, as FIELD[.FIELD...]"},
     {ROUTE_VERSIONS, true, "from", "query", "the earlier version: a tag, a token or a time"},
     {ROUTE_VERSIONS, false, "to", "query", "the later version (default: the current one)"},
+    {ROUTE_PUSHED, false, "from", "query", "the earlier version (default: the first parent of to)"},
+    {ROUTE_PUSHED, false, "to", "query", "the later version: an ID, tag or alias (default: main)"},
     {ROUTE_SOURCE, true, "source", "query", "rows or profiles, as COLLECTION[/KEY][@VERSION]"},
     {ROUTE_SOURCES, true, "from", "query", "the baseline, as COLLECTION[/KEY][@VERSION]"},
     {ROUTE_SOURCES, true, "to", "query", "the source to compare with it"},

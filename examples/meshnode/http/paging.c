@@ -105,6 +105,9 @@ static void paging_identify(const json_t *line, uint8_t id[HTTP_ID_BYTES])
         const json_t *member = varies ? NULL : json_object_get(line, names[i]);
         json_write(member != NULL ? member : json_null(), JSON_ONE_LINE, paging_hash_part, &state);
     }
+    if (json_object_get(line, "path") != NULL) { /* The tokens of other lists survive an update. */
+        json_write(json_object_get(line, "path"), JSON_ONE_LINE, paging_hash_part, &state);
+    }
     (void)crypto_generichash_final(&state, id, HTTP_ID_BYTES);
 }
 

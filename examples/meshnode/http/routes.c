@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "http/pushed.h"
+
 #define ROUTE(method, path) method, path, method " " path
 #define SPACE "/v1/spaces/{space}"
 #define COLLECTION SPACE "/collections/{collection}"
@@ -66,6 +68,12 @@ const struct http_route http_routes[] = {
     {ROUTE("GET", SPACE "/diff"), "diff", "List the differences between two versions", "diff",
      "diff", TOKEN_READ, ROUTE_READS | ROUTE_VERSIONS,
      CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_PREFIX)},
+    {ROUTE("GET", SPACE "/versions"), "versions",
+     "List the versions of a pushed path, newest first", "versions", "path-version", TOKEN_READ,
+     ROUTE_READS | ROUTE_SCOPED, NULL},
+    {ROUTE("GET", SPACE "/version-diff"), "versionDiff",
+     "List the files that differ between two versions of a pushed path", "versions diff",
+     "path-file", TOKEN_READ, ROUTE_READS | ROUTE_SCOPED | ROUTE_PUSHED, NULL},
     {ROUTE("GET", COLLECTION "/lineage"), "lineage",
      "Show a collection's sources, or what was made from it", "lineage", "lineage", TOKEN_READ,
      ROUTE_AFTER | ROUTE_WAITS,
@@ -159,7 +167,7 @@ const struct cli_command *http_command(const char *name)
     for (size_t i = 0;; i++) {
         const struct cli_command *command = cli_command_at(i);
         if (command == NULL || (command->name[0] == name[0] && strcmp(command->name, name) == 0)) {
-            return command;
+            return command != NULL ? command : http_pushed_command(name);
         }
     }
 }

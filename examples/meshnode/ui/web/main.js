@@ -11,6 +11,7 @@ import { lag } from "./lag.js";
 import { overview } from "./overview.js";
 import { sql } from "./sql.js";
 import { topology } from "./topology.js";
+import { versions } from "./versions.js";
 import { badge, command, empty, icon, loaded, notice, select, sentence } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Content} from "./dom.js" */
@@ -31,6 +32,8 @@ const VIEWS = [
     about: "Keys that were written concurrently. To resolve one, write it again." },
   { name: "files", title: "Files", show: files, about: "File transfers and synced folders." },
   { name: "data", title: "Data", show: data, about: "This node's copy of the data, with history." },
+  { name: "versions", title: "Versions", show: versions,
+    about: "The versions of a pushed path, and the files that differ between them." },
   { name: "sql", title: "SQL", show: sql, about: "Read-only queries on this node's copy." },
   { name: "drift", title: "Drift", show: drift,
     about: "The distributions of two versions or two sites, side by side." },

@@ -51,6 +51,11 @@
  *   file_free_bytes: number | null, backlog: number | null, caught_up_ms: Forecast,
  *   timed_syncs: number, syncs_available: number | null, trends: Record<string, Trend>}} Outlook
  *
+ * @typedef {{id: string, tags: string[], parents: string[], message: Bytes, author: Bytes,
+ *   time_ms: number, files: number, bytes: number, main: boolean, head: boolean,
+ *   detached: boolean}} Pushed
+ * @typedef {{path: Bytes, change: string, bytes_before: number, bytes: number}} FileChange
+ *
  * @typedef {{code: string, severity: string, node: string | null, peer: string | null,
  *   summary: string, evidence: string[], next: string, runbook: string}} Finding
  * @typedef {{findings: Finding[], notes: string[]}} Diagnosis
