@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/hide_keys.h"
 #include "cli.h"
 #include "escape.h"
 #include "remedies.h"
@@ -98,6 +99,8 @@ report_va(struct cli_context *ctx, meshsync_status status, const char *format, v
     char *message = NULL;
     if (vasprintf(&message, format, list) < 0) {
         message = NULL;
+    } else {
+        msy_hide_keys(message);
     }
     int code =
         cli_error_token(ctx, status, message != NULL ? message : meshsync_strerror(status), NULL);

@@ -223,7 +223,10 @@ meshsync_status msy_relay_place_of(struct msy_alloc *alloc, struct msy_store_txn
     memset(place, 0, sizeof *place);
     *recorded = false;
     meshsync_status status = msy_access_row(txn, space, &row);
-    const bool syncs = status == MESHSYNC_OK && perms != NULL && !row.left && !row.detached;
+    /* The node of a read key starts without any record, and so without permissions. */
+    const bool syncs = status == MESHSYNC_OK &&
+                       (perms != NULL || (row.joining && row.version >= 2)) && !row.left &&
+                       !row.detached;
     bool joining = syncs && row.joining;
     status = syncs ? msy_relay_founder_joins(txn, space, perms, &joining) : status;
     msy_wipe(&row, sizeof row);

@@ -10,6 +10,7 @@
 
 #include "base/buf.h"
 #include "base/errno_text.h"
+#include "base/hide_keys.h"
 
 /* Number of failed assertions in this process. It never decreases. */
 static uint64_t assert_failures;
@@ -26,6 +27,9 @@ static void error_write(meshsync_error *error, meshsync_status status, int errno
     error->status = status;
     error->system_errno = errno_value;
     const int wrote = vsnprintf(text, sizeof text, format, args);
+    if (wrote > 0) {
+        msy_hide_keys(text);
+    }
     msy_text_escape(wrote >= 0 ? text : "", error->message, sizeof error->message);
 }
 

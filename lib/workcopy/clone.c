@@ -140,16 +140,7 @@ static meshsync_status clone_open_key(struct clone *clone, const char *text)
 {
     struct msy_wc_call *call = clone->call;
     meshsync_space_info info = {.size = sizeof info};
-    const struct msy_key_request request = {.keys = text,
-                                            .path = "the clone",
-                                            .options = call->options.node_options,
-                                            .peers = call->options.peers,
-                                            .peers_count = call->options.peers_count,
-                                            .timeout_ms = call->options.timeout_ms};
-    meshsync_status status = msy_key_node_open(&request, &call->key, call->error);
-    call->node = call->key.node;
-    call->space = call->key.space;
-    call->has_synced = status == MESHSYNC_OK;
+    meshsync_status status = msy_wc_open_key(call, text, NULL);
     status =
         status == MESHSYNC_OK ? meshsync_space_get_info(call->space, &info, call->error) : status;
     memcpy(clone->ticket.space, info.id, sizeof info.id);

@@ -10,7 +10,6 @@
 
 #include "api/check_arguments.h"
 #include "api/options.h"
-#include "base/interrupt.h"
 #include "fs/fs.h"
 #include "node/courier_hooks.h"
 #include "node/node.h"
@@ -22,7 +21,6 @@
 enum {
     KEY_SLICE_MS = 50,
     KEY_RETRY_MS_MAX = 2000, /* A waiting job soon takes the session that another has freed. */
-    KEY_TIMEOUT_MS = 30000,
     KEY_DOUBT_MS = 3000,     /* Time for another source to accept a key that one does not know. */
     KEY_QUEUE_TIMEOUTS = 120 /* A full server is busy, not dead. By default, this is an hour. */
 };
@@ -181,9 +179,12 @@ static void key_survey(const struct msy_key_node *opened, struct key_sources *so
              k++) {
             refuses = refuses || refusal.direction == MESHSYNC_REFUSED_BY_PEER;
         }
+        const bool may_answer =
+            peer.state == MESHSYNC_PEER_GREETING ||
+            (peer.state == MESHSYNC_PEER_DIALING && peer.last_error == MESHSYNC_OK);
         sources->is_unknown |= refuses;
         sources->is_full |= peer.last_error == MESHSYNC_E_LIMIT;
-        sources->is_served |= !refuses && (peer.spaces > 0 || peer.refusals > 0);
+        sources->is_served |= !refuses && (may_answer || peer.spaces > 0 || peer.refusals > 0);
         if (peer.last_error != MESHSYNC_OK) {
             (void)msy_fail(&sources->problem, peer.last_error, "%.60s: %s", peer.address,
                            peer.state == MESHSYNC_PEER_LIVE ? "it does not have the path"
@@ -232,10 +233,11 @@ meshsync_status msy_key_node_check(const struct msy_key_node *opened, meshsync_e
     return opened->space != NULL ? key_check(opened, &sources, error) : MESHSYNC_OK;
 }
 
-static meshsync_status key_await(const struct msy_key_node *opened, uint64_t timeout_ms,
-                                 meshsync_error *error)
+static meshsync_status key_await(const struct msy_key_request *request,
+                                 const struct msy_key_node *opened, meshsync_error *error)
 {
     struct key_sources sources = {.problem.message = "no answer"};
+    const uint64_t timeout_ms = request->timeout_ms;
     const uint64_t start_ms = msy_clock_mono_ms();
     uint64_t moved_ms = start_ms;
     for (uint64_t now_ms = start_ms; now_ms - moved_ms < timeout_ms; now_ms = msy_clock_mono_ms()) {
@@ -246,7 +248,7 @@ static meshsync_status key_await(const struct msy_key_node *opened, uint64_t tim
         if (status != MESHSYNC_OK || synced != MESHSYNC_E_TIMEOUT) {
             return status != MESHSYNC_OK ? status : synced;
         }
-        status = msy_interrupt_poll(error);
+        status = request->tick(request->user);
         if (status != MESHSYNC_OK || (status = meshsync_space_transfer_idle(
                                           opened->space, 0, &idle_ms, error)) != MESHSYNC_OK) {
             return status;
@@ -281,8 +283,7 @@ static meshsync_status key_try(const struct msy_key_request *request, uint32_t i
     status = status == MESHSYNC_OK ? key_create_node(request, out, error) : status;
     status = status == MESHSYNC_OK ? key_connect(request, out, error) : status;
     if (status == MESHSYNC_OK) {
-        status =
-            key_await(out, request->timeout_ms != 0 ? request->timeout_ms : KEY_TIMEOUT_MS, error);
+        status = key_await(request, out, error);
     }
     if (status != MESHSYNC_OK) {
         msy_key_node_close(out);

@@ -14,6 +14,8 @@ struct msy_key_request {
     const char *const *peers;        /* Addresses to dial besides those in the key. */
     size_t peers_count;
     uint64_t timeout_ms; /* The time without progress after which the first sync fails. */
+    meshsync_status (*tick)(void *user); /* Called during that wait, which an error ends. */
+    void *user;
 };
 
 struct msy_key_node {

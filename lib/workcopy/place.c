@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hide_keys.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 
@@ -99,6 +100,10 @@ meshsync_status msy_wc_place_open(struct msy_wc_place *place, struct msy_alloc *
     memset(place, 0, sizeof *place);
     place->alloc = alloc;
     place->parent_fd = -1;
+    if (msy_key_text_len(given) > 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "this is a read key, not a path; put it in MESHNODE_KEY");
+    }
     const int failure = place_split(place, given);
     if (failure != 0) {
         return msy_fail_errno(error,

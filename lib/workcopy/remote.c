@@ -176,6 +176,9 @@ static struct remote_survey remote_survey(const struct msy_wc_call *call)
 
 static meshsync_status remote_check_access(struct msy_wc_call *call, bool is_late)
 {
+    if (call->key.node != NULL) {
+        return msy_key_node_check(&call->key, call->error);
+    }
     meshsync_refusal refusal = {.size = sizeof refusal};
     const meshsync_status status = meshsync_space_refusal(call->space, &refusal, call->error);
     if (status == MESHSYNC_OK && is_late && refusal.reason > MESHSYNC_REFUSAL_NOT_SYNCED) {
@@ -213,9 +216,6 @@ static bool remote_is_late(const struct msy_wc_call *call, struct msy_deadline *
 
 meshsync_status msy_wc_sync(struct msy_wc_call *call)
 {
-    if (call->key.node != NULL) {
-        return msy_key_node_check(&call->key, call->error);
-    }
     meshsync_status status = msy_wc_connect(call);
     struct msy_deadline deadline = remote_deadline(call);
     const uint64_t begin_ms = msy_clock_mono_ms();

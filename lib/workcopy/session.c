@@ -8,6 +8,7 @@
 
 #include "api/check_arguments.h"
 #include "base/close_on_fork.h"
+#include "base/hide_keys.h"
 #include "base/sized.h"
 #include "folder/names.h"
 #include "fs/fs.h"
@@ -34,6 +35,7 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
         len--;
     }
     (void)snprintf(name, sizeof call->scratch, "%.*s", (int)len, path);
+    msy_hide_keys(name);
     call->progress.path = call->report->path = msy_wc_report_text(call, name);
     meshsync_status status = msy_wc_place_open(&call->place, call->alloc, path, call->error);
     call->shown = call->place.shown;
@@ -213,8 +215,12 @@ meshsync_space *msy_wc_find_space(meshsync_node *node, const uint8_t id[MESHSYNC
     return NULL;
 }
 
-static meshsync_status session_open_key(struct msy_wc_call *call, const char *keys,
-                                        const uint8_t *id)
+static meshsync_status session_tick(void *call)
+{
+    return msy_wc_tick(call);
+}
+
+meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, const uint8_t *id)
 {
     char *parent = call->scratch;
     const size_t given = call->options.peers_count;
@@ -229,18 +235,21 @@ static meshsync_status session_open_key(struct msy_wc_call *call, const char *ke
     (void)snprintf(parent, sizeof call->scratch, "%s/" MSY_WC_WORK_NAME, call->place.parent);
     const struct msy_key_request request = {.keys = keys,
                                             .space_id = id,
-                                            .path = call->shown,
+                                            .path = id != NULL ? call->shown : NULL,
                                             .parent = call->record.lock_fd >= 0 ? parent : NULL,
                                             .options = call->options.node_options,
                                             .peers = peers,
                                             .peers_count = count,
-                                            .timeout_ms = call->options.timeout_ms};
+                                            .timeout_ms = call->options.timeout_ms,
+                                            .tick = session_tick,
+                                            .user = call};
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     const meshsync_status status = msy_key_node_open(&request, &call->key, call->error);
     msy_free(call->alloc, peers, (count + 1) * sizeof *peers);
     if (status == MESHSYNC_OK) {
         call->node = call->key.node;
         call->space = call->key.space;
-        call->has_synced = true;
+        call->has_synced = call->is_online = true;
     }
     return status;
 }
@@ -258,7 +267,7 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
                           (call->options.node == NULL || call->options.key != NULL) &&
                           !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE);
     const char *keys = uses_key ? msy_key_text(call->options.key) : NULL;
-    meshsync_status status = keys != NULL ? session_open_key(call, keys, id) : MESHSYNC_E_NOT_FOUND;
+    meshsync_status status = keys != NULL ? msy_wc_open_key(call, keys, id) : MESHSYNC_E_NOT_FOUND;
     if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
@@ -267,6 +276,12 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
     call->space = status == MESHSYNC_OK ? msy_wc_find_space(call->node, id) : NULL;
     if (call->space != NULL || (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND)) {
         return status;
+    }
+    if ((access & MSY_WC_USES_KEY) == 0 && (access & MSY_WC_WRITES) != 0 &&
+        msy_key_text(call->options.key) != NULL) {
+        return msy_fail(call->error, MESHSYNC_E_REFUSED,
+                        "a read key cannot change %s: clone it with a ticket that allows writing",
+                        call->shown);
     }
     if (keys != NULL) {
         *call->error = key_error;

@@ -39,6 +39,8 @@ enum { MSY_WC_BROWSES = MSY_WC_WRITES | MSY_WC_OR_READS | MSY_WC_USES_KEY };
 meshsync_status msy_wc_open_node(struct msy_wc_call *call, uint32_t access);
 /* Opens the node, and in it the space that the pin, or else the record, names. */
 meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access);
+/* Opens the temporary node of the read key for the space `id`, or of the only key for NULL. */
+meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, const uint8_t *id);
 /* Returns NULL if the node lacks the space. */
 meshsync_space *msy_wc_find_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
 /* True while a call owns the node in this folder. It will close the node when it ends. */

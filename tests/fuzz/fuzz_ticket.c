@@ -3,7 +3,7 @@
  * Fuzzes the ticket decoder. It must stay within its buffers and accept only text that the encoder
  * would produce. The first input byte selects whether the rest is raw text, or content that is
  * given a valid checksum and id to reach the later checks. Each input is also read as a local
- * version token, which users paste like tickets.
+ * version token and as a read key, which users paste like tickets.
  */
 #include <stddef.h>
 #include <stdint.h>
@@ -32,17 +32,19 @@ static void must(int good)
     }
 }
 
-static void take(const char *text, size_t len)
+static void take(const char *text, size_t len, bool is_key)
 {
     static const struct msy_ticket zeros;
     struct msy_ticket ticket;
     char again[MSY_TICKET_TEXT_BYTES_MAX];
     meshsync_error error;
     memset(&error, 0, sizeof error);
-    meshsync_status status = msy_ticket_decode(text, len, &ticket, &error);
+    meshsync_status status =
+        (is_key ? msy_read_key_decode : msy_ticket_decode)(text, len, &ticket, &error);
     if (status == MESHSYNC_OK) {
         must(msy_ticket_encode(&ticket, again, &error) == MESHSYNC_OK);
-        must((text[3] == '3') == (ticket.has_mailbox || ticket.label[0] != 0));
+        must(ticket.is_read_key == is_key);
+        must(is_key || (text[3] == '3') == (ticket.has_mailbox || ticket.label[0] != 0));
         must(strlen(again) == len && memcmp(again, text, len) == 0);
         return;
     }
@@ -51,9 +53,9 @@ static void take(const char *text, size_t len)
     must(memcmp(&ticket, &zeros, sizeof ticket) == 0);
 }
 
-static void take_content(const uint8_t *data, size_t size)
+static void take_content(const uint8_t *data, size_t size, bool is_key)
 {
-    static const char words[] = "meshsync ticket 1";
+    const char *words = is_key ? "meshsync read key 1" : "meshsync ticket 1";
     uint8_t bytes[CONTENT_BYTES_MAX + CHECK_BYTES];
     uint8_t check[16];
     char text[2 * CONTENT_BYTES_MAX] = "mst1";
@@ -62,12 +64,13 @@ static void take_content(const uint8_t *data, size_t size)
     if (len >= IDS_END) {
         msy_space_id(bytes + SPACE_AT, bytes + FOUNDER_AT, bytes + NONCE_AT);
     }
-    const meshsync_bytes parts[] = {{(const uint8_t *)words, sizeof words - 1}, {bytes, len}};
+    const meshsync_bytes parts[] = {{(const uint8_t *)words, strlen(words)}, {bytes, len}};
     msy_hash(check, sizeof check, parts, 2);
     memcpy(bytes + len, check, CHECK_BYTES);
     size_t n = msy_base64url_encode(text + PREFIX_BYTES, bytes, len + CHECK_BYTES);
+    text[2] = is_key ? 'k' : 't';
     for (text[3] = '1'; text[3] <= '3'; text[3]++) {
-        take(text, PREFIX_BYTES + n);
+        take(text, PREFIX_BYTES + n, is_key);
     }
 }
 
@@ -95,11 +98,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         char *text = malloc(size); /* Of its own size, so that reading behind it is seen. */
         if (text != NULL) {
             memcpy(text, data + 1, size - 1);
-            take(text, size - 1);
+            take(text, size - 1, false);
+            take(text, size - 1, true);
             free(text);
         }
     } else {
-        take_content(data + 1, size - 1);
+        take_content(data + 1, size - 1, false);
+        take_content(data + 1, size - 1, true);
     }
     return 0;
 }
