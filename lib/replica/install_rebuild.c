@@ -168,7 +168,7 @@ meshsync_status msy_install_rebuild(struct msy_replica *replica, struct msy_spac
     if (status != MESHSYNC_OK || install == NULL) {
         return status;
     }
-    if (msy_install_rebuilding(replica) == space) {
+    if (install->rebuild.space == space->first && install->rebuild.status == MESHSYNC_E_BUSY) {
         return msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, space->number, NULL, NULL);
     }
     /* A failed write restarts the replica, which loses the request. */
