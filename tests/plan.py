@@ -392,9 +392,9 @@ def kills(**numbers):
                    MESHSYNC_SEED=seed() + 1)
 
 
-def lifecycle(seeds, *options):
+def lifecycle(seeds, *options, name="lifecycle"):
     """Random sequences of features and events on real nodes, from the plan's seed on."""
-    return script("lifecycle", "tests/lifecycle/test_lifecycle.py", f"--seeds={seeds}", *options,
+    return script(name, "tests/lifecycle/test_lifecycle.py", f"--seeds={seeds}", *options,
                   timeout_s=3600, targets=plain("meshnode", "drivers", "python"))
 
 
@@ -848,6 +848,7 @@ def beyond_check(make):
             cold_hub("Minio"), cold_guide(make),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(8, *["--all-pairs"] if seed() == SEED else []),
+            lifecycle(2, "--feature=versions", name="lifecycle versions"),
             script("lifecycle faults", "tests/lifecycle/test_lifecycle.py", "--faults",
                    targets=plain("meshnode", "drivers", "python")),
             *tests("plain", ["fault/test_alloc_api"], MESHSYNC_FIRST=2),  # ASan has the sweep.

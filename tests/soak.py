@@ -66,6 +66,7 @@ def round_stages(share):
              *randomized(plan.without((*plan.STRIDED, *plan.TRIES), plan.DEEP), "seconds"),
              *plan.encrypted_tests(plan.ENCRYPTED)],
             [plan.lifecycle(more("lifecycle")),
+             plan.lifecycle(more("lifecycle"), "--feature=versions", name="lifecycle versions"),
              *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
              *plan.s3("SeaweedFS", "seaweedfs"), plan.cold_hub("SeaweedFS"),
              *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100, MESHSYNC_WRITERS=1000),
