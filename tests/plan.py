@@ -523,6 +523,7 @@ def compatibility(make):
             with_release("fragments_with_release", "0.4"),
             with_release("shares_with_release", "0.4"),
             with_release("members_with_release", "0.4"),
+            *(with_release("versions_with_release", release) for release in ("0.3", "0.4")),
             with_release("slow_upload_to_release", "0.4")]
     for release in RELEASES:
         jobs += [*(with_release(name, release)

@@ -83,8 +83,8 @@ static meshsync_status push_check_space(struct msy_wc_call *call)
     }
     if (status == MESHSYNC_OK && (info.rights & PUSH_RIGHTS) != PUSH_RIGHTS) {
         return msy_fail(call->error, MESHSYNC_E_REFUSED,
-                        "this machine may read %s, but may not push it; ask its owner for the "
-                        "rights write, delete and tag, which a ticket from share --write has",
+                        "this machine may read %s, but may not push it; ask its owner to run "
+                        "'meshnode access grant PATH DEVICE pusher'",
                         call->shown);
     }
     return status;

@@ -40,7 +40,12 @@ static int32_t remote_relay_state(const struct msy_wc_call *call)
 static bool remote_has_peer(const struct msy_wc_call *call)
 {
     meshsync_space_peer peer = {.size = sizeof peer};
-    return meshsync_space_peer_at(call->space, 0, &peer, NULL) == MESHSYNC_OK;
+    for (uint32_t i = 0; meshsync_space_peer_at(call->space, i, &peer, NULL) == MESHSYNC_OK; i++) {
+        if (peer.metered == 0 || peer.lag_changes == 0) { /* Or else it waits for a sync round. */
+            return true;
+        }
+    }
+    return false;
 }
 
 /* True if nobody else can have or want the path. */

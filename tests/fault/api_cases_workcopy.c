@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The cases of the public functions for push and pull. */
 #include <fcntl.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <meshsync/workcopy.h>

@@ -92,6 +92,16 @@ def test_what_a_version_leaves_out():
         ms.push("d", copy_links=True)
 
 
+def test_a_listing_that_exceeds_the_heap_limit():
+    deep = "/".join(["n" * 250] * 14)
+    write("d", **{f"{deep}/{number}": b"%d" % number for number in range(1200)})
+    ms.push("d", tag="v1")
+    write("d", **{f"{deep}/7": b"new"})
+    assert ms.push("d").modified == 1
+    assert [file.path for file in ms.diff("d", "v1", "main").files] == [f"{deep}/7"]
+    assert len(list(Path(".meshwork/d").glob("listing-*"))) == 1
+
+
 def test_the_listing_hash_is_the_documented_one():
     write("d", **{"a/b": BIG, "a.b": b"1"})
     os.chmod("d/a.b", 0o700)
