@@ -857,8 +857,6 @@ def beyond_check(make):
             *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60",
                                           MESHSYNC_VERSION_SEEDS="1:16")
               if job.name.endswith(("test_key_histories", "test_versions_model"))),
-            *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60")
-              if job.name.endswith("test_key_histories")),
             *scripts("e2e", ["test_pull_faults"], label="more", arguments=["--all"]),
             *scripts("e2e", ["test_pull"], label="more", arguments=["model"], PULL_ROUNDS=300,
                      PULL_SEED=seed()),
