@@ -520,6 +520,8 @@ pub type meshsync_distance = i32;
 pub const MESHSYNC_DISTANCE_COSINE: meshsync_distance = 0;
 pub const MESHSYNC_DISTANCE_DOT: meshsync_distance = 1;
 pub const MESHSYNC_DISTANCE_L2: meshsync_distance = 2;
+pub type meshsync_resync_flag = i32;
+pub const MESHSYNC_RESYNC_ANYWAY: meshsync_resync_flag = 1;
 pub type meshsync_rollout_state = i32;
 pub const MESHSYNC_ROLLOUT_NONE: meshsync_rollout_state = 0;
 pub const MESHSYNC_ROLLOUT_ACTIVE: meshsync_rollout_state = 1;
@@ -4570,6 +4572,8 @@ unsafe extern "C" {
     pub fn meshsync_query_nearest(view: *mut meshsync_query_view, snapshot: *mut meshsync_snapshot, query: *const meshsync_query, search: *const meshsync_search, matches: *mut meshsync_matches, error: *mut meshsync_error) -> meshsync_status;
     /// Overwrite the contents of a view if the node has completed an erasure in the space since they were read, or if that cannot be determined. Call this regularly on a view that may be idle. It does nothing if the view is NULL or in use.
     pub fn meshsync_query_purge(view: *mut meshsync_query_view);
+    /// Discard this node's signed snapshots, and build the space again on one that a member holds.
+    pub fn meshsync_space_resync(space: *mut meshsync_space, member: *const u8, flags: u32, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Start a roll-out, or widen the active roll-out of the same tag, which only adds devices. A plan for another tag replaces the current plan.
     pub fn meshsync_rollout_set(space: *mut meshsync_space, alias: *const c_char, plan: *const meshsync_rollout_plan, error: *mut meshsync_error) -> meshsync_status;
     /// Return all devices to the alias. An abort wins over a concurrent widening.
@@ -4626,6 +4630,8 @@ unsafe extern "C" {
     pub fn meshsync_text_next_conflict(snapshot: *mut meshsync_snapshot, collection: *const c_char, text: *mut *mut meshsync_text, error: *mut meshsync_error) -> meshsync_status;
     /// Free the result of meshsync_text_read(). Accepts NULL. Any.
     pub fn meshsync_text_free(text: *mut meshsync_text);
+    /// Get the id of a ticket's invitation, for meshsync_invite_withdraw(). The id is not secret.
+    pub fn meshsync_ticket_id(ticket: *const c_char, id: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Record exactly what is in a directory or file, and write its pin. If nothing has changed, no version is made. The report lists the version, or all heads if they are the cause of a failure.
     pub fn meshsync_workcopy_push(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Make a path equal to its pinned version, or to options-\>at. The report lists that version.
