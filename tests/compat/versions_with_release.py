@@ -41,7 +41,7 @@ def test(checks):
         hub.stop()
 
         ada.must("space", "compact", "d")
-        ada.must("migrate", "--to", sys.argv[1])
+        ada.must("migrate", sys.argv[1])
         answer = command(str(ada.home / "meshnode-data"), "get", "d", "files", "a", "--at", "v1",
                          program=hub.program)
         checks.that(answer.raw == ONE["a"], "the release reads a version", answer.err)
