@@ -14,10 +14,16 @@ struct msy_relay_place {
     uint8_t id[MSY_TICKET_MAILBOX_BYTES];
 };
 
-/* The local rows of a space. Each begins with a place. */
+/* The local rows of a space. The first two begin with a place. */
 enum msy_relay_row {
     MSY_RELAY_ROW_TICKET = 1, /* From the last ticket. A mailbox ticket's secret follows. */
-    MSY_RELAY_ROW_LEDGER = 2  /* See courier/ledger.h. */
+    MSY_RELAY_ROW_LEDGER = 2, /* See courier/ledger.h. */
+    /* See access/storage_record.h. */
+    MSY_STORAGE_ROW_TICKET = 3,
+    MSY_STORAGE_ROW_LOCATION = 4,
+    MSY_STORAGE_ROW_LEDGER = 5,
+    MSY_STORAGE_ROW_OUTCOME = 6,
+    MSY_STORAGE_ROW_FILES = 7
 };
 
 /* In place of a row, marks an MSY_REPLICA_RELAY event that reports this device's refusal. */
@@ -30,6 +36,13 @@ bool msy_relay_place_read(struct msy_cursor *in, struct msy_relay_place *place);
 /* Appends the array of a control record. */
 meshsync_status msy_relay_record_write(const struct msy_relay_place *place, const char *label,
                                        struct msy_buf *out);
+
+/* Finds the last record of this name that an administrator wrote and that `accepts`. *payload is
+ * empty if there is none. */
+meshsync_status msy_route_record(struct msy_store_txn *txn, uint32_t space, struct msy_perms *perms,
+                                 const char *name,
+                                 bool (*accepts)(meshsync_bytes payload, const char *label),
+                                 meshsync_bytes *payload);
 
 /* In these functions, `first` is the first number of the space (log/space_copy.h). */
 

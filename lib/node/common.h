@@ -81,6 +81,7 @@ struct meshsync_node {
     struct msy_files *files;       /* Owned by lib/files. See node/files_hooks.h. */
     struct msy_folders *folders;   /* Owned by lib/folder, or NULL. */
     struct msy_couriers *couriers; /* Owned by lib/courier, or NULL. See node/courier_hooks.h. */
+    struct msy_storages *storages; /* Owned by lib/storage, or NULL. See node/storage_hooks.h. */
     struct msy_sampler *sampler;   /* Owned. See node/sampler.h. */
     _Atomic(struct msy_relay *) relay; /* Owned by lib/relay. NULL unless it hosts mailboxes. */
     struct msy_waits waits;

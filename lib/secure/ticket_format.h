@@ -39,6 +39,7 @@ struct msy_ticket {
     uint8_t relay_key[MSY_SIGN_PUBLIC_BYTES];
     uint8_t mailbox[MSY_TICKET_MAILBOX_BYTES];
     char relay_address[MSY_TICKET_ADDRESS_BYTES_MAX];
+    char storage[MSY_TICKET_ADDRESS_BYTES_MAX]; /* The URL of the space's storage, or "". */
 };
 
 /* True for 1 to MESHSYNC_NAME_BYTES_MAX ASCII letters, digits, dots, dashes and underscores that

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file storage.h
+ * @brief Syncing a space through a bucket or a directory, without a server.
+ *
+ * Members keep the space's changes and files in the storage as encrypted objects. Tickets and read
+ * keys name the storage, so devices join and sync without ever being online together. A started
+ * node visits the storage by itself. The calls of this header visit it in the calling process, with
+ * that process's credentials, and need no started node.
+ *
+ * Of meshsync_content_options, these calls use the flags and the progress callback. The options may
+ * be NULL.
+ */
+#ifndef MESHSYNC_STORAGE_H
+#define MESHSYNC_STORAGE_H
+
+#include <meshsync/cold.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** Size of a buffer for the URL of a storage, including the terminating zero. */
+#define MESHSYNC_STORAGE_URL_BYTES_MAX 300
+
+/** Bits of meshsync_content_options.flags for meshsync_storage_sync(). */
+typedef enum meshsync_storage_flag {
+    MESHSYNC_STORAGE_RECEIVE = 16777216,  /**< Only read the storage. */
+    MESHSYNC_STORAGE_NO_FILES = 33554432, /**< Transfer only changes and keys. */
+    MESHSYNC_STORAGE_COMPACT = 67108864,  /**< Replace the log with one envelope now. */
+    MESHSYNC_STORAGE_REPAIR = 134217728   /**< Read the whole log again, replace it, and delete the
+                                               envelopes that cannot be used. Their authors upload
+                                               those changes again at their next visit. */
+} meshsync_storage_flag;
+
+/**
+ * Give a space a storage, and upload its changes. The next visit uploads its files. Adding the
+ * current storage again writes no change.
+ *
+ * @param[in] url    `s3://BUCKET/PREFIX`, or a directory whose parent exists. It must be empty, or
+ *                   be a storage of this space.
+ * @param[in] label  The label that the space requires, with which the administrator states that
+ *                   the storage meets it. NULL if the space requires none.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The URL is malformed, or @p label is not the space's label.
+ * @retval MESHSYNC_E_REFUSED  This device is not an administrator, or the space has version 1.
+ * @retval MESHSYNC_E_EXISTS   The URL holds other data, or the space has another storage, whose
+ *                             objects were not copied to the URL.
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_storage_add(meshsync_space *space, const char *url, const char *label,
+                     const meshsync_content_options *options, meshsync_error *error);
+
+/**
+ * Stop using the storage of a space. If it can be reached, a last envelope tells the other members.
+ * Its objects stay, and later erasures do not reach them.
+ *
+ * @retval MESHSYNC_E_NOT_FOUND  The space has no storage.
+ * @retval MESHSYNC_E_REFUSED    This device is not an administrator.
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_remove(meshsync_space *space,
+                                                                        meshsync_error *error);
+
+/**
+ * Tell this node alone where it finds the space's storage, such as a disk with another mount point.
+ * The node remembers the URL until the space gets another storage.
+ *
+ * @retval MESHSYNC_E_UNREACHABLE  There is no storage at the URL.
+ * @retval MESHSYNC_E_EXISTS       The storage belongs to another space.
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_locate(meshsync_space *space,
+                                                                        const char *url,
+                                                                        meshsync_error *error);
+
+/**
+ * Visit the storage: apply the other members' changes, and upload the changes, files and keys that
+ * it lacks. After a success, the device can go offline.
+ *
+ * @retval MESHSYNC_E_NOT_FOUND      The space has no storage.
+ * @retval MESHSYNC_E_UNREACHABLE    The storage does not answer, or is not at its URL.
+ * @retval MESHSYNC_E_REFUSED        This device lacks a key or a right.
+ * @retval MESHSYNC_E_STORE_CORRUPT  An object is damaged or missing, so this node may be behind.
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_sync(
+    meshsync_space *space, const meshsync_content_options *options, meshsync_error *error);
+
+/** The storage of a space, as this node last saw it. */
+typedef struct meshsync_storage_info {
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    uint64_t unsent_changes; /**< Number of changes on this node that the storage lacks. */
+    uint64_t envelopes;      /**< Number of envelopes in the log. */
+    uint64_t log_bytes;      /**< Their total size. */
+    uint64_t synced_ms;      /**< Unix time at which the whole log was last read, to within a
+                                  minute, or 0 for never. */
+    uint32_t open_tickets;   /**< Number of tickets that get new keys. */
+    uint32_t unconfirmed;    /**< Number of guests that await meshsync_storage_confirm(). */
+    int32_t erasure_pending; /**< 1 if the storage may hold erased data. */
+    int32_t status;          /**< The meshsync_status of the last visit. */
+    char url[MESHSYNC_STORAGE_URL_BYTES_MAX];       /**< The URL in tickets. */
+    char local_url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /**< The URL that this node uses. */
+    char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the last visit failed, or "". */
+} meshsync_storage_info;
+
+/**
+ * Describe the storage of a space, without contacting it.
+ *
+ * @retval MESHSYNC_E_NOT_FOUND  The space has no storage.
+ * @threads Any. Blocks on the disk.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_get(meshsync_space *space,
+                                                                     meshsync_storage_info *info,
+                                                                     meshsync_error *error);
+
+/**
+ * Get a guest that was first seen after its ticket had closed. It may have backdated its join, so
+ * it gets no new keys until it is confirmed or is granted a role.
+ *
+ * @param[out] device  Receives MESHSYNC_NODE_ID_BYTES bytes.
+ *
+ * @retval MESHSYNC_E_END  There are no more such guests.
+ * @threads Any. Blocks on the disk.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_unconfirmed_at(
+    meshsync_space *space, uint32_t index, uint8_t *device, meshsync_error *error);
+
+/**
+ * Confirm such a guest, and upload the keys for it.
+ *
+ * @retval MESHSYNC_E_NOT_FOUND  The space has no storage, or the device is not a member.
+ * @retval MESHSYNC_E_REFUSED    This device is neither an administrator nor the ticket's issuer.
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_confirm(meshsync_space *space,
+                                                                         const uint8_t *device,
+                                                                         meshsync_error *error);
+
+/**
+ * Serve a URL with the application's own functions, until this handle of the node closes. The URL
+ * may have any scheme. A listing must show every object whose put has returned.
+ *
+ * @retval MESHSYNC_E_EXISTS  The URL is already registered.
+ * @threads Any.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_register(
+    meshsync_node *node, const char *url, const meshsync_cold_tier *backend, meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif
