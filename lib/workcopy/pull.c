@@ -99,6 +99,18 @@ static meshsync_status pull_merge_sides(struct pull *pull)
     return status;
 }
 
+/* A new clone has no pin with which it could merge. */
+static meshsync_status pull_refuse_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads)
+{
+    const meshsync_status status = msy_wc_refuse_heads(call, heads);
+    return call->record.exists || call->pin_error.status != MESHSYNC_E_NOT_FOUND
+               ? status
+               : msy_fail(call->error, status,
+                          "'%s' has several latest versions that nobody has merged yet; choose "
+                          "one, with --at %s or --at %s",
+                          call->shown, heads->ids[0], heads->ids[1]);
+}
+
 static meshsync_status pull_choose(struct pull *pull, const char *at)
 {
     struct msy_wc_call *call = pull->call;
@@ -109,7 +121,7 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
         }
         return msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)
                    ? pull_merge_sides(pull)
-                   : msy_wc_refuse_heads(call, &pull->heads);
+                   : pull_refuse_heads(call, &pull->heads);
     }
     if (at == NULL && call->pin_error.status == MESHSYNC_E_CONFLICT) {
         if (!msy_wc_has_flag(call, MESHSYNC_WORKCOPY_MERGE)) {

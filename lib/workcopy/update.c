@@ -77,7 +77,7 @@ static meshsync_status update_excuse(struct msy_wc_update *update)
                         update->version.ref.name, call->shown, shown,
                         erased > 1 ? " and others were" : " was");
     }
-    msy_wc_note(call, "'%s' lacks the erased files of this version", call->shown);
+    update->lacks_erased = true;
     return MESHSYNC_OK;
 }
 
@@ -399,6 +399,9 @@ static void update_report(struct msy_wc_update *update, const struct msy_wc_head
 {
     struct msy_wc_call *call = update->call;
     (void)msy_wc_report_version(call, &update->version, heads);
+    if (update->lacks_erased) {
+        msy_wc_note(call, "'%s' lacks the erased files of this version", call->shown);
+    }
     if (update->restored > 0 && update->scan.files.count > 0) {
         msy_wc_note(call, "restored %" PRIu64 " deleted file%s", update->restored,
                     update->restored > 1 ? "s" : "");

@@ -45,7 +45,7 @@ struct msy_wc_update {
     struct msy_wc_listing target, base, ancestor;
     struct msy_wc_listing erased; /* A part of `base`. */
     struct msy_wc_listing named;  /* If `target` is a single file, that file under its name. */
-    bool merges, forces;
+    bool merges, forces, lacks_erased;
     bool resumes;      /* An earlier pull was interrupted. */
     bool has_ancestor; /* Otherwise a merge starts from the base. */
     bool is_base_kept;

@@ -264,6 +264,24 @@ def selected_merge(ada):
     ada.pulls({**ONE, "a": noise(7), "new": b"n"}, "--at", "main", "--merge", "--only", "**")
 
 
+def three_heads(ada):
+    ada.push(ONE)
+    _, ticket = ada.serve("d", "--write")
+    ben, eve, new = (User(ada.checks, ada.place, name) for name in ("ben", "eve", "new"))
+    own = {user: {user.home.name: noise(user.home.name)} for user in (ben, eve, ada)}
+    for user, files in own.items():
+        if user is not ada:
+            user.must("clone", ticket)
+        user.push(ONE | files, "--offline")
+    ada.checks.equal(eve.run("push", "d").code, 1, "the push is delivered, and reports the heads")
+    ben.refuses("3 latest", "--at", "main")
+    ada.checks.that("choose one, with --at" in new.run("clone", ticket).err, "a clone must choose")
+    merged = ONE | own[ada] | own[ben] | own[eve]
+    ben.pulls(merged, "--at", "main", "--merge")
+    ben.must("push", "d")
+    eve.pulls(merged, "--at", "main")
+
+
 def is_below(name, directory):
     return name.startswith(directory + "/")
 
@@ -317,7 +335,7 @@ def kept(ada):
 
 def test(checks):
     for case in (shapes, edits, ignored, links, pins, forged, pruned_and_erased, in_git,
-                 restored_node, selected_merge, model, kept):
+                 restored_node, selected_merge, three_heads, model, kept):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))
