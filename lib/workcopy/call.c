@@ -43,6 +43,22 @@ meshsync_status msy_wc_pause(struct msy_wc_call *call, uint32_t wait_ms)
     return msy_wc_tick(call);
 }
 
+struct msy_deadline msy_wc_deadline(const struct msy_wc_call *call)
+{
+    return msy_deadline_of(msy_clock_mono_ms(), MESHSYNC_WHILE_MOVING + call->options.timeout_ms);
+}
+
+bool msy_wc_is_late(const struct msy_wc_call *call, struct msy_deadline *deadline)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    uint64_t idle_ms = 0;
+    if (now_ms >= deadline->at_ms &&
+        meshsync_space_transfer_idle(call->space, 0, &idle_ms, NULL) == MESHSYNC_OK) {
+        msy_deadline_renew(deadline, now_ms, idle_ms);
+    }
+    return now_ms >= deadline->at_ms;
+}
+
 int32_t msy_wc_forward_progress(void *user, const meshsync_content_progress *progress)
 {
     struct msy_wc_call *call = user;

@@ -7,6 +7,7 @@
 #include <meshsync/meshsync.h>
 #include <meshsync/workcopy.h>
 
+#include "base/deadline.h"
 #include "workcopy/key_node.h"
 #include "workcopy/pin.h"
 
@@ -52,6 +53,9 @@ void msy_wc_phase(struct msy_wc_call *call, meshsync_workcopy_phase phase);
 meshsync_status msy_wc_tick(struct msy_wc_call *call);
 /* Sleeps, and then ticks. */
 meshsync_status msy_wc_pause(struct msy_wc_call *call, uint32_t wait_ms);
+/* The end of a wait for peers, which the progress of the space's transfers postpones. */
+struct msy_deadline msy_wc_deadline(const struct msy_wc_call *call);
+bool msy_wc_is_late(const struct msy_wc_call *call, struct msy_deadline *deadline);
 /* A meshsync_content_progress_fn whose `user` is the call. It copies the counters, and ticks. */
 int32_t msy_wc_forward_progress(void *user, const meshsync_content_progress *progress);
 

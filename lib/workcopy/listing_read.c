@@ -2,8 +2,12 @@
 /* Reads listings from a collection, whose keys and values any writer can choose. */
 #include <strings.h>
 
+#include "api/check_arguments.h"
 #include "folder/names.h"
+#include "state/state.h"
 #include "workcopy/listing.h"
+
+enum { LISTING_POLL_MS = 20 };
 
 bool msy_wc_path_is_allowed(const char *path)
 {
@@ -48,6 +52,37 @@ bool msy_wc_entry_decode(meshsync_bytes key, const meshsync_value *value, char p
     return msy_wc_path_is_allowed(path);
 }
 
+static bool listing_awaits_tags(const struct msy_wc_call *call)
+{
+    meshsync_space *space = NULL;
+    struct msy_store_txn *txn = NULL;
+    if (msy_check_space(call->space, &space, NULL) != MESHSYNC_OK ||
+        msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const bool awaits = msy_tag_any_awaited(txn, msy_space_in(txn, space->number));
+    msy_node_end_read(txn);
+    return awaits;
+}
+
+/* In a compacted space, the data of the tags arrives after the first sync. */
+static meshsync_status listing_open_at(struct msy_wc_call *call, const char *at,
+                                       meshsync_snapshot **snapshot)
+{
+    struct msy_deadline deadline = msy_wc_deadline(call);
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        const bool awaits = call->has_synced && listing_awaits_tags(call);
+        status = meshsync_snapshot_open_at(call->space, at, snapshot, call->error);
+        if ((status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_FORGOTTEN) || !awaits ||
+            msy_wc_is_late(call, &deadline)) {
+            break;
+        }
+        status = msy_wc_pause(call, LISTING_POLL_MS);
+    }
+    return status;
+}
+
 meshsync_status msy_wc_each_value(struct msy_wc_call *call, const char *collection, const char *at,
                                   msy_wc_value_fn visit, void *user)
 {
@@ -56,9 +91,9 @@ meshsync_status msy_wc_each_value(struct msy_wc_call *call, const char *collecti
     meshsync_entry found;
     uint8_t key[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
-    meshsync_status status =
-        at != NULL ? meshsync_snapshot_open_at(call->space, at, &snapshot, call->error)
-                   : meshsync_snapshot_open(call->space, &snapshot, call->error);
+    meshsync_status status = at != NULL
+                                 ? listing_open_at(call, at, &snapshot)
+                                 : meshsync_snapshot_open(call->space, &snapshot, call->error);
     status = status == MESHSYNC_OK ? meshsync_snapshot_hold(snapshot, call->error) : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_scan_open(snapshot, collection, NULL, &scan, call->error);

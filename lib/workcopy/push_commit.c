@@ -21,6 +21,7 @@ struct commit_pass {
     meshsync_txn *txn;
     size_t batch_bytes;
     bool writes, differs;
+    bool needs_change; /* Compaction has made the present token unreadable. */
 };
 
 static meshsync_status commit_flush(struct commit_pass *pass)
@@ -77,24 +78,21 @@ static meshsync_status commit_read(void *user, meshsync_bytes key, const meshsyn
     return msy_wc_listing_add(pass->call, &pass->current, &entry);
 }
 
-/* Compares the present state, whose token it writes to `at`, with the files. */
-static meshsync_status commit_compare(struct commit_pass *pass, char *at)
+/* Compares the files with the state at a token, or corrects the present one if `at` is NULL. */
+static meshsync_status commit_compare(struct commit_pass *pass, const char *at)
 {
     struct msy_wc_call *call = pass->call;
     struct msy_wc_join join = {.listings = {pass->files, &pass->current}};
     struct msy_file_key key;
-    meshsync_token token;
+    pass->writes = at == NULL;
     pass->differs = false;
-    meshsync_status status = meshsync_space_version(call->space, &token, call->error);
-    if (status == MESHSYNC_OK) {
-        meshsync_token_format(&token, at);
-        status = msy_wc_each_value(call, MSY_WC_FILES, at, commit_read, pass);
-    }
+    meshsync_status status = msy_wc_each_value(call, MSY_WC_FILES, at, commit_read, pass);
     status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &pass->current) : status;
     while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
         /* A tag would retain the bytes of losing siblings too. */
         if (!msy_wc_entry_equal(join.at[0], join.at[1]) || join.entries[1].stamp != 1 ||
-            join.entries[0].root.levels != join.entries[1].root.levels) {
+            join.entries[0].root.levels != join.entries[1].root.levels || pass->needs_change) {
+            pass->needs_change = false;
             call->progress.done_files = join.next[0];
             status = commit_write(pass, msy_file_key_of(msy_key_name(join.path), &key), join.at[0]);
             status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
@@ -102,6 +100,21 @@ static meshsync_status commit_compare(struct commit_pass *pass, char *at)
     }
     msy_wc_listing_fini(&pass->current);
     return status == MESHSYNC_OK ? commit_flush(pass) : status;
+}
+
+static meshsync_status commit_verify(struct commit_pass *pass, char *at)
+{
+    meshsync_token token;
+    meshsync_status status = meshsync_space_version(pass->call->space, &token, pass->call->error);
+    if (status == MESHSYNC_OK) {
+        meshsync_token_format(&token, at);
+        status = commit_compare(pass, at);
+    }
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        pass->differs = pass->needs_change = true;
+        return MESHSYNC_OK;
+    }
+    return status;
 }
 
 /* Lets one of two simultaneous pushes finish first. */
@@ -127,12 +140,8 @@ meshsync_status msy_wc_push_commit(struct msy_wc_push *push)
     call->progress.total_files = push->files.count;
     for (uint32_t i = 0; status == MESHSYNC_OK && pass.differs && i < COMMIT_PASSES_MAX; i++) {
         status = i > 0 ? commit_back_off(call, i) : status;
-        pass.writes = true;
-        status = status == MESHSYNC_OK ? commit_compare(&pass, push->version.token) : status;
-        pass.writes = false;
-        if (status == MESHSYNC_OK && pass.differs) {
-            status = commit_compare(&pass, push->version.token);
-        }
+        status = status == MESHSYNC_OK ? commit_compare(&pass, NULL) : status;
+        status = status == MESHSYNC_OK ? commit_verify(&pass, push->version.token) : status;
     }
     meshsync_txn_abort(pass.txn);
     msy_buf_fini(&pass.value);
@@ -170,5 +179,8 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
         status = msy_tag_publish(call->space, &publication, NULL, call->error);
     }
     msy_buf_fini(&record);
-    return status;
+    return status == MESHSYNC_E_FORGOTTEN
+               ? msy_fail(call->error, MESHSYNC_E_BUSY,
+                          "a compaction overtook the push of %s; push again", call->shown)
+               : status;
 }

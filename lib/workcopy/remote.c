@@ -8,7 +8,6 @@
 #include <meshsync/space_relay.h>
 
 #include "api/check_arguments.h"
-#include "base/deadline.h"
 #include "fs/kernel.h"
 #include "net/net.h"
 #include "node/node_status.h"
@@ -203,26 +202,10 @@ static meshsync_status remote_check_access(struct msy_wc_call *call, bool is_lat
                : msy_fail(call->error, MESHSYNC_E_REFUSED, "%s: %s", call->shown, refusal.message);
 }
 
-static struct msy_deadline remote_deadline(const struct msy_wc_call *call)
-{
-    return msy_deadline_of(msy_clock_mono_ms(), MESHSYNC_WHILE_MOVING + call->options.timeout_ms);
-}
-
-static bool remote_is_late(const struct msy_wc_call *call, struct msy_deadline *deadline)
-{
-    const uint64_t now_ms = msy_clock_mono_ms();
-    uint64_t idle_ms = 0;
-    if (now_ms >= deadline->at_ms &&
-        meshsync_space_transfer_idle(call->space, 0, &idle_ms, NULL) == MESHSYNC_OK) {
-        msy_deadline_renew(deadline, now_ms, idle_ms);
-    }
-    return now_ms >= deadline->at_ms;
-}
-
 meshsync_status msy_wc_sync(struct msy_wc_call *call)
 {
     meshsync_status status = msy_wc_connect(call);
-    struct msy_deadline deadline = remote_deadline(call);
+    struct msy_deadline deadline = msy_wc_deadline(call);
     const uint64_t begin_ms = msy_clock_mono_ms();
     const bool is_clone = call->is_online && !msy_wc_is_keeper(call);
     bool was_connected = false;
@@ -239,7 +222,7 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
             (survey.is_dialling &&
              waited_ms < (survey.is_synced ? REMOTE_FURTHER_MS : REMOTE_DIAL_MS));
         call->has_synced = survey.is_synced && !survey.is_fetching;
-        if (!waits || remote_is_late(call, &deadline)) {
+        if (!waits || msy_wc_is_late(call, &deadline)) {
             return remote_check_access(call, waits);
         }
         /* The node remembers an earlier refusal until a member has answered again. */
@@ -270,10 +253,10 @@ bool msy_wc_is_keeper(const struct msy_wc_call *call)
 
 static meshsync_status remote_await_changes(struct msy_wc_call *call)
 {
-    struct msy_deadline deadline = remote_deadline(call);
+    struct msy_deadline deadline = msy_wc_deadline(call);
     meshsync_status status = MESHSYNC_E_TIMEOUT;
     while (status == MESHSYNC_E_TIMEOUT && remote_has_peer(call) &&
-           !remote_is_late(call, &deadline)) {
+           !msy_wc_is_late(call, &deadline)) {
         status = msy_wc_tick(call);
         if (status == MESHSYNC_OK) {
             status = meshsync_wait(call->space, NULL, 1, REMOTE_SLICE_MS, call->error);
@@ -354,13 +337,13 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
 static meshsync_status remote_await_relay(struct msy_wc_call *call)
 {
     meshsync_space_relay relay = {.size = sizeof relay};
-    struct msy_deadline deadline = remote_deadline(call);
+    struct msy_deadline deadline = msy_wc_deadline(call);
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK) {
         if (meshsync_space_relay_get(call->space, &relay, NULL) != MESHSYNC_OK) {
             return MESHSYNC_E_TIMEOUT;
         }
-        if (relay.state > MESHSYNC_SPACE_RELAY_LIVE || remote_is_late(call, &deadline)) {
+        if (relay.state > MESHSYNC_SPACE_RELAY_LIVE || msy_wc_is_late(call, &deadline)) {
             return msy_fail(call->error, MESHSYNC_E_TIMEOUT, "%s", relay.problem);
         }
         if (relay.unsent_files == 0 || relay.state < MESHSYNC_SPACE_RELAY_CONNECTING) {

@@ -46,10 +46,15 @@ def test(checks):
                          program=hub.program)
         checks.that(answer.raw == ONE["a"], "the release reads a version", answer.err)
         ada.write("d/a", "four" * 100)
-        ada.must("push", "d")
+        ada.must("push", "d", "--detach")
+        ada.must("space", "compact", "d")
+        ada.must("push", "d")  # It has no difference to commit.
         ada.must("pull", "d", "--at", "v1")
         checks.equal(ada.tree("d"), ONE, "the first version")
-        checks.equal(len(ada.must("log", "d", "--json").lines()), 4, "the log")
+        checks.equal(len(ada.must("log", "d", "--json").lines()), 5, "the log")
+        cat = Machine(place, "cat")
+        cat.must("clone", ada.serve("d")[1], "d", "--at", "v1")
+        checks.equal(cat.tree("d"), ONE, "a newcomer gets a compacted version")
 
 
 if __name__ == "__main__":

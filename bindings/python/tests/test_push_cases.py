@@ -184,6 +184,18 @@ def test_a_clone_supplies_bytes_that_a_prune_has_freed(owner):
     assert pulled(mine, owner) == tree("copy")
 
 
+def test_a_newcomer_gets_compacted_versions():
+    with ms.open("owner", listen="127.0.0.1:0") as node:
+        for number in range(1, 4):
+            write("d", a=BIG * number)
+            ms.push("d", node=node, tag=f"v{number}")
+        node.space("d").compact()
+        ms.clone(node.space("d").invite(role="member"), "copy", node="clone", at="v1")
+        assert tree("copy") == {"a": BIG}
+        assert ms.diff("copy", "v2", "main").modified == 1
+        assert ms.push("copy", force=True).copies == 1 and pulled("main", node) == {"a": BIG}
+
+
 def test_erased_files_do_not_return(owner):
     owner.space("d").erase("files", "a")
     for name in ("a", "renamed"):
