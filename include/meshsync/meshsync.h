@@ -69,6 +69,7 @@
 #include <meshsync/undo.h>
 #include <meshsync/version.h>
 #include <meshsync/watch.h>
+#include <meshsync/workcopy.h>
 #include <meshsync/write.h>
 
 #endif
