@@ -329,7 +329,7 @@ static const struct cli_command commands[] = {
      "Explain whether a device may read, write, delete, tag or invite", access_details, 0, 0, 3, 5,
      cmd_access_explain},
     {"access grant", "SPACE WHO ROLE",
-     "Set a device's role: reader, writer, member, admin or signer", grant_details,
+     "Set a device's role: reader, writer, pusher, member, admin or signer", grant_details,
      CLI_OPTIONS(CLI_OPT_LEVEL, CLI_OPT_LABEL), CLI_WRITES, 3, 3, cmd_access_grant},
     {"access revoke", "SPACE WHO...",
      "Revoke devices, so that all nodes ignore their further writes", revoke_details,

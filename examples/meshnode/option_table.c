@@ -256,7 +256,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_WITHDRAW_TICKETS] = {"withdraw-tickets", NULL,
                                   "also withdraw the open tickets that this node issued", 0},
     [CLI_OPT_ROLE] = {"role", "ROLE",
-                      "role of the invited devices: reader, writer or member (default)", 0},
+                      "role of the invited devices: reader, writer, pusher or member (default)", 0},
     [CLI_OPT_USES] = {"uses", "N", "admit at most N devices (default: unlimited)", 0},
     [CLI_OPT_MINE] = {"mine", NULL,
                       "invite another device of your own: one use, valid for ten minutes", 0},

@@ -31,6 +31,10 @@ def test(checks):
         b.must("clone", ticket, "-d", "next")
         checks.equal(b.tree("data"), a.tree("data"), "its copy is taken over")
         checks.equal(sorted(os.listdir(b.home)), ["data", "meshnode-data", "next"], "in place")
+        a.write("pushed/a", "1")
+        a.must("push", "pushed")
+        answer = Machine(place, "c", released).run("clone", a.share("pushed"), "pushed")
+        checks.that(answer.code == 5 and "update" in answer.err, "it cannot clone versions", answer)
 
 
 if __name__ == "__main__":

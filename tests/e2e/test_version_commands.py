@@ -152,9 +152,11 @@ def sharing(checks, place):
     fails(checks, ben.run("share", "p/data/d", "--listen", "127.0.0.1:0"), 5, "may not")
     fails(checks, eve.run("clone", ticket, "--follow"), 2, "live")
     eve.must("clone", "-", "--only", "val/**", data=ticket, cwd="p")
-    checks.equal(eve.tree("p/d"), {"val/b": b"1"}, "a selection")
+    checks.equal(eve.tree("p/d"), {"val/b": b"1", ".meshignore": b"notes\n"}, "a selection")
     eve.write("p/d/val/b", "2")
     checks.equal(eve.run("push", "p/d").code, 5, "a reader cannot push")
+    ada.must("access", "grant", "p/data/d", eve.must("id", "--json").one()["id"], "pusher")
+    eve.must("push", "p/d", "--detach")
 
     key = ada.must("share", "p/data/d", "--read-key", "ci", "--json").one()["key"]
     eve.must("clone", key, "by-key")
@@ -181,6 +183,19 @@ def sharing(checks, place):
     until(lambda: ada.run("peers").code == 0, 60)
     checks.equal(ben.must("push", "p/data/d", "--json").one()["copies"], 1, "the push resumes")
     checks.equal(eve.run("clone", key, "revoked").code, 5, "the key is revoked")
+
+
+def at_once(checks, place):
+    """Commands on one node, which does not exist yet, wait for each other."""
+    ada = Machine(place, "busy")
+    for name in "abcd":
+        ada.write(f"p/{name}/file", os.urandom(200_000))
+    pushes = [ada.start("push", name, cwd="p") for name in "abcd"]
+    until(lambda: ada.text("p/a.mesh"), 60, 0.005)
+    ada.serve("a", cwd="p")
+    for push in pushes:
+        code, text = push.process.wait(60), Path(push.log).read_text()
+        checks.that(code == 0 and "warning" not in text, "a simultaneous push", text)
 
 
 def live_share(checks, place):
@@ -225,7 +240,7 @@ def encrypted(checks, place):
 
 
 def test(checks):
-    for case in (reports, pruning, older_commands, sharing, live_share, encrypted):
+    for case in (reports, pruning, older_commands, sharing, at_once, live_share, encrypted):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("versions") as place:
                 case(checks, place)

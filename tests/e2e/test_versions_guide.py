@@ -132,7 +132,7 @@ class Month:
 
     def step(self, who, line, shown=""):
         code = int(line.partition("# exits with ")[2] or 0)
-        line = re.sub(r"\b(TICKET|KEY|DEVICE)\b", lambda word: self.values[word[0]], line)
+        line = re.sub(r"\b(TICKET|KEY)\b", lambda word: self.values[word[0]], line)
         line = self.transport.adapt(line)
         if who == "job":
             self.jobs(line, code)
@@ -159,11 +159,10 @@ class Month:
         else:
             self.checks.equal(machine.text("repo/images.mesh"), pin, f"{line} keeps the pin")
         self.same(machine, wanted, line)
-        if words[1] == "clone":
-            self.values["DEVICE"] = machine.must("id", "--json", cwd="repo").one()["id"]
-        elif "--read-key" in words:
-            self.values["KEY"] = answer.out.strip()
+        if "--read-key" in words:
+            self.values["KEY"] = answer.out.removesuffix("\n")
         elif words[1] == "prune":
+            self.checks.that(re.search(r"freed \S+ [kM]B", answer.out), "prune frees", answer.out)
             self.pruned = (set(list(self.trees)[:-int(value(words, "--keep"))]) - self.detached
                            - set(self.names.values()))
 

@@ -18,7 +18,9 @@ void access_print_device(struct cli_context *ctx, const meshsync_access *access)
 /* Returns an array with the names of the permissions in the bit mask, or NULL if out of memory. */
 json_t *json_of_rights(uint64_t rights);
 
-/* Returns the permissions of "reader", "writer" or "member", or 0 for any other name. */
+/* A push creates a tag, which a writer may not. */
+enum { ROLE_PUSHER = (int)MESHSYNC_ROLE_WRITER | (int)MESHSYNC_ACTION_TAG };
+/* Returns the permissions of "reader", "writer", "pusher" or "member", or 0 for any other name. */
 uint64_t role_by_name(const char *name);
 /* Returns the name of the role with exactly these permissions, or "some rights" if there is no such
  * role. */

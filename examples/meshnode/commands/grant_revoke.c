@@ -25,6 +25,7 @@ static const struct {
     uint64_t rights;
 } grant_roles[] = {{"reader", MESHSYNC_ROLE_READER},
                    {"writer", MESHSYNC_ROLE_WRITER},
+                   {"pusher", ROLE_PUSHER},
                    {"member", MESHSYNC_ROLE_MEMBER}};
 enum { GRANT_ROLES_COUNT = sizeof grant_roles / sizeof grant_roles[0] };
 
@@ -53,6 +54,7 @@ static const char *grant_role_phrase(uint64_t rights)
     return (rights & MESHSYNC_ACTION_SIGN) != 0 ? "a signer"
            : rights == MESHSYNC_ROLE_READER     ? "a reader"
            : rights == MESHSYNC_ROLE_WRITER     ? "a writer"
+           : rights == ROLE_PUSHER              ? "a pusher"
                                                 : "a member";
 }
 
@@ -85,7 +87,8 @@ static int grant_read_options(struct cli_context *ctx, const char *role, meshsyn
     grant->level = admin ? GRANT_LEVEL_DEFAULT : 0;
     if (grant->rights == 0) {
         return cli_usage(
-            ctx, "unknown role '%.80s': expected reader, writer, member, admin or signer", role);
+            ctx, "unknown role '%.80s': expected reader, writer, pusher, member, admin or signer",
+            role);
     }
     if (level != NULL && !admin) {
         return cli_usage(ctx, "--level applies only to the admin role");

@@ -56,7 +56,8 @@ static int invite_read_options(struct cli_context *ctx, meshsync_invite *request
     if (role != NULL) {
         request->rights = role_by_name(role);
         if (request->rights == 0) {
-            return cli_usage(ctx, "--role takes reader, writer or member, not '%.80s'", role);
+            return cli_usage(ctx, "--role takes reader, writer, pusher or member, not '%.80s'",
+                             role);
         }
     }
     if (uses != NULL && (!parse_u64(uses, UINT32_MAX, &request->uses) || request->uses == 0)) {

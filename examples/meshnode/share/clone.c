@@ -71,6 +71,19 @@ static meshsync_status clone_dial(struct clone *clone)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* An earlier 'clone --at' fetches only on request, so a live copy would never be complete. */
+static meshsync_status clone_want_files(struct clone *clone)
+{
+    meshsync_space *space = clone->sharing.ctx->space;
+    meshsync_content_rule rule = {.size = sizeof rule};
+    const bool asks = meshsync_folder_at(space, 0, &clone->folder, NULL) == MESHSYNC_E_END &&
+                      meshsync_content_rule_at(space, 1, &rule, NULL) == MESHSYNC_E_END &&
+                      meshsync_content_rule_at(space, 0, &rule, NULL) == MESHSYNC_OK &&
+                      rule.want == MESHSYNC_WANT_ASK && rule.pattern[0] == '\0' &&
+                      rule.collection[0] == '\0' && rule.bytes_min == 0 && rule.bytes_max == 0;
+    return asks ? meshsync_content_set_rules(space, &rule, 0, &clone->sharing.error) : MESHSYNC_OK;
+}
+
 static int clone_join(struct clone *clone)
 {
     struct sharing *sharing = &clone->sharing;
@@ -97,7 +110,8 @@ static int clone_join(struct clone *clone)
     if (known != NULL && info.left == 0 &&
         (status == MESHSYNC_E_EXISTS || status == MESHSYNC_E_INVALID)) {
         ctx->space = known;
-        status = clone_dial(clone);
+        status = clone_want_files(clone);
+        status = status == MESHSYNC_OK ? clone_dial(clone) : status;
         if ((clone->ticket[TICKET_RIGHTS_AT] & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
             cli_warn(ctx, "this device stays a reader; the sharer can change that with 'meshnode "
                           "access grant'");

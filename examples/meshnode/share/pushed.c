@@ -55,7 +55,7 @@ static int pushed_revoke_key(struct sharing *sharing)
     int code = sharing_check(sharing,
                              meshsync_read_key_revoke(sharing->ctx->space, name, &sharing->error));
     if (code == CLI_EXIT_DONE) {
-        code = print_result(sharing->ctx, "revoked", name, "revoked the read key ");
+        code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
     }
     io_flush(&sharing->ctx->io);
     return code;
@@ -69,7 +69,11 @@ static int pushed_create_key(struct sharing *sharing, const char *name)
         sharing_check(sharing, meshsync_read_key_create(ctx->space, name, key, &sharing->error));
     code = code == CLI_EXIT_DONE ? share_begin_serving(sharing, NULL) : code;
     progress_clear(&sharing->progress);
-    code = code == CLI_EXIT_DONE ? print_result(ctx, "key", key, "") : code;
+    if (code == CLI_EXIT_DONE && ctx->json) {
+        code = json_line(ctx, json_pack("{s:s}", "key", key)) ? code : no_memory(ctx);
+    } else if (code == CLI_EXIT_DONE) {
+        io_printf(&ctx->io, "%s\n", key);
+    }
     explicit_bzero(key, sizeof key);
     if (code == CLI_EXIT_DONE && !io_deliver(&ctx->io)) {
         return cli_fail(ctx, MESHSYNC_E_IO, "the key could not be printed; repeat the command");

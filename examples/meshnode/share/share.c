@@ -13,6 +13,7 @@
 
 #include "base/internal_collections.h"
 #include "commands.h"
+#include "commands/access.h"
 #include "commands/pasted_ticket.h"
 #include "durations.h"
 #include "files/folder.h"
@@ -487,7 +488,7 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
         share_print_server(sharing);
     } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*}", "ticket", ticket, "space",
                                          space, "collection", sharing->manifest.collection, "role",
-                                         writes ? "writer" : "reader", "expires_ms",
+                                         role_name(invite->rights), "expires_ms",
                                          invite->expires_ms != 0 ? json_of_u64(invite->expires_ms)
                                                                  : json_null(),
                                          "http", has_http ? url : NULL))) {
@@ -517,8 +518,7 @@ int share_invite(struct sharing *sharing)
     struct cli_context *ctx = sharing->ctx;
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     char address[MESHSYNC_ADDRESS_BYTES_MAX];
-    /* A push creates a tag. */
-    const uint64_t writer = MESHSYNC_ROLE_WRITER | (sharing->is_pushed ? MESHSYNC_ACTION_TAG : 0);
+    const uint64_t writer = sharing->is_pushed ? (uint64_t)ROLE_PUSHER : MESHSYNC_ROLE_WRITER;
     meshsync_invite invite = {
         .size = sizeof invite,
         .rights = cli_given(&ctx->args, CLI_OPT_WRITE) ? writer : MESHSYNC_ROLE_READER};
