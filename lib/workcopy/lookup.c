@@ -17,7 +17,7 @@ struct lookup_copy {
 
 struct lookup_search {
     struct msy_wc_lookup *found;
-    char node[PATH_MAX];
+    char *node;
     meshsync_error *error;
     meshsync_status status;
 };
@@ -91,9 +91,16 @@ static int lookup_visit(void *user, int dir_fd, const char *name)
 
 meshsync_status msy_wc_lookup_here(struct msy_wc_lookup *found, meshsync_error *error)
 {
-    struct lookup_search search = {.found = found, .error = error, .status = MESHSYNC_E_NOT_FOUND};
+    struct msy_alloc alloc;
+    struct lookup_search search = {
+        .node = found->node, .error = error, .status = MESHSYNC_E_NOT_FOUND};
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    search.found = msy_new(&alloc, sizeof *search.found);
+    if (search.found == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
     /* Records that cannot be read name no node. */
     (void)msy_fs_each(AT_FDCWD, MSY_WC_WORK_NAME, lookup_visit, &search);
-    memcpy(found->node, search.node, sizeof found->node);
+    msy_free(&alloc, search.found, sizeof *search.found);
     return search.status;
 }

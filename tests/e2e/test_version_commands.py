@@ -114,7 +114,7 @@ def older_commands(checks, place):
     ada.must("pull", "--allow-erased")
     checks.equal([sorted(ada.tree(f"{project}/images")) for project in "pq"],
                  [["kept", "secret"], ["kept"]], "erase")
-    checks.that(not ada.run("doctor", "images", "--json", cwd="q").error(), "doctor")
+    ada.must("doctor", "images", cwd="p")
     ada.must("backup", "../backup", "--content", cwd="p")
     os.rename(node, ada.home / "lost")
     ada.must("restore", "../backup", cwd="p")
@@ -169,6 +169,8 @@ def sharing(checks, place):
                   for more in ((), ("--approve",))], [0, 1], "approval")
 
     server.stop()
+    checks.equal(["not-running" in machine.run("doctor", cwd="p/data").out
+                  for machine in (ada, ben)], [True, False], "only the sharer's node has to run")
     ada.must("share", "p/data/d", "--revoke-key", "ci")
     ben.write("p/data/d/a", "2")
     pin = ben.text("p/data/d.mesh")
@@ -183,6 +185,27 @@ def sharing(checks, place):
     until(lambda: ada.run("peers").code == 0, 60)
     checks.equal(ben.must("push", "p/data/d", "--json").one()["copies"], 1, "the push resumes")
     checks.equal(eve.run("clone", key, "revoked").code, 5, "the key is revoked")
+
+
+def relayed(checks, place):
+    """The owner is offline, except for each command."""
+    ada, ben, relay = Machine(place, "ada"), Machine(place, "ben"), place.node("relay")
+    assert relay.start()
+    ada.write("d/a", os.urandom(50_000))
+    ada.must("push", "d")
+    server, ticket = ada.serve("d", "--write", "--relay",
+                               relay.json("relay", "create", "m").one()["ticket"])
+    ben.must("clone", ticket)
+    key = ada.must("share", "d", "--read-key", "ci").out.strip()
+    ada.must("wait", "d", "--relay")
+    server.stop()
+    ben.write("d/b", os.urandom(50_000))
+    ben.must("push", "d")
+    ada.must("pull", "d", "--at", "main")
+    checks.that(ada.tree("d") == ben.tree("d"), "a push through the relay")
+    ben.must("clone", key, "before")
+    ada.must("share", "d", "--revoke-key", "ci")
+    checks.that(ben.run("clone", key, "after", "--timeout", "2").code > 0, "the relay knows")
 
 
 def at_once(checks, place):
@@ -240,7 +263,8 @@ def encrypted(checks, place):
 
 
 def test(checks):
-    for case in (reports, pruning, older_commands, sharing, at_once, live_share, encrypted):
+    for case in (reports, pruning, older_commands, sharing, relayed, at_once, live_share,
+                 encrypted):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("versions") as place:
                 case(checks, place)

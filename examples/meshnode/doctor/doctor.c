@@ -12,6 +12,7 @@
 #include "health/liveness.h"
 #include "http/server.h"
 #include "lookup.h"
+#include "share/sharing.h"
 
 struct doctor {
     struct cli_context *ctx;
@@ -21,13 +22,33 @@ struct doctor {
     size_t count;
 };
 
+/* Push and pull start the node themselves. It has to run only for others, whom neither a clone
+ * serves nor a node that has never been online. */
+static bool doctor_runs_on_demand(const struct cli_context *ctx)
+{
+    meshsync_collection_info versions = {.size = sizeof versions};
+    meshsync_content_rule rule = {.size = sizeof rule};
+    meshsync_space *space = NULL;
+    uint32_t count = 0;
+    for (; meshsync_space_at(ctx->node, count, &space) == MESHSYNC_OK; count++) {
+        if (meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &versions, NULL) !=
+                MESHSYNC_OK ||
+            (sharing_has(ctx->dir, "addresses.txt") &&
+             (meshsync_content_rule_at(space, 0, &rule, NULL) != MESHSYNC_OK ||
+              rule.want != MESHSYNC_WANT_ASK))) {
+            return false;
+        }
+    }
+    return count > 0 && !cli_given(&ctx->args, CLI_OPT_MESH);
+}
+
 static void doctor_check_process(struct doctor *doctor)
 {
     const struct cli_context *ctx = doctor->ctx;
     const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
     struct report *report = &doctor->report;
     char owner[64];
-    if (ctx->running) {
+    if (ctx->running || doctor_runs_on_demand(ctx)) {
         return;
     }
     if (!ctx->beside) {

@@ -4,12 +4,14 @@
 
 #include <ctype.h>
 #include <meshsync/read_key.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "commands.h"
 #include "commands/pasted_ticket.h"
+#include "commit.h"
 #include "home_paths.h"
 #include "print.h"
 #include "secret/unlock.h"
@@ -49,11 +51,33 @@ static int pushed_prepare(struct sharing *sharing)
     return sharing_check(sharing, status);
 }
 
+/* Jobs also read from the relay, which obeys only what it has been told. */
+static int pushed_tell_relay(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_space_relay relay = {.size = sizeof relay};
+    if (meshsync_space_relay_get(ctx->space, &relay, NULL) == MESHSYNC_E_NOT_FOUND) {
+        return CLI_EXIT_DONE;
+    }
+    for (const uint64_t begin_ms = monotonic_ms();
+         io_alive(&ctx->io) && !progress_is_late(&sharing->progress, begin_ms);
+         (void)poll(NULL, 0, SHARING_POLL_MS)) {
+        if (meshsync_space_relay_wait(ctx->space, WAIT_SLICE_MS, NULL) == MESHSYNC_OK) {
+            return CLI_EXIT_DONE;
+        }
+    }
+    return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                    "the key is revoked here, but the relay %s does not know that yet; run this "
+                    "node until 'meshnode wait %s --relay' succeeds",
+                    relay.address, ctx->args.argv[0]);
+}
+
 static int pushed_revoke_key(struct sharing *sharing)
 {
     const char *name = cli_text(&sharing->ctx->args, CLI_OPT_REVOKE_KEY);
     int code = sharing_check(sharing,
                              meshsync_read_key_revoke(sharing->ctx->space, name, &sharing->error));
+    code = code == CLI_EXIT_DONE ? pushed_tell_relay(sharing) : code;
     if (code == CLI_EXIT_DONE) {
         code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
     }
