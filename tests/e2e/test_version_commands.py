@@ -208,6 +208,22 @@ def relayed(checks, place):
     checks.that(ben.run("clone", key, "after", "--timeout", "2").code > 0, "the relay knows")
 
 
+def through_a_hub(checks, place):
+    ada, job, hub = Machine(place, "ada"), Machine(place, "job"), place.node("hub")
+    ada.write("d/a", os.urandom(50_000))
+    ada.must("push", "d")
+    assert hub.start()
+    server, ticket = ada.serve("d", "--peer", hub.address())
+    key = ada.must("share", "d", "--read-key", "ci").out.strip()
+    hub.run("space", "join", ticket)
+    ada.must("wait", "d", "--peers", "1", "--content")
+    server.stop()
+    job.must("clone", key, "--peer", hub.address())
+    warned = "no other member" in ada.must("share", "d", "--revoke-key", "ci").err
+    answer = job.run("clone", key, "again", "--peer", hub.address())
+    checks.that(answer.code == 5 or warned, "a revocation reaches the hub, or says so", answer)
+
+
 def at_once(checks, place):
     """Commands on one node, which does not exist yet, wait for each other."""
     ada = Machine(place, "busy")
@@ -263,8 +279,8 @@ def encrypted(checks, place):
 
 
 def test(checks):
-    for case in (reports, pruning, older_commands, sharing, relayed, at_once, live_share,
-                 encrypted):
+    for case in (reports, pruning, older_commands, sharing, relayed, through_a_hub, at_once,
+                 live_share, encrypted):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("versions") as place:
                 case(checks, place)

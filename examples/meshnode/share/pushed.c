@@ -17,6 +17,8 @@
 #include "secret/unlock.h"
 #include "values/values.h"
 
+enum { PUSHED_DIAL_MS = 500 }; /* By then, a new node lists the addresses that it remembers. */
+
 struct pushed {
     struct sharing sharing; /* First, so that a callback can cast it. */
     const uint8_t *space;
@@ -72,6 +74,21 @@ static int pushed_tell_relay(struct sharing *sharing)
                     relay.address, ctx->args.argv[0]);
 }
 
+/* A node that was started only for the revocation must pass it to a member that serves jobs. */
+static void pushed_tell_members(struct cli_context *ctx)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_peer_info peer = {.size = sizeof peer};
+    if (!ctx->beside && meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK &&
+        info.members > 1 &&
+        meshsync_wait(ctx->space, NULL, 1, PUSHED_DIAL_MS, NULL) != MESHSYNC_OK &&
+        meshsync_peer_at(ctx->node, 0, &peer) == MESHSYNC_OK &&
+        meshsync_wait(ctx->space, NULL, 1, SHARING_CONNECT_MS, NULL) != MESHSYNC_OK) {
+        cli_warn(ctx, "no other member was reached; a machine that serves the path accepts the key "
+                      "until it syncs with this one");
+    }
+}
+
 static int pushed_revoke_key(struct sharing *sharing)
 {
     const char *name = cli_text(&sharing->ctx->args, CLI_OPT_REVOKE_KEY);
@@ -79,6 +96,7 @@ static int pushed_revoke_key(struct sharing *sharing)
                              meshsync_read_key_revoke(sharing->ctx->space, name, &sharing->error));
     code = code == CLI_EXIT_DONE ? pushed_tell_relay(sharing) : code;
     if (code == CLI_EXIT_DONE) {
+        pushed_tell_members(sharing->ctx);
         code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
     }
     io_flush(&sharing->ctx->io);
