@@ -418,7 +418,8 @@ bool msy_git_tracks_path(const char *directory, const char *name)
     bool tracks = false;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     char *path = msy_new(&alloc, size);
-    const int git_fd = path != NULL ? git_find(memcpy(path, directory, len), &below) : -1;
+    const bool has_path = path != NULL && snprintf(path, len + 1, "%s", directory) > 0;
+    const int git_fd = has_path ? git_find(path, &below) : -1;
     if (git_fd >= 0) {
         (void)snprintf(path + len, size - len, "/%s", name);
         tracks = msy_git_tracks(git_fd, below + 1, &tracks) == 0 && tracks;

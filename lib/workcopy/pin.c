@@ -101,16 +101,21 @@ static meshsync_status pin_damaged(const struct pin_parser *parser)
                                          : "is invalid or repeated" PIN_RESTORE);
 }
 
+static bool pin_is_among(uint8_t byte, const char *set)
+{
+    return byte != 0 && strchr(set, byte) != NULL;
+}
+
 static meshsync_status pin_parse_line(struct pin_parser *parser, meshsync_bytes text)
 {
     char line[PIN_LINE_BYTES_MAX] = "";
-    while (text.len > 0 && memchr(" \t\r", text.data[text.len - 1], 3) != NULL) {
+    while (text.len > 0 && pin_is_among(text.data[text.len - 1], " \t\r")) {
         text.len--;
     }
     if (text.len == 0 || text.data[0] == '#') {
         return MESHSYNC_OK;
     }
-    if (text.len >= 7 && memchr("<|=>", text.data[0], 4) != NULL &&
+    if (text.len >= 7 && pin_is_among(text.data[0], "<|=>") &&
         memcmp(text.data, text.data + 1, 6) == 0) {
         parser->has_conflict = true;
         return MESHSYNC_OK;

@@ -68,7 +68,7 @@ static int place_split(struct msy_wc_place *place, const char *given)
     while (!is_pin && len > 1 && given[len - 1] == '/') {
         len--;
     }
-    memcpy(path, given, len);
+    (void)snprintf(path, PATH_MAX, "%.*s", (int)len, given);
     (void)msy_wc_show(path, place->shown);
     /* The pin "...mesh" must not stand for the directory above it. */
     if (!is_pin && place_is_dots(place_last(path)) && msy_fs_realpath(given, path) == NULL) {
