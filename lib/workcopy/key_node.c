@@ -19,7 +19,8 @@
 #define KEY_SEPARATORS " \t\r\n,"
 
 enum {
-    KEY_SLICE_MS = 50,
+    KEY_SLICE_MS = 100,
+    KEY_CHECK_MS = 500, /* Hundreds of waiting jobs may share the processors of their server. */
     KEY_RETRY_MS_MAX = 2000, /* A waiting job soon takes the session that another has freed. */
     KEY_DOUBT_MS = 3000,     /* Time for another source to accept a key that one does not know. */
     KEY_QUEUE_TIMEOUTS = 120 /* A full server is busy, not dead. By default, this is an hour. */
@@ -32,6 +33,7 @@ struct msy_key_folder {
     meshsync_options options;
     meshsync_space *space; /* The object behind the handle. */
     uint64_t doubted_ms;   /* Since when all sources that answer have refused the key, or 0. */
+    uint64_t passed_ms;    /* When a check last found no fault. */
     char path[80];
 };
 
@@ -224,13 +226,16 @@ static meshsync_status key_check(const struct msy_key_node *opened, struct key_s
             sources->is_unlisted ? "was revoked, or has not reached the relay"
                                  : "is unknown to the machines that answered");
     }
+    own->passed_ms = now_ms;
     return status;
 }
 
 meshsync_status msy_key_node_check(const struct msy_key_node *opened, meshsync_error *error)
 {
     struct key_sources sources;
-    return opened->space != NULL ? key_check(opened, &sources, error) : MESHSYNC_OK;
+    return opened->space != NULL && msy_clock_mono_ms() - opened->folder->passed_ms >= KEY_CHECK_MS
+               ? key_check(opened, &sources, error)
+               : MESHSYNC_OK;
 }
 
 static meshsync_status key_await(const struct msy_key_request *request,
@@ -242,8 +247,8 @@ static meshsync_status key_await(const struct msy_key_request *request,
     uint64_t moved_ms = start_ms;
     for (uint64_t now_ms = start_ms; now_ms - moved_ms < timeout_ms; now_ms = msy_clock_mono_ms()) {
         uint64_t idle_ms = 0;
-        const meshsync_status synced =
-            meshsync_space_wait_synced(opened->space, KEY_SLICE_MS, error);
+        const meshsync_status synced = meshsync_space_wait_synced(
+            opened->space, now_ms - start_ms < KEY_CHECK_MS ? KEY_SLICE_MS : KEY_CHECK_MS, error);
         meshsync_status status = key_check(opened, &sources, error);
         if (status != MESHSYNC_OK || synced != MESHSYNC_E_TIMEOUT) {
             return status != MESHSYNC_OK ? status : synced;

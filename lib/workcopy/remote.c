@@ -227,7 +227,10 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
         }
         /* The node remembers an earlier refusal until a member has answered again. */
         status = waited_ms > REMOTE_REPORT_MS ? remote_check_access(call, false) : status;
-        status = status == MESHSYNC_OK ? msy_wc_pause(call, REMOTE_POLL_MS) : status;
+        status = status == MESHSYNC_OK
+                     ? msy_wc_pause(call, waited_ms < REMOTE_FURTHER_MS ? REMOTE_POLL_MS
+                                                                        : REMOTE_SLICE_MS)
+                     : status;
     }
     return status;
 }

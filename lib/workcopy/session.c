@@ -274,7 +274,10 @@ meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access)
     const meshsync_error key_error = *call->error;
     status = msy_wc_open_node(call, access);
     call->space = status == MESHSYNC_OK ? msy_wc_find_space(call->node, id) : NULL;
-    if (call->space != NULL || (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND)) {
+    const bool has_no_home = call->directory[0] == '\0' && status == MESHSYNC_E_INVALID &&
+                             msy_key_text(call->options.key) != NULL;
+    if (call->space != NULL ||
+        (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND && !has_no_home)) {
         return status;
     }
     if ((access & MSY_WC_USES_KEY) == 0 && (access & MSY_WC_WRITES) != 0 &&

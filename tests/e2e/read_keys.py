@@ -57,7 +57,7 @@ class Owner(Machine):
     def job(self, keys):
         """A machine with a checkout of the pins."""
         job = Machine(self.place, f"job-{next(NUMBERS)}")
-        job.env.update(MESHNODE_KEY=keys, HOME=str(job.home / "missing"), TMPDIR=str(job.home))
+        job.env.update(MESHNODE_KEY=keys, HOME="", TMPDIR=str(job.home))
         for pin in self.home.glob("*.mesh"):
             shutil.copy(pin, job.home)
         return job

@@ -12,7 +12,7 @@ from diagnosis import do
 from read_keys import SECONDS, SLOW, Owner, files, outcome, reveals, temporary
 from support import Place, converged, main
 
-JOBS = int(os.environ.get("JOBS", "8"))
+JOBS = 8
 
 
 def fails(checks, answer, says):
