@@ -406,9 +406,11 @@ def keyboard_and_theme(scene):
 
 def versions(scene):
     ada, bob = Machine(scene.place, "ada"), Machine(scene.place, "bob")
-    ada.env["MESHNODE_DIR"] = scene.amber.folder
-    scene.amber.stop()  # The proxy admits only the three nodes.
-    assert scene.amber.start(extra=["--http", scene.origin.removeprefix("http://")])
+    node = scene.place.node("ada/meshnode-data")
+    scene.amber.stop()  # A node without a proxy takes over the page's address.
+    assert node.start(extra=["--http", scene.origin.removeprefix("http://")])
+    scene.page.goto(do(node, "ui")["url"])
+    scene.shows("No spaces yet")
     names = [f"train/{number:03}.png" for number in range(101)]
     ids = "table[aria-label=Versions] a"
 
@@ -457,7 +459,6 @@ def versions(scene):
     scene.shows("could not be loaded", "pruned")
     scene.press(newer[-1])
     scene.shows("The previous version was pruned", "more-0")
-    scene.go("overview?space=lab")
 
 
 def node_down(scene):
@@ -640,8 +641,8 @@ def link_with_tls(scene):
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
          file_transfer, keyboard_and_theme, drift, sql,
-         connectors, outlook, revoked, node_down, versions, tokens,
-         link_with_tls)
+         connectors, outlook, revoked, node_down, tokens,
+         link_with_tls, versions)
 
 
 def test(checks):
