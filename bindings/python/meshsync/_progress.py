@@ -43,8 +43,9 @@ class Progress(NamedTuple):
     """The step of a call that counts several times, such as "checking out" or "fetching", or ""."""
 
     def __str__(self) -> str:
-        if self.phase and not (self.total_bytes or self.total_files):  # The totals are unknown.
-            return self.phase + (f": {self.done_files} files" if self.done_files else "")
+        if self.phase and not self.total_bytes:
+            files = f": {self.done_files} of {self.total_files} files"
+            return self.phase + (files if self.total_files else "")
         parts = [f"{_size(self.done_bytes)} of {_size(self.total_bytes)}"]
         if self.total_files > 1:
             parts.append(f"{self.done_files} of {self.total_files} files")
@@ -128,7 +129,7 @@ class Meter:
             self._width = len(str(progress))
         elif now - self._printed_at >= _LOG_LINE_S:
             print(progress, file=sys.stderr, flush=True)
-            self._printed_at = now
+            self._printed_at = time.monotonic()  # `now` is infinite at the end of a phase.
         else:
             return
         self._unsent = None

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import overload
 
 from . import _arguments, _core, _log, _open, _secrets
@@ -39,16 +39,27 @@ def _supply_secret(is_new: bool) -> object:
     return _secrets.Source("")(is_new)
 
 
-def _reporter(meter: Meter) -> Callable[..., None] | None:
-    current = None
+class _Phases:
+    """Passes the library's progress to a meter, one phase after another."""
 
-    def report(path: bytes, phase: int, done: int, total: int, done_files: int, files: int) -> None:
-        nonlocal current
-        if current != (path, phase):
-            current = path, phase
-            meter.begin(_PHASES[phase - 1])
-        meter.report(done, total, done_files, files, 0, "")
-    return None if meter.callback is None else report
+    def __init__(self, meter: Meter) -> None:
+        self._meter, self._path, self._name = meter, b"", ""
+        self._bytes = self._files = 0
+
+    def __call__(self, path: bytes, phase: int, done: int, total: int, done_files: int,
+                 files: int) -> None:
+        if (self._path, self._name) != (path, _PHASES[phase - 1]):
+            if path == self._path:  # A pull of all pins also moves on after a failure.
+                self.complete()
+            self._path, self._name = path, _PHASES[phase - 1]
+            self._meter.begin(self._name)
+        self._bytes, self._files = total, files
+        self._meter.report(done, total, done_files, files, 0, "")
+
+    def complete(self) -> None:
+        """The library does not report the end of a phase. Only sending may end unfinished."""
+        if (self._bytes or self._files) and self._name != "sending":
+            self._meter.report(self._bytes, self._bytes, self._files, self._files, 0, "")
 
 
 def _describe(error: Error, reports: list[PathReport]) -> None:
@@ -82,14 +93,17 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
         min(max(_arguments.timeout("timeout", timeout) * 1000, 1), _TIMEOUT_MS_MAX))
     _log.start()
     with Meter(None, progress) as meter:
+        phases = _Phases(meter)
         failure, rows = _core.workcopy(
             command, texts, addresses, patterns, (keep, bits, timeout_ms),
-            (node._inner or node) if isinstance(node, Node) else _supply_secret, _reporter(meter))
+            (node._inner or node) if isinstance(node, Node) else _supply_secret,
+            None if meter.callback is None else phases)
         reports = [report_of(row) for row in rows]
         if failure is not None:
             if isinstance(error := error_of(*failure), Error):
                 _describe(error, reports)
             raise error
+        phases.complete()
     for report in reports:
         is_urgent = report.heads > 1 or (command == "push" and not report.copies)
         for note in report.notes:

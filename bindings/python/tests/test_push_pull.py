@@ -117,8 +117,9 @@ def test_progress_reports_and_cancels(node, capsys):
     seen = []
     assert ms.push("d", node=node, progress=seen.append).created
     assert "reading" in {one.phase for one in seen}
-    push(SECOND, node=node, progress=True)
-    assert "reading" in capsys.readouterr().err
+    shutil.rmtree("d")
+    ms.pull("d", node=node, progress=True)
+    assert "installing: 3 of 3 files" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("progress", ["False", "lambda _: None"])
