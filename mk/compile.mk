@@ -6,7 +6,7 @@
 UNITY := lib/% examples/meshnode/% bindings/python/core/%
 # The exceptions: files that some program links without the rest of their folder,
 SEPARATE := lib/base/% lib/fs/% lib/reader/json_% examples/meshnode/main.c \
-    $(addprefix examples/meshnode/bucket/,protocol.c url.c)
+    $(addprefix lib/bucket/,protocol.c url.c)
 # a file whose kernel header conflicts with the C library's,
 SEPARATE += lib/net/link_pacing.c
 # files with a "flatten" function, which would inline much of the unit,

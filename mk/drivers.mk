@@ -43,7 +43,7 @@ $(O)/tests/%/fuzz_s3: private MESHNODE_LIBS += $(call client_flags,LIBS,s3)
 $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
 
 # Both ends of meshnode-s3's protocol.
-S3_SHARED := $(call objects,$(addprefix examples/meshnode/bucket/,protocol.c url.c))
+S3_SHARED := $(call objects,$(addprefix lib/bucket/,protocol.c url.c))
 $(O)/meshnode-s3: $(S3_SHARED)
 
 define driver_rules
@@ -66,10 +66,12 @@ $(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.p
 
 -include $(DRIVER_OBJECTS:.o=.d)
 
-# The tests' way to meshnode's client for buckets. It finds meshnode-s3 beside itself.
+# The tests' way to the client for buckets. It finds meshnode-s3 beside itself.
 $(O)/s3-client: $(O)/obj/tests/s3/client.o $(S3_SHARED) \
-    $(addprefix $(O)/obj/examples/,meshnode/bucket/unity.o meshnode/children/unity.o \
+    $(call objects,lib/bucket/bucket.c $(addprefix lib/base/,alloc.c callback_wrappers.c \
+        close_on_fork.c)) \
+    $(addprefix $(O)/obj/examples/,meshnode/bucket/unity.o \
         drivers/s3/profile.o drivers/s3/settings.o drivers/s3/sign.o) \
     $(O)/libdriver-common.a | $(O)/meshnode-s3
-	$(call say,LD)$(LINK) $^ $(JANSSON_LIBS) $(SODIUM_LIBS) -lm -o $(PUBLISH)
+	$(call say,LD)$(LINK) $^ $(JANSSON_LIBS) $(SODIUM_LIBS) -ldl -lm -o $(PUBLISH)
 -include $(O)/obj/tests/s3/client.d

@@ -19,6 +19,7 @@ PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-ca
 python: $(PYTHON_CORE) $(patsubst bindings/python/meshsync/%,$(PYTHON_FOLDER)/%,$(PYTHON_FILES)) \
     $(O)/python/pymeshsync.dist-info/entry_points.txt
 	@rm -f $(filter-out $(addprefix %/,$(^F)),$(wildcard $(PYTHON_FOLDER)/*.py*))
+	@ln -sf ../../meshnode-s3 $(PYTHON_FOLDER)/
 
 # fsspec and MLflow find the package through its entry points, as if it were installed.
 $(O)/python/pymeshsync.dist-info/entry_points.txt: pyproject.toml

@@ -218,7 +218,7 @@ static void dispatch_warn_of_loss(struct cli_context *ctx)
 meshsync_status cli_close_node(struct cli_context *ctx)
 {
     const meshsync_status status = meshsync_node_close(ctx->node);
-    bucket_close(ctx->bucket);
+    msy_bucket_close(ctx->bucket);
     ctx->node = NULL;
     ctx->space = NULL;
     ctx->bucket = NULL;

@@ -357,12 +357,13 @@ static int files_argument(struct cli_context *ctx, struct files *files)
     if (name[0] == '\0') {
         return cli_usage(ctx, "the file name is empty; give a path, or '-' for a standard stream");
     }
-    if (handler == cmd_backup && cli_given(&ctx->args, CLI_OPT_PLAINTEXT) && !bucket_is_url(name)) {
+    if (handler == cmd_backup && cli_given(&ctx->args, CLI_OPT_PLAINTEXT) &&
+        !msy_bucket_is_url(name)) {
         cli_warn(ctx, "--plaintext has no effect without an s3:// URL");
     }
-    int code = bucket_is_url(name) ? files_object(ctx, files, &name)
-               : reads             ? files_read(ctx, files, &name)
-                                   : files_write(ctx, files, &name);
+    int code = msy_bucket_is_url(name) ? files_object(ctx, files, &name)
+               : reads                 ? files_read(ctx, files, &name)
+                                       : files_write(ctx, files, &name);
     if (code == CLI_EXIT_DONE) {
         *argument = files->names[files->names_count - 1];
     }

@@ -46,7 +46,7 @@ static void fuzz_response(struct text *input)
     const meshsync_status status = s3_verdict(&client, &call);
     require(status != MESHSYNC_E_NOT_FOUND &&
             (status != MESHSYNC_OK || response->status / 100 == 2));
-    require(bucket_region_problem(client.settings.url.region) == NULL);
+    require(msy_bucket_region_problem(client.settings.url.region) == NULL);
 }
 
 static void fuzz_settings(const struct bucket_url *url)
@@ -68,13 +68,13 @@ static void fuzz_messages(struct span input)
     const size_t len = input.len < sizeof reply ? input.len : sizeof reply;
     uint64_t size = 0;
     memcpy(&reply, input.data, len);
-    require(!bucket_reply_read(&reply, sizeof reply, &request, &client.reply) ||
+    require(!msy_bucket_reply_read(&reply, sizeof reply, &request, &client.reply) ||
             (client.reply.len <= 100 && strlen(client.reply.token) < sizeof reply.token));
     memcpy((char *)&request + sizeof request - len, input.data, len);
     memcpy(&request, input.data, len);
-    require(!bucket_request_read(&request, sizeof request, &client.request) ||
+    require(!msy_bucket_request_read(&request, sizeof request, &client.request) ||
             strlen(client.request.key) < sizeof request.key);
-    for (size_t at = 0; bucket_entry_read(input.data, input.len, &at, &size) != NULL;) {
+    for (size_t at = 0; msy_bucket_entry_read(input.data, input.len, &at, &size) != NULL;) {
         require(at <= input.len);
     }
 }
@@ -101,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 s3_is_word(text_span(&client.credentials.id)));
     } else if (data[0] != 'u') {
         fuzz_messages(rest);
-    } else if (bucket_url_parse(text_str(&input), &url, NULL) == MESHSYNC_OK) {
+    } else if (msy_bucket_url_parse(text_str(&input), &url, NULL) == MESHSYNC_OK) {
         fuzz_settings(&url);
     }
     text_fini(&input);

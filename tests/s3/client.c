@@ -22,7 +22,8 @@ struct job {
     meshsync_error error;
 };
 
-static struct bucket *bucket;
+static struct msy_bucket *bucket;
+static meshsync_cold_tier backend;
 
 static void add_result(struct job *job, const char *word)
 {
@@ -51,16 +52,17 @@ static meshsync_status visit(void *user, const char *name, uint64_t size)
     struct job *job = user;
     add_result(job, name);
     text_printf(&job->result, "\t%ju", (uintmax_t)size);
-    return job->count > 3 ? bucket_remove(bucket, name, &job->error) : MESHSYNC_OK;
+    return job->count > 3 ? backend.remove(bucket, name, &job->error) : MESHSYNC_OK;
 }
 
 /* NAME OFFSET LEN FILE */
 static meshsync_status get(struct job *job)
 {
-    const size_t len = strtoull(job->words[4], NULL, 10);
+    size_t len = strtoull(job->words[4], NULL, 10);
     const meshsync_status status =
-        bucket_get(bucket, job->words[2], strtoull(job->words[3], NULL, 10),
-                   text_reserve(&job->data, len), len, &job->data.len, &job->error);
+        backend.get(bucket, job->words[2], strtoull(job->words[3], NULL, 10),
+                    text_reserve(&job->data, len), &len, &job->error);
+    job->data.len = len;
     return status == MESHSYNC_OK ? save(job, job->words[5]) : status;
 }
 
@@ -101,7 +103,7 @@ static meshsync_status address(struct job *job)
     static struct s3_settings settings;
     static struct s3_address where;
     struct bucket_url url;
-    if (bucket_url_parse(job->words[2], &url, &job->error) != MESHSYNC_OK ||
+    if (msy_bucket_url_parse(job->words[2], &url, &job->error) != MESHSYNC_OK ||
         s3_profile_load(&profile, &url, &job->error) != MESHSYNC_OK ||
         s3_settings_resolve(&settings, &url, &profile, &job->error) != MESHSYNC_OK) {
         return job->error.status;
@@ -145,30 +147,37 @@ static meshsync_status sign(struct job *job)
 static meshsync_status put(struct job *job)
 {
     load(job, job->words[3]);
-    return bucket_put(bucket, job->words[2], job->data.data, job->data.len, &job->error);
+    return backend.put(bucket, job->words[2],
+                       (meshsync_bytes){(const uint8_t *)job->data.data, job->data.len},
+                       &job->error);
 }
 
 static meshsync_status erase(struct job *job)
 {
-    return bucket_remove(bucket, job->words[2], &job->error);
+    return backend.remove(bucket, job->words[2], &job->error);
 }
 
 /* PREFIX, and any further word to remove each object from within the callback. */
 static meshsync_status list(struct job *job)
 {
-    return bucket_list(bucket, job->words[2], visit, job, &job->error);
+    return backend.list(bucket, job->words[2], visit, job, &job->error);
+}
+
+static meshsync_status list_deleted(struct job *job)
+{
+    return msy_bucket_list_deleted(&backend, job->words[2], visit, job, &job->error);
 }
 
 static meshsync_status cancel(struct job *job)
 {
     (void)job;
-    bucket_cancel(bucket);
+    msy_bucket_cancel(bucket);
     return MESHSYNC_OK;
 }
 
 static meshsync_status counters(struct job *job)
 {
-    const struct bucket_counters now = bucket_counters(bucket);
+    const struct bucket_counters now = msy_bucket_counters(bucket);
     text_printf(&job->result, "\t%ju\t%ju\t%ju", (uintmax_t)now.requests, (uintmax_t)now.retries,
                 (uintmax_t)now.throttled);
     return MESHSYNC_OK;
@@ -190,7 +199,7 @@ static void *run(void *user)
     } commands[] = {{"put", put},         {"get", get},           {"remove", erase},
                     {"list", list},       {"cancel", cancel},     {"counters", counters},
                     {"upload", upload},   {"download", download}, {"parts", parts},
-                    {"address", address}, {"sign", sign}};
+                    {"address", address}, {"sign", sign},         {"deleted", list_deleted}};
     struct job *job = user;
     meshsync_status status = MESHSYNC_E_UNSUPPORTED;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
@@ -199,6 +208,10 @@ static void *run(void *user)
     if (status != MESHSYNC_OK) {
         job->result.len = 0;
         add_result(job, job->error.message);
+    }
+    if (status == MESHSYNC_E_UNREACHABLE) { /* Streams make no such distinction. */
+        status = MESHSYNC_E_IO;
+        s3_escape(&job->result, " (outage)", "");
     }
     flockfile(stdout);
     (void)printf("%s\t%d%s\n", job->words[0], (int)status, text_str(&job->result));
@@ -216,15 +229,16 @@ int main(int argc, char **argv)
     static char line[WORDS_MAX * WORD_BYTES];
     size_t count = 0;
     meshsync_error error = {.message = "usage: client URL"};
-    if (argc != 2 || bucket_open(argv[1], &bucket, &error) != MESHSYNC_OK) {
+    if (argc != 2 || msy_bucket_open(NULL, argv[1], &bucket, &error) != MESHSYNC_OK) {
         (void)fprintf(stderr, "%s\n", error.message);
         return 2;
     }
+    backend = msy_bucket_backend(bucket);
     while (count < JOBS_MAX && fgets(line, sizeof line, stdin) != NULL) {
         struct job *job = calloc(1, sizeof *job);
         for (const char *at = line; job != NULL && *at != '\0' && job->count < WORDS_MAX;) {
             const size_t len = strcspn(at, "\t\n");
-            (void)bucket_unescape(at, len, job->words[job->count++], WORD_BYTES);
+            (void)msy_bucket_unescape(at, len, job->words[job->count++], WORD_BYTES);
             at += len + (at[len] != '\0');
         }
         if (job == NULL || pthread_create(&threads[count++], NULL, run, job) != 0) {
@@ -234,6 +248,6 @@ int main(int argc, char **argv)
     while (count > 0) {
         (void)pthread_join(threads[--count], NULL);
     }
-    bucket_close(bucket);
+    msy_bucket_close(bucket);
     return 0;
 }

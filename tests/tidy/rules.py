@@ -11,7 +11,7 @@ STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h", 
 # Code outside the core library uses the public API, and its own copy of these utilities.
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
-             "base/byte_size.h", "base/deadline.h",
+             "base/byte_size.h", "base/deadline.h", "bucket/protocol.h", "bucket/url.h",
              "base/duration.h", "base/json_scan.h", "base/utf8.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h",
              "base/internal_collections.h", "base/dead_letter.h", "base/same_data.h")
@@ -19,6 +19,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "base/moved_path.h", "secure/ticket_flags.h", "workcopy/lookup.h",
                       "workcopy/session.h", "base/hide_keys.h",
+                      "bucket/bucket.h", "bucket/program.h", "bucket/worker.h",
                       "system/pulse.h", "system/thread.h", "files/erased_letter.h",
                       "files/shared_file.h", "folder/names.h", "system/file_writers.h",
                       "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h")
@@ -49,6 +50,7 @@ MAY_INCLUDE = {
              "sync/sync.h", "sync/pace_metered.h"),
     "couple": (*STATE, "replica/replica.h", "mesh/mesh.h"),
     "system": ("base", "fs"),
+    "bucket": ("base",),
     "outlook": ("base",),
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "fs"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
@@ -71,7 +73,7 @@ MAY_INCLUDE = {
                       "store/health.h", "store/lmdb_map_size.h", "content/content.h",
                       "system", "fs"),
     "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
-    "cold": (*TOOLS, "content_store/cold_index.h", "system", "fs"),
+    "cold": (*TOOLS, "bucket/bucket.h", "content_store/cold_index.h", "system", "fs"),
     "archive": ("access/recipients.h",
                 *STATE, "fs", "node"),
     "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
@@ -89,7 +91,7 @@ MAY_INCLUDE = {
                 "relay/partial.h", "presence/address_book.h", "access/recipients.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
     "storage": (*STATE, "system", "fs", "node", "api", "access", "archive", "courier", "files",
-                "cold", "content/content.h", "content_store", "net/net.h"),
+                "cold", "bucket/bucket.h", "content/content.h", "content_store", "net/net.h"),
     "workcopy": ("storage",
                  *STATE, "system", "fs", "net/address.h", "node", "api", "content/content.h",
                  "net/net.h", "folder/names.h",
@@ -121,8 +123,8 @@ FOREIGN = {
     "sodium.h": ("secure", "ml"), "sodium": ("secure", "ml"),
     "jansson.h": OUTSIDE, "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.
-    "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
-    "signal.h": ("system", "fs"),  # To keep the host's signals out of our own threads.
+    "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": ("net", "bucket"),
+    "signal.h": ("system", "fs", "bucket"),  # To shield our own threads, and to end a child.
 }
 # Headers that lib/ must never include, and headers that the core must not include.
 FOREIGN_NEVER = ("cmocka.h", "assert.h", "locale.h", "alloca.h")
@@ -199,6 +201,7 @@ BANNED_IN_CORE = {
 }
 # Files that exist to make a banned call.
 MAY_CALL = {
+    "lib/bucket/program.c": ("getenv",),
     "lib/workcopy/key_node.c": ("getenv",),
     "lib/api/options.c": ("getenv",),
     "lib/workcopy/place.c": ("getenv",),

@@ -10,7 +10,7 @@
 #include "drivers/s3/settings.h"
 #include "drivers/s3/sign.h"
 
-enum { S3_QUERY_MAX = 4, S3_HEADERS_MAX = 2 };
+enum { S3_QUERY_MAX = 5, S3_HEADERS_MAX = 2 };
 
 /* One HTTP request. Each list ends at its first NULL name, and a NULL value omits its pair. */
 struct s3_call {
@@ -38,7 +38,9 @@ struct s3_client {
     struct s3_settings settings;
     struct s3_profile profile;
     struct s3_credentials credentials;
-    int64_t skew_ms; /* The server's clock minus this machine's. */
+    int64_t skew_ms;     /* The server's clock minus this machine's. */
+    bool has_versioning; /* A response has shown that the bucket keeps versions. */
+    bool needs_interop;  /* It lists versions in S3's format only on request. */
 
     CURL *curl;
     struct s3_address address;
@@ -75,18 +77,23 @@ bool s3_retry(struct s3_client *client);
 /* Makes attempts until one succeeds or there should be no more. */
 meshsync_status s3_perform(struct s3_client *client, const struct s3_call *call);
 
-/* ---- The operations of bucket/protocol.h: objects.c, listing.c and multipart.c ---- */
+/* ---- The operations of bucket/protocol.h: objects.c, listing.c, versions.c, multipart.c ---- */
 meshsync_status s3_put(struct s3_client *client);
 meshsync_status s3_get(struct s3_client *client);
 /* Succeeds if the object exists, and leaves its headers in `response` unless it is empty. */
 meshsync_status s3_probe(struct s3_client *client);
 meshsync_status s3_remove(struct s3_client *client);
+/* Leaves a page of objects in `response`. `token` may be NULL. */
+meshsync_status s3_list_page(struct s3_client *client, const char *prefix, const char *token);
 meshsync_status s3_list(struct s3_client *client);
+meshsync_status s3_list_deleted(struct s3_client *client);
 meshsync_status s3_begin(struct s3_client *client);
 meshsync_status s3_part(struct s3_client *client);
 meshsync_status s3_complete(struct s3_client *client);
 meshsync_status s3_abort(struct s3_client *client);
 
+/* Appends an entry to the page of the reply. */
+meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_t size);
 /* Makes a field of the response the token of the reply. */
 meshsync_status s3_reply_token(struct s3_client *client, enum s3_field field);
 

@@ -17,6 +17,7 @@ enum {
     DOCUMENT_BYTES_MAX = 16 * 1024 * 1024, /* 1,000 escaped keys take up to 4 MiB. */
     BLOCK_BYTES = 256 * 1024,              /* Few system calls, and it still fits the cache. */
     WATCH_MS = 50,                         /* How often a busy transfer looks for meshnode. */
+    UNASKED_BYTES_MAX = 1024 * 1024,
     MD5_BYTES = 16,
     MD5_TEXT_BYTES = 25
 };
@@ -146,7 +147,9 @@ static struct curl_slist *exchange_headers(struct s3_client *client, const struc
                                 {"content-md5", md5[0] != '\0' ? md5 : NULL},
                                 call->headers[0],
                                 call->headers[1]};
-    struct curl_slist *list = NULL;
+    /* Asking before a small body is sent would double the time of the request. */
+    struct curl_slist *list =
+        call->body.len <= UNASKED_BYTES_MAX ? exchange_append(NULL, "Expect:") : NULL;
     struct text line = {.len = 0};
     size_t count = 0;
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {

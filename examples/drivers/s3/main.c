@@ -16,9 +16,15 @@
 #include "drivers/s3/parent.h"
 
 static meshsync_status (*const operations[BUCKET_OPERATIONS])(struct s3_client *) = {
-    [BUCKET_PUT] = s3_put,           [BUCKET_GET] = s3_get,     [BUCKET_REMOVE] = s3_remove,
-    [BUCKET_LIST] = s3_list,         [BUCKET_BEGIN] = s3_begin, [BUCKET_PART] = s3_part,
-    [BUCKET_COMPLETE] = s3_complete, [BUCKET_ABORT] = s3_abort};
+    [BUCKET_PUT] = s3_put,
+    [BUCKET_GET] = s3_get,
+    [BUCKET_REMOVE] = s3_remove,
+    [BUCKET_LIST] = s3_list,
+    [BUCKET_BEGIN] = s3_begin,
+    [BUCKET_PART] = s3_part,
+    [BUCKET_COMPLETE] = s3_complete,
+    [BUCKET_ABORT] = s3_abort,
+    [BUCKET_LIST_DELETED] = s3_list_deleted};
 
 /* LMDB, for one, leaves its data file open across exec. */
 static void close_inherited(void)
@@ -43,6 +49,8 @@ static int prepare_process(void)
         driver_fail(DRIVER_FATAL, "meshnode-s3 is started by meshnode; give that an s3:// URL");
     }
     close_inherited();
+    (void)unsetenv("NOTIFY_SOCKET"); /* A credential_process must not report to systemd. */
+    (void)unsetenv("MESHNODE_DIR");
     /* Signals to the process group are meant for meshnode, whose end then ends this process. */
     (void)signal(SIGINT, SIG_IGN);
     (void)signal(SIGHUP, SIG_IGN);
@@ -101,7 +109,7 @@ int main(void)
     }
     ssize_t len = 0;
     while ((len = recv(STDIN_FILENO, message, sizeof message, 0)) > 0) {
-        if (!bucket_request_read(message, (size_t)len, &client.request)) {
+        if (!msy_bucket_request_read(message, (size_t)len, &client.request)) {
             driver_fail(DRIVER_FATAL, "meshnode-s3 belongs to another release than meshnode; "
                                       "install matching ones");
         }

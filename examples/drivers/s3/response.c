@@ -19,10 +19,13 @@ static const char *const field_names[S3_FIELDS] = {[S3_ETAG] = "etag",
                                                    [S3_UPLOAD_ID] = "UploadId",
                                                    [S3_IS_TRUNCATED] = "IsTruncated",
                                                    [S3_NEXT_TOKEN] = "NextContinuationToken",
+                                                   [S3_NEXT_KEY] = "NextKeyMarker",
+                                                   [S3_NEXT_VERSION] = "NextVersionIdMarker",
+                                                   [S3_STATUS] = "Status",
                                                    [S3_ENCODING] = "EncodingType"};
 
-enum { ENTRY_FIELDS = 3, DOCUMENT_DEPTH_MAX = 16 }; /* S3's documents have four levels. */
-static const char *const entry_names[ENTRY_FIELDS] = {"Key", "VersionId", "Size"};
+enum { ENTRY_FIELDS = 4, DOCUMENT_DEPTH_MAX = 16 }; /* S3's documents have four levels. */
+static const char *const entry_names[ENTRY_FIELDS] = {"Key", "VersionId", "Size", "IsLatest"};
 
 struct document {
     struct s3_response *response;
@@ -121,6 +124,9 @@ static void document_end(void *user, const char *name)
     const bool is_entry =
         depth == 2 && (strcmp(name, "Contents") == 0 || strcmp(name, "Version") == 0 ||
                        strcmp(name, "DeleteMarker") == 0);
+    if (is_entry && strcmp(name, "DeleteMarker") == 0) {
+        response_set(&document->entry[ENTRY_FIELDS - 1], "false", strlen("false"));
+    }
     for (size_t i = 0; i < ENTRY_FIELDS; i++) {
         struct text *field = &document->entry[i];
         if (depth == 3 && strcmp(name, entry_names[i]) == 0) {
@@ -181,22 +187,29 @@ static bool response_number(const char **at, char last, uint64_t *number)
 bool s3_response_entry(struct s3_response *response, size_t *at, struct s3_entry *entry)
 {
     const char *key = response->entries.data + *at;
-    const size_t len = strlen(key);
-    entry->version = key + len + 1;
+    entry->version = key + strlen(key) + 1;
     const char *size = entry->version + strlen(entry->version) + 1;
+    const char *latest = size + strlen(size) + 1;
     uint64_t number = 0;
-    *at = (size_t)(size - response->entries.data) + strlen(size) + 1;
+    *at = (size_t)(latest - response->entries.data) + strlen(latest) + 1;
     entry->size = response_number(&size, '\0', &number) ? (int64_t)number : -1;
+    entry->is_current = strcmp(latest, "false") != 0;
+    return s3_response_key(response, key, entry->key);
+}
+
+bool s3_response_key(struct s3_response *response, const char *key, char out[BUCKET_KEY_BYTES])
+{
+    const size_t len = strlen(key);
     if (!s3_field_is(response, S3_ENCODING, "url")) {
-        memcpy(entry->key, key, len < sizeof entry->key ? len + 1 : 0);
-        return len > 0 && len < sizeof entry->key;
+        memcpy(out, key, len < BUCKET_KEY_BYTES ? len + 1 : 0);
+        return len > 0 && len < BUCKET_KEY_BYTES;
     }
     struct text escaped = {.len = 0};
     for (size_t i = 0; i < len; i++) {
         text_add(&escaped, key[i] == '+' ? " " : key + i, 1);
     }
     const bool good =
-        len > 0 && bucket_unescape(escaped.data, escaped.len, entry->key, sizeof entry->key);
+        len > 0 && msy_bucket_unescape(escaped.data, escaped.len, out, BUCKET_KEY_BYTES);
     text_fini(&escaped);
     return good;
 }

@@ -25,6 +25,9 @@ enum s3_field {
     S3_UPLOAD_ID,
     S3_IS_TRUNCATED,
     S3_NEXT_TOKEN,
+    S3_NEXT_KEY,
+    S3_NEXT_VERSION,
+    S3_STATUS,
     S3_ENCODING,
     S3_FIELDS
 };
@@ -34,7 +37,7 @@ struct s3_response {
     struct text fields[S3_FIELDS];
     struct text body;    /* Unless it went to a buffer. */
     size_t received;     /* The bytes that went to the buffer. */
-    struct text entries; /* Of a listing: three terminated strings each. */
+    struct text entries; /* Of a listing: four terminated strings each. */
 };
 
 /* An object, a version or a delete marker. */
@@ -42,6 +45,7 @@ struct s3_entry {
     char key[BUCKET_KEY_BYTES];
     const char *version; /* Empty in a listing of objects. */
     int64_t size;        /* -1 if it has none. */
+    bool is_current;     /* Neither a delete marker, nor stated to be an old version. */
 };
 
 struct s3_range {
@@ -56,6 +60,8 @@ void s3_response_parse(struct s3_response *response);
 /* Returns "" for an absent field. */
 const char *s3_field(struct s3_response *response, enum s3_field field);
 bool s3_field_is(struct s3_response *response, enum s3_field field, const char *value);
+/* Decodes a key of a listing. Returns false if it is malformed. */
+bool s3_response_key(struct s3_response *response, const char *key, char out[BUCKET_KEY_BYTES]);
 /* Reads the entry at *at, which must be below entries.len. Returns false if it is malformed. */
 bool s3_response_entry(struct s3_response *response, size_t *at, struct s3_entry *entry);
 /* Finds out which bytes of an object a response of 200, 206 or 416 holds. */

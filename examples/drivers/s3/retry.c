@@ -38,6 +38,9 @@ meshsync_status s3_attempt(struct s3_client *client, const struct s3_call *call)
         status = s3_exchange(client, call);
         status = status == MESHSYNC_OK ? s3_verdict(client, call) : status;
     }
+    const long http = client->response.status;
+    client->reply.outage =
+        http < 200 || (http >= 502 && http <= 504) || s3_is_error(client, 404, "NoSuchBucket");
     /* A long transfer outlasts its credentials, and their file may be renewed a little late. */
     if (status == MESHSYNC_E_REFUSED && client->next == S3_GIVE_UP &&
         client->request.patient != 0 && !s3_field_is(&client->response, S3_CODE, "AccessDenied")) {

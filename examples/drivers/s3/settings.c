@@ -58,12 +58,12 @@ static meshsync_status settings_fill(struct bucket_url *url, struct s3_profile *
         const char *(*problem)(const char *value);
     } settings[] = {
         {"AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or endpoint_url", url->endpoint,
-         settings_endpoint(profile), bucket_endpoint_problem},
+         settings_endpoint(profile), msy_bucket_endpoint_problem},
         {"AWS_REGION, AWS_DEFAULT_REGION or region", url->region,
-         settings_either(region, span_of("us-east-1")), bucket_region_problem},
+         settings_either(region, span_of("us-east-1")), msy_bucket_region_problem},
         {"addressing_style", url->addressing,
          settings_either(s3_profile_get(profile, "s3.addressing_style"), span_of("auto")),
-         bucket_addressing_problem}};
+         msy_bucket_addressing_problem}};
     for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
         const struct span fallback = settings[i].fallback;
         char *value = settings[i].value;

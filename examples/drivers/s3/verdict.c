@@ -24,6 +24,8 @@ static const struct verdict {
     {",ExpiredToken,TokenRefreshRequired,InvalidToken,InvalidTokenId,InvalidAccessKeyId,"
      "SignatureDoesNotMatch,InvalidSecurity,",
      401, MESHSYNC_E_REFUSED, S3_GIVE_UP, NULL},
+    {",InvalidObjectState,", 0, MESHSYNC_E_STATE, S3_GIVE_UP,
+     "the object is archived, so restore it to a storage class with direct reads"},
     {",RequestTimeTooSkewed,", 0, MESHSYNC_E_REFUSED, S3_GIVE_UP, "set this machine's clock"},
     {",AuthorizationHeaderMalformed,PermanentRedirect,IllegalLocationConstraintException,", 301,
      MESHSYNC_E_IO, S3_GIVE_UP, "set the bucket's own region and endpoint"},
@@ -105,7 +107,7 @@ static void verdict_adapt(struct s3_client *client, meshsync_status status)
     uint64_t server_ms = 0;
     region = region[0] != '\0' ? region : s3_field(response, S3_REGION);
     if (response->status >= 301 && response->status <= 400 && strcmp(region, own_region) != 0 &&
-        bucket_region_problem(region) == NULL && verdict_fix(client, S3_FIX_REGION)) {
+        msy_bucket_region_problem(region) == NULL && verdict_fix(client, S3_FIX_REGION)) {
         memcpy(own_region, region, strlen(region) + 1);
         return;
     }

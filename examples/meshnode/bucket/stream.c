@@ -50,7 +50,7 @@ static meshsync_status stream_start(const char *text, enum bucket_operation oper
     struct bucket_url url;
     uint64_t mark[2];
     *out = NULL;
-    meshsync_status status = bucket_url_parse(text, &url, error);
+    meshsync_status status = msy_bucket_url_parse(text, &url, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -65,14 +65,14 @@ static meshsync_status stream_start(const char *text, enum bucket_operation oper
     }
     for (size_t i = 0; i < STREAM_WORKERS; i++) {
         struct bucket_request *request = &stream->workers[i].request;
-        worker_init(&stream->workers[i], &url);
+        msy_bucket_worker_init(&stream->workers[i], &url);
         memcpy(request->key, url.path, sizeof request->key);
         (void)snprintf(request->mark, sizeof request->mark, "%016jx%016jx", (uintmax_t)mark[0],
                        (uintmax_t)mark[1]);
         request->operation = operation;
         request->len = len;
     }
-    status = worker_finish(&stream->workers[0], -1, error);
+    status = msy_bucket_worker_finish(&stream->workers[0], -1, error);
     if (status != MESHSYNC_OK) {
         (void)bucket_stream_close(stream, NULL);
         return status;
@@ -94,18 +94,18 @@ meshsync_status bucket_stream_close(struct bucket_stream *stream, meshsync_error
     meshsync_status status = MESHSYNC_OK;
     struct worker *first = &stream->workers[0];
     for (size_t i = 1; i < STREAM_WORKERS; i++) {
-        worker_fini(&stream->workers[i]);
+        msy_bucket_worker_fini(&stream->workers[i]);
     }
     if (stream->uploading) {
         if (first->pending) {
-            (void)worker_stop(first);
+            (void)msy_bucket_worker_stop(first);
         }
         first->request.operation = BUCKET_ABORT;
         first->request.patient = 0;
         first->request.len = 0;
-        status = worker_finish(first, -1, error);
+        status = msy_bucket_worker_finish(first, -1, error);
     }
-    worker_fini(first);
+    msy_bucket_worker_fini(first);
     free(stream->etags);
     free(stream);
     return status;
@@ -129,7 +129,7 @@ static meshsync_status stream_confirm(struct bucket_stream *stream, uint64_t cou
 {
     for (; stream->confirmed < count; stream->confirmed++) {
         struct worker *worker = stream_worker(stream, stream->confirmed);
-        const meshsync_status status = worker_finish(worker, -1, error);
+        const meshsync_status status = msy_bucket_worker_finish(worker, -1, error);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -154,9 +154,10 @@ static meshsync_status stream_begin_part(struct bucket_stream *stream, meshsync_
     }
     const uint64_t needed = stream->part < STREAM_WORKERS ? 0 : stream->part - STREAM_WORKERS + 1;
     const meshsync_status status = stream_confirm(stream, needed, error);
-    return status != MESHSYNC_OK ? status
-                                 : worker_reserve(stream_worker(stream, stream->part),
-                                                  bucket_part_bytes(stream->part), error);
+    return status != MESHSYNC_OK
+               ? status
+               : msy_bucket_worker_reserve(stream_worker(stream, stream->part),
+                                           bucket_part_bytes(stream->part), error);
 }
 
 static void stream_send_part(struct bucket_stream *stream)
@@ -166,7 +167,7 @@ static void stream_send_part(struct bucket_stream *stream)
     worker->request.offset = ++stream->part;
     worker->request.len = stream->at;
     stream->at = 0;
-    worker_submit(worker);
+    msy_bucket_worker_submit(worker);
 }
 
 meshsync_status bucket_stream_write(struct bucket_stream *stream, const void *bytes, size_t len,
@@ -199,7 +200,7 @@ meshsync_status bucket_stream_complete(struct bucket_stream *stream, meshsync_er
     }
     meshsync_status status = stream_confirm(stream, stream->part, error);
     if (status == MESHSYNC_OK) {
-        status = worker_reserve(first, stream->etags_len, error);
+        status = msy_bucket_worker_reserve(first, stream->etags_len, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -207,7 +208,7 @@ meshsync_status bucket_stream_complete(struct bucket_stream *stream, meshsync_er
     memcpy(first->memory, stream->etags, stream->etags_len);
     first->request.operation = BUCKET_COMPLETE;
     first->request.len = stream->etags_len;
-    status = worker_finish(first, -1, error);
+    status = msy_bucket_worker_finish(first, -1, error);
     stream->uploading = status != MESHSYNC_OK;
     return status;
 }
@@ -219,7 +220,7 @@ static void stream_prefetch(struct bucket_stream *stream, uint64_t part)
     struct worker *worker = stream_worker(stream, part);
     worker->request.offset = part * STREAM_PART_BYTES;
     if (worker->request.offset < stream->object_bytes) {
-        worker_submit(worker);
+        msy_bucket_worker_submit(worker);
     }
 }
 
@@ -242,7 +243,7 @@ static meshsync_status stream_next_part(struct bucket_stream *stream, meshsync_e
     struct worker *worker = stream_worker(stream, ++stream->part);
     stream->at = 0;
     const uint64_t left = stream->object_bytes - worker->request.offset;
-    const meshsync_status status = worker_finish(worker, -1, error);
+    const meshsync_status status = msy_bucket_worker_finish(worker, -1, error);
     if (status == MESHSYNC_OK &&
         worker->reply.len != (left < STREAM_PART_BYTES ? left : STREAM_PART_BYTES)) {
         return msy_fail(error, MESHSYNC_E_CONFLICT,

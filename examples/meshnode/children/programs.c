@@ -1,35 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the programs that meshnode starts, and prepares their environment. */
+/* Prepares the environment of the programs that meshnode starts. */
 #include "children/programs.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-
-static bool program_is_in(const char *dir, size_t len, const char *name, char path[PATH_MAX])
-{
-    return dir[0] == '/' &&
-           snprintf(path, PATH_MAX, "%.*s/meshnode-%s", (int)len, dir, name) < PATH_MAX &&
-           access(path, X_OK) == 0;
-}
-
-bool program_locate(const char *name, char path[PATH_MAX])
-{
-    char self[PATH_MAX] = "";
-    if (name[0] == '/') {
-        return snprintf(path, PATH_MAX, "%s", name) < PATH_MAX;
-    }
-    const char *slash =
-        readlink("/proc/self/exe", self, sizeof self - 1) > 0 ? strrchr(self, '/') : NULL;
-    bool found = slash != NULL && program_is_in(self, (size_t)(slash - self), name, path);
-    for (const char *at = getenv("PATH"); !found && at != NULL && *at != '\0';) {
-        const size_t len = strcspn(at, ":");
-        found = program_is_in(at, len, name, path);
-        at += len + (at[len] == ':');
-    }
-    return found;
-}
 
 char **program_environment(char *node)
 {

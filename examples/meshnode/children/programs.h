@@ -3,13 +3,10 @@
 #ifndef MESHNODE_CHILDREN_PROGRAMS_H
 #define MESHNODE_CHILDREN_PROGRAMS_H
 
-#include <limits.h>
-#include <stdbool.h>
+#include "bucket/program.h"
 
 #define PROGRAM_NODE "MESHNODE_DIR="
 
-/* Looks for meshnode-NAME beside this program, and then in PATH. An absolute name is the path. */
-bool program_locate(const char *name, char path[PATH_MAX]);
 /* Returns the node's environment without the socket on which it reports to systemd. `node`
  * replaces the entry for the node's directory, unless it is NULL. The caller frees the array. */
 char **program_environment(char *node);

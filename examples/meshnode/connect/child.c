@@ -143,7 +143,7 @@ bool child_start(struct child *child, const struct connector_settings *settings,
 {
     const char *space_id = connector != NULL ? connector->space_id : NULL;
     char path[PATH_MAX];
-    if (!program_locate(settings->driver, path)) {
+    if (!msy_program_locate(settings->driver, path)) {
         (void)daemon_fail(error, MESHSYNC_E_NOT_FOUND,
                           "the driver meshnode-%.64s is neither beside meshnode nor in PATH; "
                           "install it, or give a path such as ./my-driver",

@@ -361,7 +361,7 @@ static int run_with_guest(struct cli_context *ctx, meshsync_queue *queue, const 
     code = run_until_signal(ctx, queue, signals);
     ctx->daemon->is_serving = false;
     if (ctx->bucket != NULL) {
-        bucket_cancel(
+        msy_bucket_cancel(
             ctx->bucket); /* The node waits for commands, which may wait for the bucket. */
     }
     /* A second signal terminates the process immediately. */

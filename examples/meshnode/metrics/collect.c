@@ -350,10 +350,10 @@ static void collect_cold_tier(struct scrape *scrape, meshsync_space *space, cons
     exposition_count(page, "cold_failures_total", cold.failures, "operations that failed");
 }
 
-static void collect_bucket(struct exposition *page, struct bucket *bucket)
+static void collect_bucket(struct exposition *page, struct msy_bucket *bucket)
 {
     if (bucket != NULL) {
-        const struct bucket_counters counters = bucket_counters(bucket);
+        const struct bucket_counters counters = msy_bucket_counters(bucket);
         exposition_count(page, "cold_requests_total", counters.requests, "requests to the bucket");
         exposition_count(page, "cold_retries_total", counters.retries, "repeated requests");
         exposition_count(page, "cold_throttled_total", counters.throttled,

@@ -9,48 +9,20 @@
 
 #define TIER_OFF "off"
 
-static meshsync_status tier_put(void *bucket, const char *name, meshsync_bytes bytes,
-                                meshsync_error *error)
-{
-    return bucket_put(bucket, name, bytes.data, bytes.len, error);
-}
-
-static meshsync_status tier_get(void *bucket, const char *name, uint64_t offset, void *buffer,
-                                size_t *len, meshsync_error *error)
-{
-    return bucket_get(bucket, name, offset, buffer, *len, len, error);
-}
-
-static meshsync_status tier_remove(void *bucket, const char *name, meshsync_error *error)
-{
-    return bucket_remove(bucket, name, error);
-}
-
-static meshsync_status tier_list(void *bucket, const char *prefix, meshsync_cold_listed_fn listed,
-                                 void *listing, meshsync_error *error)
-{
-    return bucket_list(bucket, prefix, listed, listing, error);
-}
-
-static void tier_cancel(void *bucket)
-{
-    bucket_cancel(bucket);
-}
-
 int cold_tier_check(struct cli_context *ctx)
 {
     const char *url = cli_text(&ctx->args, CLI_OPT_COLD_TIER);
     meshsync_error error = {.status = MESHSYNC_OK};
-    struct bucket *bucket = NULL;
+    struct msy_bucket *bucket = NULL;
     if (url == NULL || strcmp(url, TIER_OFF) == 0) {
         return CLI_EXIT_DONE;
     }
     /* No message quotes the URL, which may hold a secret by mistake. */
-    if (!bucket_is_url(url) || strlen(url) >= COLD_URL_BYTES || strchr(url, '\n') != NULL) {
+    if (!msy_bucket_is_url(url) || strlen(url) >= COLD_URL_BYTES || strchr(url, '\n') != NULL) {
         return cli_usage(ctx, "--cold-tier takes s3://BUCKET/PREFIX, or " TIER_OFF);
     }
-    const meshsync_status status = bucket_open(url, &bucket, &error);
-    bucket_close(bucket);
+    const meshsync_status status = msy_bucket_open(NULL, url, &bucket, &error);
+    msy_bucket_close(bucket);
     return status == MESHSYNC_OK          ? CLI_EXIT_DONE
            : status == MESHSYNC_E_INVALID ? cli_usage(ctx, "--cold-tier: %s", error.message)
                                           : cli_error(ctx, status, &error);
@@ -115,16 +87,10 @@ int cold_tier_attach(struct cli_context *ctx)
     char url[COLD_URL_BYTES];
     meshsync_status status = cold_location_read(ctx->dir, url, &error);
     if (status == MESHSYNC_OK && url[0] != '\0') {
-        status = bucket_open(url, &ctx->bucket, &error);
+        status = msy_bucket_open(NULL, url, &ctx->bucket, &error);
     }
     if (ctx->bucket != NULL) {
-        const meshsync_cold_tier tier = {.size = sizeof tier,
-                                         .user = ctx->bucket,
-                                         .put = tier_put,
-                                         .get = tier_get,
-                                         .remove = tier_remove,
-                                         .list = tier_list,
-                                         .cancel = tier_cancel};
+        const meshsync_cold_tier tier = msy_bucket_backend(ctx->bucket);
         status = meshsync_cold_attach(ctx->node, &tier, &error);
         /* A repair loses the store's copy of the URL. It is only a hint, so a full disk must not
          * stop the command. */

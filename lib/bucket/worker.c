@@ -7,27 +7,30 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
-#include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/close_on_fork.h"
 #include "base/error.h"
-#include "children/programs.h"
+#include "bucket/program.h"
 
 enum {
     WORKER_STARTS_MAX = 3, /* Processes that may end during one request. */
     WORKER_SILENCE_MS_MAX = 24 * BUCKET_HEARTBEAT_MS /* Longer than a name lookup can block. */
 };
 
-void worker_init(struct worker *worker, const struct bucket_url *url)
+void msy_bucket_worker_init(struct worker *worker, const struct bucket_url *url)
 {
-    *worker = (struct worker){
-        .socket = -1, .memory_fd = -1, .request = {.protocol = BUCKET_PROTOCOL, .url = *url}};
+    memset(worker, 0, sizeof *worker);
+    worker->socket = worker->memory_fd = -1;
+    worker->request.protocol = BUCKET_PROTOCOL;
+    worker->request.url = *url;
 }
 
-int worker_stop(struct worker *worker)
+int msy_bucket_worker_stop(struct worker *worker)
 {
     int status = 0;
     if (worker->pid != 0) {
@@ -37,7 +40,7 @@ int worker_stop(struct worker *worker)
             while (waitpid(worker->pid, &status, 0) < 0 && errno == EINTR) {
             }
         }
-        (void)close(worker->socket);
+        msy_inherit_close(worker->socket);
     }
     worker->pid = 0;
     worker->socket = -1;
@@ -45,9 +48,9 @@ int worker_stop(struct worker *worker)
     return status;
 }
 
-void worker_fini(struct worker *worker)
+void msy_bucket_worker_fini(struct worker *worker)
 {
-    (void)worker_stop(worker);
+    (void)msy_bucket_worker_stop(worker);
     if (worker->memory != NULL) {
         (void)munmap(worker->memory, worker->memory_bytes);
     }
@@ -56,7 +59,8 @@ void worker_fini(struct worker *worker)
     }
 }
 
-meshsync_status worker_reserve(struct worker *worker, uint64_t bytes, meshsync_error *error)
+meshsync_status msy_bucket_worker_reserve(struct worker *worker, uint64_t bytes,
+                                          meshsync_error *error)
 {
     if (worker->memory != NULL && bytes <= worker->memory_bytes) {
         return MESHSYNC_OK;
@@ -68,6 +72,10 @@ meshsync_status worker_reserve(struct worker *worker, uint64_t bytes, meshsync_e
     const size_t size = ((size_t)bytes / BUCKET_PAGE_BYTES + 1) * BUCKET_PAGE_BYTES;
     if (worker->memory_fd < 0) {
         worker->memory_fd = memfd_create("meshnode-s3", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+        if (worker->memory_fd == STDIN_FILENO) { /* The child's socket would replace it. */
+            worker->memory_fd = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+            (void)close(STDIN_FILENO);
+        }
     }
     const int fd = worker->memory_fd;
     void *memory =
@@ -87,36 +95,47 @@ meshsync_status worker_reserve(struct worker *worker, uint64_t bytes, meshsync_e
     return MESHSYNC_OK;
 }
 
+static uint64_t worker_environment(void)
+{
+    uint64_t hash = 0;
+    for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
+        for (const char *at = *entry; *at != '\0'; at++) {
+            hash = (hash ^ (uint8_t)*at) * 0x100000001b3; /* FNV-1a. */
+        }
+    }
+    return hash;
+}
+
 /* Returns 0 or an errno. The child watches its socket, because PR_SET_PDEATHSIG would end it with
  * the thread that happened to start it. */
 static int worker_spawn(struct worker *worker, char *path, int child_socket)
 {
     posix_spawn_file_actions_t actions;
-    char **environment = program_environment(NULL);
-    int number = environment != NULL ? posix_spawn_file_actions_init(&actions) : ENOMEM;
+    worker->environment = worker_environment();
+    int number = posix_spawn_file_actions_init(&actions);
     if (number == 0) {
         number = posix_spawn_file_actions_adddup2(&actions, child_socket, STDIN_FILENO);
         if (number == 0) {
             number = posix_spawn_file_actions_adddup2(&actions, worker->memory_fd, STDOUT_FILENO);
         }
         if (number == 0) {
-            number = posix_spawn(&worker->pid, path, &actions, NULL, (char *[]){path, NULL},
-                                 environment);
+            number =
+                posix_spawn(&worker->pid, path, &actions, NULL, (char *[]){path, NULL}, environ);
         }
         (void)posix_spawn_file_actions_destroy(&actions);
     }
-    free(environment);
     return number;
 }
 
 static meshsync_status worker_start(struct worker *worker, meshsync_error *error)
 {
-    char path[PATH_MAX];
+    char *path = worker->scratch.path;
     int pair[2];
-    if (!program_locate("s3", path)) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE,
-                        "s3:// URLs need the program meshnode-s3, which is neither beside meshnode "
-                        "nor in PATH; install it");
+    if (!msy_program_locate("s3", path)) {
+        return msy_fail(
+            error, MESHSYNC_E_RESOURCE,
+            "s3:// URLs need the program meshnode-s3, which is neither beside this program "
+            "nor in PATH; install it");
     }
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) {
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, errno, "cannot run %.140s", path);
@@ -129,12 +148,13 @@ static meshsync_status worker_start(struct worker *worker, meshsync_error *error
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, number, "cannot run %.140s", path);
     }
     worker->socket = pair[0];
+    msy_inherit_register(pair[0]);
     return MESHSYNC_OK;
 }
 
 static meshsync_status worker_send(struct worker *worker, meshsync_error *error)
 {
-    meshsync_status status = worker_reserve(worker, worker->request.len, error);
+    meshsync_status status = msy_bucket_worker_reserve(worker, worker->request.len, error);
     if (status == MESHSYNC_OK && worker->pid == 0) {
         status = worker_start(worker, error);
     }
@@ -150,7 +170,7 @@ static meshsync_status worker_send(struct worker *worker, meshsync_error *error)
     return MESHSYNC_OK;
 }
 
-void worker_submit(struct worker *worker)
+void msy_bucket_worker_submit(struct worker *worker)
 {
     (void)worker_send(worker, NULL);
 }
@@ -159,7 +179,7 @@ void worker_submit(struct worker *worker)
 static meshsync_status worker_receive(struct worker *worker, int cancel_fd, meshsync_error *error)
 {
     for (;;) {
-        char message[sizeof worker->reply + 1];
+        char *message = worker->scratch.message;
         struct pollfd fds[] = {{worker->socket, POLLIN, 0}, {cancel_fd, POLLIN, 0}};
         const int ready = poll(fds, 2, WORKER_SILENCE_MS_MAX);
         if (ready == 0) {
@@ -169,21 +189,24 @@ static meshsync_status worker_receive(struct worker *worker, int cancel_fd, mesh
         if (fds[1].revents != 0) {
             return msy_fail(error, MESHSYNC_E_CANCELLED, "the bucket is being closed");
         }
-        const ssize_t len = ready > 0 ? recv(worker->socket, message, sizeof message, 0) : -1;
+        const ssize_t len =
+            ready > 0 ? recv(worker->socket, message, sizeof worker->scratch.message, 0) : -1;
         if (len == 0 || (len < 0 && errno != EINTR)) {
             return MESHSYNC_E_END;
         }
         if (len > 1) {
-            return bucket_reply_read(message, (size_t)len, &worker->request, &worker->reply)
+            return msy_bucket_reply_read(message, (size_t)len, &worker->request, &worker->reply)
                        ? MESHSYNC_OK
-                       : msy_fail(error, MESHSYNC_E_IO,
-                                  "meshnode-s3 belongs to another release than meshnode; install "
-                                  "matching ones");
+                       : msy_fail(
+                             error, MESHSYNC_E_IO,
+                             "meshnode-s3 belongs to another release than this program; install "
+                             "matching ones");
         }
     }
 }
 
-meshsync_status worker_finish(struct worker *worker, int cancel_fd, meshsync_error *error)
+meshsync_status msy_bucket_worker_finish(struct worker *worker, int cancel_fd,
+                                         meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_END;
     uint32_t starts = 0;
@@ -193,9 +216,15 @@ meshsync_status worker_finish(struct worker *worker, int cancel_fd, meshsync_err
         if (status == MESHSYNC_OK) {
             status = worker_receive(worker, cancel_fd, error);
         }
+        /* The application may have corrected or renewed its credentials meanwhile. */
+        if (status == MESHSYNC_OK && worker->reply.error.status != MESHSYNC_OK && starts == 0 &&
+            worker->reply.error.status != MESHSYNC_E_NOT_FOUND &&
+            worker->environment != worker_environment()) {
+            status = MESHSYNC_E_END;
+        }
         if (status != MESHSYNC_OK) {
-            end = worker_stop(worker);
-            worker->reply = (struct bucket_reply){.len = 0};
+            end = msy_bucket_worker_stop(worker);
+            memset(&worker->reply, 0, sizeof worker->reply);
         }
     }
     worker->pending = false;

@@ -23,7 +23,7 @@ static int url_hex(char digit)
     return found != NULL ? (int)(found - digits) % 16 : -1;
 }
 
-bool bucket_unescape(const char *text, size_t len, char *out, size_t capacity)
+bool msy_bucket_unescape(const char *text, size_t len, char *out, size_t capacity)
 {
     size_t used = 0;
     for (size_t at = 0; at < len; at++) {
@@ -44,7 +44,7 @@ bool bucket_unescape(const char *text, size_t len, char *out, size_t capacity)
     return true;
 }
 
-const char *bucket_endpoint_problem(const char *endpoint)
+const char *msy_bucket_endpoint_problem(const char *endpoint)
 {
     const char *host = strncmp(endpoint, "https://", 8) == 0  ? endpoint + 8
                        : strncmp(endpoint, "http://", 7) == 0 ? endpoint + 7
@@ -59,14 +59,14 @@ const char *bucket_endpoint_problem(const char *endpoint)
                : "must have the form https://HOST[:PORT] or http://HOST[:PORT]";
 }
 
-const char *bucket_region_problem(const char *region)
+const char *msy_bucket_region_problem(const char *region)
 {
     return url_consists_of(region, URL_WORD) && strlen(region) < 64 /* It is a DNS label. */
                ? NULL
                : "must be a name such as eu-west-1";
 }
 
-const char *bucket_addressing_problem(const char *addressing)
+const char *msy_bucket_addressing_problem(const char *addressing)
 {
     return strcmp(addressing, "path") == 0 || strcmp(addressing, "virtual") == 0 ||
                    strcmp(addressing, "auto") == 0
@@ -97,10 +97,10 @@ static meshsync_status url_parse_query(const char *query, struct bucket_url *url
         const char *name;
         char *value;
         const char *(*problem)(const char *value);
-    } settings[] = {{"endpoint", url->endpoint, bucket_endpoint_problem},
-                    {"region", url->region, bucket_region_problem},
+    } settings[] = {{"endpoint", url->endpoint, msy_bucket_endpoint_problem},
+                    {"region", url->region, msy_bucket_region_problem},
                     {"profile", url->profile, url_profile_problem},
-                    {"addressing", url->addressing, bucket_addressing_problem},
+                    {"addressing", url->addressing, msy_bucket_addressing_problem},
                     {"timeout", timeout, NULL}};
     const size_t count = sizeof settings / sizeof settings[0];
     for (const char *at = query; *at != '\0';) {
@@ -117,12 +117,13 @@ static meshsync_status url_parse_query(const char *query, struct bucket_url *url
                             "timeout=; put credentials in variables or in a profile");
         }
         char *value = settings[i].value;
-        const char *problem =
-            value[0] != '\0' ? "must be given only once"
-            : !bucket_unescape(at + name_len + 2, len - name_len - 1, value, BUCKET_SETTING_BYTES)
-                ? "must have at most 255 bytes, with %25 for each %"
-            : settings[i].problem != NULL ? settings[i].problem(value)
-                                          : url_timeout_problem(value, &url->timeout_ms);
+        const char *problem = value[0] != '\0' ? "must be given only once"
+                              : !msy_bucket_unescape(at + name_len + 2, len - name_len - 1, value,
+                                                     BUCKET_SETTING_BYTES)
+                                  ? "must have at most 255 bytes, with %25 for each %"
+                              : settings[i].problem != NULL
+                                  ? settings[i].problem(value)
+                                  : url_timeout_problem(value, &url->timeout_ms);
         if (problem != NULL) {
             return msy_fail(error, MESHSYNC_E_INVALID, "%s= in the s3:// URL %s", settings[i].name,
                             problem);
@@ -132,7 +133,8 @@ static meshsync_status url_parse_query(const char *query, struct bucket_url *url
     return MESHSYNC_OK;
 }
 
-meshsync_status bucket_url_parse(const char *text, struct bucket_url *url, meshsync_error *error)
+meshsync_status msy_bucket_url_parse(const char *text, struct bucket_url *url,
+                                     meshsync_error *error)
 {
     *url = (struct bucket_url){.timeout_ms = 0};
     if (strncmp(text, BUCKET_SCHEME, strlen(BUCKET_SCHEME)) != 0) {
@@ -153,7 +155,7 @@ meshsync_status bucket_url_parse(const char *text, struct bucket_url *url, meshs
     memcpy(url->bucket, bucket, bucket_len);
     const char *path = bucket + bucket_len + (bucket[bucket_len] == '/');
     const size_t path_len = strcspn(path, "?");
-    if (!bucket_unescape(path, path_len, url->path, sizeof url->path)) {
+    if (!msy_bucket_unescape(path, path_len, url->path, sizeof url->path)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "the path of an s3:// URL must have at most 1,024 bytes, with %%25 for "
                         "each %%");

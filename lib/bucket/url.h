@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses s3://BUCKET/PATH?SETTING=VALUE&..., for both meshnode and meshnode-s3. */
-#ifndef MESHNODE_BUCKET_URL_H
-#define MESHNODE_BUCKET_URL_H
+/* Parses s3://BUCKET/PATH?SETTING=VALUE&..., for both the library and meshnode-s3. */
+#ifndef MSY_BUCKET_URL_H
+#define MSY_BUCKET_URL_H
 
 #include <meshsync/status.h>
 #include <stdbool.h>
@@ -27,15 +27,16 @@ struct bucket_url {
 };
 
 /* No message quotes the text, which may hold a secret by mistake. */
-meshsync_status bucket_url_parse(const char *text, struct bucket_url *url, meshsync_error *error);
+meshsync_status msy_bucket_url_parse(const char *text, struct bucket_url *url,
+                                     meshsync_error *error);
 
 /* Each returns NULL for a valid value, and otherwise a phrase that starts with "must". */
-const char *bucket_endpoint_problem(const char *endpoint);
-const char *bucket_region_problem(const char *region);
-const char *bucket_addressing_problem(const char *addressing);
+const char *msy_bucket_endpoint_problem(const char *endpoint);
+const char *msy_bucket_region_problem(const char *region);
+const char *msy_bucket_addressing_problem(const char *addressing);
 
 /* Decodes %XX into `out`, and terminates it. Fails for a malformed escape, a zero byte, or a result
  * that does not fit. */
-bool bucket_unescape(const char *text, size_t len, char *out, size_t capacity);
+bool msy_bucket_unescape(const char *text, size_t len, char *out, size_t capacity);
 
 #endif

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Validates the messages between meshnode and meshnode-s3. */
+/* Validates the messages between the library and meshnode-s3. */
 #include "bucket/protocol.h"
 
 #include <string.h>
 
 #define TERMINATED(array) (memchr(array, '\0', sizeof(array)) != NULL)
 
-bool bucket_request_read(const void *message, size_t len, struct bucket_request *request)
+bool msy_bucket_request_read(const void *message, size_t len, struct bucket_request *request)
 {
     if (len != sizeof *request) {
         return false;
@@ -20,8 +20,8 @@ bool bucket_request_read(const void *message, size_t len, struct bucket_request 
            TERMINATED(request->key) && TERMINATED(request->token) && TERMINATED(request->mark);
 }
 
-bool bucket_reply_read(const void *message, size_t len, const struct bucket_request *request,
-                       struct bucket_reply *reply)
+bool msy_bucket_reply_read(const void *message, size_t len, const struct bucket_request *request,
+                           struct bucket_reply *reply)
 {
     if (len != sizeof *reply) {
         return false;
@@ -32,7 +32,7 @@ bool bucket_reply_read(const void *message, size_t len, const struct bucket_requ
            TERMINATED(reply->token);
 }
 
-const char *bucket_entry_read(const char *page, size_t len, size_t *at, uint64_t *size)
+const char *msy_bucket_entry_read(const char *page, size_t len, size_t *at, uint64_t *size)
 {
     if (len - *at <= sizeof *size) {
         return NULL;

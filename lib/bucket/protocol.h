@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The protocol between meshnode and meshnode-s3. The child's standard input is a SOCK_SEQPACKET
- * socket, and its standard output is shared memory, which carries the bytes of objects. meshnode
+ * The protocol between the library and meshnode-s3. The child's standard input is a SOCK_SEQPACKET
+ * socket, and its standard output is shared memory, which carries the bytes of objects. The parent
  * sends a request and waits for its reply. Meanwhile the child sends heartbeats of one byte. It
  * exits when the socket closes. Every request is complete, so a new child can repeat it.
  */
-#ifndef MESHNODE_BUCKET_PROTOCOL_H
-#define MESHNODE_BUCKET_PROTOCOL_H
+#ifndef MSY_BUCKET_PROTOCOL_H
+#define MSY_BUCKET_PROTOCOL_H
 
 #include "bucket/url.h"
 
 enum {
-    BUCKET_PROTOCOL = 1,       /* The two programs may come from different packages. */
+    BUCKET_PROTOCOL = 2,       /* The two programs may come from different packages. */
     BUCKET_TOKEN_BYTES = 4096, /* A continuation token may hold an encrypted key. */
     BUCKET_MARK_BYTES = 33,
     BUCKET_PARTS_MAX = 10000,            /* S3's limit. */
@@ -29,6 +29,7 @@ enum bucket_operation {
     BUCKET_PART,  /* `token` is that id, and `offset` the part's number. The reply has its ETag. */
     BUCKET_COMPLETE, /* The memory holds the ETag of each part, with its terminator. */
     BUCKET_ABORT,
+    BUCKET_LIST_DELETED, /* Like BUCKET_LIST, for keys that have versions but no current one. */
     BUCKET_OPERATIONS
 };
 
@@ -46,6 +47,7 @@ struct bucket_request {
 struct bucket_reply {
     uint32_t protocol;
     uint32_t requests, retries, throttled;
+    uint32_t outage; /* 1 if a failure with E_IO would have met any other request too. */
     uint64_t len;
     uint64_t object_bytes; /* The size of the whole object, if BUCKET_GET read any of it. */
     meshsync_error error;  /* Its status is the result. */
@@ -53,12 +55,12 @@ struct bucket_reply {
 };
 
 /* Both copy a received message, and return false if it is malformed. */
-bool bucket_request_read(const void *message, size_t len, struct bucket_request *request);
-bool bucket_reply_read(const void *message, size_t len, const struct bucket_request *request,
-                       struct bucket_reply *reply);
+bool msy_bucket_request_read(const void *message, size_t len, struct bucket_request *request);
+bool msy_bucket_reply_read(const void *message, size_t len, const struct bucket_request *request,
+                           struct bucket_reply *reply);
 
 /* An entry of a page is the object's size as a native uint64_t, and its terminated key. This
  * returns the key of the entry at *at and advances, or returns NULL if the entry is malformed. */
-const char *bucket_entry_read(const char *page, size_t len, size_t *at, uint64_t *size);
+const char *msy_bucket_entry_read(const char *page, size_t len, size_t *at, uint64_t *size);
 
 #endif

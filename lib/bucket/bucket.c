@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -13,7 +12,8 @@
 #include "base/error.h"
 #include "bucket/worker.h"
 
-struct bucket {
+struct msy_bucket {
+    struct msy_alloc *alloc, own_alloc;
     char prefix[BUCKET_KEY_BYTES + 1]; /* Empty, or ends with a slash. */
     int cancel_fd;                     /* Stays readable once it is cancelled. */
     pthread_mutex_t lock;              /* Guards the next three members and `taken`. */
@@ -24,23 +24,38 @@ struct bucket {
     struct worker workers[BUCKET_CALLS_MAX];
 };
 
-bool bucket_is_url(const char *text)
+bool msy_bucket_is_url(const char *text)
 {
     return strncmp(text, BUCKET_SCHEME, strlen(BUCKET_SCHEME)) == 0;
 }
 
-meshsync_status bucket_open(const char *url, struct bucket **bucket, meshsync_error *error)
+static void bucket_free(struct msy_bucket *bucket)
+{
+    struct msy_alloc own = bucket->own_alloc;
+    msy_free(bucket->alloc != &bucket->own_alloc ? bucket->alloc : &own, bucket, sizeof *bucket);
+}
+
+meshsync_status msy_bucket_open(struct msy_alloc *alloc, const char *url,
+                                struct msy_bucket **bucket, meshsync_error *error)
 {
     struct bucket_url parsed;
     *bucket = NULL;
-    const meshsync_status status = bucket_url_parse(url, &parsed, error);
+    const meshsync_status status = msy_bucket_url_parse(url, &parsed, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    struct bucket *opened = calloc(1, sizeof *opened);
-    if (opened == NULL || (opened->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0) {
+    struct msy_alloc own;
+    msy_alloc_init(&own, NULL, NULL, 0);
+    struct msy_bucket *opened = msy_new(alloc != NULL ? alloc : &own, sizeof *opened);
+    if (opened == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for a bucket");
+    }
+    opened->own_alloc = own;
+    opened->alloc = alloc != NULL ? alloc : &opened->own_alloc;
+    opened->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (opened->cancel_fd < 0) {
         const int number = errno;
-        free(opened);
+        bucket_free(opened);
         return msy_fail_errno(error, MESHSYNC_E_RESOURCE, number, "cannot open the bucket");
     }
     const size_t len = strlen(parsed.path);
@@ -49,13 +64,13 @@ meshsync_status bucket_open(const char *url, struct bucket **bucket, meshsync_er
     opened->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     opened->released = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
     for (size_t i = 0; i < BUCKET_CALLS_MAX; i++) {
-        worker_init(&opened->workers[i], &parsed);
+        msy_bucket_worker_init(&opened->workers[i], &parsed);
     }
     *bucket = opened;
     return MESHSYNC_OK;
 }
 
-void bucket_cancel(struct bucket *bucket)
+void msy_bucket_cancel(struct msy_bucket *bucket)
 {
     (void)pthread_mutex_lock(&bucket->lock);
     bucket->cancelled = true;
@@ -64,21 +79,21 @@ void bucket_cancel(struct bucket *bucket)
     (void)pthread_mutex_unlock(&bucket->lock);
 }
 
-void bucket_close(struct bucket *bucket)
+void msy_bucket_close(struct msy_bucket *bucket)
 {
     if (bucket == NULL) {
         return;
     }
     for (size_t i = 0; i < BUCKET_CALLS_MAX; i++) {
-        worker_fini(&bucket->workers[i]);
+        msy_bucket_worker_fini(&bucket->workers[i]);
     }
     (void)close(bucket->cancel_fd);
     (void)pthread_cond_destroy(&bucket->released);
     (void)pthread_mutex_destroy(&bucket->lock);
-    free(bucket);
+    bucket_free(bucket);
 }
 
-struct bucket_counters bucket_counters(struct bucket *bucket)
+struct bucket_counters msy_bucket_counters(struct msy_bucket *bucket)
 {
     (void)pthread_mutex_lock(&bucket->lock);
     const struct bucket_counters counters = bucket->counters;
@@ -88,7 +103,7 @@ struct bucket_counters bucket_counters(struct bucket *bucket)
 
 /* Takes the first free worker, so that no more processes start than calls overlap. Returns NULL
  * once the bucket is cancelled. */
-static struct worker *bucket_take(struct bucket *bucket)
+static struct worker *bucket_take(struct msy_bucket *bucket)
 {
     struct worker *worker = NULL;
     (void)pthread_mutex_lock(&bucket->lock);
@@ -105,13 +120,13 @@ static struct worker *bucket_take(struct bucket *bucket)
     return worker;
 }
 
-static void bucket_release(struct bucket *bucket, struct worker *worker)
+static void bucket_release(struct msy_bucket *bucket, struct worker *worker)
 {
     (void)pthread_mutex_lock(&bucket->lock);
     bucket->counters.requests += worker->reply.requests;
     bucket->counters.retries += worker->reply.retries;
     bucket->counters.throttled += worker->reply.throttled;
-    worker->reply = (struct bucket_reply){.len = 0};
+    memset(&worker->reply, 0, sizeof worker->reply);
     bucket->taken[worker - bucket->workers] = false;
     (void)pthread_cond_signal(&bucket->released);
     (void)pthread_mutex_unlock(&bucket->lock);
@@ -124,14 +139,14 @@ struct bucket_call {
     const void *input; /* One of these two has `len` bytes, unless `len` is 0. */
     void *output;
     size_t len;  /* Becomes the length of the output. */
-    char *token; /* BUCKET_TOKEN_BYTES that are sent, and replaced by the reply's; or NULL. */
+    char *token; /* A listing's BUCKET_TOKEN_BYTES, which the reply's replace; or NULL. */
 };
 
-static meshsync_status bucket_call_on(struct bucket *bucket, struct worker *worker,
+static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *worker,
                                       struct bucket_call *call, meshsync_error *error)
 {
     struct bucket_request *request = &worker->request;
-    if ((call->name[0] == '\0' && call->operation != BUCKET_LIST) ||
+    if ((call->name[0] == '\0' && call->token == NULL) ||
         snprintf(request->key, sizeof request->key, "%s%s", bucket->prefix, call->name) >=
             (int)sizeof request->key) {
         return msy_fail(error, MESHSYNC_E_INVALID,
@@ -140,7 +155,7 @@ static meshsync_status bucket_call_on(struct bucket *bucket, struct worker *work
     if (call->offset > INT64_MAX / 2) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the offset is beyond any object");
     }
-    meshsync_status status = worker_reserve(worker, call->len, error);
+    meshsync_status status = msy_bucket_worker_reserve(worker, call->len, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -152,7 +167,10 @@ static meshsync_status bucket_call_on(struct bucket *bucket, struct worker *work
     if (call->input != NULL) {
         memcpy(worker->memory, call->input, call->len);
     }
-    status = worker_finish(worker, bucket->cancel_fd, error);
+    status = msy_bucket_worker_finish(worker, bucket->cancel_fd, error);
+    if (status == MESHSYNC_E_IO && worker->reply.outage != 0) {
+        return msy_fail(error, MESHSYNC_E_UNREACHABLE, "%s", worker->reply.error.message);
+    }
     if (status == MESHSYNC_OK && call->output != NULL) {
         call->len = (size_t)worker->reply.len;
         memcpy(call->output, worker->memory, call->len);
@@ -163,7 +181,7 @@ static meshsync_status bucket_call_on(struct bucket *bucket, struct worker *work
     return status;
 }
 
-static meshsync_status bucket_call(struct bucket *bucket, struct bucket_call *call,
+static meshsync_status bucket_call(struct msy_bucket *bucket, struct bucket_call *call,
                                    meshsync_error *error)
 {
     struct worker *worker = bucket_take(bucket);
@@ -175,37 +193,39 @@ static meshsync_status bucket_call(struct bucket *bucket, struct bucket_call *ca
     return status;
 }
 
-meshsync_status bucket_put(struct bucket *bucket, const char *name, const void *bytes, size_t len,
-                           meshsync_error *error)
+static meshsync_status bucket_put(void *bucket, const char *name, meshsync_bytes bytes,
+                                  meshsync_error *error)
 {
-    struct bucket_call call = {.operation = BUCKET_PUT, .name = name, .input = bytes, .len = len};
+    struct bucket_call call = {
+        .operation = BUCKET_PUT, .name = name, .input = bytes.data, .len = bytes.len};
     return bucket_call(bucket, &call, error);
 }
 
-meshsync_status bucket_get(struct bucket *bucket, const char *name, uint64_t offset, void *buffer,
-                           size_t len, size_t *got, meshsync_error *error)
+static meshsync_status bucket_get(void *bucket, const char *name, uint64_t offset, void *buffer,
+                                  size_t *len, meshsync_error *error)
 {
     struct bucket_call call = {
-        .operation = BUCKET_GET, .name = name, .offset = offset, .output = buffer, .len = len};
+        .operation = BUCKET_GET, .name = name, .offset = offset, .output = buffer, .len = *len};
     const meshsync_status status = bucket_call(bucket, &call, error);
-    *got = status == MESHSYNC_OK ? call.len : 0;
+    *len = status == MESHSYNC_OK ? call.len : 0;
     return status;
 }
 
-meshsync_status bucket_remove(struct bucket *bucket, const char *name, meshsync_error *error)
+static meshsync_status bucket_remove(void *bucket, const char *name, meshsync_error *error)
 {
     struct bucket_call call = {.operation = BUCKET_REMOVE, .name = name};
     return bucket_call(bucket, &call, error);
 }
 
-static meshsync_status bucket_visit(const struct bucket *bucket, const struct bucket_call *page,
-                                    bucket_visitor visit, void *user, meshsync_error *error)
+static meshsync_status bucket_visit(const struct msy_bucket *bucket, const struct bucket_call *page,
+                                    meshsync_cold_listed_fn visit, void *user,
+                                    meshsync_error *error)
 {
     const size_t skipped = strlen(bucket->prefix);
     meshsync_status status = MESHSYNC_OK;
     for (size_t at = 0; status == MESHSYNC_OK && at < page->len;) {
         uint64_t size = 0;
-        const char *key = bucket_entry_read(page->output, page->len, &at, &size);
+        const char *key = msy_bucket_entry_read(page->output, page->len, &at, &size);
         if (key == NULL || strncmp(key, bucket->prefix, skipped) != 0 ||
             strncmp(key + skipped, page->name, strlen(page->name)) != 0) {
             return msy_fail(error, MESHSYNC_E_IO,
@@ -218,17 +238,19 @@ static meshsync_status bucket_visit(const struct bucket *bucket, const struct bu
     return status;
 }
 
-meshsync_status bucket_list(struct bucket *bucket, const char *prefix, bucket_visitor visit,
-                            void *user, meshsync_error *error)
+static meshsync_status bucket_pages(struct msy_bucket *bucket, enum bucket_operation operation,
+                                    const char *prefix, meshsync_cold_listed_fn visit, void *user,
+                                    meshsync_error *error)
 {
-    char token[BUCKET_TOKEN_BYTES] = "";
-    struct bucket_call call = {.operation = BUCKET_LIST,
-                               .name = prefix,
-                               .output = malloc(BUCKET_PAGE_BYTES),
-                               .token = token};
-    if (call.output == NULL) {
-        return msy_fail(error, MESHSYNC_E_RESOURCE, "out of memory for a listing");
+    char *token = msy_resize(bucket->alloc, NULL, 0, BUCKET_TOKEN_BYTES + BUCKET_PAGE_BYTES);
+    if (token == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory for a listing");
     }
+    token[0] = '\0';
+    struct bucket_call call = {.operation = operation,
+                               .name = prefix,
+                               .output = token + BUCKET_TOKEN_BYTES,
+                               .token = token};
     meshsync_status status = MESHSYNC_OK;
     do {
         call.len = BUCKET_PAGE_BYTES;
@@ -237,6 +259,37 @@ meshsync_status bucket_list(struct bucket *bucket, const char *prefix, bucket_vi
             status = bucket_visit(bucket, &call, visit, user, error);
         }
     } while (status == MESHSYNC_OK && token[0] != '\0');
-    free(call.output);
+    msy_free(bucket->alloc, token, BUCKET_TOKEN_BYTES + BUCKET_PAGE_BYTES);
     return status;
+}
+
+static meshsync_status bucket_list(void *bucket, const char *prefix, meshsync_cold_listed_fn visit,
+                                   void *user, meshsync_error *error)
+{
+    return bucket_pages(bucket, BUCKET_LIST, prefix, visit, user, error);
+}
+
+meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const char *prefix,
+                                        meshsync_cold_listed_fn visit, void *user,
+                                        meshsync_error *error)
+{
+    return backend->list != bucket_list
+               ? MESHSYNC_OK
+               : bucket_pages(backend->user, BUCKET_LIST_DELETED, prefix, visit, user, error);
+}
+
+static void bucket_cancel_calls(void *bucket)
+{
+    msy_bucket_cancel(bucket);
+}
+
+meshsync_cold_tier msy_bucket_backend(struct msy_bucket *bucket)
+{
+    return (meshsync_cold_tier){.size = sizeof(meshsync_cold_tier),
+                                .user = bucket,
+                                .put = bucket_put,
+                                .get = bucket_get,
+                                .remove = bucket_remove,
+                                .list = bucket_list,
+                                .cancel = bucket_cancel_calls};
 }
