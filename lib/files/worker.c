@@ -2,6 +2,9 @@
 /* Runs the parts of lib/files and the transfer, in steps. The thread only decides when to step. */
 #include "files/worker.h"
 
+#include <stdlib.h>
+#include <unistd.h>
+
 #include "base/dynamic_array.h"
 #include "files/cold_link.h"
 #include "files/cold_space.h"
@@ -170,6 +173,16 @@ static void worker_holders(void *user, uint32_t space, const struct msy_transfer
     msy_holders_answered(worker_space(user, space), holders);
 }
 
+static uint32_t worker_load(void *user)
+{
+    const long processors = sysconf(_SC_NPROCESSORS_ONLN);
+    double threads = 0;
+    (void)user;
+    return processors > 0 && getloadavg(&threads, 1) == 1
+               ? 1 + (uint32_t)(threads / (double)processors)
+               : 1;
+}
+
 static bool worker_is_member(void *user, uint32_t space, const uint8_t *device)
 {
     return msy_holders_is_member(worker_space(user, space), device);
@@ -197,6 +210,7 @@ static meshsync_status worker_prepare(struct msy_files *files)
                                      .retry = worker_retry,
                                      .damaged = worker_damaged,
                                      .is_member = worker_is_member,
+                                     .load = worker_load,
                                      .holders = worker_holders};
     uint64_t seed = 0;
     if (files->transfer != NULL) {

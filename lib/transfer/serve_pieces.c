@@ -9,6 +9,7 @@ enum {
         8, /* After this many incompressible small pieces, one in as many is tried. */
     PIECES_FAST_BYTES_PER_S = 150000000, /* On a faster link, compression loses time. */
     PIECES_FAST_SAMPLES = 8,   /* Of the last 16. A burst can pass a slow link at any rate. */
+    PIECES_LOAD_MAX = 8,       /* Below 5 MB/s, compression costs little even on a busy host. */
     PIECES_PROBE_SAMPLES = 16, /* Compression may itself limit the rate, so it pauses this often. */
     PIECES_REPORT_US = 20000,  /* The least time between reports of new spans to a peer. */
     PIECES_JOB_WORK_BYTES = 2048, /* What a lookup counts towards the work of a step. */
@@ -22,6 +23,16 @@ bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root 
            msy_cstore_info(space->store, root, info) == MESHSYNC_OK && info->is_used;
 }
 
+/* A busy host achieves less than its link carries. TCP measures only the first hop of a forwarded
+ * port, so the load must explain the difference. */
+static bool pieces_link_is_fast(const struct xfer_peer *peer)
+{
+    const struct msy_transfer_port *port = &peer->space->transfer->port;
+    return __builtin_popcount(peer->fast_samples) >= PIECES_FAST_SAMPLES &&
+           peer->send_rate.bytes_per_s >
+               PIECES_FAST_BYTES_PER_S / 4 / xfer_min(port->load(port->user), PIECES_LOAD_MAX);
+}
+
 void msy_xfer_on_sent(struct xfer_peer *peer, const struct msy_content_link *sent)
 {
     const uint64_t bytes = sent->count;
@@ -31,12 +42,9 @@ void msy_xfer_on_sent(struct xfer_peer *peer, const struct msy_content_link *sen
     if (msy_xfer_rate_add(&peer->send_rate, bytes, peer->space->transfer->now_us,
                           PIECES_SAMPLE_US)) {
         uint64_t rate = peer->send_rate.bytes_per_s;
-        /* A busy host achieves less than its link carries. The achieved rate still counts, because
-         * TCP measures only the first hop of a forwarded port. */
-        const bool is_link_fast = __builtin_popcount(peer->fast_samples) >= PIECES_FAST_SAMPLES;
-        peer->is_fast = rate > PIECES_FAST_BYTES_PER_S ||
+        peer->is_fast = rate > PIECES_FAST_BYTES_PER_S || pieces_link_is_fast(peer) ||
                         (rate > PIECES_FAST_BYTES_PER_S / 4 &&
-                         (is_link_fast || peer->compressed_samples++ % PIECES_PROBE_SAMPLES == 0));
+                         peer->compressed_samples++ % PIECES_PROBE_SAMPLES == 0);
     }
 }
 

@@ -151,6 +151,8 @@ struct msy_transfer_port {
     /* A hub may name a holder of whose revocation it has not heard. */
     bool (*is_member)(void *user, uint32_t space, const uint8_t *device);
     uint8_t device[32]; /* Of this node. */
+    /* Returns how many threads of the host compete for each processor, at least 1. */
+    uint32_t (*load)(void *user);
 };
 
 struct msy_cstore;

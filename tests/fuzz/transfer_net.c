@@ -139,6 +139,12 @@ static void on_guess(void *user, uint32_t space, const struct msy_content_root *
     (void)user, (void)space, (void)root, (void)guess;
 }
 
+static uint32_t on_load(void *user)
+{
+    (void)user;
+    return 1 + tnet.rivals;
+}
+
 static bool on_is_member(void *user, uint32_t space, const uint8_t *device)
 {
     (void)space;
@@ -150,8 +156,8 @@ static void node_open(struct tnet_node *node, uint64_t bytes_max)
     struct msy_cstore_options options = {
         .alloc = &tnet.alloc, .disk = node->disk, .bytes_max = bytes_max};
     struct msy_transfer_port port = {
-        node,       on_send,    on_policy, NULL,      on_readable,  on_finished,   on_retry,
-        on_damaged, on_holders, on_guess,  on_family, on_is_member, {node->device}};
+        node,       on_send,    on_policy, NULL,      on_readable,  on_finished,    on_retry,
+        on_damaged, on_holders, on_guess,  on_family, on_is_member, {node->device}, on_load};
     msy_alloc_init(&node->alloc, NULL, NULL, 0);
     MUST(msy_cstore_open(&options, &node->store, NULL) == MESHSYNC_OK);
     MUST(msy_transfer_new(&node->alloc, &port, msy_prng_next(&tnet.prng), &node->transfer) ==

@@ -45,6 +45,7 @@ struct tnet {
     struct msy_prng prng;
     struct tnet_node nodes[TNET_NODES_MAX];
     unsigned count;
+    uint32_t rivals; /* Other threads for each processor. */
     uint64_t now_ms, latency_ms;
 };
 extern struct tnet tnet;

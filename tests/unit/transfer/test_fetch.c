@@ -308,7 +308,7 @@ static void a_budget_counts_compressed_bytes(void **state)
     tnet_stop();
 }
 
-static uint64_t bytes_sent_at(uint64_t achieved_mb_per_s, uint64_t link_mb_per_s)
+static uint64_t bytes_sent_at(uint64_t achieved_mb_per_s, uint64_t link_mb_per_s, uint32_t rivals)
 {
     start(2, 16 * MIB);
     for (size_t i = 0; i < 16 * MIB; i += 1024) {
@@ -317,6 +317,7 @@ static uint64_t bytes_sent_at(uint64_t achieved_mb_per_s, uint64_t link_mb_per_s
     const struct msy_content_root root = tnet_add(0, data, 16 * MIB);
     tnet.latency_ms = 1;
     tnet.nodes[0].bytes_per_ms = 1000 * achieved_mb_per_s;
+    tnet.rivals = rivals;
     tnet.nodes[0].link_bytes_per_s = 1000000 * link_mb_per_s;
     tnet_fetch(1, &root, NULL);
     (void)tnet_until(&tnet.nodes[1].completed, 1, 9000);
@@ -329,9 +330,9 @@ static uint64_t bytes_sent_at(uint64_t achieved_mb_per_s, uint64_t link_mb_per_s
 static void a_busy_host_does_not_compress_for_a_fast_link(void **state)
 {
     (void)state;
-    assert_in_range(bytes_sent_at(60, 1000), 12 * MIB, 17 * MIB);
-    assert_in_range(bytes_sent_at(60, 60), 8 * MIB, 10 * MIB);
-    assert_in_range(bytes_sent_at(25, 1000), 8 * MIB, 9 * MIB); /* A forwarded port. */
+    assert_in_range(bytes_sent_at(25, 1000, 3), 12 * MIB, 17 * MIB);
+    assert_in_range(bytes_sent_at(60, 60, 3), 8 * MIB, 10 * MIB);
+    assert_in_range(bytes_sent_at(25, 1000, 0), 8 * MIB, 9 * MIB); /* A forwarded port. */
 }
 
 static void a_metered_source_sends_a_content_over_several_rounds(void **state)
