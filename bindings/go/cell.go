@@ -62,8 +62,7 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 	case isUnset(given):
 		return cell
 	case given.Kind() == reflect.Struct && traitsOf(given.Type()).value != nil &&
-		(column.Kind != raw.KIND_STR || !isText(given.Type()) ||
-			isNullableText(given.Type()) && textOf(c, given) == ""):
+		(column.Kind != raw.KIND_STR || !isText(given.Type())):
 		checkConcealed(c, given)
 		inner := given.FieldByIndex(traitsOf(given.Type()).value)
 		return rawCell(c, inner.Interface(), column, depth+1)

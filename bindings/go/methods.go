@@ -255,11 +255,6 @@ func checkConcealedKey(c *raw.Call, v reflect.Value) {
 	}
 }
 
-// isNullableText selects types like null.String, whose text is empty for both "" and null.
-func isNullableText(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct && isText(t) && unwrapped(t) == reflect.TypeFor[string]()
-}
-
 // ownType is the type to which a type's methods encode its zero value, or else any.
 func ownType(t reflect.Type) reflect.Type {
 	if sample, _ := encodeOwn(reflect.Zero(t)); sample != nil {

@@ -56,10 +56,6 @@ func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind()
 func simplifyValue(c *raw.Call, value any) any {
 	if v := follow(c, value); v.IsValid() {
 		checkConcealed(c, v)
-		// Empty text reads as not Valid, so this takes the form of a sql.NullString.
-		if isNullableText(v.Type()) && !isUnset(v) && textOf(c, v) == "" {
-			return map[string]any{v.Type().FieldByIndex(traitsOf(v.Type()).value).Name: "", "Valid": true}
-		}
 	}
 	return simplify(c, value)
 }

@@ -53,14 +53,8 @@ func usesValuer(t reflect.Type, column raw.Type) bool {
 // scanned is a value that assign passes to a Scan method.
 type scanned struct{ value any }
 
-// content is text that assign does not pass to an UnmarshalText method.
-type content string
-
 // fromColumn reverses the conversion that the library makes when a type is written to a column.
 func fromColumn(c *raw.Call, value any, column raw.Type, t reflect.Type) any {
-	if value == "" && isNullableText(pointee(t)) {
-		return content("") // A column has its own missing value.
-	}
 	t = unwrapped(t)
 	if value == nil || reflect.TypeOf(value) == t {
 		return value

@@ -7,7 +7,6 @@ package meshsync
 import (
 	"database/sql"
 	"database/sql/driver"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -34,19 +33,13 @@ type sealedCard struct{ Number string }
 func (s sealedCard) Value() (driver.Value, error) { return sealed(s.Number).Value() }
 func (s *sealedCard) Scan(v any) error            { return (*sealed)(&s.Number).Scan(v) }
 
-// A blankable has the methods of null.String.
+// A blankable has the text methods of null.String.
 type blankable struct{ sql.NullString }
 
 func (b blankable) MarshalText() ([]byte, error) { return []byte(b.String), nil }
 func (b *blankable) UnmarshalText(text []byte) error {
 	b.String, b.Valid = string(text), len(text) > 0
 	return nil
-}
-
-func (b blankable) MarshalJSON() ([]byte, error) { return json.Marshal(must(b.Value())) }
-func (b *blankable) UnmarshalJSON(text []byte) error {
-	b.Valid = string(text) != "null"
-	return json.Unmarshal(text, &b.String)
 }
 
 // A salted value is encoded with a nonce.
@@ -81,6 +74,7 @@ func TestASkippedValuerChangesNothingSilently(t *testing.T) {
 	refusedEverywhere(t, redacted{"pin"}, "Value method sees")
 	refusedEverywhere(t, valueOnly{"EUR", 5}, "Value method sees")
 	refusedEverywhere(t, sealedCard{"4111"}, "without its Value method")
+	refusedEverywhere(t, blankable{sql.NullString{Valid: true}}, "sql.Null")
 	refusedEverywhere(t, salary(5), "without its Value method")
 	refusedEverywhere(t, printable{salted{"pin"}}, "without its Value method")
 	refusedEverywhere(t, map[sealed]int{"pin": 1}, "keyed hash")
@@ -116,26 +110,10 @@ func TestAKeyThatEncryptsItselfIsNeverPlainText(t *testing.T) {
 	fails(t, table.Delete(key{"4111"}), ErrType, "keyed hash")
 }
 
-func TestEmptyTextIsNotNull(t *testing.T) {
-	type inner struct{ V blankable }
-	type row struct {
-		V    blankable
-		List []blankable
-		JSON inner
-	}
+func TestANullStringOfRelease04StaysNull(t *testing.T) {
 	space := lab(newNode(t))
-	for _, cell := range []any{nil, "", "a"} {
-		var v blankable
-		check(v.Scan(cell))
-		want := row{v, []blankable{v}, inner{v}}
-		check(store(space, "t", "k", want))
-		equal(t, must(reading[string, row](space, "t").Get("k")), want)
-		equal(t, must(reading[string, object](space, "t").Get("k"))["V"], cell)
-		must(put(space, "k", want))
-		equal(t, must(As[row](get(space, "k"))), want)
-		must(put(space, "k", v))
-		equal(t, must(As[blankable](get(space, "k"))), v)
-	}
+	check(store(space, "t", "k", struct{ V string }{""}))
+	equal(t, must(reading[string, struct{ V blankable }](space, "t").Get("k")).V, blankable{})
 }
 
 func TestARoundedFloatWarnsOnce(t *testing.T) {
