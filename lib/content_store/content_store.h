@@ -289,7 +289,7 @@ struct msy_cstore_source {
     bool is_tentative; /* The caller does not know yet whether it will commit the file. */
     /* With `in_place`: the file must hold this content, and serves only as a base for deltas until
      * msy_cstore_end_loan(). A content that this node must retain is refused. */
-    const struct msy_content_root *lent;
+    const struct msy_content_root *borrowed;
     bool hash_only; /* Computes the root and stores nothing. */
     struct msy_cstore_progress progress;
 };

@@ -394,7 +394,7 @@ meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_c
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if ((record.is.flags & MSY_CS_LENT) != 0) {
+    if ((record.is.flags & MSY_CS_BORROWED) != 0) {
         msy_cs_end_loan(store, &record);
         copies_drop_unneeded_lists(store, &record);
     }

@@ -304,7 +304,7 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
 {
     struct msy_cstore *store = writer->store;
     const bool is_in_place = writer->purpose == INGEST_IN_PLACE;
-    const bool is_lent = is_in_place && writer->expected != NULL;
+    const bool is_borrowed = is_in_place && writer->expected != NULL;
     struct msy_cs_record record;
     struct msy_cs_key key;
     msy_cs_begin_update(store);
@@ -328,18 +328,18 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
         ingest_store_bytes(writer, &record);
     } else if (is_in_place) {
         msy_cs_copy_set(store, &record, writer->path, &added->stamp, MSY_CS_COPY_FRESH);
-        record.is.flags |= is_lent ? MSY_CS_LENT : 0u;
+        record.is.flags |= is_borrowed ? MSY_CS_BORROWED : 0u;
     } else if (writer->purpose == INGEST_ADOPT) {
         (void)msy_cs_check(store, MESHSYNC_E_CONFLICT);
     }
-    if (writer->purpose == INGEST_ADD || (is_in_place && !is_lent)) {
+    if (writer->purpose == INGEST_ADD || (is_in_place && !is_borrowed)) {
         ingest_count_add(writer, &record);
     } else if ((record.is.flags & MSY_CS_ERASED) != 0 ||
-               (is_lent &&
+               (is_borrowed &&
                 (!msy_cs_is_cache(&record.is) || record.is.copies + record.is.stale_copies > 1))) {
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
-    record.is.flags |= writer->purpose != INGEST_COPY_IN && !is_lent ? MSY_CSTORE_KEEP : 0;
+    record.is.flags |= writer->purpose != INGEST_COPY_IN && !is_borrowed ? MSY_CSTORE_KEEP : 0;
     record.is.flags |= is_in_place ? 0 : MSY_CSTORE_OWN_COPY;
     msy_cs_refresh(store, &record);
     msy_cs_save(store, &record);
@@ -611,7 +611,7 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
     }
     writer->path = source->in_place;
     writer->is_tentative = source->is_tentative;
-    writer->expected = source->lent;
+    writer->expected = source->borrowed;
     return ingest_end_file(writer, ingest_file(writer, source->fd, &source->progress, added),
                            error);
 }

@@ -252,11 +252,11 @@ bool msy_cs_is_new(const struct msy_cstore *store, const struct msy_cs_record *r
 void msy_cs_end_loan(struct msy_cstore *store, struct msy_cs_record *record)
 {
     struct msy_cs_key copies;
-    if ((record->is.flags & MSY_CS_LENT) != 0) {
+    if ((record->is.flags & MSY_CS_BORROWED) != 0) {
         msy_cs_key_content(&copies, &record->root, MSY_CS_COPY);
         msy_cs_delete_all(store, msy_cs_bytes(&copies));
         record->is.copies = record->is.stale_copies = 0;
-        record->is.flags &= ~(uint64_t)MSY_CS_LENT;
+        record->is.flags &= ~(uint64_t)MSY_CS_BORROWED;
     }
 }
 

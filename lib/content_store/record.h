@@ -23,7 +23,7 @@ enum {
     MSY_CS_JOINED = 1 << 23,
     MSY_CS_OLD = 1 << 24, /* See enum msy_cstore_mark for these two. */
     MSY_CS_SNAPSHOT = 1 << 25,
-    MSY_CS_LENT = 1 << 29,        /* Its one in-place copy is only a base for deltas. */
+    MSY_CS_BORROWED = 1 << 29,    /* Its one in-place copy is only a base for deltas. */
     MSY_CS_GIVEN = 1 << 30,       /* See `was_given` in struct msy_cstore_info. */
     MSY_CS_HAS_EXTENTS = 1 << 14, /* See content_store/cold_index.h. */
     MSY_CS_COLD = 1 << 15,
@@ -76,7 +76,7 @@ static inline bool msy_cs_may_leave(const struct msy_cs_fields *fields)
 {
     return fields->pins == 0 && (fields->flags & MSY_CSTORE_OWN_COPY) == 0;
 }
-/* Forgets a lent file, which a killed process may have left registered. */
+/* Forgets a borrowed file, which a killed process may have left registered. */
 void msy_cs_end_loan(struct msy_cstore *store, struct msy_cs_record *record);
 void msy_cs_dequeue(struct msy_cstore *store, struct msy_cs_record *record);
 /* Queues a content that has lost bytes, if this node is responsible for it. */

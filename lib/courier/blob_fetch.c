@@ -173,8 +173,8 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, struct msy_blob_job 
     (void)msy_leases_hint(own->leases, &hint);
     msy_places_hint(own, &hint);
     if (hint.has_base &&
-        (hint.is_base_lent ? msy_cstore_find_local(own->store, hint.base, &info)
-                           : msy_cstore_find(own->store, hint.base, &info)) == MESHSYNC_OK &&
+        (hint.is_base_borrowed ? msy_cstore_find_local(own->store, hint.base, &info)
+                               : msy_cstore_find(own->store, hint.base, &info)) == MESHSYNC_OK &&
         info.is_complete) {
         *base = info.root;
     } else if (hint.root.levels > 0) {

@@ -95,7 +95,7 @@ meshsync_status msy_bulk_lend(struct msy_files_space *own, const struct msy_file
     const struct msy_cstore_source source = {
         .fd = msy_fs_open_user(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW),
         .in_place = path,
-        .lent = &root,
+        .borrowed = &root,
         .progress = request->progress};
     status = source.fd >= 0 ? msy_cstore_add_file(own->store, &source, &added, NULL)
                             : MESHSYNC_E_NOT_FOUND;

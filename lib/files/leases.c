@@ -263,7 +263,7 @@ bool msy_leases_hint(const struct msy_leases *leases, struct msy_transfer_fetch 
     uint32_t at = 0;
     const struct lease *lease = leases_find(leases, &fetch->root, &at);
     if (lease != NULL && lease->has_base) {
-        fetch->has_base = fetch->is_base_lent = true;
+        fetch->has_base = fetch->is_base_borrowed = true;
         memcpy(fetch->base, lease->base, sizeof fetch->base);
     }
     return lease != NULL;

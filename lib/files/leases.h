@@ -26,7 +26,7 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
                                   uint64_t deadline_ms, struct msy_files_state *state,
                                   meshsync_error *error);
 void msy_leases_end(struct msy_files_space *own, const struct msy_content_root *root);
-/* Returns false if no caller waits for fetch->root. Otherwise sets the base that it has lent. */
+/* Returns false if no caller waits for fetch->root. Otherwise sets the base that it supplied. */
 bool msy_leases_hint(const struct msy_leases *leases, struct msy_transfer_fetch *fetch);
 /* Makes demands for an erased content fail at once, until it is referenced again. */
 void msy_leases_erased(struct msy_files_space *own, const struct msy_content_root *root);

@@ -54,8 +54,8 @@ void msy_xfer_base_open(struct xfer_fetch *fetch)
     struct msy_cstore *store = fetch->space->store;
     struct msy_cstore_info info;
     if (fetch->has_base && fetch->base.size == 0 &&
-        (fetch->is_base_lent ? msy_cstore_find_local(store, fetch->base.id, &info)
-                             : msy_cstore_find(store, fetch->base.id, &info)) == MESHSYNC_OK &&
+        (fetch->is_base_borrowed ? msy_cstore_find_local(store, fetch->base.id, &info)
+                                 : msy_cstore_find(store, fetch->base.id, &info)) == MESHSYNC_OK &&
         info.is_local && msy_cstore_hold(store, &info.root) == MESHSYNC_OK) {
         fetch->base = info.root;
     }

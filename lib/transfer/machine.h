@@ -132,7 +132,7 @@ struct xfer_fetch {
     enum xfer_state state;
     enum msy_transfer_reason reason;
     uint8_t *guess_misses; /* The counter of the series, if the base is a guess. */
-    bool has_base, is_base_lent, has_sender, is_held, is_complete;
+    bool has_base, is_base_borrowed, has_sender, is_held, is_complete;
     bool has_turn, was_helped;
     bool is_successor; /* A member of its family was complete when its turn began. */
     bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */

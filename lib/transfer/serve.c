@@ -81,7 +81,7 @@ static bool serve_forward(struct xfer_job *job, const struct msy_cstore_info *in
     }
     if (get->has_base && fetch->state == XFER_IDLE) {
         fetch->has_base = true;
-        fetch->is_base_lent = false;
+        fetch->is_base_borrowed = false;
         memcpy(fetch->base.id, get->base.id, sizeof fetch->base.id);
     }
     job->fetch = fetch;

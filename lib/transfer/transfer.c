@@ -482,7 +482,7 @@ meshsync_status msy_transfer_fetch(struct msy_transfer *transfer, uint32_t space
     }
     if (fetch->has_base && entry->base.size == 0 && entry->trees == NULL) {
         entry->has_base = true;
-        entry->is_base_lent = fetch->is_base_lent;
+        entry->is_base_borrowed = fetch->is_base_borrowed;
         memcpy(entry->base.id, fetch->base, sizeof entry->base.id);
         if (entry->state == XFER_ACTIVE) {
             msy_xfer_base_open(entry);

@@ -46,7 +46,7 @@ struct msy_transfer_fetch {
     uint64_t first, count; /* The byte range, or 0 and 0 for the whole content. */
     enum msy_transfer_priority priority;
     bool has_base, has_sender;
-    bool is_base_lent; /* The caller has supplied the base, which therefore needs no use. */
+    bool is_base_borrowed; /* The caller has supplied the base, which therefore needs no use. */
     uint8_t base[MSY_CONTENT_ID_BYTES]; /* An earlier version. Ignored if it is not stored here. */
     uint8_t sender[32];                 /* A device that probably has the content. */
 };

@@ -212,7 +212,7 @@ static void a_retained_content_outlives_its_working_file(void **state)
 }
 
 /* A killed fetch leaves its loans behind. */
-static void a_lent_file_does_not_satisfy_a_rule(void **state)
+static void a_borrowed_file_does_not_satisfy_a_rule(void **state)
 {
     struct msy_cstore_added added;
     struct msy_cstore *store = NULL;
@@ -221,8 +221,9 @@ static void a_lent_file_does_not_satisfy_a_rule(void **state)
     (void)offer(1, LARGE);
     site_settle(0, 1);
     const struct msy_content_root root = write_old(1, LARGE);
-    const struct msy_cstore_source source = {
-        .fd = msy_fs_open_user(AT_FDCWD, old_path, O_RDONLY), .in_place = old_path, .lent = &root};
+    const struct msy_cstore_source source = {.fd = msy_fs_open_user(AT_FDCWD, old_path, O_RDONLY),
+                                             .in_place = old_path,
+                                             .borrowed = &root};
     API_OK(msy_check_space(sites[1].space, &space, &error));
     API_OK(msy_files_store(space, false, &store, &error));
     API_OK(msy_cstore_add_file(store, &source, &added, &error));
@@ -268,7 +269,7 @@ int main(int argc, char **argv)
         AS("encrypted", an_old_file_saves_bytes_unless_it_was_edited),
         AS("owner", an_interrupted_fetch_continues),
         AS("client", a_retained_content_outlives_its_working_file),
-        AS("owner", a_lent_file_does_not_satisfy_a_rule),
+        AS("owner", a_borrowed_file_does_not_satisfy_a_rule),
         AS("tight", files_may_exceed_the_cache),
     };
     program = argv[0];
