@@ -8,8 +8,8 @@
  * node visits the storage by itself. The calls of this header visit it in the calling process, with
  * that process's credentials, and need no started node.
  *
- * Of meshsync_content_options, these calls use the flags and the progress callback. The options may
- * be NULL.
+ * Of meshsync_content_options, these calls use the flags, the progress callback and timeout_ms,
+ * which is checked between requests. The options may be NULL.
  */
 #ifndef MESHSYNC_STORAGE_H
 #define MESHSYNC_STORAGE_H
@@ -103,6 +103,8 @@ typedef struct meshsync_storage_info {
     uint32_t unconfirmed;    /**< Number of guests that await meshsync_storage_confirm(). */
     int32_t erasure_pending; /**< 1 if the storage may hold erased data. */
     int32_t status;          /**< The meshsync_status of the last visit. */
+    uint8_t erasure_awaits[MESHSYNC_NODE_ID_BYTES]; /**< A writer that has not acknowledged an
+ erasure, or zeros. */
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];       /**< The URL in tickets. */
     char local_url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /**< The URL that this node uses. */
     char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the last visit failed, or "". */

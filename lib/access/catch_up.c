@@ -4,7 +4,7 @@
 
 #include "access/last_change.h"
 #include "access/membership.h"
-#include "access/relay_record.h"
+#include "access/storage_record.h"
 #include "secure/crypto.h"
 #include "secure/succession.h"
 
@@ -53,10 +53,11 @@ static meshsync_status gap_find_member(const struct msy_gap_space *space,
     return status;
 }
 
-/* Returns OK if the space has a relay, and E_END if not. */
-static meshsync_status gap_find_relay(const struct msy_gap_space *space)
+/* Returns OK if the space has a relay or a storage, and E_END if not. */
+static meshsync_status gap_find_relay(const struct msy_gap_space *space, const char **name)
 {
     struct msy_relay_place place = {.address = ""};
+    struct msy_storage_place storage = {.url = ""};
     struct msy_perms *perms = NULL;
     uint32_t first = 0;
     bool recorded = false;
@@ -65,10 +66,14 @@ static meshsync_status gap_find_relay(const struct msy_gap_space *space)
         status = msy_perms_cache_get(space->perms, space->txn, space->number, &perms);
     }
     if (status == MESHSYNC_OK) {
-        status =
-            msy_relay_place_of(space->perms->alloc, space->txn, first, perms, &place, &recorded);
+        status = msy_relay_place_of(space->txn, first, perms, &place, &recorded);
     }
-    return status == MESHSYNC_OK && place.address[0] == '\0' ? MESHSYNC_E_END : status;
+    status =
+        status == MESHSYNC_OK ? msy_storage_url_of(space->txn, first, perms, &storage) : status;
+    *name = place.address[0] == '\0' && storage.url[0] != '\0' ? "the storage" : "the relay";
+    return status == MESHSYNC_OK && place.address[0] == '\0' && storage.url[0] == '\0'
+               ? MESHSYNC_E_END
+               : status;
 }
 
 /* Replaces a key with the first one of its device. */
@@ -117,7 +122,8 @@ static meshsync_status gap_list_writers(const struct msy_gap_space *space, uint6
 meshsync_status msy_gap_find_unheard(const struct msy_gap_space *space,
                                      const struct msy_history_gap *gap, meshsync_catch_up *state)
 {
-    static const char member[] = "device ", relay[] = "the relay";
+    static const char member[] = "device ";
+    const char *relay = NULL;
     struct msy_buf keys;
     uint8_t device[32] = {0};
     uint8_t first[sizeof device];
@@ -145,8 +151,8 @@ meshsync_status msy_gap_find_unheard(const struct msy_gap_space *space,
         memcpy(state->unheard, member, sizeof member);
         msy_hex_encode(state->unheard + strlen(member), device, MSY_GAP_DEVICE_BYTES);
     } else if ((gap->flags & MSY_GAP_MAILBOX_READ) == 0 &&
-               (status = gap_find_relay(space)) != MESHSYNC_E_END) {
-        memcpy(state->unheard, relay, sizeof relay);
+               (status = gap_find_relay(space, &relay)) != MESHSYNC_E_END) {
+        memcpy(state->unheard, relay, strlen(relay) + 1);
     }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
@@ -166,7 +172,8 @@ static meshsync_status gap_settle(const struct msy_gap_space *space, struct msy_
     status = status == MESHSYNC_OK ? gap_find_member(space, &changes, gap, device) : status;
     msy_last_changes_fini(&changes);
     if (status == MESHSYNC_E_END && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0) {
-        status = gap_find_relay(space);
+        const char *name = NULL;
+        status = gap_find_relay(space, &name);
     }
     gap->route = status == MESHSYNC_E_END ? route : gap->route;
     return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;

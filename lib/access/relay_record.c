@@ -2,6 +2,7 @@
 /* Encodes the control record "relay" and the local rows, and decides which of them applies. */
 #include "access/relay_record.h"
 
+#include "access/permissions_data.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "wire/msgpack_check.h"
@@ -121,11 +122,12 @@ meshsync_status msy_relay_remember(struct msy_alloc *alloc, struct msy_store_txn
     return status;
 }
 
-static meshsync_status relay_leaf(struct msy_store_txn *txn, uint32_t space, struct msy_leaf *leaf)
+static meshsync_status relay_leaf(struct msy_store_txn *txn, uint32_t space, const char *name,
+                                  struct msy_leaf *leaf)
 {
     uint8_t path[16];
     size_t len = 0;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("relay")); /* It fits. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(name)); /* It fits. */
     return msy_control_leaf(txn, space, msy_bytes(path, len), leaf);
 }
 
@@ -149,7 +151,7 @@ bool msy_relay_mentioned(struct msy_alloc *alloc, struct msy_store_txn *txn, uin
     struct msy_relay_place place = {.address = ""};
     struct msy_leaf leaf;
     msy_leaf_init(&leaf, alloc);
-    const meshsync_status status = relay_leaf(txn, msy_space_in(txn, first), &leaf);
+    const meshsync_status status = relay_leaf(txn, msy_space_in(txn, first), "relay", &leaf);
     msy_leaf_fini(&leaf);
     return status != MESHSYNC_E_NOT_FOUND ||
            relay_fall_back(txn, first, MSY_RELAY_ROW_TICKET, &place) != MESHSYNC_OK ||
@@ -173,32 +175,40 @@ static meshsync_status relay_by_administrator(struct msy_store_txn *txn, uint32_
     return status;
 }
 
-/* Chooses the last valid record among concurrent ones. */
-static meshsync_status relay_choose(struct msy_store_txn *txn, uint32_t space,
-                                    struct msy_perms *perms, const struct msy_leaf *leaf,
-                                    struct msy_relay_place *place, bool *recorded)
+meshsync_status msy_route_record(struct msy_store_txn *txn, uint32_t space, struct msy_perms *perms,
+                                 const char *name,
+                                 bool (*accepts)(meshsync_bytes payload, const char *label),
+                                 meshsync_bytes *payload)
 {
     struct msy_sibling_order best = {.hlc = 0};
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
-        const struct msy_leaf_entry *entry = &leaf->entries[i];
+    struct msy_leaf leaf;
+    *payload = msy_bytes(NULL, 0);
+    msy_leaf_init(&leaf, perms->alloc);
+    meshsync_status status = relay_leaf(txn, space, name, &leaf);
+    for (uint32_t i = 0; i < leaf.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &leaf.entries[i];
         struct msy_sibling_order order;
-        struct msy_relay_place found;
-        meshsync_bytes payload;
+        meshsync_bytes found;
         bool valid = false;
-        status = msy_control_payload(txn, entry, &payload);
+        status = msy_control_payload(txn, entry, &found);
         status = status == MESHSYNC_OK ? msy_control_order(txn, entry, &order) : status;
         if (status == MESHSYNC_OK && entry->kind == MSY_CONTROL_KIND_VALUE &&
-            relay_record_read(payload, msy_perms_label(perms), &found)) {
+            accepts(found, msy_perms_label(perms))) {
             status = relay_by_administrator(txn, space, perms, &order, &valid);
         }
         if (valid && msy_sibling_compare(&order, &best) > 0) {
             best = order;
-            *place = found;
-            *recorded = true;
+            *payload = found;
         }
     }
-    return status;
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static bool relay_accepts(meshsync_bytes payload, const char *label)
+{
+    struct msy_relay_place place;
+    return relay_record_read(payload, label, &place);
 }
 
 meshsync_status msy_relay_founder_joins(struct msy_store_txn *txn, uint32_t space,
@@ -213,13 +223,13 @@ meshsync_status msy_relay_founder_joins(struct msy_store_txn *txn, uint32_t spac
     return status;
 }
 
-meshsync_status msy_relay_place_of(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                   uint32_t first, struct msy_perms *perms,
-                                   struct msy_relay_place *place, bool *recorded)
+meshsync_status msy_relay_place_of(struct msy_store_txn *txn, uint32_t first,
+                                   struct msy_perms *perms, struct msy_relay_place *place,
+                                   bool *recorded)
 {
     const uint32_t space = msy_space_in(txn, first);
     struct msy_space_row_descriptor row;
-    struct msy_leaf leaf;
+    meshsync_bytes payload;
     memset(place, 0, sizeof *place);
     *recorded = false;
     meshsync_status status = msy_access_row(txn, space, &row);
@@ -230,17 +240,13 @@ meshsync_status msy_relay_place_of(struct msy_alloc *alloc, struct msy_store_txn
     bool joining = syncs && row.joining;
     status = syncs ? msy_relay_founder_joins(txn, space, perms, &joining) : status;
     msy_wipe(&row, sizeof row);
-    if (status != MESHSYNC_OK || !syncs || joining) {
+    if (status != MESHSYNC_OK || !syncs || joining || perms == NULL) {
         return joining ? relay_fall_back(txn, first, MSY_RELAY_ROW_TICKET, place) : status;
     }
-    msy_leaf_init(&leaf, alloc);
-    status = relay_leaf(txn, space, &leaf);
-    if (status == MESHSYNC_OK) {
-        status = relay_choose(txn, space, perms, &leaf, place, recorded);
-    }
-    msy_leaf_fini(&leaf);
+    status = msy_route_record(txn, space, perms, "relay", relay_accepts, &payload);
+    *recorded = payload.len > 0 && relay_record_read(payload, msy_perms_label(perms), place);
     /* A writer that overwrites the record must not cut the members off from each other. */
-    return (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) && !*recorded
+    return status == MESHSYNC_OK && !*recorded
                ? relay_fall_back(txn, first, MSY_RELAY_ROW_LEDGER, place)
                : status;
 }

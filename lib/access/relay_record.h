@@ -63,8 +63,8 @@ meshsync_status msy_relay_founder_joins(struct msy_store_txn *txn, uint32_t spac
                                         struct msy_perms *perms, bool *joining);
 /* Gets the mailbox that the space uses now. `perms` is NULL for a version 1 space. *recorded is
  * false if only a local row names it. */
-meshsync_status msy_relay_place_of(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                   uint32_t first, struct msy_perms *perms,
-                                   struct msy_relay_place *place, bool *recorded);
+meshsync_status msy_relay_place_of(struct msy_store_txn *txn, uint32_t first,
+                                   struct msy_perms *perms, struct msy_relay_place *place,
+                                   bool *recorded);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "api/check_arguments.h"
 #include "node/courier_hooks.h"
+#include "node/storage_hooks.h"
 
 _Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
                "all levels except the one for non-administrators");
@@ -26,6 +27,15 @@ static meshsync_status decide_leave(meshsync_node *node, meshsync_status status,
     status = msy_check_forward(status, inner, "changing access", error);
     msy_progress_leave(&node->progress);
     return status;
+}
+
+/* A node that syncs through a storage may not run again for a long time. */
+static void decide_publish(meshsync_space *space, meshsync_status status,
+                           enum msy_storage_errand errand)
+{
+    if (status == MESHSYNC_OK) {
+        msy_storage_hooks.errand(space, errand);
+    }
 }
 
 static meshsync_status decide_check_label(const char *label, meshsync_error *error)
@@ -197,6 +207,7 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
     }
     status = msy_decide_grant(space, full.device, (uint32_t)full.rights, (uint32_t)full.level,
                               full.label, msy_check_inner(&inner));
+    decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -218,8 +229,10 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
     }
     if (what == MESHSYNC_REVOKE_DEVICE) { /* The other kinds are for thefts. */
         msy_courier_hooks.fetch(space); /* A revocation excludes the writes that this node lacks. */
+        msy_storage_hooks.errand(space, MSY_STORAGE_BEFORE_REVOKING);
     }
     status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
+    decide_publish(space, status, MSY_STORAGE_AFTER_REVOKING);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -248,7 +261,9 @@ meshsync_status meshsync_access_replace_with(meshsync_space *space, const uint8_
         return status;
     }
     msy_courier_hooks.fetch(space);
+    msy_storage_hooks.errand(space, MSY_STORAGE_BEFORE_REVOKING);
     status = msy_decide_replace(space, old_device, new_device, label, msy_check_inner(&inner));
+    decide_publish(space, status, MSY_STORAGE_AFTER_REVOKING);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -274,6 +289,7 @@ meshsync_status meshsync_access_recover_with(meshsync_space *space, const char *
         return status;
     }
     status = msy_decide_recover(space, key, instead, label, msy_check_inner(&inner));
+    decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -432,5 +448,6 @@ meshsync_status meshsync_invite_withdraw(meshsync_space *space, const uint8_t *i
         return status;
     }
     status = msy_invites_withdraw(space, id, msy_check_inner(&inner));
+    decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
     return decide_leave(space->node, status, &inner, error);
 }

@@ -7,32 +7,32 @@
 #include "secure/envelope.h"
 #include "secure/keyring.h"
 
-static meshsync_status crypt_load_identity(struct msy_bundle_crypt *crypt,
-                                           const meshsync_node *node)
+meshsync_status msy_bundle_load_identity(const meshsync_node *node, const char *user,
+                                         struct msy_keyring **loaded,
+                                         struct msy_identity **identity, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     uint8_t id[MSY_SIGN_PUBLIC_BYTES];
     if (node->keyring == NULL || node->keyring->is_unchecked) {
-        status = msy_keyring_new(&crypt->ring, crypt->error);
-        status = status == MESHSYNC_OK
-                     ? msy_keyed_read(crypt->ring, &node->options, &node->log, crypt->error)
-                     : status;
-        status = status == MESHSYNC_OK
-                     ? msy_keyring_unlock(crypt->ring, NULL, MSY_KEY_WRITE, crypt->error)
-                     : status;
+        status = msy_keyring_new(loaded, error);
+        status = status == MESHSYNC_OK ? msy_keyed_read(*loaded, &node->options, &node->log, error)
+                                       : status;
+        status = status == MESHSYNC_OK ? msy_keyring_unlock(*loaded, NULL, MSY_KEY_WRITE, error)
+                                       : status;
     }
-    const struct msy_keyring *ring = crypt->ring != NULL ? crypt->ring : node->keyring;
+    const struct msy_keyring *ring = *loaded != NULL ? *loaded : node->keyring;
     if (status != MESHSYNC_OK || ring == NULL) {
         return status != MESHSYNC_E_SECRET
                    ? status
-                   : msy_fail(crypt->error, status,
-                              "an encrypted bundle needs the device key, which is locked: use a "
-                              "node that is open for writing");
+                   : msy_fail(error, status,
+                              "%s needs the device key, which is locked: use a "
+                              "node that is open for writing",
+                              user);
     }
     msy_sign_public(id, ring->keys.pending); /* The key file may lag behind a rotation. */
     return msy_identity_new(memcmp(id, node->id, sizeof id) == 0 ? ring->keys.pending
                                                                  : ring->keys.seed,
-                            &crypt->identity, crypt->error);
+                            identity, error);
 }
 
 static void crypt_key_spool(struct msy_bundle *bundle, const meshsync_node *node)
@@ -47,7 +47,9 @@ static meshsync_status crypt_divert(struct msy_bundle_crypt *crypt, struct msy_b
 {
     crypt->error = bundle->error;
     meshsync_status status =
-        node->identity == NULL ? crypt_load_identity(crypt, node) : MESHSYNC_OK;
+        node->identity == NULL ? msy_bundle_load_identity(node, "an encrypted bundle", &crypt->ring,
+                                                          &crypt->identity, crypt->error)
+                               : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         status = msy_envelope_new(
             bundle->alloc, node->identity != NULL ? node->identity : crypt->identity,

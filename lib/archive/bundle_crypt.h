@@ -32,5 +32,10 @@ meshsync_status msy_bundle_check_recipients(const struct msy_bundle *bundle,
 /* Completes any envelope if `status` is OK. Always restores bundle->file, and frees the rest. */
 meshsync_status msy_bundle_encrypt_end(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
                                        meshsync_status status);
+/* Loads the device key for a node that has none, such as a client. *loaded starts as NULL, and the
+ * caller frees it even after a failure. `user` names the purpose in an error. */
+meshsync_status msy_bundle_load_identity(const meshsync_node *node, const char *user,
+                                         struct msy_keyring **loaded,
+                                         struct msy_identity **identity, meshsync_error *error);
 
 #endif

@@ -273,7 +273,7 @@ meshsync_status msy_courier_prove(const struct msy_courier *courier, const uint8
     const meshsync_status status =
         msy_access_row(courier->view.log.txn, courier->view.log.space, &row);
     if (status == MESHSYNC_OK) {
-        msy_derive_key(proof, row.discovery, "meshsync sender proof 1", msy_bytes(sender, 32));
+        msy_sender_proof(row.discovery, sender, proof);
     }
     msy_wipe(&row, sizeof row);
     return status;
@@ -283,20 +283,13 @@ meshsync_status msy_courier_newcomer_trusts(const struct msy_courier *courier,
                                             const uint8_t sender[32], meshsync_bytes note_bytes,
                                             bool *trusts)
 {
-    const struct msy_ledger_log log = courier->view.log;
-    struct msy_access access = {.why = MSY_ACCESS_STRANGER};
-    struct msy_perms *perms = NULL;
     struct msy_note note;
     uint8_t proof[MSY_NOTE_PROOF_BYTES];
-    meshsync_status status = msy_spaces_borrow_perms(courier->node, log.txn, log.space, &perms);
-    if (status == MESHSYNC_OK && perms != NULL) {
-        msy_perms_why(perms, sender, &access);
-    }
-    msy_spaces_return_perms(courier->node);
+    meshsync_status status = msy_relay_view_is_unrevoked(&courier->view, sender, trusts);
     msy_note_init(&note, &courier->node->alloc);
     status = status == MESHSYNC_OK ? msy_courier_prove(courier, sender, proof) : status;
     status = status == MESHSYNC_OK ? msy_note_read(note_bytes, &note) : status;
-    *trusts = status == MESHSYNC_OK && access.why != MSY_ACCESS_REMOVED && note.proof != NULL &&
+    *trusts = status == MESHSYNC_OK && *trusts && note.proof != NULL &&
               msy_secret_equal(note.proof, proof, sizeof proof);
     msy_note_fini(&note);
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;

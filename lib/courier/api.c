@@ -95,17 +95,8 @@ static meshsync_status relay_check_place(const struct msy_relay_view *view,
     const meshsync_space *space = view->space;
     meshsync_space *other = NULL;
     struct msy_relay_place used;
-    if (view->label[0] == '\0' && label.len > 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "\"%s\" requires no label: omit the label",
-                        space->name);
-    }
-    if (!msy_bytes_equal(label, msy_key_name(view->label))) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "\"%s\" requires the label %s: if the relay meets it, give that label "
-                        "(--label)",
-                        space->name, view->label);
-    }
-    meshsync_status status = msy_relay_view_check_size(view, error);
+    meshsync_status status = msy_relay_view_check_label(view, label, "relay", error);
+    status = status == MESHSYNC_OK ? msy_relay_view_check_size(view, error) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         status = msy_spaces_at(space->node, i, &other, error);
         status = status == MESHSYNC_OK ? relay_place(other, &used, error) : status;

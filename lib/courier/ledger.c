@@ -210,25 +210,33 @@ static meshsync_status ledger_set_root(struct msy_ledger *ledger,
     return msy_vector_copy(&ledger->held, &item->note->news);
 }
 
-static meshsync_status ledger_merge(struct msy_ledger *ledger, struct msy_ledger_log log,
-                                    const struct msy_ledger_item *item)
+meshsync_status msy_ledger_extend(struct msy_vector *held, struct msy_ledger_log log,
+                                  struct msy_note *note, bool *follows)
 {
-    struct msy_note *note = item->note;
-    bool follows = true;
     meshsync_status status = msy_history_resolve_vector(log.txn, log.space, &note->news);
-    if (status == MESHSYNC_OK && note->base.count == 0) {
-        return ledger_set_root(ledger, item);
-    }
     if (status == MESHSYNC_OK) {
         status = msy_history_resolve_vector(log.txn, log.space, &note->base);
     }
-    for (uint32_t i = 0; i < note->base.count && follows && status == MESHSYNC_OK; i++) {
-        status = ledger_covers(log, &ledger->held, &note->base.tips[i], &follows);
+    *follows = true;
+    for (uint32_t i = 0; i < note->base.count && *follows && status == MESHSYNC_OK; i++) {
+        status = ledger_covers(log, held, &note->base.tips[i], follows);
     }
-    for (uint32_t i = 0; i < note->news.count && follows && status == MESHSYNC_OK; i++) {
-        status = ledger_raise(&ledger->held, log, &note->news.tips[i]);
+    for (uint32_t i = 0; i < note->news.count && *follows && status == MESHSYNC_OK; i++) {
+        status = ledger_raise(held, log, &note->news.tips[i]);
     }
     return status;
+}
+
+static meshsync_status ledger_merge(struct msy_ledger *ledger, struct msy_ledger_log log,
+                                    const struct msy_ledger_item *item)
+{
+    bool follows = false;
+    if (item->note->base.count > 0) {
+        return msy_ledger_extend(&ledger->held, log, item->note, &follows);
+    }
+    const meshsync_status status =
+        msy_history_resolve_vector(log.txn, log.space, &item->note->news);
+    return status == MESHSYNC_OK ? ledger_set_root(ledger, item) : status;
 }
 
 meshsync_status msy_ledger_add(struct msy_ledger *ledger, struct msy_ledger_log log,

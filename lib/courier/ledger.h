@@ -160,5 +160,8 @@ meshsync_status msy_ledger_log_has(struct msy_ledger_log log, const struct msy_v
 /* Replaces `lacking` with those of `tips` that `held` does not cover. */
 meshsync_status msy_ledger_lacks(const struct msy_vector *held, struct msy_ledger_log log,
                                  const struct msy_vector *tips, struct msy_vector *lacking);
+/* Adds the news of an applied envelope to `held`, and sets *follows, if `held` covers its base. */
+meshsync_status msy_ledger_extend(struct msy_vector *held, struct msy_ledger_log log,
+                                  struct msy_note *note, bool *follows);
 
 #endif

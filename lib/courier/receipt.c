@@ -48,18 +48,16 @@ static bool receipt_is_for_members_only(const struct msy_relay_view *view,
     return true;
 }
 
-/* Tracks the other members' requests for files, and for tags that this node can answer. */
-static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes tags)
+meshsync_status msy_note_track_tags(struct msy_ledger_log log, meshsync_bytes tags,
+                                    struct msy_buf *wanted, struct msy_buf *owed)
 {
-    struct msy_buf *wanted = &courier->wanted;
     meshsync_status status = MESHSYNC_OK;
     int chains = 0;
     for (size_t i = 0; i < tags.len && status == MESHSYNC_OK; i += MSY_NOTE_TAG_BYTES) {
         const uint8_t *entry = tags.data + i;
         const uint8_t kind = entry[MSY_TAG_ID_BYTES];
         struct msy_pinned_tag own;
-        struct msy_buf *owed = &courier->owed.ids;
-        if (kind == MSY_NOTE_FILE_REQUEST && owed->len < owed->max) {
+        if (kind == MSY_NOTE_FILE_REQUEST && owed != NULL && owed->len < owed->max) {
             status = msy_buf_append(owed, entry, MSY_TAG_ID_BYTES);
         }
         chains = kind == MSY_REQUEST_CHAINS ? kind : chains;
@@ -75,7 +73,7 @@ static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes 
                 memmove(wanted->data + at, wanted->data + wanted->len, MSY_NOTE_TAG_BYTES);
             }
         }
-        status = msy_tag_table_lookup(courier->view.log.txn, courier->view.log.space, entry, &own);
+        status = msy_tag_table_lookup(log.txn, log.space, entry, &own);
         if (status == MESHSYNC_OK && !msy_pin_is_fetched(own.state) && wanted->len < wanted->max &&
             (kind == MSY_BASE_NOW || kind == MSY_BASE_NONE)) {
             uint8_t request[MSY_NOTE_TAG_BYTES];
@@ -148,7 +146,7 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     const uint64_t requests = msy_note_requests(note->tags);
     at->seals = note->seals == view->seals ? note->seals : at->seals;
     at->tags = own && requests != 0 ? requests : at->tags;
-    return receipt_tags(courier, note->tags);
+    return msy_note_track_tags(view->log, note->tags, &courier->wanted, &courier->owed.ids);
 }
 
 meshsync_status msy_receipts_book(struct msy_courier *courier, struct msy_buf *list,

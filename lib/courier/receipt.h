@@ -46,5 +46,9 @@ meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *
 /* Enters a list into the ledger, advances its cursor, and empties the list. Opens the view. */
 meshsync_status msy_receipts_book(struct msy_courier *courier, struct msy_buf *list,
                                   meshsync_error *error);
+/* Tracks the other members' requests for tags that this node can answer and, unless `owed` is NULL,
+ * for files. */
+meshsync_status msy_note_track_tags(struct msy_ledger_log log, meshsync_bytes tags,
+                                    struct msy_buf *wanted, struct msy_buf *owed);
 
 #endif

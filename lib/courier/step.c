@@ -24,7 +24,6 @@ enum {
     /* A relay shows an upload as soon as it is sealed, so a newcomer waits only this share. */
     STEP_EARLY_SHARE = 8,
     STEP_EARLY_SPAN_MS_MIN = 1000,
-    STEP_SIGN_POLLS_MAX = 2000, /* About 10 seconds. A later step sends a slower signature. */
     STEP_SENDS_MAX = 6 /* Other members' envelopes can supersede this node's, but rarely twice. */
 };
 
@@ -129,24 +128,6 @@ static meshsync_status step_repair(struct msy_courier *courier, meshsync_error *
     return msy_courier_reread(courier, error);
 }
 
-/* Lets the replica admit, sign and erase now. A node that runs only for one exchange would
- * otherwise stop before it has answered the others. */
-static meshsync_status step_hurry(struct msy_courier *courier, meshsync_error *error)
-{
-    meshsync_space *space = courier->view.space;
-    struct msy_answer answer;
-    meshsync_status status = courier->order.hurry ? MESHSYNC_E_BUSY : MESHSYNC_OK;
-    for (uint64_t polls = 0; status == MESHSYNC_E_BUSY && polls < STEP_SIGN_POLLS_MAX; polls++) {
-        status = polls > 0 ? msy_bundle_pause(space, polls, error) : MESHSYNC_OK;
-        if (status == MESHSYNC_OK) {
-            status = msy_relay_submit(space, MSY_REPLICA_RELAY, msy_bytes(NULL, 0), error);
-        }
-    }
-    status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
-    return status == MESHSYNC_OK && courier->view.erasing ? msy_erasure_steps(space, &answer, error)
-                                                          : status;
-}
-
 /* Reports that this node has all that the mailbox holds. This precedes any upload, which would make
  * an empty mailbox look intact. */
 static meshsync_status step_caught_up(struct msy_courier *courier, meshsync_error *error)
@@ -198,7 +179,9 @@ static meshsync_status step_read(struct msy_courier *courier, bool first, meshsy
     }
     /* No event would tell an administrator that an erasure has ended in the background. */
     const bool erases = courier->view.admin && courier->view.erasing;
-    return first && (courier->order.hurry || erases) ? step_hurry(courier, error) : status;
+    return first && (courier->order.hurry || erases)
+               ? msy_relay_hurry(&courier->view, courier->order.hurry, error)
+               : status;
 }
 
 /* Before a large full envelope, sends its new changes by themselves. Members that are up to date

@@ -4,7 +4,9 @@
 
 #include "access/recipients.h"
 #include "archive/bundle.h"
+#include "archive/bundle_install.h"
 #include "base/dynamic_array.h"
+#include "node/erasure_driver.h"
 #include "secure/aead.h"
 
 void msy_relay_view_init(struct msy_relay_view *view, meshsync_space *space)
@@ -94,8 +96,8 @@ static void view_digest_revoked(struct msy_relay_view *view, struct msy_perms *p
 static meshsync_status view_members(struct msy_relay_view *view, struct msy_perms *perms)
 {
     meshsync_node *node = view->space->node;
-    meshsync_status status = msy_relay_place_of(&node->alloc, view->log.txn, view->space->number,
-                                                perms, &view->place, &view->recorded);
+    meshsync_status status = msy_relay_place_of(view->log.txn, view->space->number, perms,
+                                                &view->place, &view->recorded);
     msy_buf_reset(&view->members);
     msy_buf_reset(&view->rights);
     if (status == MESHSYNC_OK && perms != NULL) {
@@ -315,4 +317,59 @@ meshsync_status msy_relay_submit(meshsync_space *space, enum msy_replica_event_t
     work->event.bytes = msy_buf_bytes(&work->bytes);
     const meshsync_status status = msy_writer_call(&space->node->writer, work, &answer);
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
+}
+
+meshsync_status msy_relay_hurry(const struct msy_relay_view *view, bool signs,
+                                meshsync_error *error)
+{
+    enum { SIGN_POLLS_MAX = 2000 }; /* About 10 seconds. A later step sends a slower signature. */
+    meshsync_space *space = view->space;
+    struct msy_answer answer;
+    meshsync_status status = signs ? MESHSYNC_E_BUSY : MESHSYNC_OK;
+    for (uint64_t polls = 0; status == MESHSYNC_E_BUSY && polls < SIGN_POLLS_MAX; polls++) {
+        status = polls > 0 ? msy_bundle_pause(space, polls, error) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK) {
+            status = msy_relay_submit(space, MSY_REPLICA_RELAY, msy_bytes(NULL, 0), error);
+        }
+    }
+    status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    return status == MESHSYNC_OK && view->erasing ? msy_erasure_steps(space, &answer, error)
+                                                  : status;
+}
+
+meshsync_status msy_relay_view_check_label(const struct msy_relay_view *view, meshsync_bytes label,
+                                           const char *route, meshsync_error *error)
+{
+    if (view->label[0] == '\0' && label.len > 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "\"%s\" requires no label: omit the label",
+                        view->space->name);
+    }
+    if (!msy_bytes_equal(label, msy_key_name(view->label))) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "\"%s\" requires the label %s: if the %s meets it, give that label "
+                        "(--label)",
+                        view->space->name, view->label, route);
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_relay_view_is_unrevoked(const struct msy_relay_view *view,
+                                            const uint8_t device[32], bool *is_unrevoked)
+{
+    struct msy_access access = {.why = MSY_ACCESS_STRANGER};
+    struct msy_perms *perms = NULL;
+    const meshsync_status status =
+        msy_spaces_borrow_perms(view->space->node, view->log.txn, view->log.space, &perms);
+    if (status == MESHSYNC_OK && perms != NULL) {
+        msy_perms_why(perms, device, &access);
+    }
+    msy_spaces_return_perms(view->space->node);
+    *is_unrevoked = status == MESHSYNC_OK && access.why != MSY_ACCESS_REMOVED;
+    return status;
+}
+
+void msy_sender_proof(const uint8_t discovery[32], const uint8_t sender[32],
+                      uint8_t proof[MSY_NOTE_PROOF_BYTES])
+{
+    msy_derive_key(proof, discovery, "meshsync sender proof 1", msy_bytes(sender, 32));
 }

@@ -55,5 +55,17 @@ meshsync_status msy_relay_view_revoked(const struct msy_relay_view *view,
 /* Runs an event of the space on the writer, and waits for it. */
 meshsync_status msy_relay_submit(meshsync_space *space, enum msy_replica_event_type type,
                                  meshsync_bytes bytes, meshsync_error *error);
+/* Lets the replica admit, sign and erase now. A node that runs only for one exchange would
+ * otherwise stop before it has answered the others. */
+meshsync_status msy_relay_hurry(const struct msy_relay_view *view, bool signs,
+                                meshsync_error *error);
+/* Returns E_INVALID unless `label` is the one that the space requires. */
+meshsync_status msy_relay_view_check_label(const struct msy_relay_view *view, meshsync_bytes label,
+                                           const char *route, meshsync_error *error);
+meshsync_status msy_relay_view_is_unrevoked(const struct msy_relay_view *view,
+                                            const uint8_t device[32], bool *is_unrevoked);
+/* Shows that a sender knows the discovery secret. */
+void msy_sender_proof(const uint8_t discovery[32], const uint8_t sender[32],
+                      uint8_t proof[MSY_NOTE_PROOF_BYTES]);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
+#include "node/storage_hooks.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -240,6 +241,7 @@ bool msy_node_publish(meshsync_node *node, const struct msy_replica_effects *eff
         msy_files_hooks.committed(node);
     }
     msy_courier_hooks.changed(node, effects);
+    msy_storage_hooks.changed(node, effects);
     return committed || spaces;
 }
 

@@ -19,6 +19,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/lease.h"
+#include "fs/remote.h"
 #include "store/store.h"
 
 enum { FOLDER_LINE_BYTES_MAX = 4096 };
@@ -35,33 +36,6 @@ void msy_reserve_std_fds(void)
 }
 
 /* ---- Remote file systems ---- */
-
-/* Remote file systems. LMDB's documentation forbids them, even if all processes run on one host.
- * FUSE and virtiofs are not listed, because they may serve local files. */
-static const struct {
-    uint32_t magic;
-    const char *name;
-} folder_remotes[] = {
-    {NFS_SUPER_MAGIC, "NFS"},   {SMB_SUPER_MAGIC, "SMB"},    {MSY_FS_CIFS_MAGIC, "SMB"},
-    {MSY_FS_SMB2_MAGIC, "SMB"}, {V9FS_MAGIC, "9p"},          {AFS_SUPER_MAGIC, "AFS"},
-    {AFS_FS_MAGIC, "AFS"},      {MSY_FS_CEPH_MAGIC, "Ceph"}, {CODA_SUPER_MAGIC, "Coda"},
-    {NCP_SUPER_MAGIC, "NCP"},
-};
-
-/* Returns the name of the folder's file system if it is remote, otherwise NULL. */
-static const char *folder_remote(const char *folder)
-{
-    struct statfs found;
-    if (statfs(folder, &found) != 0 || msy_fs_is_gvisor_volume((uint32_t)found.f_type)) {
-        return NULL;
-    }
-    for (size_t i = 0; i < sizeof folder_remotes / sizeof folder_remotes[0]; i++) {
-        if ((uint32_t)found.f_type == folder_remotes[i].magic) {
-            return folder_remotes[i].name;
-        }
-    }
-    return NULL;
-}
 
 meshsync_status msy_folder_check_host(const char *folder, meshsync_error *error)
 {
@@ -87,7 +61,7 @@ meshsync_status msy_folder_check_host(const char *folder, meshsync_error *error)
 
 void msy_folder_warn_remote(const char *folder, const struct msy_log *log)
 {
-    const char *remote = folder_remote(folder);
+    const char *remote = msy_fs_remote(folder);
     if (remote != NULL) {
         msy_log_write(log, MSY_LOG_WARN, "node",
                       "%.200s is on a remote file system (%s), where another machine or a lost "
@@ -216,7 +190,7 @@ static meshsync_status folder_check(struct folder_scratch *scratch, const char *
                         "/etc/fstab",
                         folder, missing);
     }
-    const char *remote = folder_remote(scratch->path);
+    const char *remote = msy_fs_remote(scratch->path);
     return remote == NULL ? MESHSYNC_OK
                           : msy_fail(error, MESHSYNC_E_STATE,
                                      "cannot create a node in %.80s: a remote file system (%s) can "

@@ -9,6 +9,7 @@
 #include "node/grant_revoke.h"
 #include "node/key_rotation.h"
 #include "node/node_status.h"
+#include "node/storage_hooks.h"
 #include "secure/ticket_flags.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
@@ -201,14 +202,18 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         msy_sign_public(id, ticket.invite_seed);
         status = invites_addresses(node, &ticket, error);
         status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &ticket, error) : status;
+        status =
+            status == MESHSYNC_OK ? msy_storage_hooks.url(space, ticket.storage, error) : status;
         if (status == MESHSYNC_OK) {
             status = invites_record(space, id, facts.row.version, &spec, NULL, error);
         }
         if (status == MESHSYNC_OK) {
             status = msy_ticket_encode(&ticket, text, error);
         }
-        if (status == MESHSYNC_OK && ticket.addresses_count == 0 && !ticket.has_mailbox &&
-            node->simulation == NULL) {
+        if (status == MESHSYNC_OK && ticket.storage[0] != '\0') {
+            msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_INVITING);
+        } else if (status == MESHSYNC_OK && ticket.addresses_count == 0 && !ticket.has_mailbox &&
+                   node->simulation == NULL) {
             /* A node that was not started may be meant for bundles only. */
             const bool online = node->network != NULL && msy_network_started(node->network);
             msy_log_write(&node->log, online ? MSY_LOG_WARN : MSY_LOG_INFO, "node",
@@ -243,8 +248,12 @@ meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, 
         status = invites_addresses(node, &key, error);
     }
     status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &key, error) : status;
+    status = status == MESHSYNC_OK ? msy_storage_hooks.url(space, key.storage, error) : status;
     status = status == MESHSYNC_OK ? msy_decide_read_key(space, device, name, error) : status;
     status = status == MESHSYNC_OK ? msy_ticket_encode(&key, text, error) : status;
+    if (status == MESHSYNC_OK) {
+        msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_INVITING);
+    }
     msy_ticket_wipe(&key);
     msy_wipe(&facts, sizeof facts);
     return status;

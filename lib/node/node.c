@@ -22,6 +22,7 @@
 #include "node/salvage.h"
 #include "node/sampler.h"
 #include "node/share_client.h"
+#include "node/storage_hooks.h"
 #include "node/succession_copy.h"
 #include "node/trim_thread.h"
 #include "state/rules_filter.h"
@@ -246,6 +247,7 @@ meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error
     port.ended = node_ended;
     meshsync_status status = msy_files_hooks.init(node, error);
     status = status == MESHSYNC_OK ? msy_courier_hooks.init(node, error) : status;
+    status = status == MESHSYNC_OK ? msy_storage_hooks.init(node, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -473,6 +475,7 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
     (void)pthread_mutex_unlock(&node->lock);
     if (status == MESHSYNC_OK) {
         msy_courier_hooks.start(node);
+        msy_storage_hooks.start(node);
     }
     return status;
 }
@@ -504,6 +507,7 @@ void msy_node_finish(meshsync_node *node)
     }
     msy_compact_join(node);
     msy_courier_hooks.stop(node);
+    msy_storage_hooks.stop(node);
     msy_progress_drain(&node->progress);
     msy_files_hooks.stop(node);
     msy_relay_hooks.close(node);
@@ -513,6 +517,7 @@ void msy_node_finish(meshsync_node *node)
     node_free_owned(node);
     msy_files_hooks.fini(node);
     msy_courier_hooks.fini(node);
+    msy_storage_hooks.fini(node);
     msy_fs_stop_idle_threads();
     msy_sampler_free(node);
     struct msy_rules_port *rules = atomic_load(&node->rules);
@@ -584,6 +589,7 @@ meshsync_status msy_node_close(meshsync_node *node)
     msy_sampler_stop(node);
     msy_share_end(node); /* Let the commits of clients finish while the writer still runs. */
     msy_courier_hooks.stop(node); /* They also need it, to store their positions. */
+    msy_storage_hooks.stop(node);
     if (msy_network_started(node->network)) {
         msy_network_close(node->network);
     }

@@ -217,10 +217,11 @@ meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsyn
     return status;
 }
 
-static meshsync_status private_acquire(const struct private_folder *at, int fd, struct flock *lock)
+static meshsync_status private_acquire(const struct private_folder *at, int fd, struct flock *lock,
+                                       uint64_t wait_ms)
 {
     const struct timespec pause = {.tv_nsec = 2000000};
-    const uint64_t deadline_ms = msy_clock_mono_ms() + PRIVATE_LOCK_MS_MAX;
+    const uint64_t deadline_ms = msy_clock_mono_ms() + wait_ms;
     while (msy_fs_set_lock(fd, lock) != 0) {
         if (errno != EAGAIN && errno != EACCES && errno != EINTR) {
             return private_fail(at, "cannot lock a file");
@@ -238,8 +239,9 @@ static meshsync_status private_acquire(const struct private_folder *at, int fd, 
 }
 
 /* Each name has one byte of the empty file "lock". */
-meshsync_status msy_private_locked(meshsync_node *node, const char *name,
-                                   meshsync_private_fn callback, void *user, meshsync_error *error)
+meshsync_status msy_private_locked_within(meshsync_node *node, const char *name, uint64_t wait_ms,
+                                          meshsync_private_fn callback, void *user,
+                                          meshsync_error *error)
 {
     struct private_folder at = {.error = error};
     uint8_t hash[MSY_AEAD_KEY_BYTES];
@@ -258,7 +260,7 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
     } else {
         msy_inherit_register(fd);
         msy_fs_match_owner(at.fd, "lock");
-        status = private_acquire(&at, fd, &lock);
+        status = private_acquire(&at, fd, &lock, wait_ms);
         if (status == MESHSYNC_OK) {
             msy_call_close(callback, user); /* It has the same signature. */
         }
@@ -266,6 +268,12 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
     }
     private_close(&at);
     return status;
+}
+
+meshsync_status msy_private_locked(meshsync_node *node, const char *name,
+                                   meshsync_private_fn callback, void *user, meshsync_error *error)
+{
+    return msy_private_locked_within(node, name, PRIVATE_LOCK_MS_MAX, callback, user, error);
 }
 
 /* The lock file is never written, and no tool can copy the change time of an inode. */

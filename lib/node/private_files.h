@@ -19,6 +19,10 @@ meshsync_status msy_private_write(meshsync_node *node, const char *name, meshsyn
                                   meshsync_error *error);
 meshsync_status msy_private_locked(meshsync_node *node, const char *name,
                                    meshsync_private_fn callback, void *user, meshsync_error *error);
+/* Returns E_BUSY after `wait_ms`. */
+meshsync_status msy_private_locked_within(meshsync_node *node, const char *name, uint64_t wait_ms,
+                                          meshsync_private_fn callback, void *user,
+                                          meshsync_error *error);
 meshsync_status msy_private_copy_id(meshsync_node *node, uint64_t *id, meshsync_error *error);
 meshsync_status msy_private_lost(meshsync_node *node, int32_t *lost, meshsync_error *error);
 meshsync_status msy_private_update(meshsync_node *node, const char *name,

@@ -309,7 +309,8 @@ meshsync_status msy_share_get_event(struct msy_cursor *in, struct msy_work *work
     uint8_t type = 0;
     if (!msy_cursor_u8(in, &type) || !msy_cursor_be32(in, &work->event.space) ||
         (type != MSY_REPLICA_COMMIT && type != MSY_REPLICA_CHANGES && type != MSY_REPLICA_ERASURE &&
-         type != MSY_REPLICA_OFFER && type != MSY_REPLICA_IMAGE && type != MSY_REPLICA_TAG)) {
+         type != MSY_REPLICA_OFFER && type != MSY_REPLICA_IMAGE && type != MSY_REPLICA_TAG &&
+         type != MSY_REPLICA_RELAY)) {
         return MESHSYNC_E_PROTOCOL;
     }
     work->event.type = (enum msy_replica_event_type)type;

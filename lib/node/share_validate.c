@@ -2,6 +2,7 @@
 /* Validates the intents and metadata of a commit request that came from another process. */
 #include "node/share_validate.h"
 
+#include "access/relay_record.h"
 #include "base/path_encoding.h"
 #include "node/common.h"
 #include "wire/change.h"
@@ -105,6 +106,11 @@ meshsync_status msy_share_validate(struct msy_work *work, meshsync_error *error)
         (!msy_tag_page_parse(work->event.bytes, &page) || page.base == MSY_BASE_OWN ||
          page.serial != MSY_PAGE_SERIAL_ANSWERED)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the owner refused a malformed page of a tag");
+    }
+    if (work->event.type == MSY_REPLICA_RELAY && work->event.bytes.len > 0 &&
+        (work->event.bytes.data[0] < MSY_STORAGE_ROW_TICKET ||
+         work->event.bytes.data[0] > MSY_STORAGE_ROW_FILES)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the owner refused an unknown local row");
     }
     if (work->event.type == MSY_REPLICA_IMAGE && !msy_image_batch_read(work->event.bytes, &batch)) {
         return msy_fail(error, MESHSYNC_E_INVALID,

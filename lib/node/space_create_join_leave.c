@@ -10,6 +10,7 @@
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 #include "node/share_client.h"
+#include "node/storage_hooks.h"
 #include "node/wait_replication.h"
 #include "secure/recovery_key.h"
 #include "system/clock.h"
@@ -157,7 +158,8 @@ __attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
 
 static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
 {
-    if (ticket->addresses_count == 0 && !ticket->has_mailbox && admin_is_isolated(node)) {
+    if (ticket->addresses_count == 0 && !ticket->has_mailbox && ticket->storage[0] == '\0' &&
+        admin_is_isolated(node)) {
         /* This is no warning, because programs often add the peer next. */
         msy_log_write(&node->log, MSY_LOG_INFO, "node",
                       "the ticket has no address, and this node has no peer: add a member's "
@@ -293,15 +295,23 @@ __attribute__((noinline)) static void admin_announce_departure(meshsync_space *s
     meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_space_relay relay = {.size = sizeof relay};
     struct msy_answer answer = {.space = 0};
+    char storage[MSY_TICKET_ADDRESS_BYTES_MAX];
     if (space->local || node->client != NULL || node->simulation != NULL ||
-        !msy_network_started(node->network) ||
         msy_network_metered(node->network) != MESHSYNC_METERED_NOT) {
+        return;
+    }
+    if (msy_storage_hooks.url(space, storage, NULL) == MESHSYNC_OK && storage[0] != '\0' &&
+        admin_call(node, &event, "", &answer, NULL) == MESHSYNC_OK && answer.space != 0) {
+        msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_DECIDING);
+    }
+    if (!msy_network_started(node->network)) {
         return;
     }
     const bool direct =
         msy_network_space_peer_at(node->network, space->number, 0, &peer) == MESHSYNC_OK;
     if ((!direct && msy_courier_hooks.describe(space, &relay) != MESHSYNC_OK) ||
-        admin_call(node, &event, "", &answer, NULL) != MESHSYNC_OK || answer.space == 0) {
+        (answer.space == 0 && admin_call(node, &event, "", &answer, NULL) != MESHSYNC_OK) ||
+        answer.space == 0) {
         return;
     }
     const struct msy_wait wait = {.k = 1, .deadline_ms = msy_clock_mono_ms() + DELIVERY_MS};

@@ -6,6 +6,7 @@
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/share_client.h"
+#include "node/storage_hooks.h"
 #include "node/wait_replication.h"
 #include "system/clock.h"
 
@@ -96,7 +97,8 @@ static int32_t round_best_peer(meshsync_node *node)
 }
 
 /* Waits for the relays. If `peers` is set, returns true as soon as a peer is connected. */
-static bool round_await_relays(meshsync_node *node, struct msy_deadline *deadline, bool peers)
+static bool round_await_relays(meshsync_node *node, struct msy_deadline *deadline, bool peers,
+                               bool has_storage)
 {
     const uint64_t begin_ms = msy_clock_mono_ms();
     for (uint64_t now_ms = begin_ms; !msy_node_is_late(node, 0, deadline);
@@ -106,7 +108,7 @@ static bool round_await_relays(meshsync_node *node, struct msy_deadline *deadlin
         const uint64_t dial_ms = best == MESHSYNC_PEER_DIALING ? ROUND_DIAL_MS : ROUND_LOOK_MS;
         struct msy_relay_round relays;
         msy_courier_hooks.round_get(node, false, &relays);
-        if (best == MESHSYNC_PEER_SYNCING || relays.relays == 0) {
+        if (best == MESHSYNC_PEER_SYNCING || (relays.relays == 0 && !has_storage)) {
             return peers;
         }
         if (round_yields(node) || (relays.busy == 0 && (!peers || now_ms >= begin_ms + dial_ms)) ||
@@ -121,7 +123,7 @@ static bool round_await_relays(meshsync_node *node, struct msy_deadline *deadlin
 static void round_end_relays(meshsync_node *node, struct msy_deadline *deadline,
                              struct msy_pace_round *round, struct msy_relay_round *relays)
 {
-    (void)round_await_relays(node, deadline, false);
+    (void)round_await_relays(node, deadline, false, false);
     msy_courier_hooks.round_get(node, true, relays);
     round->in_bytes += relays->report.in_bytes;
     round->out_bytes += relays->report.out_bytes;
@@ -137,10 +139,16 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     meshsync_status status = MESHSYNC_OK;
     msy_courier_hooks.round_begin(node, bytes_max);
     msy_courier_hooks.round_get(node, false, &relays);
-    if (relays.relays == 0) {
+    struct msy_relay_round storages = {.relays = 0};
+    /* A storage that does not answer leaves half of the time to the peers. */
+    struct msy_deadline half = deadline;
+    half.at_ms -=
+        round_best_peer(node) != MESHSYNC_PEER_IDLE && half.stall_ms == 0 ? event.lsn_last / 2 : 0;
+    msy_storage_hooks.round(node, &half, bytes_max, &storages);
+    if (relays.relays + storages.relays == 0) {
         return round_wait(node, &event, round, error);
     }
-    if (round_await_relays(node, &deadline, true)) {
+    if (round_await_relays(node, &deadline, true, storages.relays > 0)) {
         const uint64_t now_ms = msy_clock_mono_ms();
         if (deadline.stall_ms == 0) {
             event.lsn_last = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 1;
@@ -152,6 +160,18 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     if (forwards && bytes_max == 0 && relays.report.peers > 0) {
         msy_courier_hooks.round_begin(node, 0);
         round_end_relays(node, &deadline, round, &relays);
+    }
+    if (storages.relays > 0 &&
+        (round->in_bytes > 0 || storages.error.status == MESHSYNC_E_TIMEOUT)) {
+        storages.error.status = MESHSYNC_OK;
+        msy_storage_hooks.round(node, &deadline, bytes_max, &storages);
+    }
+    round->in_bytes += storages.report.in_bytes;
+    round->out_bytes += storages.report.out_bytes;
+    round->peers += (uint32_t)storages.report.peers;
+    round->more = round->more || storages.error.status != MESHSYNC_OK;
+    if (storages.error.status != MESHSYNC_OK && round->peers + relays.report.peers == 0) {
+        return msy_fail(error, storages.error.status, "%s", storages.error.message);
     }
     round->peers += (uint32_t)relays.report.peers;
     round->more = round->more || relays.report.more != 0 || (forwards && bytes_max != 0);

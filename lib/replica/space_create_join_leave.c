@@ -3,7 +3,7 @@
  * record. */
 #include "replica/space_create_join_leave.h"
 
-#include "access/relay_record.h"
+#include "access/storage_record.h"
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/path_encoding.h"
@@ -266,6 +266,8 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     if (status == MESHSYNC_OK) {
         status = msy_relay_remember(replica->alloc, replica->txn, space->first, ticket);
     }
+    status =
+        status == MESHSYNC_OK ? msy_storage_remember(replica->txn, space->first, ticket) : status;
     if (status == MESHSYNC_OK && !ticket->is_read_key) { /* A grant has admitted a read key. */
         status = spaces_record(replica, space, parts, 2, msy_buf_bytes(&array), tip);
     }
@@ -297,7 +299,8 @@ static meshsync_status spaces_refused(struct msy_replica *replica, struct msy_sp
     /* A refusal does not come back through a relay or a bundle. A new ticket therefore replaces the
      * old if it names a mailbox, or if the old one could give rights that it withholds. */
     const bool limits = spaces_ticket_limits(ticket);
-    *reason = refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED && (ticket->has_mailbox || limits)
+    *reason = refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED &&
+                      (ticket->has_mailbox || ticket->storage[0] != '\0' || limits)
                   ? MESHSYNC_REFUSAL_UNSPECIFIED
                   : refusal.reason;
     return status;
@@ -505,7 +508,7 @@ static meshsync_status spaces_erase(struct msy_replica *replica, struct msy_spac
     msy_pending_drop_space(&replica->pending, space->number);
     space->erased = true;
     space->dirty = false;
-    for (int row = MSY_RELAY_ROW_TICKET; row <= MSY_RELAY_ROW_LEDGER && status == MESHSYNC_OK;
+    for (int row = MSY_RELAY_ROW_TICKET; row <= MSY_STORAGE_ROW_FILES && status == MESHSYNC_OK;
          row++) {
         status = msy_relay_row_put(replica->txn, space->first, (enum msy_relay_row)row,
                                    msy_bytes(NULL, 0));

@@ -13,11 +13,12 @@ enum {
     /* The prefix of a version 3 ticket is still "mst2", so that programs which look for that prefix
      * keep working. Earlier releases refuse the ticket because of its first byte. */
     TICKET_PREFIX_PLAIN = 2,
-    TICKET_PREFIX_MAX = 3, /* The prefix of a ticket with a label or a mailbox. */
+    TICKET_PREFIX_MAX = 3, /* The prefix of a ticket with a label, a mailbox or a storage. */
     /* Flags in the first byte. They make earlier releases refuse the ticket under any prefix. */
+    TICKET_HAS_STORAGE = 0x20,
     TICKET_HAS_LABEL = 0x40,
     TICKET_HAS_MAILBOX = 0x80,
-    TICKET_FLAGS = TICKET_HAS_LABEL | TICKET_HAS_MAILBOX,
+    TICKET_FLAGS = TICKET_HAS_STORAGE | TICKET_HAS_LABEL | TICKET_HAS_MAILBOX,
     TICKET_CHECK_BYTES = 4,
     TICKET_RANDOM_BYTES = 20, /* Random part of the seed; the rest identifies the issuer. */
     TICKET_FIXED_BYTES = 1 + MESHSYNC_SPACE_ID_BYTES + MSY_SIGN_PUBLIC_BYTES +
@@ -154,6 +155,7 @@ static const char *ticket_write(const struct msy_ticket *ticket, uint8_t bytes[T
         return "its version is too new";
     }
     bytes[(*len)++] = (uint8_t)(version | (ticket->label[0] != 0 ? TICKET_HAS_LABEL : 0U) |
+                                (ticket->storage[0] != 0 ? TICKET_HAS_STORAGE : 0U) |
                                 (ticket->has_mailbox ? TICKET_HAS_MAILBOX : 0U));
     ticket_put(bytes, len, ticket->space, sizeof ticket->space);
     ticket_put(bytes, len, ticket->founder, sizeof ticket->founder);
@@ -182,6 +184,13 @@ static const char *ticket_write(const struct msy_ticket *ticket, uint8_t bytes[T
         ticket_put(bytes, len, ticket->mailbox, sizeof ticket->mailbox);
         problem = ticket_put_text(bytes, len, ticket->relay_address, sizeof ticket->relay_address,
                                   ticket_address_error);
+    }
+    if (problem == NULL && ticket->storage[0] != 0) {
+        problem = *len + 2 + strnlen(ticket->storage, sizeof ticket->storage) + TICKET_CHECK_BYTES >
+                          TICKET_BYTES_MAX
+                      ? "its addresses are too long"
+                      : ticket_put_text(bytes, len, ticket->storage, sizeof ticket->storage,
+                                        ticket_address_error);
     }
     ticket_checksum((meshsync_bytes){bytes, *len}, ticket->is_read_key, check);
     ticket_put(bytes, len, check, TICKET_CHECK_BYTES);
@@ -216,8 +225,8 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
 
 /* The strings of a binary ticket, before validation. */
 struct ticket_strings {
-    bool has_label;
-    meshsync_bytes name, label, relay;
+    bool has_label, has_storage;
+    meshsync_bytes name, label, relay, storage;
     meshsync_bytes addresses[MSY_TICKET_ADDRESSES_MAX];
 };
 
@@ -253,10 +262,11 @@ static bool ticket_read(struct msy_cursor *cursor, struct msy_ticket *ticket,
     if (strings->has_label && !ticket_get_text(cursor, &strings->label)) {
         return false;
     }
-    return !ticket->has_mailbox ||
-           (msy_cursor_copy(cursor, ticket->relay_key, sizeof ticket->relay_key) &&
-            msy_cursor_copy(cursor, ticket->mailbox, sizeof ticket->mailbox) &&
-            ticket_get_text(cursor, &strings->relay));
+    const bool has_read = !ticket->has_mailbox ||
+                          (msy_cursor_copy(cursor, ticket->relay_key, sizeof ticket->relay_key) &&
+                           msy_cursor_copy(cursor, ticket->mailbox, sizeof ticket->mailbox) &&
+                           ticket_get_text(cursor, &strings->relay));
+    return has_read && (!strings->has_storage || ticket_get_text(cursor, &strings->storage));
 }
 
 static const char *ticket_copy_address(char *to, meshsync_bytes address)
@@ -288,6 +298,9 @@ static const char *ticket_copy_strings(struct msy_ticket *ticket,
     if (problem == NULL && ticket->has_mailbox) {
         problem = ticket_copy_address(ticket->relay_address, strings->relay);
     }
+    if (problem == NULL && strings->has_storage) {
+        problem = ticket_copy_address(ticket->storage, strings->storage);
+    }
     if (problem == NULL && strings->has_label) {
         problem = ticket_label_error(strings->label);
         if (problem == NULL) {
@@ -316,7 +329,8 @@ static const char *ticket_open(meshsync_bytes bytes, struct msy_ticket *ticket)
     uint8_t version = 0;
     msy_cursor_init(&cursor, bytes);
     (void)msy_cursor_u8(&cursor, &version);
-    struct ticket_strings strings = {.has_label = (version & TICKET_HAS_LABEL) != 0};
+    struct ticket_strings strings = {.has_label = (version & TICKET_HAS_LABEL) != 0,
+                                     .has_storage = (version & TICKET_HAS_STORAGE) != 0};
     ticket->has_mailbox = (version & TICKET_HAS_MAILBOX) != 0;
     ticket->version = version & ~(uint32_t)TICKET_FLAGS;
     bool whole =

@@ -44,7 +44,8 @@ static void take(const char *text, size_t len, bool is_key)
     if (status == MESHSYNC_OK) {
         must(msy_ticket_encode(&ticket, again, &error) == MESHSYNC_OK);
         must(ticket.is_read_key == is_key);
-        must(is_key || (text[3] == '3') == (ticket.has_mailbox || ticket.label[0] != 0));
+        must(is_key || (text[3] == '3') ==
+                           (ticket.has_mailbox || ticket.storage[0] != 0 || ticket.label[0] != 0));
         must(strlen(again) == len && memcmp(again, text, len) == 0);
         return;
     }

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Derives the recipients and the exclusions of storage keys from the access records. */
+#include "access/audience.h"
+
+#include <stdlib.h>
+
+#include "access/permissions_data.h"
+#include "access/recipients.h"
+
+static int audience_order(const void *a, const void *b)
+{
+    return memcmp(a, b, 32);
+}
+
+struct msy_party *msy_audience_find(const struct msy_audience *audience, const uint8_t key[32])
+{
+    const size_t count = audience->parties.len / sizeof(struct msy_party);
+    return count > 0 ? bsearch(key, audience->parties.data, count, sizeof(struct msy_party),
+                               audience_order)
+                     : NULL;
+}
+
+/* The number of decisions tells a second revocation from the first, whose key the party has got
+ * when it was reinstated. */
+static meshsync_status audience_add(struct msy_audience *audience, const struct msy_party *party,
+                                    uint32_t decisions)
+{
+    uint8_t count[4], next[sizeof audience->exclusions];
+    if (party->is_excluded) {
+        msy_put_be32(count, decisions);
+        const meshsync_bytes parts[] = {
+            {audience->exclusions, sizeof next}, {party->key, 32}, {count, sizeof count}};
+        msy_hash(next, sizeof next, parts, 3);
+        memcpy(audience->exclusions, next, sizeof next);
+    }
+    return msy_buf_append(&audience->parties, party, sizeof *party);
+}
+
+static meshsync_status audience_add_device(struct msy_audience *audience, struct msy_perms *perms,
+                                           uint32_t index, uint64_t now_ms)
+{
+    const struct perms_device *device = &perms->answers[index];
+    const struct msy_rules_why why = msy_rules_why(perms->rules, index);
+    struct msy_party party = {.is_excluded = !device->now.member,
+                              .is_read_key = msy_perms_key_grant(perms, device) != 0,
+                              .may_write = (device->now.actions & MSY_ACTION_WRITE) != 0 &&
+                                           index != perms->recovery};
+    memcpy(party.key, perms->devices[index], sizeof party.key);
+    if (party.is_excluded && !msy_recipient_is_former(perms, party.key)) {
+        return MESHSYNC_OK;
+    }
+    if (why.decided == MSY_RULES_NONE && why.admitted_by != MSY_RULES_NONE &&
+        device->now.level >= MSY_RULES_LEVELS) {
+        const bool is_guest = why.invitation != MSY_RULES_NONE;
+        const uint32_t record = (uint32_t)(is_guest ? why.invitation : why.admitted_by);
+        memcpy(party.sponsor, perms->devices[msy_perms_author(perms, record)], 32);
+        if (is_guest) {
+            const struct perms_ticket *ticket = &perms->tickets[perms->records[record].subject];
+            const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
+            party.needs_witness = expires_ms != 0;
+            party.is_late = (expires_ms != 0 && expires_ms <= now_ms) ||
+                            msy_guests_has(perms, MSY_GUESTS_LATE, party.key);
+        }
+    }
+    return audience_add(audience, &party, device->about_count);
+}
+
+static meshsync_status audience_add_ticket(struct msy_audience *audience,
+                                           const struct msy_perms *perms, uint32_t index,
+                                           uint64_t now_ms)
+{
+    const struct perms_ticket *ticket = &perms->tickets[index];
+    uint32_t at = 0;
+    /* An invitation whose key is a device's must not stand in for that device. */
+    if (ticket->made == 0 || perms->source.records[ticket->made - 1].uses != 0 ||
+        perms->input.needs_label || msy_perms_find(perms, perms->keys[index], &at) != NULL) {
+        return MESHSYNC_OK;
+    }
+    const uint32_t issuer = msy_perms_author(perms, ticket->made - 1);
+    const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
+    const bool has_expired = expires_ms != 0 && expires_ms <= now_ms;
+    const bool has_ended = has_expired || ticket->withdrawn != 0;
+    struct msy_party party = {.is_ticket = true,
+                              .is_excluded = has_ended || !perms->answers[issuer].now.member ||
+                                             !msy_guests_authorized(perms, perms->keys[index])};
+    memcpy(party.key, perms->keys[index], sizeof party.key);
+    memcpy(party.sponsor, perms->devices[issuer], sizeof party.sponsor);
+    if (has_expired && expires_ms > audience->expired_ms) {
+        audience->expired_ms = expires_ms;
+    }
+    return audience_add(audience, &party,
+                        has_ended ? UINT32_MAX : perms->answers[issuer].about_count);
+}
+
+meshsync_status msy_audience_list(struct msy_store_txn *txn, uint32_t space,
+                                  struct msy_perms *perms, uint64_t now_ms,
+                                  struct msy_audience *audience)
+{
+    msy_buf_reset(&audience->parties);
+    memset(audience->exclusions, 0, sizeof audience->exclusions);
+    audience->expired_ms = 0;
+    if (perms == NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_guests_find(perms, txn, space, MSY_GUESTS_LATE, NULL);
+    for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
+        status = audience_add_device(audience, perms, i, now_ms);
+    }
+    for (uint32_t i = 0; i < perms->keys_count && status == MESHSYNC_OK; i++) {
+        status = audience_add_ticket(audience, perms, i, now_ms);
+    }
+    if (audience->parties.len > 0) {
+        qsort(audience->parties.data, audience->parties.len / sizeof(struct msy_party),
+              sizeof(struct msy_party), audience_order);
+    }
+    return status;
+}

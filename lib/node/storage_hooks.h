@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The only way in which a node calls lib/storage, which lies above it. */
+#ifndef MSY_NODE_STORAGE_HOOKS_H
+#define MSY_NODE_STORAGE_HOOKS_H
+
+#include "base/deadline.h"
+#include "node/courier_hooks.h"
+
+/* Why a call visits the storage. */
+enum msy_storage_errand {
+    MSY_STORAGE_BEFORE_REVOKING,
+    MSY_STORAGE_AFTER_REVOKING,
+    MSY_STORAGE_AFTER_INVITING,
+    MSY_STORAGE_AFTER_DECIDING
+};
+
+struct msy_storage_hooks {
+    /* These five are like those of struct msy_courier_hooks. */
+    meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
+    void (*start)(meshsync_node *node);
+    void (*stop)(meshsync_node *node);
+    void (*fini)(meshsync_node *node);
+    void (*changed)(meshsync_node *node, const struct msy_replica_effects *effects);
+    /* Visits each storage on this thread, and describes the visits like exchanges with relays. */
+    void (*round)(meshsync_node *node, const struct msy_deadline *deadline, uint64_t bytes_max,
+                  struct msy_relay_round *round);
+    /* Gets the URL for tickets, or "". */
+    meshsync_status (*url)(meshsync_space *space, char url[MSY_TICKET_ADDRESS_BYTES_MAX],
+                           meshsync_error *error);
+    /* Visits the space's storage, if it has one, without files. A failure raises an alarm. */
+    void (*errand)(meshsync_space *space, enum msy_storage_errand errand);
+};
+extern const struct msy_storage_hooks msy_storage_hooks;
+
+#endif

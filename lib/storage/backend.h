@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns URLs into backends, which a node keeps until it closes. */
+#ifndef MSY_STORAGE_BACKEND_H
+#define MSY_STORAGE_BACKEND_H
+
+#include "storage/storage.h"
+
+struct msy_storages {
+    pthread_mutex_t lock; /* Guards the lists, and their items. */
+    pthread_cond_t changed;
+    struct storage_backend *backends;
+    struct storage_visitor *visitors; /* See background.c. */
+    _Atomic bool is_started, has_visitors;
+};
+
+meshsync_status msy_backend_register(meshsync_node *node, const char *url,
+                                     const meshsync_cold_tier *functions, meshsync_error *error);
+/* Sets storage->backend for storage->url. */
+meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *error);
+bool msy_backend_is_directory(const struct msy_storage *storage);
+/* Returns the length of a URL without its parameters, which concern only this machine. */
+size_t msy_backend_shared_len(const char *url);
+void msy_backends_cancel(meshsync_node *node);
+void msy_backends_free(meshsync_node *node);
+
+#endif

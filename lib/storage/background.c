@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements node/storage_hooks.h: the visits that a node makes by itself. */
+#include <time.h>
+
+#include "node/storage_hooks.h"
+#include "storage/backend.h"
+#include "storage/session.h"
+
+/* Providers charge for each request, so the pause doubles while there is no news. */
+enum { VISITOR_PAUSE_MS_MIN = 1000, VISITOR_PAUSE_MS_MAX = 30000 };
+
+/* The thread of one space. It ends when the node closes. */
+struct storage_visitor {
+    struct storage_visitor *next;
+    meshsync_node *node;
+    uint32_t space;
+    pthread_t thread;
+    bool is_woken;
+};
+
+/* Returns true if a commit has ended the wait. */
+static bool visitor_wait(struct storage_visitor *visitor, uint64_t until_ms)
+{
+    struct msy_storages *all = visitor->node->storages;
+    const uint64_t now_ms = msy_clock_mono_ms();
+    struct timespec until;
+    (void)clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_sec += until_ms > now_ms ? (time_t)((until_ms - now_ms + 500) / 1000) : 0;
+    (void)pthread_mutex_lock(&all->lock);
+    for (int failure = 0; failure == 0 && !visitor->is_woken && atomic_load(&all->is_started);) {
+        failure = pthread_cond_timedwait(&all->changed, &all->lock, &until);
+    }
+    const bool is_woken = visitor->is_woken;
+    visitor->is_woken = false;
+    (void)pthread_mutex_unlock(&all->lock);
+    return is_woken;
+}
+
+static bool visitor_has_unsent(struct msy_storage *storage)
+{
+    struct msy_storage_state *state = storage->state;
+    uint64_t count = 0;
+    const bool has =
+        storage->may_write && msy_relay_view_open(&state->view, NULL) == MESHSYNC_OK &&
+        msy_relay_view_unsent(&state->view, &state->ledger.held.news, &count) == MESHSYNC_OK &&
+        count > 0;
+    msy_relay_view_close(&state->view);
+    return has;
+}
+
+/* Returns E_END if there was no reason for a visit. */
+static meshsync_status visitor_visit(const struct storage_visitor *visitor, bool is_due,
+                                     bool *has_news, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    struct msy_storage *storage = NULL;
+    if (msy_network_metered(visitor->node->network) != MESHSYNC_METERED_NOT) {
+        return MESHSYNC_E_END;
+    }
+    meshsync_status status = msy_spaces_by_number(visitor->node, visitor->space, &space, error);
+    status = status == MESHSYNC_OK ? msy_storage_open(space, NULL, &storage, error) : status;
+    if (storage == NULL) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    storage->state->is_background = true;
+    status =
+        is_due || visitor_has_unsent(storage) ? msy_storage_visit(storage, error) : MESHSYNC_E_END;
+    *has_news = storage->received + storage->sent > 0;
+    msy_storage_close(storage);
+    return status;
+}
+
+static void *visitor_run(void *user)
+{
+    struct storage_visitor *visitor = user;
+    meshsync_node *node = visitor->node;
+    meshsync_status last = MESHSYNC_OK;
+    uint64_t pause_ms = VISITOR_PAUSE_MS_MIN, due_ms = 0;
+    do {
+        meshsync_error error = {.status = MESHSYNC_OK};
+        bool has_news = false;
+        const bool is_due = !visitor_wait(visitor, due_ms) || msy_clock_mono_ms() >= due_ms;
+        const meshsync_status status =
+            atomic_load(&node->storages->is_started) && (is_due || last == MESHSYNC_OK)
+                ? visitor_visit(visitor, is_due, &has_news, &error)
+                : MESHSYNC_E_END;
+        if (is_due || status != MESHSYNC_E_END) {
+            pause_ms = has_news                              ? VISITOR_PAUSE_MS_MIN
+                       : pause_ms < VISITOR_PAUSE_MS_MAX / 2 ? 2 * pause_ms
+                                                             : VISITOR_PAUSE_MS_MAX;
+            due_ms = msy_clock_mono_ms() + pause_ms;
+        }
+        if (status != MESHSYNC_E_END && status != last && !msy_progress_closing(&node->progress)) {
+            const struct msy_log_ids ids = {.space = msy_node_space_id(node, visitor->space)};
+            msy_log_about(&node->log, status == MESHSYNC_OK ? MSY_LOG_INFO : MSY_LOG_WARN,
+                          "storage", &ids, "%s",
+                          status == MESHSYNC_OK ? "syncing through the storage" : error.message);
+            last = status;
+        }
+    } while (atomic_load(&node->storages->is_started) &&
+             msy_progress_sleep(&node->progress, VISITOR_PAUSE_MS_MIN));
+    return NULL;
+}
+
+static void visitors_hire(meshsync_node *node, uint32_t space)
+{
+    struct msy_storages *all = node->storages;
+    meshsync_error error = {.message = "out of memory"};
+    bool has_failed = false;
+    (void)pthread_mutex_lock(&all->lock);
+    struct storage_visitor *visitor = all->visitors;
+    while (visitor != NULL && visitor->space != space) {
+        visitor = visitor->next;
+    }
+    if (visitor == NULL && atomic_load(&all->is_started)) {
+        visitor = msy_new(&node->alloc, sizeof *visitor);
+        if (visitor != NULL) {
+            *visitor =
+                (struct storage_visitor){.next = all->visitors, .node = node, .space = space};
+        }
+        has_failed =
+            visitor == NULL || msy_thread_start(&visitor->thread, "meshsync-visit", false,
+                                                visitor_run, visitor, &error) != MESHSYNC_OK;
+        all->visitors = has_failed ? all->visitors : visitor;
+        atomic_store(&all->has_visitors, true);
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+    if (has_failed) {
+        msy_free(&node->alloc, visitor, sizeof *visitor);
+        msy_log_write(&node->log, MSY_LOG_ERROR, "storage", "cannot start the visits: %s",
+                      error.message);
+    }
+}
+
+/* Starts a thread for the space, or for each space if it is 0, that may have a storage. */
+static void visitors_scan(meshsync_node *node, uint32_t space)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_store_txn *txn = NULL;
+    if (msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    for (uint32_t at = space;
+         space != 0 || msy_history_next_space(txn, &at, &row) == MESHSYNC_OK;) {
+        uint32_t first = 0;
+        if (msy_space_first(txn, at, &first) == MESHSYNC_OK &&
+            msy_storage_mentioned(&node->alloc, txn, first)) {
+            visitors_hire(node, first);
+        }
+        if (space != 0) {
+            break;
+        }
+    }
+    msy_wipe(&row, sizeof row);
+    msy_node_end_read(txn);
+}
+
+static void visitors_changed(meshsync_node *node, const struct msy_replica_effects *effects)
+{
+    struct msy_storages *all = node->storages;
+    bool wakes = false;
+    for (uint32_t i = 0; all != NULL && atomic_load(&all->is_started) && i < effects->count; i++) {
+        const struct msy_replica_effect *effect = &effects->items[i];
+        if (effect->type == MSY_REPLICA_SPACES) {
+            visitors_scan(node, effect->space != 0 ? effect->space : (uint32_t)effect->lsn_first);
+        }
+        wakes = wakes || effect->type == MSY_REPLICA_COMMITTED;
+    }
+    if (wakes && atomic_load(&all->has_visitors)) {
+        (void)pthread_mutex_lock(&all->lock);
+        for (struct storage_visitor *at = all->visitors; at != NULL; at = at->next) {
+            at->is_woken = true;
+        }
+        (void)pthread_cond_broadcast(&all->changed);
+        (void)pthread_mutex_unlock(&all->lock);
+    }
+}
+
+static meshsync_status visitors_init(meshsync_node *node, meshsync_error *error)
+{
+    struct msy_storages *all = msy_new(&node->alloc, sizeof *all);
+    if (all != NULL) {
+        *all = (struct msy_storages){.lock = PTHREAD_MUTEX_INITIALIZER};
+    }
+    if (all == NULL || msy_cond_init(&all->changed) != MESHSYNC_OK) {
+        msy_free(&node->alloc, all, sizeof *all);
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    node->storages = all;
+    return MESHSYNC_OK;
+}
+
+static void visitors_start(meshsync_node *node)
+{
+    atomic_store(&node->storages->is_started, node->client == NULL && node->simulation == NULL);
+    visitors_scan(node, 0);
+}
+
+static void visitors_stop(meshsync_node *node)
+{
+    struct msy_storages *all = node->storages;
+    if (all == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&all->lock);
+    struct storage_visitor *list = all->visitors;
+    all->visitors = NULL;
+    atomic_store(&all->is_started, false);
+    (void)pthread_cond_broadcast(&all->changed);
+    (void)pthread_mutex_unlock(&all->lock);
+    msy_backends_cancel(node);
+    while (list != NULL) {
+        struct storage_visitor *visitor = list;
+        list = visitor->next;
+        (void)pthread_join(visitor->thread, NULL);
+        msy_free(&node->alloc, visitor, sizeof *visitor);
+    }
+}
+
+static void visitors_fini(meshsync_node *node)
+{
+    if (node->storages != NULL) {
+        msy_backends_free(node);
+        (void)pthread_cond_destroy(&node->storages->changed);
+        (void)pthread_mutex_destroy(&node->storages->lock);
+        msy_free(&node->alloc, node->storages, sizeof *node->storages);
+    }
+}
+
+/* ---- Visits on the caller's thread ---- */
+
+static void visitors_round(meshsync_node *node, const struct msy_deadline *deadline,
+                           uint64_t bytes_max, struct msy_relay_round *round)
+{
+    meshsync_space *space = NULL;
+    round->relays = 0;
+    round->report.peers = 0;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        struct msy_storage *storage = NULL;
+        meshsync_error error = {.status = MESHSYNC_OK};
+        meshsync_status status = msy_storage_open(space, NULL, &storage, &error);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            continue;
+        }
+        if (storage != NULL) {
+            storage->state->deadline_ms = deadline->stall_ms == 0 ? deadline->at_ms : 0;
+            status = bytes_max == 0
+                         ? msy_storage_visit(storage, &error)
+                         : msy_fail(&error, MESHSYNC_E_UNSUPPORTED,
+                                    "a storage cannot keep a budget of bytes: sync without one");
+            round->report.in_bytes += storage->state->in_bytes;
+            round->report.out_bytes += storage->state->out_bytes;
+            msy_storage_close(storage);
+        }
+        round->relays += 1;
+        round->report.peers += status == MESHSYNC_OK ? 1 : 0;
+        round->error = status == MESHSYNC_OK ? round->error : error;
+    }
+}
+
+static meshsync_status visitors_url(meshsync_space *space, char url[MSY_TICKET_ADDRESS_BYTES_MAX],
+                                    meshsync_error *error)
+{
+    struct msy_storage_place place;
+    const meshsync_status status = msy_storage_find(space, &place, error);
+    memcpy(url, place.url, sizeof place.url);
+    return status;
+}
+
+static void visitors_errand(meshsync_space *space, enum msy_storage_errand errand)
+{
+    static const char *const effects[] = {
+        [MSY_STORAGE_BEFORE_REVOKING] = "the device's writes that wait in the storage are excluded",
+        [MSY_STORAGE_AFTER_REVOKING] = "the storage may lack the revocation until the next sync",
+        [MSY_STORAGE_AFTER_INVITING] =
+            "the ticket or key opens the storage only after the next sync",
+        [MSY_STORAGE_AFTER_DECIDING] = "the storage lacks this change until the next sync"};
+    struct msy_storage *storage = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK}, alarm;
+    meshsync_status status = msy_storage_open(space, NULL, &storage, &error);
+    if (storage != NULL) {
+        storage->options.flags =
+            MESHSYNC_STORAGE_NO_FILES |
+            (errand == MSY_STORAGE_BEFORE_REVOKING ? MESHSYNC_STORAGE_RECEIVE : 0) |
+            (errand == MSY_STORAGE_AFTER_REVOKING && storage->may_delete ? MESHSYNC_STORAGE_COMPACT
+                                                                         : 0);
+        status = msy_storage_visit(storage, &error);
+        msy_storage_close(storage);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        (void)msy_fail(&alarm, MESHSYNC_E_UNREACHABLE, "%s: %s", effects[errand], error.message);
+        msy_node_alarm(space->node, space->number, &alarm);
+    }
+}
+
+const struct msy_storage_hooks msy_storage_hooks = {.init = visitors_init,
+                                                    .start = visitors_start,
+                                                    .stop = visitors_stop,
+                                                    .fini = visitors_fini,
+                                                    .changed = visitors_changed,
+                                                    .round = visitors_round,
+                                                    .url = visitors_url,
+                                                    .errand = visitors_errand};

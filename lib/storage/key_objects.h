@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and writes the objects in keys/, which the ledger calls grants. */
+#ifndef MSY_STORAGE_KEY_OBJECTS_H
+#define MSY_STORAGE_KEY_OBJECTS_H
+
+#include "storage/state.h"
+
+/* Updates the ledger's grants and keys. Sets *changed if an object has come or gone. */
+meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsync_error *error);
+/* Adds a key for the current audience to the ledger. */
+meshsync_status msy_keys_create(struct msy_storage *storage, meshsync_error *error);
+/* Uploads some of the ledger's keys for up to MSY_ENVELOPE_RECIPIENTS_MAX recipients. */
+meshsync_status msy_keys_upload(struct msy_storage *storage, meshsync_bytes recipients,
+                                meshsync_bytes key_ids, meshsync_error *error);
+/* Deletes an object, and leaves the cursor before the next one. */
+meshsync_status msy_keys_delete(struct msy_storage *storage, struct msy_grant_cursor *at,
+                                meshsync_error *error);
+
+#endif

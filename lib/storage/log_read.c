@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the log until it is stable, and computes which changes a new node would get from it. */
+#include "storage/log_read.h"
+
+#include <stdlib.h>
+
+#include "courier/receipt.h"
+#include "storage/key_objects.h"
+#include "storage/key_rules.h"
+#include "storage/log_envelope.h"
+
+enum {
+    SCAN_ROUNDS_MAX = 32, /* Each further round needs another member's compaction. */
+    SCAN_OBJECTS_MAX = 150000
+};
+
+struct log_scan {
+    struct msy_storage *storage;
+    struct msy_log_reader reader;
+    struct msy_known_envelope *known; /* The ledger's. */
+    struct msy_log_reading *readings; /* One for each of them. */
+    size_t count;
+    bool has_grown, has_lost, has_other_keys; /* Since the previous listing. */
+};
+
+void msy_storage_log_rewind(struct msy_storage_ledger *ledger)
+{
+    struct msy_known_envelope *known = (void *)ledger->envelopes.data;
+    for (size_t i = 0; i < ledger->envelopes.len / sizeof *known; i++) {
+        known[i].flags &= MSY_KNOWN_APPLIED | MSY_KNOWN_DAMAGED;
+    }
+    msy_vector_reset(&ledger->held.news);
+    msy_buf_reset(&ledger->acks);
+    ledger->held.seals = 0;
+    memset(ledger->at.requests, 0, sizeof ledger->at.requests);
+}
+
+/* ---- Listing ---- */
+
+static meshsync_status scan_listed(void *listing, const char *name, uint64_t bytes)
+{
+    struct msy_known_envelope known = {.flags = 0};
+    msy_put_be64(known.bytes, bytes);
+    msy_put_be64(known.head_bytes, bytes < MSY_LOG_PART_BYTES ? bytes : MSY_LOG_PART_BYTES);
+    return msy_log_name_read(name, &known.name) ? msy_buf_append(listing, &known, sizeof known)
+                                                : MESHSYNC_OK;
+}
+
+static int scan_order(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(struct msy_log_name));
+}
+
+/* Sorts the objects, and leaves one entry for each envelope. */
+static size_t scan_group(struct msy_known_envelope *all, size_t objects)
+{
+    size_t count = 0;
+    if (objects > 0) {
+        qsort(all, objects, sizeof *all, scan_order);
+    }
+    for (size_t i = 0; i < objects; i++) {
+        struct msy_known_envelope next = all[i];
+        if (count > 0 && all[count - 1].name.is_head == 0 &&
+            memcmp(all[count - 1].name.id, next.name.id, sizeof next.name.id) == 0) {
+            count -= 1;
+            msy_put_be64(next.bytes, msy_get_be64(next.bytes) + msy_get_be64(all[count].bytes));
+        }
+        all[count++] = next;
+    }
+    return count;
+}
+
+/* Carries over what is known about the envelopes that are still there. */
+static void scan_compare(struct log_scan *scan, const struct msy_buf *before)
+{
+    const struct msy_known_envelope *old = (const void *)before->data;
+    size_t kept = 0;
+    for (size_t i = 0; i < before->len / sizeof *old; i++) {
+        struct msy_known_envelope *now =
+            scan->count > 0 ? bsearch(&old[i], scan->known, scan->count, sizeof *old, scan_order)
+                            : NULL;
+        if (now != NULL && memcmp(now->bytes, old[i].bytes, sizeof now->bytes) == 0) {
+            *now = old[i];
+            kept += 1;
+        } else if (old[i].name.is_head != 0) {
+            scan->has_lost = true;
+            if (now != NULL) {
+                now->flags = old[i].flags | MSY_KNOWN_DAMAGED;
+            }
+        }
+    }
+    scan->has_grown = kept < scan->count;
+}
+
+static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
+{
+    struct msy_storage *storage = scan->storage;
+    struct msy_storage_ledger *ledger = &storage->state->ledger;
+    struct msy_buf listed;
+    scan->has_lost = scan->has_other_keys = false;
+    msy_buf_init(&listed, storage->alloc, SCAN_OBJECTS_MAX * sizeof *scan->known);
+    const meshsync_status status =
+        storage->backend.list(storage->backend.user, "log/", scan_listed, &listed, error);
+    if (status != MESHSYNC_OK) {
+        msy_buf_fini(&listed);
+        return status;
+    }
+    scan->known = (void *)listed.data;
+    scan->count = scan_group(scan->known, listed.len / sizeof *scan->known);
+    listed.len = scan->count * sizeof *scan->known;
+    scan_compare(scan, &ledger->envelopes);
+    msy_buf_fini(&ledger->envelopes);
+    ledger->envelopes = listed;
+    /* The word of a revoked device no longer counts. */
+    if (scan->has_lost || memcmp(ledger->at.revoked, storage->state->view.revoked, 32) != 0) {
+        msy_storage_log_rewind(ledger);
+        memcpy(ledger->at.revoked, storage->state->view.revoked, 32);
+    }
+    /* A key is written before its envelopes, so it is listed after them. */
+    return msy_keys_read(storage, &scan->has_other_keys, error);
+}
+
+/* ---- Counting ---- */
+
+uint64_t msy_storage_log_acked(const struct msy_storage_ledger *ledger, const uint8_t device[32])
+{
+    const struct msy_erasure_ack *ack =
+        msy_list_find(&ledger->acks, sizeof *ack, msy_bytes(device, 32));
+    return ack != NULL ? msy_get_be64(ack->erasures) : 0;
+}
+
+/* A member that may compact the log passes on the acknowledgements of the others. */
+static meshsync_status scan_count_acks(struct msy_storage_state *state, const uint8_t sender[32],
+                                       meshsync_bytes acks)
+{
+    const struct msy_erasure_ack *all = (const void *)acks.data;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < acks.len / sizeof *all && status == MESHSYNC_OK; i++) {
+        struct msy_erasure_ack *old =
+            msy_list_find(&state->ledger.acks, sizeof *old, msy_bytes(all[i].device, 32));
+        if (!msy_relay_view_may(&state->view, all[i].device, 0) ||
+            (memcmp(all[i].device, sender, 32) != 0 &&
+             !msy_relay_view_may(&state->view, sender, MSY_RELAY_REDACTS))) {
+            continue;
+        }
+        if (old == NULL) {
+            status = msy_buf_append(&state->ledger.acks, &all[i], sizeof *all);
+        } else if (msy_get_be64(old->erasures) < msy_get_be64(all[i].erasures)) {
+            *old = all[i];
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_storage_log_count(struct msy_storage *storage, const uint8_t sender[32],
+                                      struct msy_log_note *note, bool *follows)
+{
+    struct msy_storage_state *state = storage->state;
+    struct msy_storage_ledger *ledger = &state->ledger;
+    const uint64_t requests = msy_note_requests(note->changes.tags);
+    meshsync_status status =
+        msy_ledger_extend(&ledger->held.news, state->view.log, &note->changes, follows);
+    if (status != MESHSYNC_OK || !*follows) {
+        return status;
+    }
+    if (note->changes.seals == state->view.seals) {
+        ledger->held.seals = state->view.seals;
+    }
+    if (memcmp(sender, storage->space->node->id, 32) != 0) {
+        state->heard_other = true;
+    } else if (requests != 0) {
+        msy_put_be64(ledger->at.requests, requests);
+    }
+    status = msy_note_track_tags(state->view.log, note->changes.tags, &ledger->wanted, NULL);
+    return status == MESHSYNC_OK ? scan_count_acks(state, sender, note->acks) : status;
+}
+
+/* A device that may vouch for redactions sends them again if their sender may not. */
+static bool scan_counts(const struct msy_storage *storage, const struct msy_log_reading *reading)
+{
+    const struct msy_storage_state *state = storage->state;
+    return reading->result == MSY_TAKE_APPLIED &&
+           (msy_keys_trusts(state, reading->sender) ||
+            memcmp(reading->sender, storage->space->node->id, 32) == 0) &&
+           (!reading->has_redactions || !storage->may_delete ||
+            msy_relay_view_may(&state->view, reading->sender, MSY_RELAY_REDACTS));
+}
+
+static meshsync_status scan_count(struct log_scan *scan)
+{
+    struct msy_log_note *note = &scan->reader.note;
+    meshsync_status status = MESHSYNC_OK;
+    for (bool has_news = true; has_news && status == MESHSYNC_OK;) {
+        has_news = false;
+        for (size_t i = 0; i < scan->count && status == MESHSYNC_OK; i++) {
+            struct msy_log_reading *reading = &scan->readings[i];
+            bool follows = false;
+            if (reading->note.len == 0) {
+                continue;
+            }
+            status = msy_log_note_read(msy_buf_bytes(&reading->note), note);
+            msy_put_be64(scan->known[i].erasures, note->changes.erasures);
+            if (status == MESHSYNC_OK && scan_counts(scan->storage, reading)) {
+                status = msy_storage_log_count(scan->storage, reading->sender, note, &follows);
+            }
+            reading->note.len = follows ? 0 : reading->note.len;
+            has_news = has_news || follows;
+        }
+    }
+    return status;
+}
+
+/* ---- Judging ---- */
+
+static void scan_complain(const struct log_scan *scan, size_t index)
+{
+    const enum msy_log_result result = scan->readings[index].result;
+    meshsync_error *out = &scan->storage->state->unusable;
+    char name[MSY_LOG_NAME_BYTES];
+    msy_log_name_write(&scan->known[index].name, name);
+    if (result == MSY_TAKE_LOCKED) {
+        (void)msy_fail(
+            out, MESHSYNC_E_REFUSED, "%s",
+            scan->storage->space->node->is_read_key
+                ? "the storage has no key for this read key: it was revoked, or its creator must "
+                  "sync with the storage"
+            : scan->storage->state->view.joining
+                ? "the storage has no key for this ticket: ask for a new one without a limit on "
+                  "its uses, or join through a peer or relay"
+                : "the storage has no current key for this device: it was revoked, or another "
+                  "member must sync first, and confirm it if its ticket has closed");
+    } else if (out->status == MESHSYNC_OK) {
+        (void)msy_fail(out, MESHSYNC_E_STORE_CORRUPT,
+                       "the storage's object %s %s; let an up-to-date member sync, and if that "
+                       "does not help, repair the storage there",
+                       name,
+                       result == MSY_TAKE_BASELESS  ? "needs an object that is missing"
+                       : result == MSY_TAKE_REFUSED ? "has changes that this node cannot accept"
+                                                    : "is damaged, or its key is missing");
+    }
+}
+
+static void scan_judge(const struct log_scan *scan, size_t index)
+{
+    const struct msy_storage_state *state = scan->storage->state;
+    const struct msy_log_reading *reading = &scan->readings[index];
+    const struct msy_party *sender = msy_audience_find(&state->audience, reading->sender);
+    uint8_t *flags = &scan->known[index].flags;
+    if (reading->result == MSY_TAKE_APPLIED || reading->result == MSY_TAKE_ABANDONED ||
+        (reading->result == MSY_TAKE_UNFINISHED && sender != NULL && sender->is_excluded &&
+         msy_get_be64(scan->known[index].erasures) < scan->storage->erasures)) {
+        *flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED;
+    } else if (reading->result == MSY_TAKE_UNREAD || scan->known[index].name.is_head == 0) {
+        return;
+    } else if ((*flags & MSY_KNOWN_APPLIED) != 0) {
+        *flags |= MSY_KNOWN_DAMAGED;
+    } else if (!state->view.member ||
+               (sender != NULL ? !sender->is_excluded || reading->result == MSY_TAKE_BASELESS
+                               : reading->result != MSY_TAKE_REFUSED)) {
+        scan_complain(scan, index); /* Only a device without access may be ignored. */
+    }
+}
+
+static meshsync_status scan_apply(struct log_scan *scan)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t received = UINT64_MAX; received != scan->storage->received;) {
+        received = scan->storage->received;
+        for (size_t i = 0; i < scan->count && status == MESHSYNC_OK; i++) {
+            const enum msy_log_result result = scan->readings[i].result;
+            if ((scan->known[i].flags & MSY_KNOWN_SETTLED) == 0 &&
+                (result == MSY_TAKE_UNREAD || result == MSY_TAKE_BASELESS ||
+                 result == MSY_TAKE_REFUSED)) {
+                status = msy_log_reader_take(&scan->reader, &scan->known[i], &scan->readings[i]);
+                scan->readings[i].result =
+                    status == MESHSYNC_OK ? scan->readings[i].result : MSY_TAKE_UNREAD;
+            }
+        }
+    }
+    return status;
+}
+
+static meshsync_status scan_round(struct log_scan *scan, meshsync_error *error)
+{
+    struct msy_storage *storage = scan->storage;
+    scan->readings = msy_new_array(storage->alloc, scan->count + 1, sizeof *scan->readings);
+    if (scan->readings == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (size_t i = 0; i < scan->count; i++) {
+        msy_buf_init(&scan->readings[i].note, storage->alloc, MSY_PARCEL_NOTE_BYTES_MAX);
+    }
+    msy_error_clear(&storage->state->unusable);
+    const meshsync_status applied = scan_apply(scan); /* Keep what came before a failure. */
+    meshsync_status status = msy_storage_look(storage, error);
+    status = status == MESHSYNC_OK ? scan_count(scan) : status;
+    msy_relay_view_close(&storage->state->view);
+    for (size_t i = 0; i < scan->count; i++) {
+        /* Until the whole log is read, a sender may only seem to be no member. */
+        if (status == MESHSYNC_OK && (applied == MESHSYNC_OK || scan->readings[i].note.len == 0)) {
+            scan_judge(scan, i);
+        }
+        msy_buf_fini(&scan->readings[i].note);
+    }
+    msy_free(storage->alloc, scan->readings, (scan->count + 1) * sizeof *scan->readings);
+    return status == MESHSYNC_OK ? applied : status;
+}
+
+static meshsync_status scan_run(struct log_scan *scan, meshsync_error *error)
+{
+    struct msy_storage_state *state = scan->storage->state;
+    for (int round = 0; round < SCAN_ROUNDS_MAX; round++) {
+        meshsync_status status = scan_list(scan, error);
+        const bool is_fresh = state->ledger.held.news.count == 0;
+        status = status == MESHSYNC_OK ? scan_round(scan, error) : status;
+        if (is_fresh) { /* All senders were judged by the latest revocations. */
+            memcpy(state->ledger.at.revoked, state->view.revoked, 32);
+        }
+        const bool is_same = !scan->has_grown && !scan->has_other_keys;
+        const bool is_whole = state->unusable.status == MESHSYNC_OK && scan->count > 0;
+        /* Members that keep writing must not hold up a reader. */
+        if (status != MESHSYNC_OK ||
+            (!scan->has_lost &&
+             (round == 0 ? is_same && is_whole : is_same || (is_whole && round > 1)))) {
+            return status;
+        }
+    }
+    return msy_fail(error, MESHSYNC_E_BUSY, "the storage's log keeps changing; try again");
+}
+
+meshsync_status msy_storage_log_read(struct msy_storage *storage, meshsync_error *error)
+{
+    struct log_scan scan = {.storage = storage};
+    msy_relay_view_close(&storage->state->view);
+    msy_log_reader_init(&scan.reader, storage, error);
+    const meshsync_status status = scan_run(&scan, error);
+    msy_log_reader_fini(&scan.reader);
+    return status;
+}

@@ -1,0 +1,285 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An envelope is deleted only after a full one is durable whose writer had applied it. Two writers
+ * can therefore never delete each other's full envelopes. */
+#include "storage/log_write.h"
+
+#include "archive/bundle_compress.h"
+#include "archive/bundle_envelope.h"
+#include "storage/key_rules.h"
+#include "storage/key_supply.h"
+#include "storage/log_read.h"
+
+enum {
+    POST_ENVELOPES_MAX = 500, /* They fit into one page of a listing. */
+    POST_ENVELOPES_MIN = 8    /* Fewer cost a new node too little to be worth replacing. */
+};
+
+struct log_post {
+    struct msy_storage *storage;
+    struct msy_known_envelope known;
+    struct msy_log_note note;
+    uint8_t proof[MSY_NOTE_PROOF_BYTES];
+    struct msy_buf part, encoded, acks, tags;
+    meshsync_error *error;
+};
+
+static bool post_has_erased(const struct msy_storage *storage,
+                            const struct msy_known_envelope *known)
+{
+    return msy_get_be64(known->erasures) < storage->erasures;
+}
+
+bool msy_storage_log_has_erased(const struct msy_storage *storage)
+{
+    const struct msy_buf *list = &storage->state->ledger.envelopes;
+    const struct msy_known_envelope *known = (const void *)list->data;
+    bool has = false;
+    for (size_t i = 0; i < list->len / sizeof *known; i++) {
+        has = has || post_has_erased(storage, &known[i]);
+    }
+    return has;
+}
+
+/* ---- Uploading ---- */
+
+static meshsync_status post_flush(struct log_post *post)
+{
+    struct msy_known_envelope *known = &post->known;
+    char name[MSY_LOG_NAME_BYTES];
+    msy_log_name_write(&known->name, name);
+    msy_put_be64(known->head_bytes, post->part.len);
+    msy_put_be64(known->bytes, msy_get_be64(known->bytes) + post->part.len);
+    msy_put_be32(known->name.number,
+                 msy_get_be32(known->name.number) + (known->name.is_head != 0 ? 0 : 1));
+    const meshsync_status status =
+        msy_storage_put(post->storage, name, msy_buf_bytes(&post->part), post->error);
+    msy_buf_reset(&post->part);
+    return status;
+}
+
+static meshsync_status post_bytes(void *user, meshsync_bytes bytes)
+{
+    struct log_post *post = user;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t done = 0; done < bytes.len && status == MESHSYNC_OK;) {
+        const size_t space = MSY_LOG_PART_BYTES - post->part.len;
+        const size_t n = bytes.len - done < space ? bytes.len - done : space;
+        status = n > 0 ? msy_buf_append(&post->part, bytes.data + done, n) : post_flush(post);
+        done += n;
+    }
+    return status;
+}
+
+static void post_name(struct log_post *post)
+{
+    const struct msy_buf *list = &post->storage->state->ledger.envelopes;
+    const struct msy_known_envelope *known = (const void *)list->data;
+    const struct msy_entropy entropy = post->storage->space->node->entropy;
+    const uint32_t last =
+        list->len > 0 ? msy_get_be32(known[list->len / sizeof *known - 1].name.id) : 0;
+    entropy.fill(entropy.user, post->known.name.id, sizeof post->known.name.id);
+    msy_put_be32(post->known.name.id, last < UINT32_MAX ? last + 1 : last);
+    msy_put_be64(post->known.erasures, post->storage->erasures);
+    post->known.flags = MSY_KNOWN_APPLIED | MSY_KNOWN_SETTLED;
+}
+
+static meshsync_status post_describe(struct log_post *post, bool is_full)
+{
+    const struct msy_storage_state *state = post->storage->state;
+    const struct msy_storage_ledger *ledger = &state->ledger;
+    const struct msy_relay_view *view = &state->view;
+    const uint8_t *self = post->storage->space->node->id;
+    const struct msy_party *party = msy_audience_find(&state->audience, self);
+    struct msy_note *changes = &post->note.changes;
+    size_t start = msy_buf_begin(&post->acks);
+    (void)msy_buf_append(&post->acks, ledger->acks.data, is_full ? ledger->acks.len : 0);
+    if (party != NULL && party->may_write &&
+        msy_get_be64(ledger->at.erased) > msy_storage_log_acked(ledger, self)) {
+        (void)msy_buf_append(&post->acks, self, 32);
+        (void)msy_buf_append(&post->acks, ledger->at.erased, sizeof ledger->at.erased);
+    }
+    meshsync_status status = msy_buf_end(&post->acks, start);
+    start = msy_buf_begin(&post->tags);
+    if (msy_note_requests(msy_buf_bytes(&view->tags)) != msy_get_be64(ledger->at.requests)) {
+        (void)msy_buf_append(&post->tags, view->tags.data, view->tags.len);
+    }
+    for (size_t at = 0; at < ledger->wanted.len; at += MSY_NOTE_TAG_BYTES) {
+        (void)msy_buf_append(&post->tags, ledger->wanted.data + at, MSY_TAG_ID_BYTES);
+        (void)msy_buf_append_u8(&post->tags, MSY_NOTE_TAG_ANSWERED);
+    }
+    status = status == MESHSYNC_OK ? msy_buf_end(&post->tags, start) : status;
+    msy_sender_proof(state->row.discovery, self, post->proof);
+    post->note.proof = post->proof;
+    post->note.acks = msy_buf_bytes(&post->acks);
+    changes->tags = msy_buf_bytes(&post->tags);
+    changes->erasures = view->erasures;
+    changes->seals = view->seals;
+    status = status == MESHSYNC_OK && !is_full ? msy_vector_copy(&changes->base, &ledger->held.news)
+                                               : status;
+    status = status == MESHSYNC_OK
+                 ? msy_ledger_lacks(&changes->base, view->log, &view->tips, &changes->news)
+                 : status;
+    return status == MESHSYNC_OK ? msy_log_note_write(&post->note, &post->encoded) : status;
+}
+
+static meshsync_status post_upload(struct log_post *post, bool has_seals)
+{
+    struct msy_storage *storage = post->storage;
+    struct msy_storage_state *state = storage->state;
+    const struct msy_note *changes = &post->note.changes;
+    const struct msy_parcel_plan plan = {
+        .excerpt = {state->view.log.txn, state->view.log.space, &changes->base, &changes->news,
+                    msy_buf_bytes(&state->ledger.wanted), has_seals},
+        .recipients = msy_bytes(state->write_public, sizeof state->write_public),
+        .note = msy_buf_bytes(&post->encoded),
+        .signs_preface = true,
+        .io = {.write = post_bytes, .user = post},
+        .level = msy_bundle_level(storage->space->node->options.compression)};
+    meshsync_bundle_info info;
+    bool follows = false;
+    post_name(post);
+    meshsync_status status = msy_storage_identify(storage, post->error);
+    status = status == MESHSYNC_OK
+                 ? msy_parcel_write(storage->space, state->envelope, &plan, &info, post->error)
+                 : status;
+    post->known.name.is_head = 1;
+    status = status == MESHSYNC_OK ? post_flush(post) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_buf_append(&state->ledger.envelopes, &post->known, sizeof post->known)
+                 : status;
+    storage->sent += status == MESHSYNC_OK ? 1 : 0;
+    return status == MESHSYNC_OK
+               ? msy_storage_log_count(storage, storage->space->node->id, &post->note, &follows)
+               : status;
+}
+
+static meshsync_status post_send(struct msy_storage *storage, bool is_full, meshsync_error *error)
+{
+    const struct msy_storage_state *state = storage->state;
+    const bool has_seals = state->view.seals != 0 && state->view.seals != state->ledger.held.seals;
+    struct log_post post = {.storage = storage, .error = error};
+    struct msy_buf *const buffers[] = {&post.part, &post.encoded, &post.acks, &post.tags, NULL};
+    msy_note_init(&post.note.changes, storage->alloc);
+    for (size_t i = 0; buffers[i] != NULL; i++) {
+        msy_buf_init(buffers[i], storage->alloc, MSY_LOG_PART_BYTES);
+    }
+    meshsync_status status = post_describe(&post, is_full);
+    if (status == MESHSYNC_OK &&
+        (post.note.changes.news.count > 0 || has_seals || post.acks.len > 0 || post.tags.len > 0)) {
+        status = post_upload(&post, is_full || has_seals);
+    }
+    for (size_t i = 0; buffers[i] != NULL; i++) {
+        msy_buf_fini(buffers[i]);
+    }
+    msy_note_fini(&post.note.changes);
+    return status;
+}
+
+/* ---- Compacting ---- */
+
+/* While the log is usable, a complete envelope that is not applied is from a device without access.
+ * An unfinished one may be a full envelope on its way, unless its writer has lost its access. */
+static bool post_replaces(const struct msy_storage *storage, const struct msy_known_envelope *known)
+{
+    return (known->flags & MSY_KNOWN_APPLIED) != 0 ||
+           (known->name.is_head != 0 && (post_has_erased(storage, known) ||
+                                         msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR)));
+}
+
+static bool post_is_due(const struct msy_storage *storage)
+{
+    const struct msy_buf *list = &storage->state->ledger.envelopes;
+    const struct msy_known_envelope *known = (const void *)list->data;
+    uint64_t total = 0, largest = 0, count = 0;
+    for (size_t i = 0; i < list->len / sizeof *known; i++) {
+        const uint64_t bytes = msy_get_be64(known[i].bytes);
+        if ((known[i].flags & MSY_KNOWN_REPLACED) != 0 || !post_replaces(storage, &known[i])) {
+            continue;
+        }
+        if ((known[i].flags & MSY_KNOWN_DAMAGED) != 0 || post_has_erased(storage, &known[i])) {
+            return true;
+        }
+        total += bytes;
+        largest = bytes > largest ? bytes : largest;
+        count += 1;
+    }
+    return count >= POST_ENVELOPES_MAX || (count >= POST_ENVELOPES_MIN && total / 2 > largest);
+}
+
+static meshsync_status post_may_compact(const struct msy_storage *storage, meshsync_error *error)
+{
+    const struct msy_storage_state *state = storage->state;
+    const meshsync_status unusable = state->unusable.status;
+    if (unusable != MESHSYNC_OK && (unusable == MESHSYNC_E_REFUSED ||
+                                    !msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR))) {
+        return msy_fail(error, unusable, "%s", state->unusable.message);
+    }
+    if (!storage->may_delete || !msy_keys_trusts(state, storage->space->node->id)) {
+        return msy_fail(
+            error, MESHSYNC_E_REFUSED,
+            "only a confirmed member with the delete right can replace the storage's log");
+    }
+    return state->view.tags.len == 0 ? MESHSYNC_OK
+                                     : msy_fail(error, MESHSYNC_E_STATE,
+                                                "this node lacks the data of a tag; replace the "
+                                                "storage's log on another member");
+}
+
+/* The first part goes first, which marks the rest as garbage. */
+static meshsync_status post_delete(struct msy_storage *storage, const struct msy_log_name *last,
+                                   meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i <= msy_get_be32(last->number) && status == MESHSYNC_OK; i++) {
+        struct msy_log_name name = *last;
+        char text[MSY_LOG_NAME_BYTES];
+        name.is_head = last->is_head != 0 && i == msy_get_be32(last->number);
+        msy_put_be32(name.number, i);
+        msy_log_name_write(&name, text);
+        status = msy_storage_delete(storage, text, error);
+    }
+    return status;
+}
+
+static meshsync_status post_delete_replaced(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_buf *list = &storage->state->ledger.envelopes;
+    struct msy_known_envelope *known = (void *)list->data;
+    meshsync_status status = MESHSYNC_OK;
+    size_t kept = 0;
+    for (size_t i = 0; i < list->len / sizeof *known; i++) {
+        if (status != MESHSYNC_OK || (known[i].flags & MSY_KNOWN_REPLACED) == 0 ||
+            (status = post_delete(storage, &known[i].name, error)) != MESHSYNC_OK) {
+            known[kept++] = known[i];
+        }
+    }
+    list->len = kept * sizeof *known;
+    return status;
+}
+
+meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    const size_t count = state->ledger.envelopes.len / sizeof(struct msy_known_envelope);
+    const bool is_asked =
+        !state->has_compacted &&
+        msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR);
+    const bool compacts =
+        (is_asked || post_is_due(storage)) && post_may_compact(storage, NULL) == MESHSYNC_OK;
+    meshsync_status status = post_send(storage, compacts, error);
+    if (status != MESHSYNC_OK || (is_asked && !compacts)) {
+        return status != MESHSYNC_OK ? status : post_may_compact(storage, error);
+    }
+    struct msy_known_envelope *known = (void *)state->ledger.envelopes.data;
+    for (size_t i = 0; compacts && i < count; i++) {
+        known[i].flags |=
+            post_replaces(storage, &known[i]) ? MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED : 0;
+    }
+    state->has_compacted = state->has_compacted || compacts;
+    status = post_delete_replaced(storage, error);
+    status = status == MESHSYNC_OK && compacts ? msy_keys_compact(storage, error) : status;
+    /* Credentials that cannot delete are enough for syncing. */
+    return is_asked || status == MESHSYNC_E_CANCELLED || msy_storage_log_has_erased(storage)
+               ? status
+               : MESHSYNC_OK;
+}

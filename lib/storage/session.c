@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements the steps of storage.h that concern the log and the keys. */
+#include "storage/session.h"
+
+#include <stdio.h>
+
+#include "access/last_change.h"
+#include "node/catch_up.h"
+#include "storage/backend.h"
+#include "storage/directory.h"
+#include "storage/key_objects.h"
+#include "storage/key_supply.h"
+#include "storage/log_read.h"
+#include "storage/log_write.h"
+
+enum {
+    SESSION_ID_BYTES = 64,
+    SESSION_OUTCOME_MS = 60000, /* An idle node writes to its disk no more often than this. */
+    SESSION_PASSES_MAX = 4      /* The first pass has uploaded all that the caller asked for. */
+};
+#define SESSION_ID_WORDS "meshsync storage "
+
+meshsync_status msy_storage_open_at(meshsync_space *space, const char *url,
+                                    const meshsync_content_options *options,
+                                    struct msy_storage **storage, meshsync_error *error)
+{
+    meshsync_status status = msy_storage_new(space, url, storage, error);
+    if (*storage == NULL) {
+        return status;
+    }
+    const char *shared = (*storage)->state->place.url;
+    (*storage)->state->is_current = url == NULL;
+    if (options != NULL) {
+        (*storage)->options = *options;
+    }
+    /* An endpoint from somebody else would receive this machine's credentials. */
+    status =
+        url == NULL && shared[0] != '/' && strchr(shared, '?') != NULL
+            ? msy_fail(
+                  error, MESHSYNC_E_INVALID,
+                  "the storage's shared URL has parameters; ask an administrator to add it again")
+            : msy_backend_attach(*storage, error);
+    if (status != MESHSYNC_OK) {
+        msy_storage_close(*storage);
+        *storage = NULL;
+    }
+    return status;
+}
+
+meshsync_status msy_storage_open(meshsync_space *space, const meshsync_content_options *options,
+                                 struct msy_storage **storage, meshsync_error *error)
+{
+    return msy_storage_open_at(space, NULL, options, storage, error);
+}
+
+/* ---- The object "id" ---- */
+
+static meshsync_bytes session_id(const struct msy_storage *storage, char text[SESSION_ID_BYTES])
+{
+    const meshsync_bytes parts[] = {msy_key_name("meshsync storage id 1"),
+                                    msy_bytes(storage->space->id, sizeof storage->space->id)};
+    uint8_t hash[16];
+    char hex[2 * sizeof hash + 1] = "";
+    msy_hash(hash, sizeof hash, parts, 2);
+    msy_hex_encode(hex, hash, sizeof hash);
+    (void)snprintf(text, SESSION_ID_BYTES, SESSION_ID_WORDS "1 %s\n", hex);
+    return msy_key_name(text);
+}
+
+meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
+                                     meshsync_error *error)
+{
+    const size_t words = strlen(SESSION_ID_WORDS);
+    char text[SESSION_ID_BYTES];
+    struct msy_buf found;
+    msy_buf_init(&found, storage->alloc, sizeof text);
+    meshsync_status status = msy_storage_get(storage, "id", 0, sizeof text, &found, error);
+    if (status == MESHSYNC_E_NOT_FOUND && is_absent != NULL) {
+        *is_absent = true;
+        status = MESHSYNC_OK;
+    } else if (status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_fail(
+            error, MESHSYNC_E_UNREACHABLE,
+            "there is no storage at '%.120s'; check the %s, or have an administrator add it again",
+            storage->url, storage->url[0] == '/' ? "mount" : "endpoint");
+    } else if (status == MESHSYNC_OK &&
+               !msy_bytes_equal(msy_buf_bytes(&found), session_id(storage, text))) {
+        status = found.len > words + 2 && memcmp(found.data, text, words) == 0 &&
+                         memcmp(found.data, text, words + 2) != 0
+                     ? msy_fail(error, MESHSYNC_E_STORE_VERSION,
+                                "the storage has the format of a later release; update meshsync")
+                     : msy_fail(error, MESHSYNC_E_EXISTS,
+                                "'%.120s' is the storage of other data; give each space or path "
+                                "its own prefix or directory",
+                                storage->url);
+    }
+    msy_buf_fini(&found);
+    return status;
+}
+
+static meshsync_status session_find_foreign(void *listing, const char *name, uint64_t bytes)
+{
+    /* Web consoles create an empty object for a folder. */
+    *(bool *)listing = bytes > 0 || (name[0] != '\0' && name[strlen(name) - 1] != '/');
+    return *(bool *)listing ? MESHSYNC_E_EXISTS : MESHSYNC_OK;
+}
+
+meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error)
+{
+    char text[SESSION_ID_BYTES];
+    bool is_used = false, changed = false;
+    meshsync_status status =
+        storage->backend.list(storage->backend.user, "", session_find_foreign, &is_used, error);
+    if (is_used) { /* A key object of this space shows that only the marker was lost. */
+        status = msy_keys_read(storage, &changed, error);
+        if (status != MESHSYNC_OK || storage->state->ledger.grants.len == 0) {
+            return msy_fail(
+                error, MESHSYNC_E_EXISTS,
+                "'%.150s' is not empty; choose a new prefix or directory for the storage",
+                storage->url);
+        }
+    }
+    return status == MESHSYNC_OK ? msy_storage_put(storage, "id", session_id(storage, text), error)
+                                 : status;
+}
+
+/* ---- The outcome ---- */
+
+void msy_storage_get_outcome(const struct msy_storage *storage, struct msy_storage_outcome *outcome)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes row;
+    memset(outcome, 0, sizeof *outcome);
+    if (msy_node_begin_read(storage->space->node, &txn, NULL) == MESHSYNC_OK) {
+        if (msy_relay_row_get(txn, storage->space->number, MSY_STORAGE_ROW_OUTCOME, &row) ==
+                MESHSYNC_OK &&
+            row.len == sizeof *outcome) {
+            memcpy(outcome, row.data, row.len - 1);
+        }
+        msy_node_end_read(txn);
+    }
+}
+
+void msy_storage_set_outcome(const struct msy_storage *storage, const meshsync_error *result)
+{
+    const uint64_t now_ms = msy_node_unix_ms(storage->space->node);
+    struct msy_storage_outcome outcome;
+    if (result->status == MESHSYNC_E_CANCELLED || storage->state->defers_outcome) {
+        return;
+    }
+    msy_storage_get_outcome(storage, &outcome);
+    if (storage->state->has_read && storage->state->unusable.status == MESHSYNC_OK &&
+        now_ms - msy_get_be64(outcome.synced_ms) >= SESSION_OUTCOME_MS) {
+        msy_put_be64(outcome.synced_ms, now_ms);
+    }
+    msy_put_be32(outcome.status, (uint32_t)result->status);
+    (void)snprintf(outcome.problem, sizeof outcome.problem, "%s",
+                   result->status != MESHSYNC_OK ? result->message : "");
+    /* It only informs, and the caller reports the result itself. */
+    (void)msy_storage_put_row(storage->space, MSY_STORAGE_ROW_OUTCOME,
+                              msy_bytes(&outcome, sizeof outcome), NULL);
+}
+
+static meshsync_status session_run(struct msy_storage *storage, msy_storage_step_fn step,
+                                   meshsync_error *error)
+{
+    meshsync_error result = {.status = MESHSYNC_OK};
+    result.status = msy_storage_step(storage, step, NULL, &result);
+    msy_storage_set_outcome(storage, &result);
+    return result.status == MESHSYNC_OK ? MESHSYNC_OK
+                                        : msy_fail(error, result.status, "%s", result.message);
+}
+
+/* ---- Reading ---- */
+
+static meshsync_status session_refuse(const struct msy_storage *storage, meshsync_error *error)
+{
+    const meshsync_node *node = storage->space->node;
+    return msy_fail(
+        error, MESHSYNC_E_REFUSED, "%s",
+        node->is_read_key && storage->state->view.member ? "a read key cannot write to the storage"
+        : storage->state->view.joining ? "the storage's log does not admit this device; let the "
+                                         "issuer of its ticket or key sync, or ask for a new one"
+                                       : "this device's access was revoked; ask an administrator");
+}
+
+/* This precedes any upload, which would make an emptied storage look intact. */
+static meshsync_status session_caught_up(struct msy_storage *storage, meshsync_error *error)
+{
+    const struct msy_storage_state *state = storage->state;
+    meshsync_space *space = storage->space;
+    const bool was_heard = atomic_load(&space->heard);
+    const struct msy_gap_report report = {.route = MESHSYNC_ROUTE_RELAY,
+                                          .source = state->ledger.envelopes.len == 0
+                                                        ? MSY_SOURCE_INCOMPLETE
+                                                    : state->heard_other ? MSY_SOURCE_COMPLETE
+                                                                         : MSY_SOURCE_UNDATED};
+    const meshsync_status status = msy_catch_up_report(space, &report, error);
+    if (status == MESHSYNC_OK && !was_heard && atomic_load(&space->heard)) {
+        msy_node_notice(space->node, MESHSYNC_EVENT_SYNCED, space->number, NULL, NULL);
+    }
+    return status;
+}
+
+static meshsync_status session_read(struct msy_storage *storage, const void *unused,
+                                    meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    const uint64_t received = storage->received;
+    (void)unused;
+    state->has_read = false;
+    meshsync_status status = msy_storage_check_id(storage, NULL, error);
+    if (status == MESHSYNC_OK && msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) &&
+        !state->has_compacted) {
+        msy_buf_reset(&state->ledger.grants);
+        msy_storage_log_rewind(&state->ledger);
+    }
+    status = status == MESHSYNC_OK ? msy_storage_log_read(storage, error) : status;
+    if (status == MESHSYNC_OK && (storage->received > received || state->view.erasing)) {
+        status = msy_relay_hurry(&state->view, true, error);
+        status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
+        msy_relay_view_close(&state->view);
+    }
+    state->has_read = status == MESHSYNC_OK;
+    if (status != MESHSYNC_OK || state->unusable.status != MESHSYNC_OK) {
+        return status != MESHSYNC_OK
+                   ? status
+                   : msy_fail(error, state->unusable.status, "%s", state->unusable.message);
+    }
+    return state->view.member ? session_caught_up(storage, error) : session_refuse(storage, error);
+}
+
+meshsync_status msy_storage_read(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    struct msy_storage_place place;
+    const bool is_own = state->is_current;
+    meshsync_status status = session_run(storage, session_read, error);
+    status =
+        status == MESHSYNC_OK && is_own ? msy_storage_find(storage->space, &place, error) : status;
+    if (status != MESHSYNC_OK || !is_own || strcmp(place.url, state->place.url) == 0) {
+        return status;
+    }
+    /* Nobody would read what this session went on to write. */
+    state->has_read = false;
+    return place.url[0] == '\0'
+               ? msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                          "an administrator has removed the storage of \"%s\"",
+                          storage->space->name)
+               : msy_fail(error, MESHSYNC_E_BUSY, "the storage has moved to '%.150s'; try again",
+                          place.url);
+}
+
+/* ---- Writing ---- */
+
+static meshsync_status session_prepare(struct msy_storage *storage, const void *unused,
+                                       meshsync_error *error)
+{
+    meshsync_status status =
+        storage->state->has_read ? MESHSYNC_OK : session_read(storage, unused, error);
+    status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return storage->may_write ? msy_keys_supply(storage, error) : session_refuse(storage, error);
+}
+
+meshsync_status msy_storage_prepare(struct msy_storage *storage, meshsync_error *error)
+{
+    return session_run(storage, session_prepare, error);
+}
+
+/* Keeps the URL, but not the ticket, which a thief of this device could use. */
+static meshsync_status session_drop_ticket(const struct msy_storage *storage, meshsync_error *error)
+{
+    struct {
+        uint8_t seed[32];
+        struct msy_storage_place place;
+    } row = {.seed = {0}};
+    const meshsync_status status = msy_storage_find(storage->space, &row.place, error);
+    return status == MESHSYNC_OK
+               ? msy_storage_put_row(storage->space, MSY_STORAGE_ROW_TICKET,
+                                     msy_bytes(&row, sizeof row.seed + strlen(row.place.url)),
+                                     error)
+               : status;
+}
+
+/* Reads again after each upload. Of two members that add a key and a recipient at the same time, at
+ * least one then sees both. */
+static meshsync_status session_write(struct msy_storage *storage, const void *unused,
+                                     meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    meshsync_status status = MESHSYNC_OK;
+    for (int pass = 0; pass < SESSION_PASSES_MAX && status == MESHSYNC_OK; pass++) {
+        status = session_prepare(storage, unused, error);
+        status = status == MESHSYNC_OK ? msy_storage_log_write(storage, error) : status;
+        msy_relay_view_close(&state->view);
+        if (status != MESHSYNC_OK || state->uploads == 0) {
+            break;
+        }
+        state->uploads = 0;
+        status = msy_storage_log_read(storage, error);
+    }
+    if (status == MESHSYNC_OK && storage->write_key == NULL) {
+        status = session_prepare(storage, unused, error);
+        msy_relay_view_close(&state->view);
+    }
+    if (status == MESHSYNC_OK && state->unusable.status != MESHSYNC_OK) {
+        return msy_fail(error, state->unusable.status, "%s", state->unusable.message);
+    }
+    return status == MESHSYNC_OK ? session_drop_ticket(storage, error) : status;
+}
+
+meshsync_status msy_storage_write(struct msy_storage *storage, meshsync_error *error)
+{
+    return session_run(storage, session_write, error);
+}
+
+/* ---- Erasure ---- */
+
+static meshsync_status session_note_erased(struct msy_storage *storage, const void *erasures,
+                                           meshsync_error *error)
+{
+    uint8_t *erased = storage->state->ledger.at.erased;
+    const meshsync_status status =
+        msy_backend_is_directory(storage) && msy_get_be64(erased) != *(const uint64_t *)erasures
+            ? msy_directory_sweep(storage->url, error)
+            : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        msy_put_be64(erased, *(const uint64_t *)erasures);
+    }
+    return status;
+}
+
+meshsync_status msy_storage_note_erased(struct msy_storage *storage, uint64_t erasures,
+                                        meshsync_error *error)
+{
+    return msy_storage_step(storage, session_note_erased, &erasures, error);
+}
+
+meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
+                                          uint8_t device[32], meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    meshsync_status status = msy_storage_look(storage, error);
+    const struct msy_party *parties = (const void *)state->audience.parties.data;
+    bool is_done = true;
+    memset(device, 0, 32);
+    for (size_t i = 0;
+         i < state->audience.parties.len / sizeof *parties && is_done && status == MESHSYNC_OK;
+         i++) {
+        if (parties[i].may_write && !parties[i].is_excluded &&
+            msy_storage_log_acked(&state->ledger, parties[i].key) < storage->erasures) {
+            status = msy_has_departed(storage->alloc, state->view.log.txn, state->view.log.space,
+                                      parties[i].key, &is_done);
+            memcpy(device, parties[i].key, is_done ? 0 : 32);
+        }
+    }
+    *pending = !is_done || state->view.erasing || msy_storage_log_has_erased(storage) ||
+               (storage->may_delete && msy_get_be64(state->ledger.at.swept) < storage->erasures);
+    msy_relay_view_close(&state->view);
+    return status;
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the public functions need of a session, beyond storage.h. */
+#ifndef MSY_STORAGE_SESSION_H
+#define MSY_STORAGE_SESSION_H
+
+#include "storage/state.h"
+
+/* The row MSY_STORAGE_ROW_OUTCOME. */
+struct msy_storage_outcome {
+    uint8_t synced_ms[8], status[4];
+    char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+};
+void msy_storage_get_outcome(const struct msy_storage *storage,
+                             struct msy_storage_outcome *outcome);
+/* `result` has the status OK after a success. */
+void msy_storage_set_outcome(const struct msy_storage *storage, const meshsync_error *result);
+
+/* Like msy_storage_open(). `url`, unless NULL, replaces the space's own. */
+meshsync_status msy_storage_open_at(meshsync_space *space, const char *url,
+                                    const meshsync_content_options *options,
+                                    struct msy_storage **storage, meshsync_error *error);
+/* Checks the object `id`. `is_absent` may be NULL, which makes its absence an error. */
+meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
+                                     meshsync_error *error);
+/* Writes that object, if the storage is empty. */
+meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error);
+/* Sets *pending if erased data may remain, and `device` to a writer that has not acknowledged. */
+meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
+                                          uint8_t device[32], meshsync_error *error);
+
+#endif

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The part of a session that the log and the keys share: a view of the space, and the ledger. */
+#ifndef MSY_STORAGE_STATE_H
+#define MSY_STORAGE_STATE_H
+
+#include "access/audience.h"
+#include "access/storage_record.h"
+#include "courier/view.h"
+#include "secure/envelope.h"
+#include "storage/formats.h"
+#include "storage/storage.h"
+
+struct msy_storage_state {
+    struct msy_storage_place place;
+    struct msy_relay_view view;
+    struct msy_audience audience;
+    struct msy_space_row_descriptor row;
+    struct msy_storage_ledger ledger;
+    struct msy_buf exported;              /* Holds msy_storage.keys. */
+    uint8_t ticket_seed[32];              /* Zeros once the storage has keys for this device. */
+    uint8_t write_public[32];             /* Of msy_storage.write_key. */
+    struct msy_identity *loaded_identity; /* A client loads these two itself. */
+    struct msy_keyring *loaded_ring;
+    const struct msy_identity *identity; /* These two are set by msy_storage_identify(). */
+    struct msy_envelope *envelope;
+
+    uint64_t deadline_ms; /* Monotonic, or 0 for none. */
+    uint64_t in_bytes, out_bytes;
+    uint64_t uploads; /* Number of puts that no listing has followed. */
+    bool has_read;    /* The last read has reached the end of the log. */
+    bool has_compacted;
+    bool heard_other;
+    bool is_background;
+    bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
+    bool defers_outcome;     /* A visit stores only its final result. */
+    meshsync_error unusable; /* Why that read could not use an envelope, or has the status OK. */
+};
+
+/* Like msy_storage_open(), but without a backend. `url`, unless NULL, replaces the space's own. */
+meshsync_status msy_storage_new(meshsync_space *space, const char *url,
+                                struct msy_storage **storage, meshsync_error *error);
+/* Sets an empty URL if the space has no storage. */
+meshsync_status msy_storage_find(meshsync_space *space, struct msy_storage_place *place,
+                                 meshsync_error *error);
+/* Opens the view, lists the audience, and accepts the keys that have become acceptable. */
+meshsync_status msy_storage_look(struct msy_storage *storage, meshsync_error *error);
+meshsync_status msy_storage_identify(struct msy_storage *storage, meshsync_error *error);
+
+/* Runs a step on the stored ledger, and stores it even after a failure. The sessions of one node
+ * take turns, so that they do not upload the same changes. */
+typedef meshsync_status (*msy_storage_step_fn)(struct msy_storage *storage, const void *argument,
+                                               meshsync_error *error);
+meshsync_status msy_storage_step(struct msy_storage *storage, msy_storage_step_fn step,
+                                 const void *argument, meshsync_error *error);
+/* Writes a local row, unless it has this value. */
+meshsync_status msy_storage_put_row(meshsync_space *space, enum msy_relay_row row,
+                                    meshsync_bytes value, meshsync_error *error);
+
+/* These poll before their request. A get replaces `out` with up to `len` bytes. */
+meshsync_status msy_storage_get(struct msy_storage *storage, const char *name, uint64_t offset,
+                                size_t len, struct msy_buf *out, meshsync_error *error);
+meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, meshsync_bytes bytes,
+                                meshsync_error *error);
+meshsync_status msy_storage_delete(struct msy_storage *storage, const char *name,
+                                   meshsync_error *error);
+
+static inline bool msy_storage_has_flag(const struct msy_storage *storage, uint64_t flags)
+{
+    return (storage->options.flags & flags) != 0;
+}
+
+#endif

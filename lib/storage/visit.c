@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Puts the steps for the log, the files and erasures in order. */
+#include "storage/backend.h"
+#include "storage/directory.h"
+#include "storage/packs.h"
+#include "storage/session.h"
+
+static meshsync_status visit_note_swept(struct msy_storage *storage, const void *erasures,
+                                        meshsync_error *error)
+{
+    const meshsync_status status =
+        msy_backend_is_directory(storage) ? msy_directory_sweep(storage->url, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        msy_put_be64(storage->state->ledger.at.swept, *(const uint64_t *)erasures);
+    }
+    return status;
+}
+
+/* A writer may upload erased data until it acknowledges, so the packs are searched at each visit,
+ * and once more after the last acknowledgement. */
+static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs *packs,
+                                   meshsync_error *error)
+{
+    static const uint8_t nobody[32];
+    const struct msy_storage_ledger *ledger = &storage->state->ledger;
+    const uint64_t erasures = storage->erasures;
+    meshsync_status status = MESHSYNC_OK;
+    uint8_t device[32];
+    bool pending = false;
+    if (msy_get_be64(ledger->at.erased) < erasures) {
+        status = storage->may_delete ? msy_packs_erase(packs) : status;
+        status = status == MESHSYNC_OK ? msy_storage_note_erased(storage, erasures, error) : status;
+        status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
+    }
+    if (status != MESHSYNC_OK || !storage->may_delete ||
+        msy_get_be64(ledger->at.swept) >= erasures) {
+        return status;
+    }
+    status = msy_storage_erasure_state(storage, &pending, device, error);
+    status = status == MESHSYNC_OK ? msy_packs_erase(packs) : status;
+    return status == MESHSYNC_OK && memcmp(device, nobody, sizeof device) == 0
+               ? msy_storage_step(storage, visit_note_swept, &erasures, error)
+               : status;
+}
+
+/* `packs` is NULL for a visit without files. */
+static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *packs,
+                                 meshsync_error *error)
+{
+    meshsync_status status = msy_storage_read(storage, error);
+    const bool writes = storage->state->has_read && storage->may_write &&
+                        !msy_storage_has_flag(storage, MESHSYNC_STORAGE_RECEIVE);
+    /* This node may have the changes or keys whose absence makes the log unusable. */
+    if (writes && (packs == NULL || storage->state->unusable.status != MESHSYNC_OK)) {
+        status = msy_storage_write(storage, error);
+    }
+    if (status != MESHSYNC_OK || packs == NULL) {
+        return status;
+    }
+    if (writes) {
+        status = msy_storage_prepare(storage, error);
+        status =
+            status == MESHSYNC_OK
+                ? msy_packs_send(packs, msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) ||
+                                            storage->state->ledger.envelopes.len == 0)
+                : status;
+        status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
+        status = status == MESHSYNC_OK ? msy_packs_confirm(packs) : status;
+        status = status == MESHSYNC_OK ? visit_erase(storage, packs, error) : status;
+    }
+    return status == MESHSYNC_OK ? msy_packs_receive(packs, !storage->state->is_background)
+                                 : status;
+}
+
+meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *error)
+{
+    meshsync_error result = {.status = MESHSYNC_OK};
+    struct msy_packs *packs = NULL;
+    storage->state->defers_outcome = true;
+    meshsync_status status = msy_storage_has_flag(storage, MESHSYNC_STORAGE_NO_FILES)
+                                 ? MESHSYNC_OK
+                                 : msy_packs_new(storage, &packs, &result);
+    status = status == MESHSYNC_OK ? visit_run(storage, packs, &result) : status;
+    msy_packs_free(packs);
+    if (status != MESHSYNC_OK && result.status != status) {
+        (void)msy_fail(&result, status, "cannot sync with the storage: %s",
+                       meshsync_strerror(status));
+    }
+    result.status = status;
+    storage->state->defers_outcome = false;
+    msy_storage_set_outcome(storage, &result);
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", result.message);
+}
