@@ -144,6 +144,21 @@ static void catalog_append_bytes(struct msy_buf *catalog, meshsync_bytes bytes)
     (void)msy_buf_append(catalog, bytes.data, bytes.len);
 }
 
+meshsync_status msy_cold_nodes_add(struct msy_buf *nodes, const struct msy_tree_cursor *cursor,
+                                   uint64_t seen[MSY_CONTENT_LEVELS_MAX])
+{
+    const size_t start = msy_buf_begin(nodes);
+    for (uint8_t level = 1; level <= cursor->root.levels; level++) {
+        const struct msy_tree_position *at = &cursor->levels[level - 1];
+        if (seen[level - 1] != at->first + 1) {
+            seen[level - 1] = at->first + 1;
+            (void)msy_buf_append_u8(nodes, level);
+            catalog_append_bytes(nodes, msy_buf_bytes(&at->node));
+        }
+    }
+    return msy_buf_end(nodes, start);
+}
+
 meshsync_status msy_cold_catalog_add(struct msy_buf *catalog, const struct msy_cstore_entry *entry)
 {
     const struct msy_cstore_extent *extent = &entry->extent;

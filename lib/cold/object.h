@@ -56,6 +56,9 @@ bool msy_cold_block_open(const struct msy_cold_blocks *blocks, const uint8_t *ke
 
 /* ---- Catalogs ---- */
 
+/* Appends the list nodes above the cursor's chunk that start at other offsets than `seen` has. */
+meshsync_status msy_cold_nodes_add(struct msy_buf *nodes, const struct msy_tree_cursor *cursor,
+                                   uint64_t seen[MSY_CONTENT_LEVELS_MAX]);
 /* Appends an entry. Only whether its offset is a hole matters, because data follows data. */
 meshsync_status msy_cold_catalog_add(struct msy_buf *catalog, const struct msy_cstore_entry *entry);
 meshsync_status msy_cold_catalog_finish(struct msy_buf *catalog, const meshsync_token *version);

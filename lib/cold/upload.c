@@ -47,23 +47,6 @@ static bool upload_is_full(const struct upload *upload, uint64_t more_bytes)
            upload->data_bytes + upload->encoded.len + more_bytes >= upload->bytes_max;
 }
 
-/* Appends the list nodes above the cursor's chunk that start at other offsets than `seen` has. */
-static meshsync_status upload_add_nodes(struct upload *upload, const struct msy_tree_cursor *cursor,
-                                        uint64_t seen[MSY_CONTENT_LEVELS_MAX])
-{
-    const size_t start = msy_buf_begin(&upload->nodes);
-    for (uint8_t level = 1; level <= cursor->root.levels; level++) {
-        const struct msy_tree_position *at = &cursor->levels[level - 1];
-        if (seen[level - 1] != at->first + 1) {
-            seen[level - 1] = at->first + 1;
-            (void)msy_buf_append_u8(&upload->nodes, level);
-            (void)msy_buf_append_varint(&upload->nodes, at->node.len);
-            (void)msy_buf_append(&upload->nodes, at->node.data, at->node.len);
-        }
-    }
-    return msy_buf_end(&upload->nodes, start);
-}
-
 /* Gathers the list nodes of an extent. Unless it is being rewritten, it ends where the object is
  * full, and where a run of zeros starts or ends. */
 static meshsync_status upload_walk(struct upload *upload, struct msy_tree_cursor *cursor,
@@ -89,7 +72,7 @@ static meshsync_status upload_walk(struct upload *upload, struct msy_tree_cursor
             (is_hole || upload_is_full(upload, at - range.first + upload->nodes.len))) {
             break;
         }
-        status = upload_add_nodes(upload, cursor, seen);
+        status = msy_cold_nodes_add(&upload->nodes, cursor, seen);
         at = is_hole || !is_new ? end : msy_cold_min(chunk.offset + chunk.root.size, range.end);
         if (is_hole) {
             extent->offset = MSY_CSTORE_HOLE;

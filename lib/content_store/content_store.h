@@ -301,6 +301,15 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
 meshsync_status msy_cstore_hash_file(struct msy_alloc *alloc, int fd,
                                      const struct msy_cstore_progress *progress,
                                      struct msy_cstore_added *added, meshsync_error *error);
+/* The same, and passes on each list node, as struct msy_tree_builder does. */
+struct msy_cstore_lists {
+    meshsync_status (*emit)(void *user, const struct msy_content_root *root, meshsync_bytes node);
+    void *user;
+};
+meshsync_status msy_cstore_hash_lists(struct msy_alloc *alloc, int fd,
+                                      const struct msy_cstore_progress *progress,
+                                      const struct msy_cstore_lists *lists,
+                                      struct msy_cstore_added *added, meshsync_error *error);
 meshsync_status msy_cstore_add_bytes(struct msy_cstore *store, meshsync_bytes bytes,
                                      struct msy_cstore_added *added, meshsync_error *error);
 struct msy_cstore_writer;

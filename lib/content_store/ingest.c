@@ -616,15 +616,27 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
                            error);
 }
 
+meshsync_status msy_cstore_hash_lists(struct msy_alloc *alloc, int fd,
+                                      const struct msy_cstore_progress *progress,
+                                      const struct msy_cstore_lists *lists,
+                                      struct msy_cstore_added *added, meshsync_error *error)
+{
+    struct msy_cstore_writer *writer;
+    const meshsync_status status = ingest_allocate(alloc, NULL, INGEST_HASH, &writer);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    writer->builder.emit = lists->emit;
+    writer->builder.user = lists->user;
+    return ingest_end_file(writer, ingest_file(writer, fd, progress, added), error);
+}
+
 meshsync_status msy_cstore_hash_file(struct msy_alloc *alloc, int fd,
                                      const struct msy_cstore_progress *progress,
                                      struct msy_cstore_added *added, meshsync_error *error)
 {
-    struct msy_cstore_writer *writer;
-    const meshsync_status status = ingest_allocate(alloc, NULL, INGEST_HASH, &writer);
-    return status == MESHSYNC_OK
-               ? ingest_end_file(writer, ingest_file(writer, fd, progress, added), error)
-               : status;
+    return msy_cstore_hash_lists(alloc, fd, progress, &(struct msy_cstore_lists){NULL, NULL}, added,
+                                 error);
 }
 
 /* Copies the first intact in-place copy. */

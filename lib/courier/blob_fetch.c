@@ -24,14 +24,6 @@ enum {
     FETCH_ACTIVE_MS = 5000    /* A fetch does not count as stalled for this time after a byte. */
 };
 
-/* A connected peer is usually nearer and cheaper than the relay. */
-static bool fetch_has_peer(const struct msy_files_space *own, const struct msy_content_root *root)
-{
-    struct msy_transfer_progress progress;
-    return msy_transfer_progress(own->files->transfer, own->space->number, root->id, &progress) &&
-           progress.sources > 0;
-}
-
 /* Callers' jobs go first. A caller repeats its request while it waits. */
 static void fetch_take_wants(struct msy_blobs *blobs)
 {
@@ -41,7 +33,7 @@ static void fetch_take_wants(struct msy_blobs *blobs)
     size_t taken = 0;
     for (; taken < list->len / sizeof *wants && blobs->jobs_count < MSY_BLOB_JOBS_MAX; taken++) {
         struct msy_blob_job job = {.want = wants[taken], .id = ++blobs->last_job, .is_asked = true};
-        if (fetch_has_peer(blobs->own, &job.want.root)) {
+        if (msy_relayed_has_peer(blobs->own, &job.want.root)) {
             continue;
         }
         for (uint32_t i = front; i < blobs->jobs_count; i++) {
@@ -111,15 +103,6 @@ static bool fetch_rewinds(struct msy_blobs *blobs)
     return true;
 }
 
-/* The index of a restored or new device has no use for a file that is only in the history. */
-static bool fetch_is_known(const struct msy_files_space *own, const struct msy_cstore_info *info)
-{
-    if (info->was_given && !info->is_queued) {
-        return msy_leases_hint(own->leases, &(struct msy_transfer_fetch){.root = info->root});
-    }
-    return info->is_used || (info->is_held && !msy_leases_is_erased(own->leases, &info->root));
-}
-
 static enum msy_ignore_outlook fetch_outlook(struct msy_files_space *own,
                                              const struct msy_content_root *root)
 {
@@ -146,13 +129,10 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, struct msy_blob_job 
 {
     struct msy_files_space *own = blobs->own;
     struct msy_transfer_fetch hint = {.root = job->want.root};
-    struct msy_cstore_totals totals;
     struct msy_cstore_info info;
     meshsync_status status = msy_cstore_info(own->store, &hint.root, &info);
-    status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
     if (status != MESHSYNC_OK || info.is_complete ||
-        !(job->is_asked ? fetch_is_known(own, &info) && (info.is_held || info.present_bytes == 0)
-                        : info.is_queued)) {
+        !(job->is_asked ? msy_relayed_is_awaited(own, &info) : info.is_queued)) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
     if ((status = fetch_choose_window(own, job, &info)) != MESHSYNC_OK) {
@@ -160,10 +140,9 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, struct msy_blob_job 
     }
     const uint64_t lacking = job->is_window ? job->want.range.end - job->want.range.first
                                             : hint.root.size - info.present_bytes;
-    const uint64_t room =
-        (info.flags & MSY_CSTORE_PASSING) != 0 ? totals.spare_bytes : totals.free_bytes;
-    if (!job->is_asked && (lacking > room || fetch_outlook(own, &hint.root) == MSY_IGNORE_LIKELY ||
-                           (!blobs->courier->order.hurry && fetch_has_peer(own, &hint.root)))) {
+    if (!job->is_asked &&
+        (!msy_relayed_admits(own, &info, lacking) ||
+         (!blobs->courier->order.hurry && msy_relayed_has_peer(own, &hint.root)))) {
         return MESHSYNC_E_BUSY;
     }
     if (blobs->guessed_job == job->id) {
@@ -192,20 +171,11 @@ static meshsync_status fetch_store(struct msy_blobs *blobs, const struct msy_blo
                                    meshsync_bytes bytes)
 {
     struct msy_files_space *own = blobs->own;
-    const struct msy_tree_item *item = &blob->item;
-    struct msy_cstore_info info = {.is_used = false};
     bool is_complete = false;
     meshsync_status status = msy_blobs_take_turn(blobs);
-    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, &blob->content, &info) : status;
-    if (status == MESHSYNC_OK && (fetch_is_known(own, &info) || info.is_queued)) {
-        status = item->root.levels > 0
-                     ? msy_cstore_list_put(own->store, &blob->content, item->root.id, bytes)
-                     : msy_cstore_write(own->store, &blob->content, item->offset, bytes,
-                                        item->repeats, &is_complete);
-        own->relayed.fetched_bytes += bytes.len;
+    if (status == MESHSYNC_OK) {
+        status = msy_relayed_store(own, &blob->content, &blob->item, bytes, &is_complete);
         own->relayed.active_until_ms = own->files->now_ms + FETCH_ACTIVE_MS;
-        msy_eraser_note(own, &blob->content);
-        msy_leases_update(own, &blob->content, status);
     }
     if (is_complete) {
         msy_relayed_note_fetched(own, &blob->content);

@@ -11,6 +11,7 @@
 #include "base/callback_wrappers.h"
 #include "base/interrupt.h"
 #include "files/cold_space.h"
+#include "files/pack_hooks.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
@@ -272,6 +273,16 @@ static const char *call_stall_reason(const struct msy_content_call *call, int32_
                        cold->error.status != MESHSYNC_OK
                    ? cold->error.message
                    : msy_content_stall_text(stall);
+    }
+    const struct msy_files_request request = {.op = MSY_FILES_STORAGE_PROBLEM};
+    if ((stall == MESHSYNC_STALL_OFFLINE || stall == MESHSYNC_STALL_NO_PEER ||
+         stall == MESHSYNC_STALL_NO_SOURCE) &&
+        msy_pack_hooks.has_storage(call->space) &&
+        msy_requests_call(call->space, &request, &cold->error, sizeof cold->error, NULL) ==
+            MESHSYNC_OK &&
+        cold->error.status != MESHSYNC_OK) {
+        cold->error.message[sizeof cold->error.message - 1] = '\0';
+        return cold->error.message;
     }
     if ((stall == MESHSYNC_STALL_OFFLINE || stall == MESHSYNC_STALL_NO_PEER) &&
         msy_content_cold_status(call->space, cold, NULL) == MESHSYNC_OK &&

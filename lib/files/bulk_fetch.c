@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stages many files. Each comes from the first source that has it: an earlier attempt, a local
- * file, the store, or peers. A window of fetches stays open, and the owner renames the file of each
+ * file, the store, the storage, or peers. A window of fetches stays open, and the owner renames the file of each
  * finished one into the staging directory, so that its bytes are hashed and written only once. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <meshsync/space_relay.h>
+
 #include "files/api_call.h"
 #include "files/bulk.h"
+#include "files/pack_hooks.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
@@ -19,7 +23,10 @@ enum {
     BULK_WINDOW_FILES = MSY_FILES_SLICE_ITEMS,
     BULK_WINDOW_BYTES = 256 << 20, /* Far more than a link has in flight. */
     BULK_COPY_BYTES = 256 << 10,
-    BULK_FEW_FILES = 32,  /* More cost less as one sync of the file system. */
+    BULK_STORAGE_FILES = 1 << 16,
+    BULK_PARTIAL_BYTES = 16 << 20, /* A larger download from the storage can be resumed. */
+    BULK_RESUMED_MAX = 64,         /* Each takes a file descriptor. */
+    BULK_FEW_FILES = 32,           /* More cost less as one sync of the file system. */
     BULK_PROBES_MAX = 32, /* Crafted ids then cost a second fetch, and no quadratic time. */
     BULK_LOSSES_MAX = 4   /* A content that is evicted this often before it is taken is streamed. */
 };
@@ -49,7 +56,12 @@ struct bulk {
     uint32_t count;
     uint64_t window_bytes, staged_bytes;
     struct msy_buf request, discards;
-    uint32_t mode; /* Of a new executable file. */
+    struct msy_packs *packs;
+    struct msy_buf wants; /* Those for the storage, tagged with their indexes. */
+    uint32_t resumed_count;
+    uint8_t *is_staged;   /* For each file, or NULL without a storage. */
+    bool has_failed_here; /* As opposed to in the storage. */
+    uint32_t mode;        /* Of a new executable file. */
     bool may_move, has_duplicates;
     bool has_old_owner; /* A release before 0.5 only fills its cache. */
 };
@@ -305,10 +317,7 @@ static meshsync_status bulk_copy_content(struct bulk *bulk, bool streams)
     return bulk_close(bulk, fd, status);
 }
 
-/* ---- The window ---- */
-
-/* Stages the current file if its bytes are here, and otherwise adds it to the window. */
-static meshsync_status bulk_admit(struct bulk *bulk, uint64_t index)
+static meshsync_status bulk_stage_local(struct bulk *bulk, bool *is_resumed)
 {
     const struct msy_bulk_file *file = &bulk->file;
     struct msy_cstore_info info = {.is_complete = bulk_is_inline(bulk)};
@@ -326,12 +335,154 @@ static meshsync_status bulk_admit(struct bulk *bulk, uint64_t index)
         msy_root_compare(&file->root, &file->old_root) == 0) {
         status = bulk_copy_file(bulk, file->old_path);
     }
+    *is_resumed = info.present_bytes > 0;
+    return status == MESHSYNC_OK ? bulk_finish_file(bulk, is_outbound) : status;
+}
+
+/* ---- The storage. Its bytes go straight into the staging directory. ---- */
+
+/* A large file is named after its content until it is complete. */
+static const char *bulk_partial_name(const struct bulk *bulk, char name[MSY_BULK_NAME_BYTES])
+{
+    name[0] = '.';
+    msy_hex_encode(name + 1, bulk->file.root.id, MSY_CONTENT_ID_BYTES);
+    return bulk->file.root.size > BULK_PARTIAL_BYTES ? name : bulk->file.name;
+}
+
+static meshsync_status bulk_write_chunks(struct bulk *bulk, const struct msy_pack_want *want,
+                                         const struct msy_pack_chunks *chunks)
+{
+    char partial[MSY_BULK_NAME_BYTES];
+    const char *name = bulk_partial_name(bulk, partial);
+    const int dir_fd = bulk->given->dir_fd;
+    const uint64_t len = chunks->range.end - chunks->range.first;
+    meshsync_status status = MESHSYNC_OK;
+    int fd = -1;
+    if (want->done_bytes <= len && want->resumed_fd < 0) {
+        status = bulk_create(bulk, name, bulk->file.is_executable, &fd);
+    } else if ((fd = openat(dir_fd, name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)) < 0) {
+        status = bulk_fail_write(bulk);
+    }
+    if (status == MESHSYNC_OK &&
+        (chunks->data != NULL
+             ? msy_fs_write_at(fd, msy_bytes(chunks->data, (size_t)len), chunks->range.first)
+             : ftruncate(fd, (off_t)want->root.size)) != 0) {
+        status = bulk_fail_write(bulk);
+    }
+    if (status == MESHSYNC_OK && name == partial && want->done_bytes == want->root.size) {
+        (void)fchmod(fd, bulk_mode(bulk)); /* It may have been begun for another path. */
+        status =
+            renameat(dir_fd, name, dir_fd, bulk->file.name) == 0 ? status : bulk_fail_write(bulk);
+    }
+    bulk->staged_bytes += len;
+    return bulk_close(bulk, fd, status);
+}
+
+static meshsync_status bulk_take_chunks(void *user, struct msy_pack_want *want,
+                                        const struct msy_pack_chunks *chunks)
+{
+    struct bulk *bulk = user;
+    meshsync_status status = bulk_select(bulk, want->tag);
+    status = status == MESHSYNC_OK ? bulk_write_chunks(bulk, want, chunks) : status;
+    if (status == MESHSYNC_OK && want->done_bytes == want->root.size) {
+        bulk->is_staged[want->tag] = 1;
+        status = bulk_count_staged(bulk, 0);
+    }
+    bulk->has_failed_here = status != MESHSYNC_OK;
+    return status;
+}
+
+static bool bulk_has_other_source(struct bulk *bulk)
+{
+    meshsync_content_peer peer = {.size = sizeof peer};
+    meshsync_space *handle = (meshsync_space *)bulk->call.space->handle;
+    meshsync_status status = MESHSYNC_OK;
+    meshsync_space_relay *relay = msy_content_call_scratch(&bulk->call, sizeof *relay, &status);
+    if (relay != NULL) {
+        relay->size = sizeof *relay;
+    }
+    return meshsync_content_peer_at(handle, 0, &peer, NULL) == MESHSYNC_OK ||
+           (relay != NULL && meshsync_space_relay_get(handle, relay, NULL) == MESHSYNC_OK);
+}
+
+/* Empties the wants. Unless `status` is an error, it downloads them or leaves them to peers. */
+static meshsync_status bulk_download(struct bulk *bulk, meshsync_status status)
+{
+    const struct msy_pack_read read = {
+        (void *)bulk->wants.data, bulk->wants.len / sizeof *read.wants, bulk_take_chunks, bulk};
+    const struct msy_cstore_progress progress = {.report = bulk_tick, .user = bulk};
+    bulk->has_failed_here = status != MESHSYNC_OK;
+    if (status == MESHSYNC_OK && read.count > 0) {
+        status = bulk->packs == NULL ? msy_pack_hooks.open(bulk->call.space, &progress,
+                                                           &bulk->packs, &bulk->call.error)
+                                     : status;
+        status = status == MESHSYNC_OK ? msy_pack_hooks.read(bulk->packs, &read) : status;
+    }
+    for (size_t i = read.count; i-- > 0;) {
+        msy_fs_close(read.wants[i].resumed_fd);
+        if (bulk->is_staged[read.wants[i].tag] == 0 && !bulk->has_failed_here) {
+            bulk->given->failed_index = read.wants[i].tag;
+            bulk->staged_bytes -= read.wants[i].done_bytes;
+        }
+    }
+    msy_buf_reset(&bulk->wants);
+    bulk->resumed_count = 0;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED || bulk->has_failed_here ||
+        !bulk_has_other_source(bulk)) {
+        return status;
+    }
+    msy_error_clear(&bulk->call.error);
+    bulk->call.advanced_ms = msy_node_mono_ms(bulk->call.space->node);
+    return MESHSYNC_OK;
+}
+
+static meshsync_status bulk_want(struct bulk *bulk, uint64_t index)
+{
+    struct msy_pack_want want = {bulk->file.root, {0, bulk->file.root.size}, 0, index, -1};
+    char name[MSY_BULK_NAME_BYTES];
+    const meshsync_status status = msy_buf_reserve(&bulk->wants, sizeof want);
+    if (status == MESHSYNC_OK && bulk_partial_name(bulk, name) == name) {
+        want.resumed_fd = openat(bulk->given->dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+        bulk->resumed_count += want.resumed_fd >= 0 ? 1 : 0;
+    }
+    return status == MESHSYNC_OK ? msy_buf_append(&bulk->wants, &want, sizeof want) : status;
+}
+
+static meshsync_status bulk_stage_from_storage(struct bulk *bulk)
+{
+    bool is_resumed = false;
+    bulk->is_staged = msy_new(bulk->alloc, (size_t)bulk->given->count);
+    meshsync_status status = bulk->is_staged != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    msy_buf_init(&bulk->wants, bulk->alloc, BULK_STORAGE_FILES * sizeof(struct msy_pack_want));
+    for (uint64_t i = 0; i < bulk->given->count && status == MESHSYNC_OK; i++) {
+        if ((status = bulk_select(bulk, i)) == MESHSYNC_OK && bulk_first_of(bulk, i) == i) {
+            status = bulk_stage_local(bulk, &is_resumed);
+            bulk->is_staged[i] = status == MESHSYNC_OK;
+            status = status == MESHSYNC_E_END ? bulk_want(bulk, i) : status;
+        }
+        if (status != MESHSYNC_OK || i + 1 == bulk->given->count ||
+            bulk->wants.len == bulk->wants.max || bulk->resumed_count == BULK_RESUMED_MAX) {
+            status = bulk_download(bulk, status);
+        }
+    }
+    msy_buf_fini(&bulk->wants);
+    msy_pack_hooks.close(bulk->packs);
+    return status;
+}
+
+/* ---- The window ---- */
+
+/* Stages the current file if its bytes are here, and otherwise adds it to the window. */
+static meshsync_status bulk_admit(struct bulk *bulk, uint64_t index)
+{
+    const struct msy_bulk_file *file = &bulk->file;
+    bool is_resumed = false;
+    meshsync_status status = bulk_stage_local(bulk, &is_resumed);
     if (status != MESHSYNC_E_END) {
-        return status == MESHSYNC_OK ? bulk_finish_file(bulk, is_outbound) : status;
+        return status;
     }
     struct bulk_wanted *wanted = &bulk->window[bulk->count++];
-    *wanted = (struct bulk_wanted){
-        .root = file->root, .index = index, .is_resumed = info.present_bytes > 0};
+    *wanted = (struct bulk_wanted){.root = file->root, .index = index, .is_resumed = is_resumed};
     bulk->window_bytes += file->root.size;
     status = bulk_lend(bulk, true);
     if (status == MESHSYNC_OK) {
@@ -357,7 +508,8 @@ static meshsync_status bulk_fill(struct bulk *bulk, uint64_t *next)
         status = bulk_select(bulk, *next);
         if (status == MESHSYNC_OK && bulk_first_of(bulk, *next) != *next) {
             bulk->has_duplicates = true;
-        } else if (status == MESHSYNC_OK) {
+        } else if (status == MESHSYNC_OK &&
+                   (bulk->is_staged == NULL || bulk->is_staged[*next] == 0)) {
             status = bulk_admit(bulk, *next);
         }
     }
@@ -541,6 +693,9 @@ static meshsync_status bulk_stage_all(struct bulk *bulk)
         status = bulk_select(bulk, i);
         bulk->call.progress.total_bytes += bulk->file.root.size;
     }
+    if (status == MESHSYNC_OK && msy_pack_hooks.has_storage(bulk->call.space)) {
+        status = bulk_stage_from_storage(bulk);
+    }
     for (uint64_t next = 0; status == MESHSYNC_OK && (next < count || bulk->count > 0);) {
         status = bulk_fill(bulk, &next);
         status = status == MESHSYNC_OK && bulk->count > 0 ? bulk_advance(bulk) : status;
@@ -574,6 +729,7 @@ static meshsync_status bulk_run(struct bulk *bulk)
     msy_thread_unguard(&guard);
     fetch->failed_index = failed_index;
     msy_files_release(bulk->own);
+    msy_free(bulk->alloc, bulk->is_staged, (size_t)fetch->count);
     msy_buf_fini(&bulk->request);
     msy_buf_fini(&bulk->discards);
     msy_free(bulk->alloc, bulk->window, BULK_WINDOW_FILES * sizeof *bulk->window);

@@ -151,8 +151,10 @@ struct msy_files {
     struct msy_files_space *spaces;
     struct msy_files_space *slots[MSY_FILES_SLOTS]; /* The same, hashed by number. */
     struct msy_transfer *transfer;
-    struct msy_cold *_Atomic cold; /* NULL until a tier is attached. Usable without the turn. */
-    msy_cstore_cold_fn read_cold;  /* Constant. */
+    struct msy_cold *_Atomic cold;     /* NULL until a tier is attached. Usable without the turn. */
+    msy_cstore_cold_fn read_cold;      /* Constant. */
+    struct msy_pack_fetcher *fetchers; /* Of the spaces that have a storage. */
+    bool has_ended_fetchers;
     struct msy_prng prng;
     uint64_t now_ms;                /* When the turn began. */
     bool has_news;                  /* Waiting callers should look again. */

@@ -20,10 +20,16 @@ static meshsync_status excluded_put(struct msy_files_space *own, meshsync_bytes 
     return msy_files_row_put(own, MSY_ROW_EXCLUDED, key, msy_bytes(value, sizeof value));
 }
 
-static meshsync_status excluded_note(struct msy_files_space *own,
-                                     const struct msy_cstore_place *place,
-                                     const struct msy_content_root *root, uint64_t lsn)
+struct excluded_change {
+    struct msy_files_space *own;
+    uint64_t lsn;
+};
+
+static meshsync_status excluded_note(void *user, const struct msy_cstore_place *place,
+                                     const struct msy_content_root *root)
 {
+    const struct excluded_change *change = user;
+    struct msy_files_space *own = change->own;
     struct msy_cstore_info info;
     uint8_t key[MSY_ROOT_BYTES];
     meshsync_status status = msy_cstore_info(own->store, root, &info);
@@ -31,15 +37,17 @@ static meshsync_status excluded_note(struct msy_files_space *own,
     if (status == MESHSYNC_OK && (info.disk_bytes > 0 || info.has_extents)) {
         status = msy_cstore_use_add(own->store, place, root);
     }
-    return status == MESHSYNC_OK ? excluded_put(own, msy_root_write(root, key), lsn) : status;
+    return status == MESHSYNC_OK ? excluded_put(own, msy_root_write(root, key), change->lsn)
+                                 : status;
 }
 
-static meshsync_status excluded_read_ops(struct msy_files_space *own, struct msy_store_txn *txn,
-                                         uint64_t lsn, uint32_t *work)
+meshsync_status msy_excluded_visit_change(meshsync_space *space, struct msy_store_txn *txn,
+                                          uint64_t lsn, msy_excluded_visit_fn visit, void *user,
+                                          uint32_t *work)
 {
     struct msy_pathlog log;
     struct msy_pathlog_change *change = NULL;
-    msy_pathlog_init(&log, own->alloc, txn, msy_space_in(txn, own->space->number));
+    msy_pathlog_init(&log, &space->node->alloc, txn, msy_space_in(txn, space->number));
     meshsync_status status = msy_pathlog_change(&log, lsn, &change);
     for (uint32_t i = 0; status == MESHSYNC_OK && i < change->ops_count; i++, ++*work) {
         struct msy_pathlog_decoded op;
@@ -52,29 +60,23 @@ static meshsync_status excluded_read_ops(struct msy_files_space *own, struct msy
         const struct msy_cstore_place place = {change->collections[change->ops[i].collection],
                                                op.path};
         if (place.collection.len > 0 && msy_references_decode(&value, &reference)) {
-            status = excluded_note(own, &place, &reference.root, lsn);
+            status = visit(user, &place, &reference.root);
         }
     }
     msy_pathlog_fini(&log);
     return status;
 }
 
-struct excluded_tag {
-    struct msy_files_space *own;
-    uint64_t lsn;
-};
-
 static meshsync_status excluded_visit(void *user, struct msy_view *view,
                                       const struct msy_cstore_place *place,
                                       const meshsync_entry *entry)
 {
-    const struct excluded_tag *tag = user;
     struct msy_reference reference;
     uint32_t index = 0;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK &&
            (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
-        status = excluded_note(tag->own, place, &reference.root, tag->lsn);
+        status = excluded_note(user, place, &reference.root);
     }
     return msy_files_ended(status);
 }
@@ -94,7 +96,7 @@ static meshsync_status excluded_read_tag(struct msy_files_space *own, struct msy
         status == MESHSYNC_OK ? msy_references_open_tag(own->space, txn, &tag, &snapshot) : status;
     if (status == MESHSYNC_OK) {
         status = msy_references_scan(&scan->references, &snapshot->view, excluded_visit,
-                                     &(struct excluded_tag){own, scan->lsn});
+                                     &(struct excluded_change){own, scan->lsn});
         msy_snapshot_free(snapshot);
         *work = MSY_FILES_SLICE_ITEMS;
     }
@@ -119,7 +121,8 @@ meshsync_status msy_excluded_uses_scan(struct msy_files_space *own, struct msy_s
     for (uint32_t work = 0; status == MESHSYNC_OK && work < MSY_FILES_SLICE_ITEMS; work++) {
         status = msy_tag_excluded_from(txn, msy_space_in(txn, own->space->number), &lsn);
         if (status == MESHSYNC_OK && lsn != scan->lsn) {
-            status = excluded_read_ops(own, txn, lsn, &work);
+            status = msy_excluded_visit_change(own->space, txn, lsn, excluded_note,
+                                               &(struct excluded_change){own, lsn}, &work);
             *scan = (struct msy_excluded_scan){.lsn = status == MESHSYNC_OK ? lsn : 0,
                                                .index = UINT32_MAX};
         }

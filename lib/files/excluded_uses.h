@@ -21,4 +21,11 @@ meshsync_status msy_excluded_uses_repeat(struct msy_files_space *own);
 meshsync_status msy_excluded_uses_has(struct msy_files_space *own, struct msy_store_txn *txn,
                                       const struct msy_content_root *root, bool *has);
 
+typedef meshsync_status (*msy_excluded_visit_fn)(void *user, const struct msy_cstore_place *place,
+                                                 const struct msy_content_root *root);
+/* Visits the references that one change writes, and adds its ops to *work. Needs no turn. */
+meshsync_status msy_excluded_visit_change(meshsync_space *space, struct msy_store_txn *txn,
+                                          uint64_t lsn, msy_excluded_visit_fn visit, void *user,
+                                          uint32_t *work);
+
 #endif

@@ -4,6 +4,7 @@
 
 #include "cold/cold.h"
 #include "files/follower.h"
+#include "files/pack_hooks.h"
 #include "files/places.h"
 #include "files/policy.h"
 #include "files/relayed.h"
@@ -426,6 +427,7 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     }
     if (queue->seen_changes != totals.queue_changes) {
         msy_relayed_wake(own);
+        msy_pack_hooks.ask(own, NULL);
     }
     if (!queue->is_drained || queue->seen_changes != totals.queue_changes) {
         queue->seen_changes = totals.queue_changes;

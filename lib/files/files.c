@@ -20,6 +20,7 @@
 #include "files/cold_space.h"
 #include "files/commit_gate.h"
 #include "files/dead_letters.h"
+#include "files/pack_hooks.h"
 #include "files/references.h"
 #include "files/rules.h"
 #include "files/settings.h"
@@ -231,6 +232,7 @@ static void files_stop(meshsync_node *node)
 {
     if (node->files != NULL) {
         msy_cold_stop(node->files->cold);
+        msy_pack_hooks.stop(node->files);
         msy_worker_stop(node->files); /* First, because the worker calls the folders. */
         if (!node->read_only) {
             msy_folder_hooks.close(node);

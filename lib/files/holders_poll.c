@@ -3,6 +3,7 @@
 #include "files/holders_poll.h"
 
 #include "files/holders.h"
+#include "files/pack_hooks.h"
 #include "files/relayed.h"
 #include "files/spaces.h"
 #include "files/worker.h"
@@ -31,7 +32,8 @@ meshsync_status msy_holders_locate(meshsync_space *space, struct msy_holders_pol
     }
     msy_files_take_turn(own->files);
     status = own->is_attached ? msy_holders_find_any(own, poll) : MESHSYNC_E_CANCELLED;
-    *has_relay = own->relayed.is_on && msy_network_started(space->node->network);
+    *has_relay = (own->relayed.is_on && msy_network_started(space->node->network)) ||
+                 msy_pack_hooks.has_storage(space);
     for (uint32_t i = 0; i < poll->count && status == MESHSYNC_OK; i++) {
         const struct msy_transfer_fetch fetch = {
             .root = poll->roots[i], .first = poll->roots[i].size - 1, .count = 1};

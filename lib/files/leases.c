@@ -6,6 +6,7 @@
 #include "files/cold_space.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
+#include "files/pack_hooks.h"
 #include "files/places.h"
 #include "files/policy.h"
 #include "files/relayed.h"
@@ -185,6 +186,7 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
     if (node->simulation == NULL && !msy_network_started(node->network)) {
         state->stall = MESHSYNC_STALL_OFFLINE;
     }
+    msy_pack_hooks.explain(own, id, state);
     msy_cold_space_explain(own, id == NULL, state);
 }
 

@@ -16,6 +16,7 @@
 #include "files/follower.h"
 #include "files/holders.h"
 #include "files/leases.h"
+#include "files/pack_hooks.h"
 #include "files/pins.h"
 #include "files/policy.h"
 #include "files/rules.h"
@@ -51,6 +52,7 @@ struct call {
         meshsync_content_status status;
         meshsync_content_peer peer;
         meshsync_cold_status cold;
+        meshsync_error problem;
     } as;
     struct msy_buf *reply; /* For a result that does not fit in `as`. */
     meshsync_error *error;
@@ -239,6 +241,12 @@ static meshsync_status call_kept_tag(struct call *call)
 
 /* ---- Waiting ---- */
 
+static meshsync_status call_storage_problem(struct call *call)
+{
+    msy_pack_hooks.problem(call->space, &call->as.problem);
+    return MESHSYNC_OK;
+}
+
 static void call_explain_queue(struct msy_files_space *own, struct msy_files_state *state)
 {
     msy_leases_explain(own, NULL, state);
@@ -249,6 +257,7 @@ static void call_explain_queue(struct msy_files_space *own, struct msy_files_sta
 
 static meshsync_status call_wait(struct call *call)
 {
+    msy_pack_hooks.await(call->own);
     struct msy_files_space *own = call->own;
     struct msy_files_state *state = &call->as.state;
     struct msy_cstore_totals totals;
@@ -628,6 +637,7 @@ static const struct request_type {
     [MSY_FILES_FLUSH] = {call_flush, 0, 0},
     [MSY_FILES_DEMAND] = {call_demand, CREATES | ROOTS | NOT_EMPTY, sizeof(struct msy_files_state)},
     [MSY_FILES_GATHER] = {call_gather, CREATES | TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_STORAGE_PROBLEM] = {call_storage_problem, TURN, sizeof(meshsync_error)},
     [MSY_FILES_TAKE] = {call_take, 0, 0},
     [MSY_FILES_LEND] = {call_lend, CREATES, 0},
     [MSY_FILES_TOUCH] = {call_touch, ROOTS | NOT_EMPTY, 0},

@@ -6,6 +6,7 @@
 
 #include "base/path_encoding.h"
 #include "files/api_call.h"
+#include "files/pack_hooks.h"
 #include "files/references.h"
 #include "files/spaces.h"
 #include "files/tag_scan.h"
@@ -24,7 +25,8 @@ struct risks_search {
     struct msy_reference_difference scan;
     struct msy_kept_tag kept; /* Loses its name once a file is not kept here. */
     uint64_t asked_ms;        /* When the peers were first needed, or 0. */
-    bool has_given_up;
+    struct msy_packs *packs;  /* NULL unless the space has a storage that answers. */
+    bool has_given_up, has_tried_storage;
     size_t count;
     uint8_t roots[MSY_TAG_RISKS_BATCH][MSY_ROOT_BYTES];
     struct {
@@ -79,6 +81,24 @@ void msy_tag_risks_report(const struct msy_tag_risks *risks, const char *tag,
     }
 }
 
+static bool risks_is_in_storage(struct risks_search *search, size_t index)
+{
+    const struct msy_cstore_progress progress = msy_content_call_work(&search->call);
+    struct msy_content_root root;
+    struct msy_cursor in;
+    if (!search->has_tried_storage &&
+        msy_pack_hooks.open(search->call.space, &progress, &search->packs, NULL) == MESHSYNC_OK &&
+        msy_pack_hooks.refresh(search->packs) != MESHSYNC_OK) {
+        msy_pack_hooks.close(search->packs);
+        search->packs = NULL;
+    }
+    search->has_tried_storage = true;
+    search->kept.name[0] = '\0';
+    msy_cursor_init(&in, msy_bytes(search->roots[index], MSY_ROOT_BYTES));
+    return search->packs != NULL && msy_root_read(&in, &root) &&
+           msy_pack_hooks.have(search->packs, &root);
+}
+
 /* Asks about the gathered files, and leaves those that are not kept. */
 static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, bool *has_sources)
 {
@@ -93,7 +113,7 @@ static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, b
     const meshsync_status status =
         msy_requests_call(search->call.space, &request, &kept, sizeof kept, NULL);
     for (size_t i = 0; i < search->count; i++) {
-        if (kept.is_kept[i] == 0) {
+        if (kept.is_kept[i] == 0 && !risks_is_in_storage(search, i)) {
             memmove(search->roots[left], search->roots[i], MSY_ROOT_BYTES);
             memmove(&search->files[left++], &search->files[i], sizeof *search->files);
         }
@@ -108,9 +128,6 @@ static meshsync_status risks_settle(struct risks_search *search)
     bool has_sources = false;
     meshsync_status status =
         search->count > 0 ? risks_ask(search, false, &has_sources) : MESHSYNC_OK;
-    if (search->count > 0) {
-        search->kept.name[0] = '\0';
-    }
     for (int i = 0;
          status == MESHSYNC_OK && search->count > 0 && has_sources && !search->has_given_up; i++) {
         if (i > 0 || search->asked_ms == 0) {
@@ -238,6 +255,7 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
         risks_exchange_kept(search, true);
     }
     msy_paths_fini(&search->scan.paths);
+    msy_pack_hooks.close(search->packs);
     msy_files_release(search->own);
     status = msy_content_call_end(&search->call, status, "tagging", NULL);
     msy_free(&space->node->alloc, search, sizeof *search);

@@ -225,6 +225,7 @@ FILE_CALL_EXCEPTIONS = {
     "lib/relay/rebuild.c": (("rename",), "LMDB writes and syncs the new index"),
     "lib/content_store/disk.c": (("renameat",), "moves a stored file into a synced folder"),
     "lib/files/cold_link.c": (("rename",), "moves an existing file, and syncs its directory"),
+    "lib/files/bulk_fetch.c": (("renameat",), "names a staged file, which is synced later"),
     "lib/files/api_read.c": (("rename",), "saves a user's file, with its own mode and owner"),
     "lib/workcopy/confined.c": (("renameat", "renameat2", "syncfs"),
                                 "the path-safe operations of a pull"),

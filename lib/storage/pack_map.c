@@ -1,0 +1,337 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the tables of objects and extents, and finds the extents that cover a content. */
+#include "storage/pack_map.h"
+
+#include <stdlib.h>
+
+#include "base/dynamic_array.h"
+
+meshsync_status msy_packs_tick(void *user)
+{
+    const struct msy_packs *packs = user;
+    const meshsync_status status = msy_storage_poll(packs->storage, packs->error);
+    return status == MESHSYNC_OK
+               ? msy_files_report(&packs->progress, packs->reported_bytes, packs->reported_bytes)
+               : status;
+}
+
+meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **packs,
+                              meshsync_error *error)
+{
+    const struct msy_entropy *entropy = &storage->space->node->entropy;
+    struct msy_packs *made = *packs = msy_new(storage->alloc, sizeof *made);
+    if (made == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    made->storage = storage;
+    made->alloc = storage->alloc;
+    made->error = error != NULL ? error : &made->unread_error;
+    made->packs.prefix = MSY_PACK_PACKS;
+    made->indexes.prefix = MSY_PACK_INDEXES;
+    made->packs.end = made->indexes.end = made->extents_end = 1;
+    made->requests.tick = made->uploads.tick = msy_packs_tick;
+    made->requests.user = made->uploads.user = made;
+    entropy->fill(entropy->user, &made->multiplier, sizeof made->multiplier);
+    msy_buf_init(&made->candidates, made->alloc, MSY_PACK_LIST_BYTES_MAX);
+    for (size_t i = 0; i < MSY_PACKS_CATALOGS; i++) {
+        (void)pthread_mutex_init(&made->catalogs[i].lock, NULL);
+        msy_buf_init(&made->catalogs[i].bytes, made->alloc, MESHSYNC_COLD_OBJECT_BYTES_MAX);
+    }
+    meshsync_status status = msy_pack_jobs_init(&made->requests, made->alloc);
+    status = status == MESHSYNC_OK ? msy_pack_jobs_init(&made->uploads, made->alloc) : status;
+    if (status != MESHSYNC_OK) {
+        msy_packs_free(made);
+        *packs = NULL;
+    }
+    return status;
+}
+
+void msy_packs_free(struct msy_packs *packs)
+{
+    if (packs == NULL) {
+        return;
+    }
+    msy_pack_jobs_fini(&packs->requests);
+    msy_pack_jobs_fini(&packs->uploads);
+    for (size_t i = 0; i < MSY_PACKS_CATALOGS; i++) {
+        (void)pthread_mutex_destroy(&packs->catalogs[i].lock);
+        msy_buf_fini(&packs->catalogs[i].bytes);
+    }
+    msy_buf_fini(&packs->candidates);
+    msy_free(packs->alloc, packs->packs.items, packs->packs.cap * sizeof(struct msy_pack));
+    msy_free(packs->alloc, packs->indexes.items, packs->indexes.cap * sizeof(struct msy_pack));
+    msy_free(packs->alloc, packs->extents, packs->extents_cap * sizeof *packs->extents);
+    msy_free(packs->alloc, packs->buckets, packs->buckets_count * sizeof *packs->buckets);
+    msy_free(packs->alloc, packs, sizeof *packs);
+}
+
+/* ---- Objects ---- */
+
+static size_t pack_object_bucket(const uint8_t *id)
+{
+    return msy_get_be32(id + MSY_STORAGE_KEY_ID_BYTES) % MSY_PACKS_BUCKETS;
+}
+
+uint32_t msy_packs_find(const struct msy_pack_table *table, const uint8_t *id)
+{
+    uint32_t number = table->buckets[pack_object_bucket(id)];
+    while (number != 0 && memcmp(table->items[number].id, id, MSY_PACK_ID_BYTES) != 0) {
+        number = table->items[number].next;
+    }
+    return number;
+}
+
+static meshsync_status pack_fail_limit(const struct msy_packs *packs)
+{
+    return msy_fail(packs->error, MESHSYNC_E_LIMIT,
+                    "the storage holds too many files; divide the data among several spaces");
+}
+
+meshsync_status msy_packs_enter(struct msy_packs *packs, struct msy_pack_table *table,
+                                const uint8_t *id, uint32_t *number)
+{
+    uint32_t *bucket = &table->buckets[pack_object_bucket(id)];
+    if ((*number = msy_packs_find(table, id)) != 0) {
+        return MESHSYNC_OK;
+    }
+    if (table->end == MSY_PACKS_OBJECTS_MAX) {
+        return pack_fail_limit(packs);
+    }
+    if (!msy_array_grow(packs->alloc, &table->items, &table->cap, table->end + 1,
+                        sizeof *table->items)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    table->items[table->end] = (struct msy_pack){.next = *bucket};
+    memcpy(table->items[table->end].id, id, MSY_PACK_ID_BYTES);
+    *number = *bucket = table->end++;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_packs_create(struct msy_packs *packs, struct msy_pack_table *table,
+                                 uint32_t *number)
+{
+    struct msy_storage *storage = packs->storage;
+    const struct msy_entropy *entropy = &storage->space->node->entropy;
+    uint8_t id[MSY_PACK_ID_BYTES];
+    const meshsync_status status =
+        storage->write_key == NULL ? msy_storage_prepare(storage, packs->error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (storage->write_key == NULL) {
+        return msy_fail(packs->error, MESHSYNC_E_REFUSED,
+                        "this device may not write to the storage; ask an administrator");
+    }
+    entropy->fill(entropy->user, id, sizeof id);
+    memcpy(id, storage->write_key->id, MSY_STORAGE_KEY_ID_BYTES);
+    return msy_packs_enter(packs, table, id, number);
+}
+
+const struct msy_storage_key *msy_packs_key(const struct msy_packs *packs,
+                                            const struct msy_pack *pack)
+{
+    for (uint32_t i = 0; i < packs->storage->keys_count; i++) {
+        if (memcmp(packs->storage->keys[i].id, pack->id, MSY_STORAGE_KEY_ID_BYTES) == 0) {
+            return &packs->storage->keys[i];
+        }
+    }
+    return NULL;
+}
+
+void msy_packs_aim(const struct msy_packs *packs, const struct msy_pack_table *table,
+                   uint32_t number, struct msy_pack_job *job)
+{
+    const struct msy_pack *pack = &table->items[number];
+    const struct msy_storage_key *key = msy_packs_key(packs, pack);
+    struct msy_pack_object *object = &job->object;
+    *object = (struct msy_pack_object){.backend = &packs->storage->backend};
+    msy_pack_name(table->prefix, pack->id, object->name);
+    if (key != NULL) { /* Otherwise no range can be read. */
+        msy_derive_key(object->key, key->secret, "meshsync storage pack 1",
+                       msy_key_name(object->name));
+        object->bytes = pack->bytes;
+    }
+    job->number = number;
+    job->data_bytes = pack->data_bytes;
+}
+
+bool msy_packs_is_outage(meshsync_status status)
+{
+    return status == MESHSYNC_E_UNREACHABLE || status == MESHSYNC_E_TIMEOUT ||
+           status == MESHSYNC_E_BUSY || status == MESHSYNC_E_REFUSED ||
+           status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_NO_MEMORY ||
+           status == MESHSYNC_E_STORE_VERSION;
+}
+
+meshsync_status msy_packs_explain(const struct msy_packs *packs, const struct msy_pack_job *job,
+                                  meshsync_error *error)
+{
+    if (job->status == MESHSYNC_E_STORE_CORRUPT) {
+        return msy_fail(error, job->status,
+                        "the storage's object %s is damaged; restore it, or delete it and upload "
+                        "again from a device that has the files",
+                        job->object.name);
+    }
+    if (job->status == MESHSYNC_E_STORE_VERSION) {
+        return msy_fail(error, job->status,
+                        "a later release has written files to %.120s; update meshsync",
+                        packs->storage->url);
+    }
+    if (job->status != MESHSYNC_OK && job->error.message[0] != '\0') {
+        return msy_fail(error, job->status, "%s", job->error.message);
+    }
+    return job->status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail(error, job->status,
+                          "a request for the storage's object %s has failed: %s", job->object.name,
+                          meshsync_strerror(job->status));
+}
+
+/* ---- Extents ---- */
+
+static uint32_t *pack_extent_bucket(const struct msy_packs *packs,
+                                    const struct msy_content_root *root)
+{
+    return &packs->buckets[(msy_get_be64(root->id) * (packs->multiplier | 1) >> 32) %
+                           packs->buckets_count];
+}
+
+static void pack_link_extent(struct msy_packs *packs, uint32_t number)
+{
+    uint32_t *bucket = pack_extent_bucket(packs, &packs->extents[number].root);
+    packs->extents[number].next = *bucket;
+    *bucket = number;
+}
+
+static bool pack_grow_buckets(struct msy_packs *packs)
+{
+    const uint32_t count = 2 * packs->buckets_count + MSY_PACKS_BUCKETS;
+    uint32_t *buckets = msy_new_array(packs->alloc, count, sizeof *buckets);
+    if (buckets == NULL) {
+        return false;
+    }
+    msy_free(packs->alloc, packs->buckets, packs->buckets_count * sizeof *buckets);
+    packs->buckets = buckets;
+    packs->buckets_count = count;
+    for (uint32_t i = 1; i < packs->extents_end; i++) {
+        pack_link_extent(packs, i);
+    }
+    return true;
+}
+
+meshsync_status msy_packs_add_extent(struct msy_packs *packs, uint32_t number,
+                                     const struct msy_cstore_extent *extent)
+{
+    struct msy_pack *pack = &packs->packs.items[number];
+    const bool is_hole = extent->offset == MSY_CSTORE_HOLE;
+    if (packs->extents_end == MSY_PACKS_EXTENTS_MAX) {
+        return pack_fail_limit(packs);
+    }
+    if (!msy_array_grow(packs->alloc, &packs->extents, &packs->extents_cap, packs->extents_end + 1,
+                        sizeof *packs->extents) ||
+        (packs->extents_end > packs->buckets_count && !pack_grow_buckets(packs))) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    packs->extents[packs->extents_end] = (struct msy_pack_extent){.root = extent->root,
+                                                                  .range = extent->range,
+                                                                  .pack = number,
+                                                                  .offset = pack->data_bytes,
+                                                                  .is_hole = is_hole};
+    pack->data_bytes += is_hole ? 0 : (uint32_t)(extent->range.end - extent->range.first);
+    pack->first = pack->count++ == 0 ? packs->extents_end : pack->first;
+    pack_link_extent(packs, packs->extents_end++);
+    return MESHSYNC_OK;
+}
+
+struct msy_cstore_entry msy_packs_entry(const struct msy_pack_extent *extent)
+{
+    return (struct msy_cstore_entry){
+        .extent = {.root = extent->root,
+                   .range = extent->range,
+                   .offset = extent->is_hole ? MSY_CSTORE_HOLE : extent->offset}};
+}
+
+uint32_t msy_packs_next_extent(const struct msy_packs *packs, const struct msy_content_root *root,
+                               uint32_t after)
+{
+    uint32_t number = after != 0                 ? packs->extents[after].next
+                      : packs->buckets_count > 0 ? *pack_extent_bucket(packs, root)
+                                                 : 0;
+    for (; number != 0; number = packs->extents[number].next) {
+        const struct msy_pack_extent *extent = &packs->extents[number];
+        const struct msy_pack *pack = &packs->packs.items[extent->pack];
+        /* A pack that was read again has left its earlier extents behind. */
+        if (msy_root_compare(&extent->root, root) == 0 && pack->is_known && number >= pack->first) {
+            break;
+        }
+    }
+    return number;
+}
+
+/* Sorts by start, and then puts the unretired and the longest first. */
+static int pack_part_order(const void *a, const void *b)
+{
+    const struct msy_pack_part *left = a;
+    const struct msy_pack_part *right = b;
+    return left->range.first != right->range.first
+               ? (left->range.first < right->range.first ? -1 : 1)
+           : left->is_retired != right->is_retired ? (left->is_retired ? 1 : -1)
+           : left->range.end != right->range.end
+               ? (left->range.end > right->range.end ? -1 : 1)
+               : (left->extent > right->extent) - (left->extent < right->extent);
+}
+
+meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
+                                struct msy_cstore_range range, bool is_reader,
+                                struct msy_buf *parts)
+{
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_reset(&packs->candidates);
+    msy_buf_reset(parts);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && (i = msy_packs_next_extent(packs, root, i)) != 0;) {
+        const struct msy_pack_extent *extent = &packs->extents[i];
+        const struct msy_pack *pack = &packs->packs.items[extent->pack];
+        const struct msy_pack_part part = {extent->range, i, pack->is_retired};
+        if (extent->range.first < range.end && extent->range.end > range.first && !extent->is_bad &&
+            (is_reader ? pack->is_listed
+                       : !pack->is_retired && (pack->is_listed || pack->is_pending))) {
+            status = msy_buf_append(&packs->candidates, &part, sizeof part);
+        }
+    }
+    struct msy_pack_part *candidates = (void *)packs->candidates.data;
+    const size_t count = packs->candidates.len / sizeof *candidates;
+    if (count > 1) {
+        qsort(candidates, count, sizeof *candidates, pack_part_order);
+    }
+    for (size_t i = 0; status == MESHSYNC_OK && range.first < range.end;) {
+        struct msy_pack_part part = {
+            .range = {range.first, i < count ? candidates[i].range.first : range.end}};
+        if (i < count && part.range.end <= range.first) {
+            part.range.end = msy_files_min(candidates[i].range.end, range.end);
+            part.extent = candidates[i++].extent;
+        }
+        if (part.range.end > range.first) {
+            status = msy_buf_append(parts, &part, sizeof part);
+            range.first = part.range.end;
+        }
+    }
+    return status;
+}
+
+bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root)
+{
+    struct msy_buf list;
+    if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX) {
+        return true;
+    }
+    msy_buf_init(&list, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    bool has = msy_packs_cover(packs, root, (struct msy_cstore_range){0, root->size}, false,
+                               &list) == MESHSYNC_OK;
+    const struct msy_pack_part *parts = (const void *)list.data;
+    for (size_t i = 0; has && i < list.len / sizeof *parts; i++) {
+        has = parts[i].extent != 0;
+    }
+    msy_buf_fini(&list);
+    return has;
+}

@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that the parts of storage/packs.h share: which pack has which bytes. The listing of
+ * the packs is the truth. An index only saves the reading of their catalogs. */
+#ifndef MSY_STORAGE_PACK_MAP_H
+#define MSY_STORAGE_PACK_MAP_H
+
+#include "files/pack_hooks.h"
+#include "storage/pack_jobs.h"
+#include "storage/packs.h"
+
+/* Maximum number of packs, and of indexes, in a storage. That is about 60 TiB of files. */
+#define MSY_PACKS_OBJECTS_MAX (1u << 22)
+/* Maximum number of files and parts of files in a storage. Each takes 90 bytes of memory. */
+#define MSY_PACKS_EXTENTS_MAX (1u << 26)
+
+enum { MSY_PACKS_BUCKETS = 4096, MSY_PACKS_CATALOGS = 512 };
+
+/* A pack or an index. Objects and extents have numbers from 1 on, which never change. */
+struct msy_pack {
+    uint8_t id[MSY_PACK_ID_BYTES];
+    uint64_t created_ms;
+    uint32_t next; /* In its bucket. */
+    uint32_t bytes, data_bytes;
+    uint32_t first,
+        count;          /* The extents of a pack. For an index, `count` is that of its records. */
+    uint32_t index;     /* The index that describes a pack, or 0. */
+    uint32_t described; /* The listed packs that name this index. */
+    bool is_listed, is_retired;
+    bool is_known;   /* It has been read. */
+    bool is_pending; /* Its upload has not ended. */
+    bool is_chosen;  /* For deletion. */
+};
+struct msy_pack_table {
+    const char *prefix;
+    struct msy_pack *items;
+    uint32_t end, cap;
+    uint32_t buckets[MSY_PACKS_BUCKETS];
+};
+
+struct msy_pack_extent {
+    struct msy_content_root root;
+    struct msy_cstore_range range;
+    uint32_t pack, next;
+    uint32_t offset; /* For a hole, where the data continues. */
+    bool is_hole;
+    bool is_bad;                   /* It has failed in the current read. */
+    bool is_referenced, is_needed; /* A duplicate is referenced, but not needed. */
+};
+
+/* A part of a content, with the extent that has it, or 0 for a gap. */
+struct msy_pack_part {
+    struct msy_cstore_range range;
+    uint32_t extent;
+    bool is_retired;
+};
+
+struct msy_packs {
+    struct msy_storage *storage;
+    struct msy_alloc *alloc;
+    meshsync_error *error, unread_error; /* The second stands in for NULL. */
+    struct msy_cstore_progress progress; /* Optional. Called while waiting. */
+    uint64_t reported_bytes;             /* Its argument. */
+
+    struct msy_pack_table packs, indexes;
+    struct msy_pack_extent *extents;
+    uint32_t extents_end, extents_cap;
+    uint32_t *buckets, buckets_count;
+    uint64_t multiplier;       /* Random, so that crafted ids do not share a bucket. */
+    bool has_news;             /* The last refresh has found a new pack or a marker. */
+    meshsync_error unreadable; /* Why it could not read one of the packs. */
+    struct msy_buf candidates;
+
+    struct msy_pack_jobs requests, uploads;
+    struct msy_pack_catalog {
+        pthread_mutex_t lock; /* Held by the job that loads or copies it. */
+        uint32_t pack;
+        struct msy_buf bytes;
+    } catalogs[MSY_PACKS_CATALOGS];
+
+    struct msy_pack_job *filling; /* The next upload, or NULL. */
+    meshsync_status failed;       /* Of an upload. Nothing can be flushed afterwards. */
+    uint64_t uploaded_bytes, indexed_bytes;
+    uint64_t sent; /* The fingerprint of the contents before the envelope. */
+    bool is_pruning, must_confirm;
+};
+
+/* ---- pack_map.c ---- */
+
+meshsync_status msy_packs_tick(void *user);
+/* Returns 0 for an unknown id. */
+uint32_t msy_packs_find(const struct msy_pack_table *table, const uint8_t *id);
+/* Finds or adds an object. The others may move. */
+meshsync_status msy_packs_enter(struct msy_packs *packs, struct msy_pack_table *table,
+                                const uint8_t *id, uint32_t *number);
+/* Adds an object with a new name under the write key. */
+meshsync_status msy_packs_create(struct msy_packs *packs, struct msy_pack_table *table,
+                                 uint32_t *number);
+/* Returns NULL if the session lacks the object's key. */
+const struct msy_storage_key *msy_packs_key(const struct msy_packs *packs,
+                                            const struct msy_pack *pack);
+/* Points a job at an object. */
+void msy_packs_aim(const struct msy_packs *packs, const struct msy_pack_table *table,
+                   uint32_t number, struct msy_pack_job *job);
+/* The extents of a pack must be added in a row. */
+meshsync_status msy_packs_add_extent(struct msy_packs *packs, uint32_t number,
+                                     const struct msy_cstore_extent *extent);
+/* Returns an extent as an entry of a catalog, without list nodes. */
+struct msy_cstore_entry msy_packs_entry(const struct msy_pack_extent *extent);
+/* Returns the next extent of a content, or 0. Start with 0. */
+uint32_t msy_packs_next_extent(const struct msy_packs *packs, const struct msy_content_root *root,
+                               uint32_t after);
+/* Replaces what `parts` holds with a range's struct msy_pack_part, in order. A reader may use
+ * retired packs, and anybody else pending ones. */
+meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
+                                struct msy_cstore_range range, bool is_reader,
+                                struct msy_buf *parts);
+/* Returns the status of a job, and describes its failure in `error`. */
+meshsync_status msy_packs_explain(const struct msy_packs *packs, const struct msy_pack_job *job,
+                                  meshsync_error *error);
+/* True if a failure concerns more than one object. */
+bool msy_packs_is_outage(meshsync_status status);
+
+/* ---- pack_index.c ---- */
+
+meshsync_status msy_packs_exist(struct msy_packs *packs, bool *exist);
+/* Lists the indexes and the packs, and gets a fingerprint of their names. */
+meshsync_status msy_packs_fingerprint(struct msy_packs *packs, uint64_t *fingerprint);
+/* Indexes the packs that no index describes. Also merges small indexes and, if `purges` is set,
+ * replaces all that mention a deleted pack. */
+meshsync_status msy_packs_write_index(struct msy_packs *packs, bool purges);
+/* Deletes, or creates as markers, the names of the chosen objects under a prefix. */
+meshsync_status msy_packs_apply_chosen(struct msy_packs *packs, const struct msy_pack_table *table,
+                                       const char *prefix, bool deletes);
+
+/* ---- pack_read.c and pack_write.c ---- */
+
+/* Implements the hook `read`. It refreshes the map when it has to. */
+meshsync_status msy_packs_read(struct msy_packs *packs, const struct msy_pack_read *read);
+/* Reads these ranges, and uploads what no unretired pack has of them. */
+meshsync_status msy_packs_copy(struct msy_packs *packs, struct msy_pack_want *wants, size_t count);
+/* Waits until all added contents are durable. */
+meshsync_status msy_packs_drain(struct msy_packs *packs);
+
+/* ---- pack_send.c ---- */
+
+/* Waits until the content store knows all references. */
+meshsync_status msy_packs_await_uses(struct msy_packs *packs);
+bool msy_packs_is_pushed(const struct msy_packs *packs);
+/* Fingerprints that the node stores. They become 0 when the storage gets another URL. */
+enum msy_packs_mark { MSY_PACKS_SENT, MSY_PACKS_ERASED, MSY_PACKS_MARKS };
+meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,
+                                   uint64_t *value);
+meshsync_status msy_packs_mark_put(struct msy_packs *packs, enum msy_packs_mark mark,
+                                   uint64_t value);
+
+#endif

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Deletes unreferenced contents without a lock. It retires packs, reads the log again, copies what
+ * is still referenced, and only then deletes them. A pusher looks for markers after its envelope,
+ * so at least one of the two sees the other. */
+#include "files/all_references.h"
+#include "storage/pack_map.h"
+
+enum {
+    PACK_GARBAGE_SHARE = 10, /* Pruning rewrites a pack to free at least this part of it. */
+    PACK_ATTEMPTS_MAX = 4    /* While other members keep deleting or adding packs. */
+};
+
+struct pack_pruner {
+    struct msy_packs *packs;
+    uint64_t grace_ms;
+    bool is_erasure;
+    struct msy_packs_pruned result;
+    struct msy_buf parts, wants;
+};
+
+static meshsync_status pack_note_reference(void *user, const struct msy_content_root *root)
+{
+    struct pack_pruner *pruner = user;
+    struct msy_packs *packs = pruner->packs;
+    uint32_t number = msy_packs_next_extent(packs, root, 0);
+    if (number == 0 || packs->extents[number].is_referenced) {
+        return MESHSYNC_OK;
+    }
+    for (; number != 0; number = msy_packs_next_extent(packs, root, number)) {
+        packs->extents[number].is_referenced = true;
+    }
+    const meshsync_status status = msy_packs_cover(
+        packs, root, (struct msy_cstore_range){0, root->size}, false, &pruner->parts);
+    const struct msy_pack_part *parts = (const void *)pruner->parts.data;
+    for (size_t i = 0; i < pruner->parts.len / sizeof *parts; i++) {
+        packs->extents[parts[i].extent].is_needed = true; /* Number 0 is not in use. */
+    }
+    return status;
+}
+
+static meshsync_status pack_find_references(struct pack_pruner *pruner)
+{
+    struct msy_packs *packs = pruner->packs;
+    for (uint32_t i = 1; i < packs->extents_end; i++) {
+        packs->extents[i].is_referenced = packs->extents[i].is_needed = false;
+    }
+    return packs->extents_end > 1
+               ? msy_references_visit_all(packs->storage->space, pack_note_reference, pruner,
+                                          packs->error)
+               : MESHSYNC_OK;
+}
+
+static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *pack)
+{
+    const uint64_t now_ms = msy_node_unix_ms(pruner->packs->storage->space->node);
+    const struct msy_pack_extent *extents = &pruner->packs->extents[pack->first];
+    uint64_t bytes = 0;
+    bool has_garbage = false;
+    for (const struct msy_pack_extent *extent = extents; extent < extents + pack->count; extent++) {
+        if (pruner->is_erasure ? !extent->is_referenced : !extent->is_needed) {
+            has_garbage = true;
+            bytes += extent->is_hole ? 0 : extent->range.end - extent->range.first;
+        }
+    }
+    if (pruner->is_erasure || !has_garbage) {
+        return has_garbage;
+    }
+    if (bytes < pack->data_bytes / PACK_GARBAGE_SHARE) {
+        return false;
+    }
+    const bool is_young = now_ms - msy_files_min(now_ms, pack->created_ms) < pruner->grace_ms;
+    pruner->result.spared_bytes += is_young ? bytes : 0;
+    return !is_young;
+}
+
+/* Also chooses the packs of other prunes, which may have been killed. Returns false for none. */
+static bool pack_choose(struct pack_pruner *pruner)
+{
+    const struct msy_pack_table *table = &pruner->packs->packs;
+    bool has_chosen = false;
+    pruner->result.spared_bytes = 0;
+    for (uint32_t i = 1; i < table->end; i++) {
+        struct msy_pack *pack = &table->items[i];
+        pack->is_chosen =
+            pack->is_listed ? pack->is_known && (pack->is_retired || pack_is_wasteful(pruner, pack))
+                            : pack->is_retired;
+        pack->is_retired = pack->is_retired || pack->is_chosen;
+        has_chosen = has_chosen || pack->is_chosen;
+    }
+    return has_chosen;
+}
+
+/* Reads all that is referenced in the chosen packs. Reading prefers an unretired duplicate,
+ * which is thus verified before it becomes the only copy. */
+static meshsync_status pack_rescue(struct pack_pruner *pruner)
+{
+    struct msy_packs *packs = pruner->packs;
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_reset(&pruner->wants);
+    for (uint32_t i = 1; i < packs->extents_end && status == MESHSYNC_OK; i++) {
+        const struct msy_pack_extent *extent = &packs->extents[i];
+        const struct msy_pack *pack = &packs->packs.items[extent->pack];
+        const struct msy_pack_want want = {
+            .root = extent->root, .range = extent->range, .resumed_fd = -1};
+        if (extent->is_referenced && pack->is_chosen && pack->is_listed) {
+            status = msy_buf_append(&pruner->wants, &want, sizeof want);
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_packs_copy(packs, (void *)pruner->wants.data,
+                                pruner->wants.len / sizeof(struct msy_pack_want));
+    }
+    return status == MESHSYNC_OK ? msy_packs_drain(packs) : status;
+}
+
+static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
+{
+    struct msy_packs *packs = pruner->packs;
+    const struct msy_pack_table *table = &packs->packs;
+    uint32_t attempts = 0;
+    meshsync_status status = msy_packs_apply_chosen(packs, table, MSY_PACK_MARKERS, false);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    do { /* Another prune may have deleted a pack, because it knew of fewer references. */
+        msy_error_clear(packs->error);
+        status = msy_storage_read(packs->storage, packs->error);
+        status = status == MESHSYNC_OK ? msy_packs_refresh(packs) : status;
+        status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
+        status = status == MESHSYNC_OK ? pack_rescue(pruner) : status;
+    } while (status == MESHSYNC_E_NOT_FOUND && ++attempts < PACK_ATTEMPTS_MAX);
+    for (uint32_t i = 1; i < table->end; i++) {
+        struct msy_pack *pack = &table->items[i];
+        pack->is_chosen = pack->is_chosen && (pack->is_known || !pack->is_listed);
+    }
+    status =
+        status == MESHSYNC_OK ? msy_packs_apply_chosen(packs, table, MSY_PACK_PACKS, true) : status;
+    status = status == MESHSYNC_OK ? msy_packs_apply_chosen(packs, table, MSY_PACK_MARKERS, true)
+                                   : status;
+    for (uint32_t i = 1; i < table->end && status == MESHSYNC_OK; i++) {
+        struct msy_pack *pack = &table->items[i];
+        if (pack->is_chosen) {
+            pruner->result.freed_bytes += pack->is_listed ? pack->bytes : 0;
+            pack->is_listed = pack->is_retired = pack->is_chosen = false;
+        }
+    }
+    return status;
+}
+
+/* Returns E_END if no pack had to go. */
+static meshsync_status pack_prune_once(struct pack_pruner *pruner)
+{
+    struct msy_packs *packs = pruner->packs;
+    if (!packs->storage->may_delete) {
+        return msy_fail(packs->error, MESHSYNC_E_REFUSED,
+                        "this device may not delete from the storage; ask an administrator");
+    }
+    msy_buf_init(&pruner->parts, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    pruner->wants = pruner->parts;
+    meshsync_status status = msy_packs_refresh(packs);
+    status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
+    const bool has_chosen = status == MESHSYNC_OK && pack_choose(pruner);
+    packs->is_pruning = true;
+    status = has_chosen ? pack_delete_chosen(pruner) : status;
+    packs->is_pruning = false;
+    status = status == MESHSYNC_OK ? msy_packs_write_index(packs, true) : status;
+    msy_buf_fini(&pruner->parts);
+    msy_buf_fini(&pruner->wants);
+    return status == MESHSYNC_OK && !has_chosen ? MESHSYNC_E_END : status;
+}
+
+meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
+                                struct msy_packs_pruned *pruned)
+{
+    struct pack_pruner pruner = {.packs = packs, .grace_ms = grace_ms};
+    const uint64_t uploaded_bytes = packs->uploaded_bytes;
+    const meshsync_status status =
+        packs->storage->has_weak_listings
+            ? msy_fail(packs->error, MESHSYNC_E_UNSUPPORTED,
+                       "a network file system may list outdated names, so pruning %.100s could "
+                       "delete the files of a running push; use a bucket or a local disk",
+                       packs->storage->url)
+            : msy_files_ended(pack_prune_once(&pruner));
+    *pruned = pruner.result;
+    pruned->freed_bytes -=
+        msy_files_min(pruned->freed_bytes, packs->uploaded_bytes - uploaded_bytes);
+    return status;
+}
+
+/* Gets the fingerprint of the objects that were examined, unless a pack could not be. */
+static meshsync_status pack_vouch(const struct msy_packs *packs, const struct msy_pack_table *table,
+                                  uint64_t *fingerprint)
+{
+    char name[MSY_PACK_NAME_BYTES];
+    for (uint32_t i = 1; i < table->end; i++) {
+        const struct msy_pack *pack = &table->items[i];
+        if (pack->is_listed && !pack->is_known) {
+            msy_pack_name(table->prefix, pack->id, name);
+            return msy_fail(packs->error, MESHSYNC_E_STORE_CORRUPT,
+                            "the storage's object %s cannot be read, and may hold erased data; %s, "
+                            "or delete it",
+                            name,
+                            msy_packs_key(packs, pack) != NULL ? "restore it"
+                                                               : "sync again to get its key");
+        }
+        *fingerprint += pack->is_listed ? msy_get_be64(pack->id + MSY_STORAGE_KEY_ID_BYTES) : 0;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_packs_erase(struct msy_packs *packs)
+{
+    struct pack_pruner pruner = {.packs = packs, .is_erasure = true};
+    uint64_t examined = packs->storage->erasures;
+    uint64_t listed = 0;
+    uint64_t mark = 0;
+    meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_ERASED, &mark);
+    status = status == MESHSYNC_OK ? msy_packs_fingerprint(packs, &listed) : status;
+    if (status != MESHSYNC_OK || mark == examined + listed) {
+        return status;
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < PACK_ATTEMPTS_MAX; i++) {
+        status = pack_prune_once(&pruner);
+    }
+    if (status == MESHSYNC_OK) {
+        return msy_fail(
+            packs->error, MESHSYNC_E_BUSY,
+            "another member is uploading files, so the erasure is not finished; sync again later");
+    }
+    status = status == MESHSYNC_E_END ? pack_vouch(packs, &packs->packs, &examined) : status;
+    status = status == MESHSYNC_OK ? pack_vouch(packs, &packs->indexes, &examined) : status;
+    return status == MESHSYNC_OK ? msy_packs_mark_put(packs, MSY_PACKS_ERASED, examined) : status;
+}

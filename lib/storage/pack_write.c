@@ -1,0 +1,343 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fills packs from files, from the store or from other packs, and uploads them. Each pack is
+ * verified before it leaves, because nobody uploads the contents of a listed pack again. */
+#include <stdlib.h>
+
+#include "files/spaces.h"
+#include "files/worker.h"
+#include "fs/fs.h"
+#include "storage/pack_map.h"
+
+enum { PACK_UNINDEXED_BYTES_MAX = 1 << 30 };
+
+/* A content to upload. One of the last three members has its bytes. */
+struct pack_source {
+    struct msy_tree_cursor *tree;
+    struct msy_cstore_reader *reader;
+    const struct msy_pack_chunks *chunks;
+    int fd;
+};
+
+static meshsync_status pack_fail_changed(meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_BUSY,
+                    "a file changed while it was uploaded; try again once it is complete");
+}
+
+/* ---- Packs ---- */
+
+static meshsync_status pack_upload(struct msy_pack_job *job)
+{
+    struct msy_cstore_catalog catalog;
+    meshsync_status status = msy_cold_catalog_decode(msy_buf_bytes(&job->catalog), job->data.len,
+                                                     &job->entries, &catalog);
+    if (status == MESHSYNC_OK) {
+        status = msy_pack_verify(job->data.alloc, catalog.entries, catalog.count,
+                                 msy_buf_bytes(&job->data), 0);
+    }
+    status = status == MESHSYNC_E_STORE_CORRUPT ? pack_fail_changed(&job->error) : status;
+    status = status == MESHSYNC_OK ? msy_buf_append(&job->data, job->catalog.data, job->catalog.len)
+                                   : status;
+    status = status == MESHSYNC_OK ? msy_buf_append_be32(&job->data, (uint32_t)job->catalog.len)
+                                   : status;
+    return status == MESHSYNC_OK ? msy_pack_put(&job->object, &job->data, &job->error) : status;
+}
+
+static meshsync_status pack_end_upload(struct msy_pack_job *job)
+{
+    struct msy_packs *packs = job->user;
+    struct msy_pack *pack = &packs->packs.items[job->number];
+    pack->is_pending = false;
+    pack->is_listed = job->status == MESHSYNC_OK;
+    packs->uploaded_bytes += pack->is_listed ? pack->bytes : 0;
+    /* To the callers, E_NOT_FOUND means that they lack a content. */
+    job->status = job->status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_UNREACHABLE : job->status;
+    return msy_packs_explain(packs, job, packs->error);
+}
+
+static meshsync_status pack_begin(struct msy_packs *packs)
+{
+    struct msy_pack_job *job = NULL;
+    uint32_t number = 0;
+    meshsync_status status = msy_pack_jobs_next(&packs->uploads, &job);
+    /* While packs are being copied, the other jobs are taken. */
+    if (status == MESHSYNC_OK && packs->requests.started == 0 &&
+        packs->uploaded_bytes - packs->indexed_bytes >= PACK_UNINDEXED_BYTES_MAX) {
+        status = msy_packs_write_index(packs, false);
+    }
+    status = status == MESHSYNC_OK ? msy_packs_create(packs, &packs->packs, &number) : status;
+    if (status == MESHSYNC_OK) {
+        struct msy_pack *pack = &packs->packs.items[number];
+        pack->is_known = pack->is_pending = true;
+        /* A copy awaits no envelope, so it needs no grace period. */
+        pack->created_ms = packs->is_pruning ? 0 : msy_node_unix_ms(packs->storage->space->node);
+        msy_packs_aim(packs, &packs->packs, number, job);
+        job->run = pack_upload;
+        job->end = pack_end_upload;
+        packs->filling = job;
+    }
+    return packs->failed = status;
+}
+
+static meshsync_status pack_submit(struct msy_packs *packs)
+{
+    struct msy_pack_job *job = packs->filling;
+    packs->filling = NULL;
+    if (job == NULL || job->catalog.len == 0 || packs->failed != MESHSYNC_OK) {
+        return packs->failed;
+    }
+    struct msy_pack *pack = &packs->packs.items[job->number];
+    const meshsync_status status = msy_pack_catalog_finish(&job->catalog, pack->created_ms);
+    pack->bytes = (uint32_t)(job->data.len + job->catalog.len + MSY_COLD_TRAILER_BYTES);
+    return packs->failed = status == MESHSYNC_OK ? msy_pack_jobs_start(job, packs->error) : status;
+}
+
+meshsync_status msy_packs_drain(struct msy_packs *packs)
+{
+    packs->failed = msy_pack_jobs_finish(&packs->uploads, pack_submit(packs));
+    msy_pack_jobs_trim(&packs->uploads);
+    return packs->failed;
+}
+
+meshsync_status msy_packs_flush(struct msy_packs *packs)
+{
+    const meshsync_status status = msy_packs_drain(packs);
+    return status == MESHSYNC_OK ? msy_packs_write_index(packs, false) : status;
+}
+
+uint64_t msy_packs_uploaded_bytes(const struct msy_packs *packs)
+{
+    return packs->uploaded_bytes;
+}
+
+/* ---- Entries ---- */
+
+/* Gathers the list nodes of an extent in job->entries. The extent ends where the pack is full, and
+ * where a run of zeros starts or ends. */
+static meshsync_status pack_walk(struct msy_pack_job *job, struct msy_tree_cursor *tree,
+                                 struct msy_cstore_extent *extent)
+{
+    const uint64_t end = extent->range.end;
+    uint64_t seen[MSY_CONTENT_LEVELS_MAX] = {0};
+    struct msy_cstore_range *range = &extent->range;
+    struct msy_tree_item chunk;
+    meshsync_status status = msy_tree_find(tree, range->first, 0, &chunk);
+    msy_buf_reset(&job->entries);
+    range->first = range->end = chunk.offset;
+    if (status == MESHSYNC_OK && msy_pack_is_zeros(&chunk.root)) {
+        extent->offset = MSY_CSTORE_HOLE;
+        range->end += chunk.root.size * chunk.repeats;
+        return msy_cold_nodes_add(&job->entries, tree, seen);
+    }
+    while (status == MESHSYNC_OK && !msy_pack_is_zeros(&chunk.root)) {
+        status = msy_cold_nodes_add(&job->entries, tree, seen);
+        range->end += chunk.root.size;
+        if (range->end >= end ||
+            job->data.len + job->catalog.len + job->entries.len + range->end - range->first >=
+                MSY_PACK_BYTES) {
+            break;
+        }
+        status = status == MESHSYNC_OK ? msy_tree_find(tree, range->end, 0, &chunk) : status;
+    }
+    return status;
+}
+
+static meshsync_status pack_fill(const struct msy_packs *packs, const struct pack_source *source,
+                                 struct msy_cstore_range range)
+{
+    struct msy_buf *data = &packs->filling->data;
+    const size_t len = (size_t)(range.end - range.first);
+    size_t got = len;
+    meshsync_status status = msy_buf_reserve(data, len);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (source->reader != NULL) {
+        status = msy_cstore_read(source->reader, range.first, data->data + data->len, len, &got);
+    } else if (source->chunks != NULL) {
+        memcpy(data->data + data->len,
+               source->chunks->data + (range.first - source->chunks->range.first), len);
+    } else if (msy_fs_read_at(source->fd, data->data + data->len, len, range.first, &got) != 0) {
+        status = msy_files_fail_errno(packs->error, "read", "the file");
+    }
+    status = status == MESHSYNC_OK && got != len ? pack_fail_changed(packs->error) : status;
+    data->len += status == MESHSYNC_OK ? len : 0;
+    return status;
+}
+
+/* Adds the start of a range to the current pack, and advances the range. */
+static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack_source *source,
+                                      struct msy_cstore_range *range)
+{
+    struct msy_cstore_entry entry = {.extent = {.root = source->tree->root, .range = *range}};
+    struct msy_pack_job *job = packs->filling;
+    meshsync_status status = pack_walk(job, source->tree, &entry.extent);
+    if (status == MESHSYNC_OK && entry.extent.offset != MSY_CSTORE_HOLE) {
+        status = pack_fill(packs, source, entry.extent.range);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    entry.nodes = msy_buf_bytes(&job->entries);
+    packs->reported_bytes += entry.extent.range.end - range->first;
+    range->first = entry.extent.range.end;
+    status = msy_cold_catalog_add(&job->catalog, &entry);
+    packs->failed =
+        status == MESHSYNC_OK ? msy_packs_add_extent(packs, job->number, &entry.extent) : status;
+    return job->data.len + job->catalog.len >= MSY_PACK_BYTES ||
+                   packs->packs.items[job->number].count == MSY_COLD_ENTRIES_MAX
+               ? pack_submit(packs)
+               : packs->failed;
+}
+
+/* Adds the parts of a range that no unretired pack has. */
+static meshsync_status pack_add_range(struct msy_packs *packs, const struct pack_source *source,
+                                      struct msy_cstore_range range)
+{
+    struct msy_buf list;
+    msy_buf_init(&list, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    meshsync_status status = packs->failed == MESHSYNC_OK
+                                 ? msy_packs_cover(packs, &source->tree->root, range, false, &list)
+                                 : packs->failed;
+    struct msy_pack_part *parts = (void *)list.data;
+    for (size_t i = 0; i < list.len / sizeof *parts; i++) {
+        while (status == MESHSYNC_OK && parts[i].extent == 0 &&
+               parts[i].range.first < parts[i].range.end) {
+            status = packs->filling == NULL ? pack_begin(packs) : MESHSYNC_OK;
+            status =
+                status == MESHSYNC_OK ? pack_add_entry(packs, source, &parts[i].range) : status;
+            status = status == MESHSYNC_OK ? msy_packs_tick(packs) : status;
+        }
+    }
+    msy_buf_fini(&list);
+    return status;
+}
+
+/* ---- From a file ---- */
+
+struct pack_node {
+    uint8_t id[MSY_CONTENT_ID_BYTES];
+    size_t at, len;
+};
+/* The hash tree of a file, which takes about 0.6 MB for each GB. */
+struct pack_nodes {
+    struct msy_buf sorted, bytes;
+};
+
+static meshsync_status pack_nodes_put(void *user, const struct msy_content_root *root,
+                                      meshsync_bytes bytes)
+{
+    struct pack_nodes *nodes = user;
+    struct pack_node node = {.at = nodes->bytes.len, .len = bytes.len};
+    memcpy(node.id, root->id, sizeof node.id);
+    const meshsync_status status = msy_buf_append(&nodes->bytes, bytes.data, bytes.len);
+    return status == MESHSYNC_OK ? msy_buf_append(&nodes->sorted, &node, sizeof node) : status;
+}
+
+static int pack_node_order(const void *a, const void *b)
+{
+    return memcmp(a, b, MSY_CONTENT_ID_BYTES);
+}
+
+static meshsync_status pack_nodes_get(void *user, const uint8_t hash[MSY_CONTENT_ID_BYTES],
+                                      struct msy_buf *out)
+{
+    const struct pack_nodes *nodes = user;
+    const struct pack_node *node = bsearch(
+        hash, nodes->sorted.data, nodes->sorted.len / sizeof *node, sizeof *node, pack_node_order);
+    return node != NULL ? msy_buf_append(out, nodes->bytes.data + node->at, node->len)
+                        : MESHSYNC_E_INTERNAL;
+}
+
+/* Only the upload counts as progress. */
+static meshsync_status pack_tick_hashing(void *user, uint64_t done_bytes, uint64_t total_bytes)
+{
+    (void)done_bytes;
+    (void)total_bytes;
+    return msy_packs_tick(user);
+}
+
+meshsync_status msy_packs_add_file(struct msy_packs *packs, int fd,
+                                   const struct msy_cstore_progress *progress,
+                                   struct msy_cstore_added *added)
+{
+    const struct msy_cstore_progress outer = packs->progress;
+    const struct msy_cstore_progress hashing = {.report = pack_tick_hashing, .user = packs};
+    struct pack_nodes nodes;
+    const struct msy_cstore_lists lists = {pack_nodes_put, &nodes};
+    struct msy_tree_cursor tree;
+    msy_buf_init(&nodes.bytes, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
+    nodes.sorted = nodes.bytes;
+    packs->progress = progress != NULL ? *progress : outer;
+    packs->reported_bytes = 0;
+    meshsync_status status =
+        msy_cstore_hash_lists(packs->alloc, fd, &hashing, &lists, added, packs->error);
+    if (status == MESHSYNC_OK && added->root.size > MSY_CONTENT_INLINE_BYTES_MAX) {
+        if (nodes.sorted.len > 0) {
+            qsort(nodes.sorted.data, nodes.sorted.len / sizeof(struct pack_node),
+                  sizeof(struct pack_node), pack_node_order);
+        }
+        msy_tree_cursor_init(&tree, packs->alloc, &added->root);
+        tree.load = pack_nodes_get;
+        tree.user = &nodes;
+        status = pack_add_range(packs, &(struct pack_source){.tree = &tree, .fd = fd},
+                                (struct msy_cstore_range){0, added->root.size});
+        msy_tree_cursor_fini(&tree);
+    }
+    packs->progress = outer;
+    msy_buf_fini(&nodes.bytes);
+    msy_buf_fini(&nodes.sorted);
+    return status;
+}
+
+/* ---- From other packs, and from the store ---- */
+
+static meshsync_status pack_take_copy(void *user, struct msy_pack_want *want,
+                                      const struct msy_pack_chunks *chunks)
+{
+    (void)want;
+    return pack_add_range(user, &(struct pack_source){.tree = chunks->tree, .chunks = chunks},
+                          chunks->range);
+}
+
+meshsync_status msy_packs_copy(struct msy_packs *packs, struct msy_pack_want *wants, size_t count)
+{
+    return msy_packs_read(packs, &(struct msy_pack_read){wants, count, pack_take_copy, packs});
+}
+
+static meshsync_status pack_add_from_store(struct msy_packs *packs, struct msy_cstore *store,
+                                           const struct msy_content_root *root)
+{
+    const struct msy_cstore_progress waiting = {.report = pack_tick_hashing, .user = packs};
+    struct msy_cstore_tree tree;
+    struct pack_source source = {.tree = &tree.cursor};
+    msy_cstore_tree_init(&tree, store, root);
+    meshsync_status status = msy_cstore_reader_new(store, root, &source.reader);
+    if (status == MESHSYNC_OK) {
+        msy_cstore_reader_await(source.reader, &waiting);
+        status = pack_add_range(packs, &source, (struct msy_cstore_range){0, root->size});
+    }
+    msy_cstore_reader_free(source.reader);
+    msy_tree_cursor_fini(&tree.cursor);
+    return status;
+}
+
+meshsync_status msy_packs_add_stored(struct msy_packs *packs, const struct msy_content_root *root)
+{
+    struct msy_pack_want want = {.root = *root, .range = {0, root->size}, .resumed_fd = -1};
+    struct msy_files_space *own = NULL;
+    if (msy_packs_have(packs, root)) {
+        return packs->failed;
+    }
+    meshsync_status status = msy_files_acquire(packs->storage->space, false, &own, packs->error);
+    status = status == MESHSYNC_OK ? pack_add_from_store(packs, own->store, root) : status;
+    msy_files_release(own);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    msy_error_clear(packs->error);
+    if (msy_packs_next_extent(packs, root, 0) == 0) {
+        return msy_fail(packs->error, status, "neither this device nor the storage has the file");
+    }
+    return msy_packs_copy(packs, &want, 1);
+}
