@@ -10,6 +10,7 @@
 #include "files/fetch_queue.h"
 #include "files/leases.h"
 #include "files/places.h"
+#include "files/relayed_fetch.h"
 #include "files/series.h"
 
 enum {

@@ -1,15 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stages many files. Each comes from the first source that has it: an earlier attempt, a local
- * file, the store, the storage, or peers. A window of fetches stays open, and the owner renames the file of each
- * finished one into the staging directory, so that its bytes are hashed and written only once. */
+ * file, the store, the storage, or peers. A window of fetches from peers stays open, and the owner
+ * renames each finished file into the staging directory, so that it is hashed and written once. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
-
-#include <meshsync/space_relay.h>
 
 #include "files/api_call.h"
 #include "files/bulk.h"
@@ -18,6 +16,7 @@
 #include "files/worker.h"
 #include "fs/fs.h"
 #include "fs/sync_all.h"
+#include "node/courier_hooks.h"
 
 enum {
     BULK_WINDOW_FILES = MSY_FILES_SLICE_ITEMS,
@@ -402,7 +401,7 @@ static bool bulk_has_other_source(struct bulk *bulk)
         relay->size = sizeof *relay;
     }
     return meshsync_content_peer_at(handle, 0, &peer, NULL) == MESHSYNC_OK ||
-           (relay != NULL && meshsync_space_relay_get(handle, relay, NULL) == MESHSYNC_OK);
+           (relay != NULL && msy_courier_hooks.describe(bulk->call.space, relay) == MESHSYNC_OK);
 }
 
 /* Empties the wants. Unless `status` is an error, it downloads them or leaves them to peers. */

@@ -5,7 +5,7 @@
 
 #include "files/common.h"
 
-/* Maximum size of a list of files, parts or list nodes that a call for a storage keeps in memory. */
+/* Maximum size of a list of files, parts or list nodes in a call for a storage. */
 #define MSY_PACK_LIST_BYTES_MAX UINT32_MAX
 
 struct msy_packs; /* See storage/packs.h. */

@@ -27,21 +27,7 @@ void msy_relayed_wake(struct msy_files_space *own);
 void msy_relayed_note_fetched(struct msy_files_space *own, const struct msy_content_root *root);
 bool msy_relayed_was_fetched(const struct msy_files_space *own,
                              const struct msy_content_root *root);
-
-/* ---- The rules for fetching from a relay or a storage ---- */
-
 /* Adds a struct msy_relayed_want. Returns false if the list has it already, or is full. */
 bool msy_relayed_list(struct msy_buf *list, const struct msy_transfer_fetch *fetch);
-/* A connected peer is usually nearer and cheaper. */
-bool msy_relayed_has_peer(const struct msy_files_space *own, const struct msy_content_root *root);
-/* True if a content that was asked for is still wanted. */
-bool msy_relayed_is_awaited(const struct msy_files_space *own, const struct msy_cstore_info *info);
-/* True if this many bytes of a queued content fit, and it is unlikely to be ignored. */
-bool msy_relayed_admits(struct msy_files_space *own, const struct msy_cstore_info *info,
-                        uint64_t bytes);
-/* Stores a verified list node or chunk, unless the content was erased meanwhile. */
-meshsync_status msy_relayed_store(struct msy_files_space *own, const struct msy_content_root *root,
-                                  const struct msy_tree_item *item, meshsync_bytes bytes,
-                                  bool *is_complete);
 
 #endif

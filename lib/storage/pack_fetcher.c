@@ -4,10 +4,11 @@
  * Members are guarded by the turn of lib/files, unless their comment says otherwise. */
 #include "api/check_arguments.h"
 #include "files/fetch_queue.h"
-#include "files/relayed.h"
+#include "files/relayed_fetch.h"
 #include "files/spaces.h"
 #include "files/worker.h"
-#include "storage/pack_map.h"
+#include "storage/pack_read.h"
+#include "storage/packs.h"
 #include "storage/state.h"
 
 enum {

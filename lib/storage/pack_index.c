@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lists the packs, learns their extents from indexes or catalogs, and writes and merges indexes. */
-#include "storage/pack_map.h"
+#include "storage/pack_index.h"
 
 enum {
     PACK_TAIL_BYTES = 32 << 10, /* Holds the catalog of a few large files. */

@@ -335,3 +335,25 @@ bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root
     msy_buf_fini(&list);
     return has;
 }
+
+/* ---- Pending packs ---- */
+
+meshsync_status msy_packs_submit(struct msy_packs *packs)
+{
+    struct msy_pack_job *job = packs->filling;
+    packs->filling = NULL;
+    if (job == NULL || job->catalog.len == 0 || packs->failed != MESHSYNC_OK) {
+        return packs->failed;
+    }
+    struct msy_pack *pack = &packs->packs.items[job->number];
+    const meshsync_status status = msy_pack_catalog_finish(&job->catalog, pack->created_ms);
+    pack->bytes = (uint32_t)(job->data.len + job->catalog.len + MSY_COLD_TRAILER_BYTES);
+    return packs->failed = status == MESHSYNC_OK ? msy_pack_jobs_start(job, packs->error) : status;
+}
+
+meshsync_status msy_packs_drain(struct msy_packs *packs)
+{
+    packs->failed = msy_pack_jobs_finish(&packs->uploads, msy_packs_submit(packs));
+    msy_pack_jobs_trim(&packs->uploads);
+    return packs->failed;
+}

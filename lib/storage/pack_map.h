@@ -6,7 +6,6 @@
 
 #include "files/pack_hooks.h"
 #include "storage/pack_jobs.h"
-#include "storage/packs.h"
 
 /* Maximum number of packs, and of indexes, in a storage. That is about 60 TiB of files. */
 #define MSY_PACKS_OBJECTS_MAX (1u << 22)
@@ -84,8 +83,14 @@ struct msy_packs {
     bool is_pruning, must_confirm;
 };
 
-/* ---- pack_map.c ---- */
+/* Makes no request. All later calls describe their failures in `error`, which may be NULL. */
+meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **packs,
+                              meshsync_error *error);
+/* Waits for running requests, and discards what was not flushed. Accepts NULL. */
+void msy_packs_free(struct msy_packs *packs);
 
+/* True if a content is inline, or is complete in packs that are unretired or await the flush. */
+bool msy_packs_have(struct msy_packs *packs, const struct msy_content_root *root);
 meshsync_status msy_packs_tick(void *user);
 /* Returns 0 for an unknown id. */
 uint32_t msy_packs_find(const struct msy_pack_table *table, const uint8_t *id);
@@ -120,37 +125,9 @@ meshsync_status msy_packs_explain(const struct msy_packs *packs, const struct ms
 /* True if a failure concerns more than one object. */
 bool msy_packs_is_outage(meshsync_status status);
 
-/* ---- pack_index.c ---- */
-
-meshsync_status msy_packs_exist(struct msy_packs *packs, bool *exist);
-/* Lists the indexes and the packs, and gets a fingerprint of their names. */
-meshsync_status msy_packs_fingerprint(struct msy_packs *packs, uint64_t *fingerprint);
-/* Indexes the packs that no index describes. Also merges small indexes and, if `purges` is set,
- * replaces all that mention a deleted pack. */
-meshsync_status msy_packs_write_index(struct msy_packs *packs, bool purges);
-/* Deletes, or creates as markers, the names of the chosen objects under a prefix. */
-meshsync_status msy_packs_apply_chosen(struct msy_packs *packs, const struct msy_pack_table *table,
-                                       const char *prefix, bool deletes);
-
-/* ---- pack_read.c and pack_write.c ---- */
-
-/* Implements the hook `read`. It refreshes the map when it has to. */
-meshsync_status msy_packs_read(struct msy_packs *packs, const struct msy_pack_read *read);
-/* Reads these ranges, and uploads what no unretired pack has of them. */
-meshsync_status msy_packs_copy(struct msy_packs *packs, struct msy_pack_want *wants, size_t count);
+/* Starts the upload of the pack that is being filled, if any. */
+meshsync_status msy_packs_submit(struct msy_packs *packs);
 /* Waits until all added contents are durable. */
 meshsync_status msy_packs_drain(struct msy_packs *packs);
-
-/* ---- pack_send.c ---- */
-
-/* Waits until the content store knows all references. */
-meshsync_status msy_packs_await_uses(struct msy_packs *packs);
-bool msy_packs_is_pushed(const struct msy_packs *packs);
-/* Fingerprints that the node stores. They become 0 when the storage gets another URL. */
-enum msy_packs_mark { MSY_PACKS_SENT, MSY_PACKS_ERASED, MSY_PACKS_MARKS };
-meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,
-                                   uint64_t *value);
-meshsync_status msy_packs_mark_put(struct msy_packs *packs, enum msy_packs_mark mark,
-                                   uint64_t value);
 
 #endif

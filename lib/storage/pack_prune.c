@@ -3,7 +3,7 @@
  * is still referenced, and only then deletes them. A pusher looks for markers after its envelope,
  * so at least one of the two sees the other. */
 #include "files/all_references.h"
-#include "storage/pack_map.h"
+#include "storage/packs.h"
 
 enum {
     PACK_GARBAGE_SHARE = 10, /* Pruning rewrites a pack to free at least this part of it. */

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Downloads ranges of contents in the order of their packs, and verifies them. Neighbours share a
  * request. A part that fails is read from another copy, if need be after a new listing. */
+#include "storage/pack_read.h"
+
 #include <stdlib.h>
 
 #include "fs/fs.h"
-#include "storage/pack_map.h"
+#include "storage/pack_index.h"
 
 enum {
     PACK_WASTE_SHARE = 8, /* A request may include one unwanted byte for this many wanted ones. */

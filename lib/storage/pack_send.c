@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Uploads the contents of a node's store during a visit. A fingerprint of the contents that were
  * last confirmed lets a visit without new files skip all requests. */
+#include "storage/pack_send.h"
+
 #include <stdlib.h>
 
 #include "access/relay_record.h"
@@ -9,7 +11,8 @@
 #include "files/policy.h"
 #include "files/spaces.h"
 #include "files/worker.h"
-#include "storage/pack_map.h"
+#include "storage/pack_index.h"
+#include "storage/pack_write.h"
 
 /* The row has its number, the checksum of the URL, and the marks. */
 enum { PACK_MARKS_AT = 5, PACK_MARKS_BYTES = PACK_MARKS_AT + 8 * MSY_PACKS_MARKS };

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fills packs from files, from the store or from other packs, and uploads them. Each pack is
  * verified before it leaves, because nobody uploads the contents of a listed pack again. */
+#include "storage/pack_write.h"
+
 #include <stdlib.h>
 
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
-#include "storage/pack_map.h"
+#include "storage/pack_index.h"
+#include "storage/pack_read.h"
 
 enum { PACK_UNINDEXED_BYTES_MAX = 1 << 30 };
 
@@ -77,26 +80,6 @@ static meshsync_status pack_begin(struct msy_packs *packs)
         packs->filling = job;
     }
     return packs->failed = status;
-}
-
-static meshsync_status pack_submit(struct msy_packs *packs)
-{
-    struct msy_pack_job *job = packs->filling;
-    packs->filling = NULL;
-    if (job == NULL || job->catalog.len == 0 || packs->failed != MESHSYNC_OK) {
-        return packs->failed;
-    }
-    struct msy_pack *pack = &packs->packs.items[job->number];
-    const meshsync_status status = msy_pack_catalog_finish(&job->catalog, pack->created_ms);
-    pack->bytes = (uint32_t)(job->data.len + job->catalog.len + MSY_COLD_TRAILER_BYTES);
-    return packs->failed = status == MESHSYNC_OK ? msy_pack_jobs_start(job, packs->error) : status;
-}
-
-meshsync_status msy_packs_drain(struct msy_packs *packs)
-{
-    packs->failed = msy_pack_jobs_finish(&packs->uploads, pack_submit(packs));
-    msy_pack_jobs_trim(&packs->uploads);
-    return packs->failed;
 }
 
 meshsync_status msy_packs_flush(struct msy_packs *packs)
@@ -186,7 +169,7 @@ static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack
         status == MESHSYNC_OK ? msy_packs_add_extent(packs, job->number, &entry.extent) : status;
     return job->data.len + job->catalog.len >= MSY_PACK_BYTES ||
                    packs->packs.items[job->number].count == MSY_COLD_ENTRIES_MAX
-               ? pack_submit(packs)
+               ? msy_packs_submit(packs)
                : packs->failed;
 }
 
