@@ -393,14 +393,14 @@ static meshsync_status bulk_take_chunks(void *user, struct msy_pack_want *want,
 
 static bool bulk_has_other_source(struct bulk *bulk)
 {
-    meshsync_content_peer peer = {.size = sizeof peer};
+    meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_space *handle = (meshsync_space *)bulk->call.space->handle;
     meshsync_status status = MESHSYNC_OK;
     meshsync_space_relay *relay = msy_content_call_scratch(&bulk->call, sizeof *relay, &status);
     if (relay != NULL) {
         relay->size = sizeof *relay;
     }
-    return meshsync_content_peer_at(handle, 0, &peer, NULL) == MESHSYNC_OK ||
+    return meshsync_space_peer_at(handle, 0, &peer, NULL) == MESHSYNC_OK ||
            (relay != NULL && msy_courier_hooks.describe(bulk->call.space, relay) == MESHSYNC_OK);
 }
 

@@ -2,6 +2,8 @@
 /* Lists the packs, learns their extents from indexes or catalogs, and writes and merges indexes. */
 #include "storage/pack_index.h"
 
+#include "bucket/bucket.h"
+
 enum {
     PACK_TAIL_BYTES = 32 << 10, /* Holds the catalog of a few large files. */
     PACK_INDEX_BYTES = 4 << 20, /* An index ends with the record that reaches this size. */
@@ -272,6 +274,34 @@ meshsync_status msy_packs_apply_chosen(struct msy_packs *packs, const struct msy
         }
     }
     return msy_pack_jobs_finish(&packs->requests, status);
+}
+
+static meshsync_status pack_listed_hidden(void *user, const char *name, uint64_t bytes)
+{
+    const struct pack_listing *listing = user;
+    uint8_t id[MSY_PACK_ID_BYTES];
+    uint32_t number = 0;
+    (void)bytes;
+    const meshsync_status status =
+        msy_pack_parse_name(listing->prefix, name, id)
+            ? msy_packs_enter(listing->packs, listing->table, id, &number)
+            : MESHSYNC_OK;
+    if (number != 0) {
+        listing->table->items[number].is_chosen = true;
+    }
+    return status;
+}
+
+meshsync_status msy_packs_delete_hidden(struct msy_packs *packs, struct msy_pack_table *table)
+{
+    struct pack_listing listing = {.packs = packs, .table = table, .prefix = table->prefix};
+    for (uint32_t i = 1; i < table->end; i++) {
+        table->items[i].is_chosen = false;
+    }
+    const meshsync_status status = msy_bucket_list_deleted(
+        &packs->storage->backend, table->prefix, pack_listed_hidden, &listing, packs->error);
+    return status == MESHSYNC_OK ? msy_packs_apply_chosen(packs, table, table->prefix, true)
+                                 : status;
 }
 
 /* With credentials that cannot delete, each merge would add a larger index. */

@@ -17,5 +17,7 @@ meshsync_status msy_packs_write_index(struct msy_packs *packs, bool purges);
 /* Deletes, or creates as markers, the names of the chosen objects under a prefix. */
 meshsync_status msy_packs_apply_chosen(struct msy_packs *packs, const struct msy_pack_table *table,
                                        const char *prefix, bool deletes);
+/* Deletes the old versions that a bucket keeps of deleted objects. */
+meshsync_status msy_packs_delete_hidden(struct msy_packs *packs, struct msy_pack_table *table);
 
 #endif

@@ -229,5 +229,7 @@ meshsync_status msy_packs_erase(struct msy_packs *packs)
     }
     status = status == MESHSYNC_E_END ? pack_vouch(packs, &packs->packs, &examined) : status;
     status = status == MESHSYNC_OK ? pack_vouch(packs, &packs->indexes, &examined) : status;
+    status = status == MESHSYNC_OK ? msy_packs_delete_hidden(packs, &packs->packs) : status;
+    status = status == MESHSYNC_OK ? msy_packs_delete_hidden(packs, &packs->indexes) : status;
     return status == MESHSYNC_OK ? msy_packs_mark_put(packs, MSY_PACKS_ERASED, examined) : status;
 }
