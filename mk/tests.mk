@@ -188,6 +188,8 @@ TESTS := \
     tests/unit/files/test_peers.c \
     tests/unit/files/test_reinstated.c \
     tests/unit/files/test_tag_cost.c \
+    tests/unit/storage/test_log.c \
+    tests/unit/storage/test_log_model.c \
     tests/unit/folder/test_folder_guard.c \
     tests/unit/folder/test_folder_lifecycle.c \
     tests/unit/folder/test_folder_model.c \
@@ -303,7 +305,9 @@ TEST_SUPPORT := \
     tests/fault/api_cases_rules.c \
     tests/fault/api_cases_space.c \
     tests/fault/api_cases_values.c \
+    tests/fault/api_cases_storage.c \
     tests/fault/api_cases_workcopy.c \
+    tests/unit/storage/log_kit.c \
     tests/fault/api_fixture.c \
     tests/fault/damage.c \
     tests/fault/disk_rebuild.c \

@@ -6,6 +6,7 @@
 #include "api/check_arguments.h"
 #include "base/branch_records.h"
 #include "base/internal_collections.h"
+#include "node/storage_hooks.h"
 
 _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, reserved) +
                                                     sizeof(((meshsync_erase_report *)0)->reserved),
@@ -123,7 +124,7 @@ static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *
         status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), report, error);
     }
     msy_buf_fini(&keys);
-    return status;
+    return status == MESHSYNC_OK ? msy_storage_hooks.erase(space, error) : status;
 }
 
 meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *erasure,

@@ -156,7 +156,8 @@ __attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
            msy_network_peer_at(node->network, 0, &peer) == MESHSYNC_E_END;
 }
 
-static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
+__attribute__((noinline)) static void admin_dial_ticket(meshsync_node *node,
+                                                        const struct msy_ticket *ticket)
 {
     if (ticket->addresses_count == 0 && !ticket->has_mailbox && ticket->storage[0] == '\0' &&
         admin_is_isolated(node)) {
@@ -295,12 +296,12 @@ __attribute__((noinline)) static void admin_announce_departure(meshsync_space *s
     meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_space_relay relay = {.size = sizeof relay};
     struct msy_answer answer = {.space = 0};
-    char storage[MSY_TICKET_ADDRESS_BYTES_MAX];
     if (space->local || node->client != NULL || node->simulation != NULL ||
         msy_network_metered(node->network) != MESHSYNC_METERED_NOT) {
         return;
     }
-    if (msy_storage_hooks.url(space, storage, NULL) == MESHSYNC_OK && storage[0] != '\0' &&
+    /* Leaving must not publish writes that the user means to discard. */
+    if (msy_storage_hooks.has_all(space) &&
         admin_call(node, &event, "", &answer, NULL) == MESHSYNC_OK && answer.space != 0) {
         msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_DECIDING);
     }

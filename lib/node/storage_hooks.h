@@ -11,7 +11,8 @@ enum msy_storage_errand {
     MSY_STORAGE_BEFORE_REVOKING,
     MSY_STORAGE_AFTER_REVOKING,
     MSY_STORAGE_AFTER_INVITING,
-    MSY_STORAGE_AFTER_DECIDING
+    MSY_STORAGE_AFTER_DECIDING,
+    MSY_STORAGE_AFTER_ERASING
 };
 
 struct msy_storage_hooks {
@@ -24,11 +25,15 @@ struct msy_storage_hooks {
     /* Visits each storage on this thread, and describes the visits like exchanges with relays. */
     void (*round)(meshsync_node *node, const struct msy_deadline *deadline, uint64_t bytes_max,
                   struct msy_relay_round *round);
+    /* True if the space has a storage, which has all changes of this node. */
+    bool (*has_all)(meshsync_space *space);
     /* Gets the URL for tickets, or "". */
     meshsync_status (*url)(meshsync_space *space, char url[MSY_TICKET_ADDRESS_BYTES_MAX],
                            meshsync_error *error);
-    /* Visits the space's storage, if it has one, without files. A failure raises an alarm. */
+    /* Visits the space's storage, if it has one. A failure raises an alarm. */
     void (*errand)(meshsync_space *space, enum msy_storage_errand errand);
+    /* The same if an erasure is pending there, but returns the failure. */
+    meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
 };
 extern const struct msy_storage_hooks msy_storage_hooks;
 

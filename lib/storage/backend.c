@@ -6,12 +6,14 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "bucket/bucket.h"
 #include "storage/directory.h"
 
 struct storage_backend {
     struct storage_backend *next;
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
     meshsync_cold_tier functions;
+    struct msy_bucket *bucket; /* Owned, or NULL. */
 };
 
 /* Also true for "s3:/bucket", which path libraries make of a URL. */
@@ -95,6 +97,10 @@ static meshsync_status backend_add(meshsync_node *node, const char *url,
         made->functions = *functions;
     } else if (url[0] == '/') {
         made->functions = msy_directory_backend(made->url);
+    } else if (msy_bucket_is_url(url)) {
+        status = msy_bucket_open(&node->alloc, url, &made->bucket, error);
+        made->functions =
+            status == MESHSYNC_OK ? msy_bucket_backend(made->bucket) : made->functions;
     } else {
         status = msy_fail(error, MESHSYNC_E_INVALID,
                           "unsupported storage '%.*s': expected s3://BUCKET/PREFIX or a directory",
@@ -161,6 +167,9 @@ void msy_backends_free(meshsync_node *node)
     while (node->storages->backends != NULL) {
         struct storage_backend *first = node->storages->backends;
         node->storages->backends = first->next;
+        if (first->bucket != NULL) {
+            msy_bucket_close(first->bucket);
+        }
         msy_free(&node->alloc, first, sizeof *first);
     }
 }

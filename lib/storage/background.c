@@ -22,10 +22,7 @@ struct storage_visitor {
 static bool visitor_wait(struct storage_visitor *visitor, uint64_t until_ms)
 {
     struct msy_storages *all = visitor->node->storages;
-    const uint64_t now_ms = msy_clock_mono_ms();
-    struct timespec until;
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += until_ms > now_ms ? (time_t)((until_ms - now_ms + 500) / 1000) : 0;
+    const struct timespec until = msy_clock_timespec(until_ms);
     (void)pthread_mutex_lock(&all->lock);
     for (int failure = 0; failure == 0 && !visitor->is_woken && atomic_load(&all->is_started);) {
         failure = pthread_cond_timedwait(&all->changed, &all->lock, &until);
@@ -267,28 +264,56 @@ static meshsync_status visitors_url(meshsync_space *space, char url[MSY_TICKET_A
     return status;
 }
 
-static void visitors_errand(meshsync_space *space, enum msy_storage_errand errand)
+static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_errand errand,
+                                    meshsync_error *out)
 {
     static const char *const effects[] = {
         [MSY_STORAGE_BEFORE_REVOKING] = "the device's writes that wait in the storage are excluded",
         [MSY_STORAGE_AFTER_REVOKING] = "the storage may lack the revocation until the next sync",
         [MSY_STORAGE_AFTER_INVITING] =
             "the ticket or key opens the storage only after the next sync",
-        [MSY_STORAGE_AFTER_DECIDING] = "the storage lacks this change until the next sync"};
+        [MSY_STORAGE_AFTER_DECIDING] = "the storage lacks this change until the next sync",
+        [MSY_STORAGE_AFTER_ERASING] = "the storage keeps the erased data until the next sync"};
     struct msy_storage *storage = NULL;
-    meshsync_error error = {.status = MESHSYNC_OK}, alarm;
+    meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = msy_storage_open(space, NULL, &storage, &error);
     if (storage != NULL) {
+        storage->state->is_background = true;
         storage->options.flags =
-            MESHSYNC_STORAGE_NO_FILES |
-            (errand == MSY_STORAGE_BEFORE_REVOKING ? MESHSYNC_STORAGE_RECEIVE : 0) |
+            (errand == MSY_STORAGE_BEFORE_REVOKING
+                 ? MESHSYNC_STORAGE_NO_FILES | MESHSYNC_STORAGE_RECEIVE
+                 : 0) |
             (errand == MSY_STORAGE_AFTER_REVOKING && storage->may_delete ? MESHSYNC_STORAGE_COMPACT
                                                                          : 0);
         status = msy_storage_visit(storage, &error);
         msy_storage_close(storage);
     }
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
-        (void)msy_fail(&alarm, MESHSYNC_E_UNREACHABLE, "%s: %s", effects[errand], error.message);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_fail(out, status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_E_UNREACHABLE,
+                          "%s: %s", effects[errand], error.message);
+}
+
+static bool visitors_has_all(meshsync_space *space)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    return meshsync_storage_get(space->handle, &info, NULL) == MESHSYNC_OK &&
+           info.unsent_changes == 0;
+}
+
+static meshsync_status visitors_erase(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    const meshsync_status status = meshsync_storage_get(space->handle, &info, NULL);
+    return status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && info.erasure_pending == 0)
+               ? MESHSYNC_OK
+               : visitors_try(space, MSY_STORAGE_AFTER_ERASING, error);
+}
+
+static void visitors_errand(meshsync_space *space, enum msy_storage_errand errand)
+{
+    meshsync_error alarm;
+    if (visitors_try(space, errand, &alarm) != MESHSYNC_OK) {
         msy_node_alarm(space->node, space->number, &alarm);
     }
 }
@@ -299,5 +324,7 @@ const struct msy_storage_hooks msy_storage_hooks = {.init = visitors_init,
                                                     .fini = visitors_fini,
                                                     .changed = visitors_changed,
                                                     .round = visitors_round,
+                                                    .erase = visitors_erase,
+                                                    .has_all = visitors_has_all,
                                                     .url = visitors_url,
                                                     .errand = visitors_errand};

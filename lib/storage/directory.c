@@ -11,9 +11,9 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "base/entropy.h"
 #include "fs/fs.h"
 #include "fs/remote.h"
+#include "secure/crypto.h"
 
 enum {
     DIRECTORY_NAME_BYTES = 256 + 32,
@@ -45,7 +45,7 @@ static meshsync_status directory_fail(const char *path, const char *doing, const
                                 failure, "cannot %s '%.120s/%s'", doing, path, name);
 }
 
-/* Whoever may use the directory may use what is created in it, whatever the writer's umask. Some
+/* All users of the directory may use what is created in it, whatever the writer's umask. Some
  * file systems have no permissions. */
 static void directory_inherit(int fd, const struct stat *root, mode_t mask)
 {
@@ -98,7 +98,7 @@ static void directory_close(const struct directory_at *at)
 
 static int directory_write(const struct directory_at *at, int temporary_fd, meshsync_bytes bytes)
 {
-    const struct msy_entropy entropy = msy_entropy_system();
+    const struct msy_entropy entropy = msy_crypto_entropy();
     uint8_t random[16];
     char name[2 * sizeof random + 1] = "";
     entropy.fill(entropy.user, random, sizeof random);

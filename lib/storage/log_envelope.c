@@ -195,7 +195,8 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     const bool skips = has_news && (note->seals == view->seals || note->seals == 0) &&
                        view->tags.len == 0 && (note->erasures == 0 || trusts);
     /* A changed size shows damage without a download. */
-    if (!skips || size <= TAKE_FIRST_BYTES || size != msy_get_be64(reader->known->bytes) ||
+    if (!skips || msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) ||
+        size <= TAKE_FIRST_BYTES || size != msy_get_be64(reader->known->bytes) ||
         (reader->known->flags & MSY_KNOWN_DAMAGED) != 0) {
         status = msy_parcel_verify(&reader->parcel);
         if (status != MESHSYNC_OK || reader->parcel.reading.state != MSY_ENVELOPE_VERIFIED) {

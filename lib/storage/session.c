@@ -7,7 +7,6 @@
 #include "access/last_change.h"
 #include "node/catch_up.h"
 #include "storage/backend.h"
-#include "storage/directory.h"
 #include "storage/key_objects.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
@@ -318,26 +317,6 @@ meshsync_status msy_storage_write(struct msy_storage *storage, meshsync_error *e
 }
 
 /* ---- Erasure ---- */
-
-static meshsync_status session_note_erased(struct msy_storage *storage, const void *erasures,
-                                           meshsync_error *error)
-{
-    uint8_t *erased = storage->state->ledger.at.erased;
-    const meshsync_status status =
-        msy_backend_is_directory(storage) && msy_get_be64(erased) != *(const uint64_t *)erasures
-            ? msy_directory_sweep(storage->url, error)
-            : MESHSYNC_OK;
-    if (status == MESHSYNC_OK) {
-        msy_put_be64(erased, *(const uint64_t *)erasures);
-    }
-    return status;
-}
-
-meshsync_status msy_storage_note_erased(struct msy_storage *storage, uint64_t erasures,
-                                        meshsync_error *error)
-{
-    return msy_storage_step(storage, session_note_erased, &erasures, error);
-}
 
 meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
                                           uint8_t device[32], meshsync_error *error)

@@ -1,15 +1,59 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Puts the steps for the log, the files and erasures in order. */
+#include "bucket/bucket.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/packs.h"
 #include "storage/session.h"
 
+static meshsync_status visit_listed(void *listing, const char *text, uint64_t bytes)
+{
+    struct msy_log_name name;
+    (void)bytes;
+    return msy_log_name_read(text, &name) ? msy_buf_append(listing, &name, sizeof name)
+                                          : MESHSYNC_OK;
+}
+
+/* Deletes what no listing shows: temporary files, and the old versions of deleted envelopes. */
+static meshsync_status visit_delete_hidden(struct msy_storage *storage, meshsync_error *error)
+{
+    struct msy_buf list;
+    if (msy_backend_is_directory(storage)) {
+        return msy_directory_sweep(storage->url, error);
+    }
+    msy_buf_init(&list, storage->alloc, UINT32_MAX);
+    meshsync_status status =
+        msy_bucket_list_deleted(&storage->backend, "log/", visit_listed, &list, error);
+    for (size_t at = 0; at < list.len && status == MESHSYNC_OK; at += sizeof(struct msy_log_name)) {
+        char text[MSY_LOG_NAME_BYTES];
+        msy_log_name_write((const void *)(list.data + at), text);
+        status = msy_storage_delete(storage, text, error);
+    }
+    msy_buf_fini(&list);
+    return status;
+}
+
+static meshsync_status visit_note_erased(struct msy_storage *storage, const void *erasures,
+                                         meshsync_error *error)
+{
+    const meshsync_status status =
+        storage->may_delete ? visit_delete_hidden(storage, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        msy_put_be64(storage->state->ledger.at.erased, *(const uint64_t *)erasures);
+    }
+    return status;
+}
+
+meshsync_status msy_storage_note_erased(struct msy_storage *storage, uint64_t erasures,
+                                        meshsync_error *error)
+{
+    return msy_storage_step(storage, visit_note_erased, &erasures, error);
+}
+
 static meshsync_status visit_note_swept(struct msy_storage *storage, const void *erasures,
                                         meshsync_error *error)
 {
-    const meshsync_status status =
-        msy_backend_is_directory(storage) ? msy_directory_sweep(storage->url, error) : MESHSYNC_OK;
+    const meshsync_status status = visit_delete_hidden(storage, error);
     if (status == MESHSYNC_OK) {
         msy_put_be64(storage->state->ledger.at.swept, *(const uint64_t *)erasures);
     }

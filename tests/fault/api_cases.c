@@ -964,6 +964,10 @@ const struct api_case api_cases[] = {
      "meshsync_workcopy_log meshsync_workcopy_diff meshsync_workcopy_prune "
      "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff",
      case_pushed},
+    {"meshsync_storage_add meshsync_storage_remove meshsync_storage_locate meshsync_storage_sync "
+     "meshsync_storage_get meshsync_storage_unconfirmed_at meshsync_storage_confirm "
+     "meshsync_storage_register",
+     case_storage},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "
      "meshsync_mailbox_repair",

@@ -50,6 +50,9 @@ meshsync_status case_digest(struct api_world *world);
 meshsync_status case_verify(struct api_world *world);
 meshsync_status case_version(struct api_world *world);
 
+/* api_cases_storage.c */
+meshsync_status case_storage(struct api_world *world);
+
 /* api_cases_workcopy.c */
 meshsync_status case_push(struct api_world *world);
 meshsync_status case_pushed(struct api_world *world);
