@@ -31,6 +31,9 @@ const (
 	RoleMember Role = 0               // Read, write, delete, tag and invite.
 	RoleWriter Role = raw.ROLE_WRITER // Read, write and delete.
 	RoleReader Role = raw.ROLE_READER
+
+	// RolePusher can read, write, delete and tag, which [Push] needs.
+	RolePusher Role = raw.ROLE_WRITER | raw.ACTION_TAG
 )
 
 // InviteOptions limit a ticket. The zero value admits any number of members, and never expires.

@@ -52,7 +52,7 @@ func TestPushAndPull(t *testing.T) {
 	equal(t, len(must(PullAll(ctx, here))), 1)
 	equal(t, string(must(os.ReadFile("d/a"))), "333")
 
-	ticket := must(must(node.Space(first.Space)).Invite(InviteOptions{}))
+	ticket := must(must(node.Space(first.Space)).Invite(InviteOptions{Role: RolePusher}))
 	must(Clone(ctx, ticket, "e", &PathOptions{Directory: "other", At: "v1", Only: []string{"a"}}))
 	equal(t, string(must(os.ReadFile("e/a"))), "1")
 	fails(t, errOf(os.Stat("e/b")), os.ErrNotExist)

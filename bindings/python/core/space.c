@@ -101,10 +101,11 @@ static PyObject *space_info(struct core_space *self, PyObject *args)
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);
     }
-    const char *role = (info.rights & MESHSYNC_ROLE_MEMBER) == MESHSYNC_ROLE_MEMBER ? "member"
-                       : (info.rights & MESHSYNC_ACTION_WRITE) != 0                 ? "writer"
-                       : info.rights != 0                                           ? "reader"
-                                                                                    : NULL;
+    const char *role = (info.rights & MESHSYNC_ROLE_MEMBER) == MESHSYNC_ROLE_MEMBER  ? "member"
+                       : info.rights == (MESHSYNC_ROLE_WRITER | MESHSYNC_ACTION_TAG) ? "pusher"
+                       : (info.rights & MESHSYNC_ACTION_WRITE) != 0                  ? "writer"
+                       : info.rights != 0                                            ? "reader"
+                                                                                     : NULL;
     return Py_BuildValue(
         "{s:s,s:N,s:N,s:K,s:K,s:K,s:K,s:N,s:N,s:K,s:N,s:N,s:N,s:z,s:z}", "name", info.name, "id",
         core_hex(info.id, sizeof info.id), "founder", core_hex(info.founder, sizeof info.founder),

@@ -26,7 +26,7 @@ _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16, "sign": 
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
             "decided", "removed", "let in", "closed", "unlabelled", "read key")
 _ROTATION_ACTIONS = ("replace", "revoke", "recover", "upgrade", "impossible")
-_ROLES = {"reader": 1, "writer": 7, "member": 31}
+_ROLES = {"reader": 1, "writer": 7, "pusher": 15, "member": 31}
 _GRANTS = {**_ROLES, "admin": _ROLES["member"], "signer": _ACTIONS["sign"]}
 _REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
 _ADMIN_LEVEL, _LEVEL_MAX = 2, 15
@@ -323,7 +323,8 @@ class AccessMixin(SpaceBase):
 
         Args:
             device: A device ID, a unique ID prefix, or an item of access().
-            role: "reader" (read), "writer" (read, write and delete), "member" (also tag and invite)
+            role: "reader" (read), "writer" (read, write and delete), "pusher" (also tag, as a push
+                does), "member" (also invite)
                 or "admin" (also change the access of devices that it outranks). In a space of
                 version 3, "signer" lets a member sign the snapshots that compaction needs. It keeps
                 the member's other rights, and any other role ends it.

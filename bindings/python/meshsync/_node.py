@@ -570,7 +570,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         Args:
             expires: When the ticket expires, as a duration or a time. By default it never expires.
             uses: The maximum number of devices that the ticket admits.
-            role: The role of the admitted devices: "reader", "writer" or "member".
+            role: The role of the admitted devices: "reader", "writer", "pusher" or "member".
             mine: Invite another device of your own. The ticket then defaults to one use within ten
                 minutes.
         """

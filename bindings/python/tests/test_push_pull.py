@@ -76,7 +76,7 @@ def test_versions_on_the_default_node(caplog):
 def test_a_colleague_and_a_job():
     with ms.open("node", listen="127.0.0.1:0") as node:
         space = node.space(push(FIRST, node=node).space)
-        ms.clone(space.invite(role="member"), "copy", node="other")
+        ms.clone(space.invite(role="pusher"), "copy", node="other")
         assert tree("copy") == FIRST
         push(SECOND, node="node")
         with pytest.raises(ms.Conflict, match="merge=True"):

@@ -114,10 +114,22 @@ impl Space {
 
     /// Creates a ticket with the addresses on which the node listens. Keep it secret.
     pub fn invite(&self, settings: Invite) -> Result<String> {
+        self.ticket(settings, if settings.role == Role::Member { 0 } else { settings.role as u64 })
+    }
+
+    /// Creates a ticket for pushers, who can read, write, delete and tag, but not invite. `uses`
+    /// and `expires` are as in [`Invite`].
+    // A new variant of `Role` would break the programs that match on it.
+    pub fn invite_pushers(&self, uses: u64, expires: Option<SystemTime>) -> Result<String> {
+        let role = Role::Writer;
+        self.ticket(Invite { role, uses, expires }, role as u64 | sys::MESHSYNC_ACTION_TAG as u64)
+    }
+
+    fn ticket(&self, settings: Invite, rights: u64) -> Result<String> {
         let unix_ms =
             |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let wish = sys::meshsync_invite {
-            rights: if settings.role == Role::Member { 0 } else { settings.role as u64 },
+            rights,
             uses: settings.uses,
             expires_ms: settings.expires.map_or(0, |at| unix_ms(at).clamp(1, 1 << 63) as u64),
             ..Default::default()

@@ -202,8 +202,6 @@ static meshsync_status go_meshsync_tag_delete(uintptr_t space_, char * name_, ch
 { return meshsync_tag_delete((meshsync_space *)space_, (const char *)name_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_next(uintptr_t space_, char * after_, char * tag_, char * error_)
 { return meshsync_tag_next((meshsync_space *)space_, (const char *)after_, (meshsync_tag *)tag_, (meshsync_error *)error_); }
-static meshsync_status go_meshsync_rules_enable(uintptr_t node_, char * error_)
-{ return meshsync_rules_enable((meshsync_node *)node_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_workcopy_push(char * path_, void * options_, void * report_, char * error_)
 { return meshsync_workcopy_push((const char *)path_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_workcopy_pull(char * path_, void * options_, void * report_, char * error_)
@@ -220,6 +218,8 @@ static meshsync_status go_meshsync_workcopy_prune(char * path_, uint64_t keep_, 
 { return meshsync_workcopy_prune((const char *)path_, keep_, (const meshsync_workcopy_options *)options_, (meshsync_workcopy_report **)report_, (meshsync_error *)error_); }
 static void go_meshsync_workcopy_report_free(void * report_)
 { meshsync_workcopy_report_free((meshsync_workcopy_report *)report_); }
+static meshsync_status go_meshsync_rules_enable(uintptr_t node_, char * error_)
+{ return meshsync_rules_enable((meshsync_node *)node_, (meshsync_error *)error_); }
 */
 import "C"
 
@@ -272,6 +272,7 @@ const IF_CONTEXT = 2
 const WITH_CONTEXT = 3
 const MERGE_MISSING = 1
 const DESCENDING = 1
+const ACTION_TAG = 8
 const ROLE_READER = 1
 const ROLE_WRITER = 7
 const DTYPE_BF16 = 13
@@ -1636,10 +1637,6 @@ func (c *Call) TagNext(space_ Space, after_ *byte, tag_ *Tag) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_tag_next(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(after_)), (*C.char)(unsafe.Pointer(tag_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
-func (c *Call) RulesEnable(node_ Node) bool {
-	return c.OK() && c.check(int32(C.go_meshsync_rules_enable(C.uintptr_t(node_), (*C.char)(unsafe.Pointer(&c.failure)))))
-}
-
 func (c *Call) WorkcopyPush(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
 		options_.Size = 128
@@ -1694,4 +1691,8 @@ func (c *Call) WorkcopyReportFree(report_ *WorkcopyReport) {
 		report_.Size = 432
 	}
 	C.go_meshsync_workcopy_report_free(unsafe.Pointer(report_))
+}
+
+func (c *Call) RulesEnable(node_ Node) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_rules_enable(C.uintptr_t(node_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

@@ -46,7 +46,7 @@ fn push_and_pull() -> Outcome {
     push(&path, here)?;
     assert_eq!(prune(&path, 1, here)?.versions[0].id, second.version);
 
-    let ticket = node.space(&first.space)?.invite(Default::default())?;
+    let ticket = node.space(&first.space)?.invite_pushers(0, None)?;
     let there = Options { directory: Some(&other), ..Default::default() };
     clone(&ticket, Some(&copy), Options { at: Some("v1"), only: &["a"], ..there })?;
     assert_eq!(fs::read(copy.join("a"))?, b"1");
