@@ -3,6 +3,7 @@
  * through its control socket. Without one, they run as a client of the program that owns the
  * folder, or open the store directly. */
 #include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,6 +28,7 @@
 #include "secret/unlock.h"
 #include "streams.h"
 #include "tier/setup.h"
+#include "workcopy/lookup.h"
 #include "workcopy/session.h"
 
 enum {
@@ -269,6 +271,19 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     return cli_error_open(ctx, status, error);
 }
 
+/* A push or pull ends by itself, however long it takes. Returns true if it had to wait. */
+static bool dispatch_await_turn(struct cli_context *ctx)
+{
+    uint64_t slices = 0;
+    while (msy_wc_node_is_borrowed(ctx->dir)) {
+        if (++slices == CLI_BUSY_MS_MAX / DISPATCH_SLICE_MS) {
+            cli_warn(ctx, "waiting for the push or pull that is using '%s'", ctx->dir);
+        }
+        (void)poll(NULL, 0, DISPATCH_SLICE_MS);
+    }
+    return slices > 0;
+}
+
 int cli_reach_cold_tier(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -276,6 +291,7 @@ int cli_reach_cold_tier(struct cli_context *ctx)
     meshsync_status status = MESHSYNC_OK;
     (void)cli_close_node(ctx); /* Nothing was written. */
     do {
+        (void)dispatch_await_turn(ctx);
         status = dispatch_try_open(ctx, false, 0, &error);
     } while (status == MESHSYNC_E_STORE_LOCKED && monotonic_ms() - begin_ms < CLI_BUSY_MS_MAX);
     return status == MESHSYNC_OK ? cold_tier_attach(ctx)
@@ -308,8 +324,7 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
     if (ctx->command->handler == cmd_doctor && control_is_frozen(ctx->dir)) {
         return cmd_doctor_frozen(ctx);
     }
-    const uint64_t begin_ms = monotonic_ms();
-    for (;;) {
+    for (uint64_t begin_ms = monotonic_ms();;) {
         int fd = control_socket(ctx->dir, false);
         if (fd >= 0) {
             int code = control_run_command(ctx, fd, in_fd);
@@ -350,6 +365,9 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
         meshsync_status status = dispatch_open(ctx, &error);
         if (status == MESHSYNC_OK) {
             return dispatch_on_store(ctx);
+        }
+        if (status == MESHSYNC_E_STORE_LOCKED && dispatch_await_turn(ctx)) {
+            begin_ms = monotonic_ms();
         }
         bool late = monotonic_ms() - begin_ms >= CLI_BUSY_MS_MAX;
         if (status == MESHSYNC_E_STORE_LOCKED && late && error.system_errno == EREMOTE) {
@@ -395,12 +413,30 @@ void cli_audit_change(struct cli_context *ctx, const char *space)
 static int dispatch_local(struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
+    if (handler == cmd_run || handler == cmd_shrink || handler == cmd_migrate ||
+        handler == cmd_encrypt || handler == cmd_key_protect || handler == cmd_key_unprotect ||
+        handler == cmd_key_rotate || handler == cmd_key_discard) {
+        (void)dispatch_await_turn(ctx);
+    }
     const int code = cli_run(ctx);
     if (code == CLI_EXIT_DONE &&
         (handler == cmd_key_protect || handler == cmd_key_unprotect || handler == cmd_encrypt)) {
         cli_audit_change(ctx, NULL);
     }
     return code;
+}
+
+/* Runs in the user's process: a running node cannot see the file of 'backup - > FILE'. */
+static void dispatch_guard_backup(struct cli_context *ctx, int stream_fd)
+{
+    char stream[32];
+    (void)snprintf(stream, sizeof stream, "/proc/self/fd/%d", stream_fd);
+    const char *file = stream_fd >= 0 ? stream : ctx->args.argv[0];
+    msy_git_hide_secret(file);
+    if (msy_wc_is_in_pushed_path(file)) {
+        cli_warn(ctx, "the backup is inside a pushed path, so the next push would publish it with "
+                      "the node's key; move it");
+    }
 }
 
 int cli_dispatch(struct cli_context *ctx)
@@ -416,6 +452,9 @@ int cli_dispatch(struct cli_context *ctx)
         code = (ctx->command->flags & CLI_LOCAL) != 0  ? dispatch_local(ctx)
                : cli_given(&ctx->args, CLI_OPT_CONFIG) ? dispatch_with_config(ctx)
                                                        : dispatch_to_node(ctx, process->in_fd);
+    }
+    if (code == CLI_EXIT_DONE && ctx->command->handler == cmd_backup) {
+        dispatch_guard_backup(ctx, process->data_fd);
     }
     return files_close(ctx, &files, code);
 }

@@ -106,6 +106,9 @@ meshsync_status msy_backup_write(meshsync_node *node, const char *path,
         status = backup_fill(node, &file, job, header, error);
         status = msy_file_finish(&file, path, status, error);
     }
+    if (status == MESHSYNC_OK) {
+        msy_git_hide_secret(path);
+    }
     msy_wipe(header, MSY_BACKUP_HEADER_BYTES);
     msy_free(&node->alloc, header, MSY_BACKUP_HEADER_BYTES);
     return status;

@@ -203,8 +203,7 @@ int msy_git_open(int top_fd)
     return openat(top_fd, link + strlen(prefix), O_PATH | O_DIRECTORY | O_CLOEXEC);
 }
 
-/* Opens the Git directory of the repository around `path`, and sets *below to the rest of it. */
-static int git_find(char *path, char **below)
+int msy_git_find(char *path, char **below)
 {
     int git_fd = -1;
     for (size_t len = strlen(path) + 1; len-- > 0 && git_fd < 0;) {
@@ -257,7 +256,7 @@ static void git_hide_in(struct git_patterns patterns, const char *folder, const 
     const bool is_resolved = paths != NULL &&
                              snprintf(paths[0], PATH_MAX, "%s/%s", folder, name) < PATH_MAX &&
                              msy_fs_realpath(paths[0], paths[1]) != NULL;
-    const int git_fd = is_resolved ? git_find(paths[1], &below) : -1;
+    const int git_fd = is_resolved ? msy_git_find(paths[1], &below) : -1;
     /* A content_path holds no key, and programs of earlier releases expect only spaces in it. */
     if (git_fd >= 0 && name[0] != '\0') {
         git_update(&patterns, patterns.dir_fd, MSY_GIT_IGNORE_NAME);
@@ -311,7 +310,7 @@ bool msy_git_hide_marker(const char *directory)
         path != NULL &&
         (msy_fs_realpath(directory, path) != NULL ||
          (directory[0] == '/' && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX));
-    const int git_fd = has_path ? git_find(path, &below) : -1;
+    const int git_fd = has_path ? msy_git_find(path, &below) : -1;
     struct git_patterns patterns = {.lines = lines,
                                     .node_fd = fd >= 0 ? fd : git_fd,
                                     .dir_fd = fd,
@@ -328,12 +327,12 @@ bool msy_git_hide_marker(const char *directory)
 bool msy_git_is_around(char *path)
 {
     char *below = NULL;
-    const int git_fd = git_find(path, &below);
+    const int git_fd = msy_git_find(path, &below);
     msy_fs_close(git_fd);
     return git_fd >= 0;
 }
 
-void msy_git_hide_path(const char *directory, const char *name, bool is_new)
+static void git_hide_name(const char *directory, const char *name, const char *heading, bool is_new)
 {
     char line[2 * NAME_MAX + 2] = "/";
     const char *const lines[] = {line, NULL};
@@ -348,13 +347,10 @@ void msy_git_hide_path(const char *directory, const char *name, bool is_new)
     msy_alloc_init(&alloc, NULL, NULL, 0);
     char *path = msy_new(&alloc, PATH_MAX);
     const bool has_path = path != NULL && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX;
-    const int git_fd = has_path ? git_find(path, &below) : -1;
+    const int git_fd = has_path ? msy_git_find(path, &below) : -1;
     const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    struct git_patterns patterns = {.lines = lines,
-                                    .node_fd = fd,
-                                    .dir_fd = -1,
-                                    .heading = "# Fetched by 'meshnode pull'.\n",
-                                    .is_shared = true};
+    struct git_patterns patterns = {
+        .lines = lines, .node_fd = fd, .dir_fd = -1, .heading = heading, .is_shared = true};
     if (is_new) {
         git_update(&patterns, fd, MSY_GIT_IGNORE_NAME);
     }
@@ -363,6 +359,27 @@ void msy_git_hide_path(const char *directory, const char *name, bool is_new)
     }
     msy_fs_close(git_fd);
     msy_fs_close(fd);
+    msy_free(&alloc, path, PATH_MAX);
+}
+
+void msy_git_hide_path(const char *directory, const char *name, bool is_new)
+{
+    git_hide_name(directory, name, "# Fetched by 'meshnode pull'.\n", is_new);
+}
+
+void msy_git_hide_secret(const char *file)
+{
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char *path = msy_new(&alloc, PATH_MAX);
+    char *slash = path != NULL && msy_fs_realpath(file, path) != NULL &&
+                          git_type_of(AT_FDCWD, path) == S_IFREG
+                      ? strrchr(path, '/')
+                      : NULL;
+    if (slash != NULL && strpbrk(slash, "\r\n") == NULL) {
+        *slash = '\0';
+        git_hide_name(path, slash + 1, GIT_HEADING, false);
+    }
     msy_free(&alloc, path, PATH_MAX);
 }
 
@@ -419,7 +436,7 @@ bool msy_git_tracks_path(const char *directory, const char *name)
     msy_alloc_init(&alloc, NULL, NULL, 0);
     char *path = msy_new(&alloc, size);
     const bool has_path = path != NULL && snprintf(path, len + 1, "%s", directory) > 0;
-    const int git_fd = has_path ? git_find(path, &below) : -1;
+    const int git_fd = has_path ? msy_git_find(path, &below) : -1;
     if (git_fd >= 0) {
         (void)snprintf(path + len, size - len, "/%s", name);
         tracks = msy_git_tracks(git_fd, below + 1, &tracks) == 0 && tracks;

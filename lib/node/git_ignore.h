@@ -18,6 +18,8 @@ void msy_git_hide_own(const char *folder);
 bool msy_git_hide_marker(const char *directory);
 /* Opens the Git directory of a work tree with O_PATH. Returns -1 and sets errno on failure. */
 int msy_git_open(int top_fd);
+/* The same for the work tree around an absolute path. Sets *below to the rest of that path. */
+int msy_git_find(char *path, char **below);
 /* Returns an errno value, which is EBADMSG if the index is sparse, damaged or unknown. */
 int msy_git_tracks(int git_fd, const char *path, bool *tracks);
 /* True if an absolute path is in a repository. The path is modified only during the call. */
@@ -26,5 +28,7 @@ bool msy_git_is_around(char *path);
 bool msy_git_tracks_path(const char *directory, const char *name);
 /* Hides a path that has versions: in info/exclude, and if `is_new` in a .gitignore to commit. */
 void msy_git_hide_path(const char *directory, const char *name, bool is_new);
+/* Adds an existing regular file that holds a key to info/exclude. Follows links. */
+void msy_git_hide_secret(const char *file);
 
 #endif

@@ -77,6 +77,8 @@ static void compare_advise(const struct comparison *comparison, bool is_detached
     } else if (strcmp(call->pin.version.name, state->base.name) != 0) {
         msy_wc_note(call, "the pin names %s, which is not pulled; pull to get it",
                     call->pin.version.name);
+    } else if (latest[0] != '\0' && call->report->versions_count == 0) {
+        msy_wc_note(call, "the node lacks this version, as after a restore; a pull looks for it");
     } else if (latest[0] != '\0' && strcmp(latest, state->base.name) != 0 && !is_detached) {
         msy_wc_note(call, "a newer version exists, %s; pull with --at main to get it", latest);
     }

@@ -5,9 +5,12 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "fs/kernel.h"
 #include "fs/tree.h"
 #include "workcopy/pin.h"
+#include "workcopy/project.h"
 
 struct lookup_copy {
     struct msy_wc_place place;
@@ -62,6 +65,7 @@ meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     if (msy_wc_place_open(&copy->place, &alloc, path, NULL) == MESHSYNC_OK) {
+        msy_wc_follow_move(&copy->place);
         status = lookup_read(copy, given, found, error);
     }
     msy_wc_place_close(&copy->place);
@@ -69,14 +73,11 @@ meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc
     return status;
 }
 
-static int lookup_visit(void *user, int dir_fd, const char *name)
+static void lookup_add(void *user, const char *pin)
 {
     struct lookup_search *search = user;
-    char pin[NAME_MAX + sizeof MSY_WC_PIN_SUFFIX];
-    (void)dir_fd;
-    (void)snprintf(pin, sizeof pin, "%s" MSY_WC_PIN_SUFFIX, name);
     if (msy_wc_lookup(pin, NULL, search->found, NULL) != MESHSYNC_OK) {
-        return 0;
+        return;
     }
     if (search->status == MESHSYNC_E_NOT_FOUND) {
         memcpy(search->node, search->found->node, PATH_MAX);
@@ -86,10 +87,19 @@ static int lookup_visit(void *user, int dir_fd, const char *name)
                                   "the paths here use different nodes, such as %.80s and %.80s",
                                   search->node, search->found->node);
     }
+}
+
+static int lookup_visit(void *search, int dir_fd, const char *name)
+{
+    char pin[NAME_MAX + sizeof MSY_WC_PIN_SUFFIX];
+    (void)dir_fd;
+    (void)snprintf(pin, sizeof pin, "%s" MSY_WC_PIN_SUFFIX, name);
+    lookup_add(search, pin);
     return 0;
 }
 
-meshsync_status msy_wc_lookup_here(struct msy_wc_lookup *found, meshsync_error *error)
+meshsync_status msy_wc_lookup_here(bool or_in_project, struct msy_wc_lookup *found,
+                                   meshsync_error *error)
 {
     struct msy_alloc alloc;
     struct lookup_search search = {
@@ -101,6 +111,28 @@ meshsync_status msy_wc_lookup_here(struct msy_wc_lookup *found, meshsync_error *
     }
     /* Records that cannot be read name no node. */
     (void)msy_fs_each(AT_FDCWD, MSY_WC_WORK_NAME, lookup_visit, &search);
+    if (search.status == MESHSYNC_E_NOT_FOUND && or_in_project &&
+        getcwd(found->path, PATH_MAX) != NULL) {
+        msy_wc_project_each(&alloc, found->path, lookup_add, &search);
+    }
     msy_free(&alloc, search.found, sizeof *search.found);
     return search.status;
+}
+
+bool msy_wc_is_in_pushed_path(const char *file)
+{
+    struct msy_alloc alloc;
+    char outer[MSY_WC_SHOWN_BYTES];
+    bool is_in = false;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char *path = msy_new(&alloc, PATH_MAX);
+    struct msy_wc_place *place = msy_new(&alloc, sizeof *place);
+    if (path != NULL && place != NULL && msy_fs_realpath(file, path) != NULL) {
+        is_in = msy_wc_place_open(place, &alloc, path, NULL) == MESHSYNC_OK &&
+                msy_wc_find_outer(place, outer);
+        msy_wc_place_close(place);
+    }
+    msy_free(&alloc, place, sizeof *place);
+    msy_free(&alloc, path, PATH_MAX);
+    return is_in;
 }

@@ -5,6 +5,7 @@
 
 #include <limits.h>
 #include <meshsync/options.h>
+#include <stdbool.h>
 
 struct msy_wc_lookup {
     char node[PATH_MAX];
@@ -16,8 +17,12 @@ struct msy_wc_lookup {
  * node that a first push would use, or "". `given` is the user's choice of a node, or NULL. */
 meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc_lookup *found,
                               meshsync_error *error);
-/* Sets found->node to the node of the working copies in the current directory. Returns E_NOT_FOUND
- * if there are none, and E_INVALID if they use several nodes. */
-meshsync_status msy_wc_lookup_here(struct msy_wc_lookup *found, meshsync_error *error);
+/* Sets found->node to the node of the working copies in the current directory, or else
+ * optionally in its Git work tree. Returns E_NOT_FOUND if there are none, and E_INVALID if they
+ * use several nodes. */
+meshsync_status msy_wc_lookup_here(bool or_in_project, struct msy_wc_lookup *found,
+                                   meshsync_error *error);
+/* True if the next push of a directory around the file would include it. */
+bool msy_wc_is_in_pushed_path(const char *file);
 
 #endif

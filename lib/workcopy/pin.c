@@ -85,6 +85,7 @@ static bool pin_set(struct pin_parser *parser, enum pin_field field, const char 
                (!repeats || memcmp(id, pin->space, sizeof id) == 0);
     }
     if (field == PIN_VERSION) {
+        memcpy(pin->common, pin->other, sizeof pin->common);
         return msy_wc_pin_can_name(value) &&
                snprintf(repeats ? pin->other : pin->version.name, sizeof pin->other, "%s", value) <
                    (int)sizeof pin->other;

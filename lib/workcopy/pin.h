@@ -12,7 +12,8 @@ enum { MSY_WC_PIN_ADDRESSES_MAX = 8, MSY_WC_PIN_BYTES_MAX = 16384 };
 struct msy_wc_pin {
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
     struct msy_wc_ref version;
-    char other[MESHSYNC_NAME_BYTES_MAX + 1]; /* The second version of a Git conflict. */
+    char other[MESHSYNC_NAME_BYTES_MAX + 1];  /* The second version of a Git conflict. */
+    char common[MESHSYNC_NAME_BYTES_MAX + 1]; /* Its base, which the style diff3 shows. */
     uint32_t addresses_count;
     char addresses[MSY_WC_PIN_ADDRESSES_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
 };

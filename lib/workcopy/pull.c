@@ -5,6 +5,8 @@
 #include <stdio.h>
 
 #include "system/clock.h"
+#include "workcopy/git_view.h"
+#include "workcopy/project.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
 #include "workcopy/update.h"
@@ -16,16 +18,19 @@ struct pull {
     struct msy_wc_call *call;
     struct msy_wc_goal goal;
     struct msy_wc_heads heads;
+    struct msy_wc_version other; /* The second side of a Git conflict. */
     char only[MSY_WC_ONLY_BYTES_MAX];
     char sides[MSY_WC_HEADS_MAX][MSY_WC_NAME_BYTES]; /* The versions to merge. */
     uint32_t sides_count;
 };
 
+/* A version that the node has lost since the last push or pull is not on its way. */
 static bool pull_lacks_pinned(struct msy_wc_call *call)
 {
     struct msy_wc_version *version = msy_new(call->alloc, sizeof *version);
     const char *id = call->pin.version.name;
     const bool lacks = version != NULL && msy_wc_is_id(msy_key_name(id)) &&
+                       strcmp(id, call->record.state.base.name) != 0 &&
                        msy_wc_version_get(call, id, version) == MESHSYNC_E_NOT_FOUND;
     msy_free(call->alloc, version, sizeof *version);
     return lacks;
@@ -99,6 +104,62 @@ static meshsync_status pull_merge_sides(struct pull *pull)
     return status;
 }
 
+/* A rebase, cherry-pick or revert applies one commit, so its base need not be the common ancestor
+ * of the two versions. Sets *since if it differs. */
+static meshsync_status pull_find_since(struct pull *pull, enum msy_wc_git_work work,
+                                       const char **since)
+{
+    struct msy_wc_call *call = pull->call;
+    const struct msy_wc_pin *pin = &call->pin;
+    const char *ours = pin->version.name, *start = pin->common;
+    char ancestor[MSY_WC_ID_BYTES] = "";
+    meshsync_status status = msy_wc_version_resolve(call, pin->other, &pull->other);
+    if (status == MESHSYNC_OK && start[0] == '\0' && pull->other.parents_count == 1) {
+        start = pull->other.parents[0];
+    }
+    if (status == MESHSYNC_OK && msy_wc_is_id(msy_key_name(start))) {
+        status = msy_wc_ancestor(call, &ours, 1, start, ancestor);
+    }
+    /* The commit may have returned to an earlier version. */
+    if (status == MESHSYNC_OK && start[0] != '\0' && strcmp(ancestor, start) == 0) {
+        status = msy_wc_ancestor(call, &start, 1, pin->other, ancestor);
+    }
+    if (status != MESHSYNC_OK ||
+        (work != MSY_WC_REVERTING && start[0] != '\0' && strcmp(ancestor, start) == 0)) {
+        return status;
+    }
+    *since = pin->common;
+    return msy_wc_is_id(msy_key_name(pin->common))
+               ? MESHSYNC_OK
+               : msy_fail(call->error, MESHSYNC_E_CONFLICT,
+                          "the conflict in '%s.mesh' does not show which changes the commit made; "
+                          "run 'git checkout --conflict=diff3' on that pin, and pull again",
+                          call->shown);
+}
+
+/* Merges the two sides of a Git conflict, and nothing of a third version in the path. */
+static meshsync_status pull_resolve_pin(struct pull *pull)
+{
+    struct msy_wc_call *call = pull->call;
+    const struct msy_wc_state *state = &call->record.state;
+    const char *ours = call->pin.version.name, *other = call->pin.other, *since = NULL;
+    const enum msy_wc_git_work work =
+        msy_wc_is_id(msy_key_name(other)) ? msy_wc_git_work(call) : MSY_WC_MERGING;
+    meshsync_status status =
+        work != MSY_WC_MERGING ? pull_find_since(pull, work, &since) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && strcmp(state->base.name, other) != 0 &&
+        (since != NULL || strcmp(state->base.name, ours) != 0)) {
+        struct msy_wc_goal start = pull->goal;
+        start.name = work != MSY_WC_MERGING ? other : ours;
+        start.carries = true;
+        status = msy_wc_update(call, &start);
+    }
+    pull->goal.since = since;
+    pull_add_side(pull, ours);
+    pull_add_side(pull, other);
+    return status == MESHSYNC_OK ? pull_merge_sides(pull) : status;
+}
+
 /* A new clone has no pin with which it could merge. */
 static meshsync_status pull_refuse_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads)
 {
@@ -128,9 +189,7 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
             *call->error = call->pin_error;
             return MESHSYNC_E_CONFLICT;
         }
-        pull_add_side(pull, call->pin.version.name);
-        pull_add_side(pull, call->pin.other);
-        return pull_merge_sides(pull);
+        return pull_resolve_pin(pull);
     }
     pull->goal.name = at != NULL ? at : call->pin.version.name;
     pull->goal.hash = at != NULL ? NULL : call->pin.version.hash;
@@ -198,6 +257,9 @@ static bool pull_is_known(struct msy_wc_call *call, const char *path)
     (void)snprintf(record, sizeof record, MSY_WC_WORK_NAME "/%s", place->name);
     const bool is_known = !is_open || fstatat(place->parent_fd, record, &found, 0) == 0 ||
                           msy_wc_pin_read(place, &call->pin, call->error) != MESHSYNC_E_NOT_FOUND;
+    if (!is_known) {
+        (void)msy_wc_refuse_part(place, "pull", call->error);
+    }
     msy_wc_place_close(place);
     return is_known;
 }
@@ -209,7 +271,7 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
     struct msy_wc_manifest manifest;
     if (!pull_is_known(call, path)) {
         call->report->path = msy_wc_report_text(call, path);
-        return MESHSYNC_E_NOT_FOUND;
+        return call->error->status;
     }
     meshsync_status status = msy_wc_open_path(call, path, true);
     if (status == MESHSYNC_OK && call->pin_error.status == MESHSYNC_E_NOT_FOUND) {

@@ -11,7 +11,9 @@
 #include "folder/names.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
+#include "workcopy/git_view.h"
 #include "workcopy/manifest.h"
+#include "workcopy/project.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
@@ -60,6 +62,7 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
                      : msy_fs_fail(place->shown, errno, "reading it", call->error);
     }
     status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_refuse_part(place, "push", call->error) : status;
     msy_wc_place_close(place);
     place->parent_fd = -1;
     return status;
@@ -99,6 +102,11 @@ static meshsync_status push_open(struct msy_wc_call *call)
         return msy_fail(call->error, MESHSYNC_E_STATE,
                         "a pull of %s was interrupted; repeat the pull before you push",
                         call->shown);
+    }
+    /* Other data under a former name must not reach the readers of the renamed path. */
+    if (!has_pin && state->base.name[0] != '\0' &&
+        msy_wc_refuse_moved(&call->place, state->space, call->error) != MESHSYNC_OK) {
+        return call->error->status;
     }
     if (has_pin && call->record.exists &&
         memcmp(call->pin.space, state->space, sizeof state->space) != 0) {
@@ -178,6 +186,22 @@ static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
     return msy_wc_deliver(push->call, &delivery);
 }
 
+/* Git may have changed the pin since the last pull. */
+static void push_note_unpulled(struct msy_wc_call *call, const char *pinned)
+{
+    const char *base = call->record.state.base.name;
+    char ancestor[MSY_WC_ID_BYTES];
+    if (msy_wc_is_id(msy_key_name(pinned)) && strcmp(pinned, base) != 0 &&
+        !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE) &&
+        msy_wc_ancestor(call, &base, 1, pinned, ancestor) == MESHSYNC_OK &&
+        strcmp(ancestor, pinned) != 0) {
+        msy_wc_note(call,
+                    "the pin named %s, whose changes are not in this version; to add them, pull "
+                    "with --at %s --merge, and push again",
+                    pinned, pinned);
+    }
+}
+
 /* Delivers the base, and pins it. */
 static meshsync_status push_finish(struct msy_wc_push *push)
 {
@@ -201,6 +225,9 @@ static meshsync_status push_finish(struct msy_wc_push *push)
         call->pin.version = pinned;
         return status;
     }
+    push_note_unpulled(call, pinned.name);
+    push_note_unpulled(call, call->pin.other);
+    msy_wc_note_git(call);
     memset(&state->pushing, 0, sizeof state->pushing);
     status = push_save_record(call);
     msy_wc_listing_sweep(call);
@@ -274,7 +301,10 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
     if (state->pushing.name[0] != '\0') {
         (void)push_finish(push);
     } else if (push->has_backlog && !push->base.is_pruned) {
+        const size_t notes_count = call->report->notes_count;
         (void)push_deliver(push, false);
+        call->report->notes_count =
+            notes_count; /* They would seem to describe the refused files. */
     }
     if (push->heads.count > 1) {
         return msy_wc_refuse_heads(call, &push->heads);

@@ -202,6 +202,19 @@ static meshsync_status remote_check_access(struct msy_wc_call *call, bool is_lat
                : msy_fail(call->error, MESHSYNC_E_REFUSED, "%s: %s", call->shown, refusal.message);
 }
 
+/* True once the relay has held the request to join for longer than an online member needs. */
+static bool remote_is_unadmitted(const struct msy_wc_call *call, uint64_t *since_ms)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    const uint64_t now_ms = msy_clock_mono_ms();
+    /* Only an admitted device learns the quota. */
+    if (meshsync_space_relay_get(call->space, &relay, NULL) != MESHSYNC_OK ||
+        relay.state != MESHSYNC_SPACE_RELAY_WAITING || relay.quota_bytes != 0) {
+        *since_ms = now_ms;
+    }
+    return now_ms - *since_ms > REMOTE_REPORT_MS + call->options.timeout_ms / 10;
+}
+
 meshsync_status msy_wc_sync(struct msy_wc_call *call)
 {
     meshsync_status status = msy_wc_connect(call);
@@ -209,6 +222,7 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
     const uint64_t begin_ms = msy_clock_mono_ms();
     const bool is_clone = call->is_online && !msy_wc_is_keeper(call);
     bool was_connected = false;
+    uint64_t asked_ms = begin_ms;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     while (status == MESHSYNC_OK && call->is_online) {
         struct remote_survey survey = remote_survey(call);
@@ -222,7 +236,8 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
             (survey.is_dialling &&
              waited_ms < (survey.is_synced ? REMOTE_FURTHER_MS : REMOTE_DIAL_MS));
         call->has_synced = survey.is_synced && !survey.is_fetching;
-        if (!waits || msy_wc_is_late(call, &deadline)) {
+        if (!waits || msy_wc_is_late(call, &deadline) ||
+            (!was_connected && remote_is_unadmitted(call, &asked_ms))) {
             return remote_check_access(call, waits);
         }
         /* The node remembers an earlier refusal until a member has answered again. */
@@ -390,10 +405,11 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
     if (call->error->message[0] != '\0') {
         msy_wc_note(call, "%s", call->error->message);
     }
-    return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
-                    "version %s of %s is held only on this machine, so the pin is unchanged; push "
-                    "again when a machine that shares the path is reachable",
-                    delivery->version->ref.name, call->shown);
+    return msy_fail(
+        call->error, MESHSYNC_E_TIMEOUT,
+        "version %s of %s is held only on this machine, so the pin is unchanged; push "
+        "again when a machine that shares the path is reachable, or name one with --peer",
+        delivery->version->ref.name, call->shown);
 }
 
 void msy_wc_announce(struct msy_wc_call *call)

@@ -17,6 +17,7 @@
 #include "secure/crypto.h"
 #include "system/clock.h"
 #include "workcopy/manifest.h"
+#include "workcopy/project.h"
 #include "workcopy/report.h"
 
 #define SESSION_LOCK_NAME "workcopy.lock"
@@ -39,6 +40,9 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
     call->progress.path = call->report->path = msy_wc_report_text(call, name);
     meshsync_status status = msy_wc_place_open(&call->place, call->alloc, path, call->error);
     call->shown = call->place.shown;
+    if (status == MESHSYNC_OK) {
+        msy_wc_follow_move(&call->place);
+    }
     while (status == MESHSYNC_OK &&
            (status = msy_wc_record_open(&call->record, &call->place, writes, call->error)) ==
                MESHSYNC_E_BUSY &&

@@ -156,6 +156,11 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
     bool is_exact = false;
     meshsync_status status = update_is_live(update) ? update_read_tag(update, goal, &is_exact)
                                                     : update_read_version(update, goal, &is_exact);
+    if (status == MESHSYNC_E_NOT_FOUND && strcmp(goal->name, call->record.state.base.name) == 0) {
+        msy_wc_note(call,
+                    "the node has lost the version that the files came from, as after a restore; "
+                    "if no other machine has it, record them again by pushing with --force");
+    }
     if (status == MESHSYNC_E_NOT_FOUND && goal->hash != NULL) {
         return msy_fail(call->error, call->has_synced ? status : MESHSYNC_E_TIMEOUT,
                         "the pinned version %s of '%s' is not here, and no other machine %s; run "
@@ -264,7 +269,7 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
                          *theirs = update->version.ref.name;
     const size_t count = update_count_merged(state);
     char ancestor[MSY_WC_ID_BYTES] = "";
-    if (update_is_live(update) || !update_is_same_data(call) ||
+    if (goal->carries || update_is_live(update) || !update_is_same_data(call) ||
         msy_wc_version_get(call, ours[0], &update->other) == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
     }
@@ -274,8 +279,9 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
         joins = joins || strcmp(state->merged[i], theirs) == 0;
     }
     meshsync_status status = msy_wc_ancestor(call, ours, 1 + count, theirs, ancestor);
-    if (status != MESHSYNC_OK || strcmp(ancestor, ours[0]) == 0 ||
-        (strcmp(ancestor, theirs) == 0 && !joins)) {
+    const char *since = goal->since != NULL ? goal->since : ancestor;
+    if (status != MESHSYNC_OK || strcmp(since, ours[0]) == 0 ||
+        (strcmp(since, theirs) == 0 && !joins)) {
         return status;
     }
     if (count == MSY_WC_MERGED_MAX || (update->scan.files.count == 0 && !update->resumes)) {
@@ -285,7 +291,7 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
                                        : "restore its files by pulling without --merge");
     }
     update->has_ancestor = true;
-    status = ancestor[0] != '\0' ? update_read_side(update, ancestor, &update->ancestor) : status;
+    status = since[0] != '\0' ? update_read_side(update, since, &update->ancestor) : status;
     /* Files of the base may have to be fetched, for which its saved listing is not enough. */
     return status == MESHSYNC_OK && state->only[0] != '\0'
                ? update_read_side(update, ours[0], &update->base)
@@ -332,7 +338,8 @@ static meshsync_status update_record_target(struct msy_wc_update *update)
     return status == MESHSYNC_OK ? msy_wc_record_save(&call->record, call->error) : status;
 }
 
-static meshsync_status update_record_base(struct msy_wc_update *update)
+static meshsync_status update_record_base(struct msy_wc_update *update,
+                                          const struct msy_wc_goal *goal)
 {
     struct msy_wc_call *call = update->call;
     struct msy_wc_state *state = &call->record.state;
@@ -342,7 +349,7 @@ static meshsync_status update_record_base(struct msy_wc_update *update)
            strcmp(state->merged[at], update->version.ref.name) != 0) {
         at++;
     }
-    if (update->has_ancestor && at < MSY_WC_MERGED_MAX) {
+    if (update->has_ancestor && goal->since == NULL && at < MSY_WC_MERGED_MAX) {
         memcpy(state->merged[at], state->base.name, sizeof state->base.name);
     } else if (!update_is_same_data(call) ||
                (!update->merges && (is_new || update->forces || state->pulling.name[0] != '\0'))) {
@@ -387,7 +394,7 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
         status = msy_wc_pin_write(&call->record, &call->pin, call->error);
         call->pin_error.status = status == MESHSYNC_OK ? status : call->pin_error.status;
     }
-    status = status == MESHSYNC_OK ? update_record_base(update) : status;
+    status = status == MESHSYNC_OK ? update_record_base(update, goal) : status;
     if (status == MESHSYNC_OK) {
         (void)msy_fs_remove_tree(call->record.dir_fd, MSY_WC_STAGED); /* Or else the next time. */
         msy_wc_listing_sweep(call);

@@ -19,7 +19,9 @@ struct msy_wc_goal {
     const char *name, *only;
     const uint8_t *hash; /* That in the pin, or NULL. */
     bool joins;          /* A merge keeps the base's changes even if the version is its ancestor. */
-    bool is_last;        /* The pin is written. */
+    bool carries;        /* A merge keeps only the unpushed changes. */
+    const char *since; /* Or only the changes since this version, without joining the histories. */
+    bool is_last;      /* The pin is written. */
 };
 
 meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal *goal);

@@ -57,7 +57,10 @@ static meshsync_status route_default(struct cli_context *ctx, meshsync_error *er
         !cli_accepts(ctx->command, CLI_OPT_SECRET_FILE) || access(ctx->dir, F_OK) == 0) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_wc_lookup_here(&found, error);
+    /* Elsewhere in a project, a command that can create a node still creates its own. */
+    const bool creates = (ctx->command->flags & CLI_CREATES) != 0 ||
+                         (handler == cmd_run && !cli_given(&ctx->args, CLI_OPT_SHARES));
+    const meshsync_status status = msy_wc_lookup_here(!creates, &found, error);
     if (status == MESHSYNC_OK) {
         route_use(ctx, found.node);
     }
