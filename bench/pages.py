@@ -11,6 +11,7 @@ import sys
 import textwrap
 from pathlib import Path
 
+import push_pull
 import targets
 from ml import harness
 from peers import cdc_table, files_table, http_table, kafka_table
@@ -31,6 +32,7 @@ GROUPS = {
                  "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile",
                  "bindings", "growth", "replay", "fleet"),
     "links": ("links",),
+    "push": ("push",),
 }
 FORMATTERS = {"files": files_table, "http": http_table, "kafka": kafka_table, "cdc": cdc_table}
 PHASES = {"load": "Load", "scan": "Ordered scan", "get": "Random get", "verify": "Verify",
@@ -235,9 +237,9 @@ def figures(root):
     blocks, misses = rows_tables(stored.get("rows"))
     for part, formatter in (("mesh", mesh_tables), ("profile", profile_tables),
                             ("memory", size_lines), ("peers", peers_table.document),
-                            ("links", links_table.document)):
+                            ("links", links_table.document), ("push", push_pull.document)):
         blocks |= formatter(stored[part]) if part in stored else {}
-    for name in {"rows", "mesh", "profile", "peers_rates", "links_speed"} & set(blocks):
+    for name in {"rows", "mesh", "profile", "peers_rates", "links_speed", "push"} & set(blocks):
         blocks[name] += ["", *provenance(conditions, [name.split("_")[0]])]
     for part, formatter in (("growth", growth_table), ("replay", growth_table),
                             ("random_rows", lambda results: rows_tables(results)[0]["rows"])):

@@ -102,6 +102,7 @@ def measure(part, given):
         "writes": lambda: script("bench/peers/writes.py --json", "--puts 100 --rounds 1"),
         "peers": lambda: script("bench/peers/run.py", "--small"),
         "links": lambda: script("bench/links.py", "--seconds 2"),
+        "push": lambda: script("bench/push_pull.py", "--scale 0.02"),
         "bindings": lambda: script("bench/bindings/rates.py --cpu", "--rounds 1"),
         "python": lambda: python_reads(build),
         "instructions": lambda: [

@@ -16,7 +16,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
     bench bench-large bench-page bench-peers bench-features bench-ml bench-links bench-ageing \
-    abi-accept packaging extended
+    bench-push abi-accept packaging extended
 deps:
 	@sh mk/deps.sh campaign
 
@@ -71,9 +71,9 @@ bench bench-large bench-page bench-peers:
 bench-ageing:
 	@$(MAKE) meshnode python
 	@PYTHONPATH=$(O)/python $(PYTHON) bench/ageing.py --build $(O) $(ARGS)
-bench-links:
+bench-links bench-push:
 	@$(MAKE) meshnode
-	@$(PYTHON) bench/run.py --build $(O) links
+	@$(PYTHON) bench/run.py --build $(O) $(@:bench-%=%)
 bench-features:
 	@sh mk/deps.sh peers
 	@$(MAKE) bench PARTS=features
