@@ -203,7 +203,8 @@ COMMANDS = {
         "assume": Option(shown_by="tests/connect/test_lifecycle.py"),
         "timeout": replace(SECONDS, shown_by="tests/connect/test_lifecycle.py")}),
     "space resync": Command("space resync s", {
-        "anyway": Option(shown_by="tests/e2e/test_resync.py"),
+        "anyway": Option(base="space resync s {guest}", shown_by="tests/e2e/test_resync.py",
+                         alone=True),
         "timeout": replace(SECONDS, shown_by="tests/e2e/test_resync.py")}),
     "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
     "space compact": Command("space compact v1", {
