@@ -179,6 +179,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",
+        "e2e/test_push_to",
         "e2e/test_share_results", "e2e/test_version_commands", "e2e/test_versions_guide",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
         "e2e/test_relay_links", "python/test_many_members",
@@ -396,6 +397,10 @@ def lifecycle(seeds, *options, name="lifecycle"):
     """Random sequences of features and events on real nodes, from the plan's seed on."""
     return script(name, "tests/lifecycle/test_lifecycle.py", f"--seeds={seeds}", *options,
                   timeout_s=3600, targets=plain("meshnode", "drivers", "python"))
+
+
+def stored_month(storage, jobs):
+    return scripts("e2e", ["test_versions_guide"], label=storage, arguments=[storage, str(jobs)])
 
 
 def cold_hub(server):
@@ -846,6 +851,8 @@ def beyond_check(make):
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
             *bindings(), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
+            *scripts("e2e", ["test_push_to"], label="bucket", arguments=["bucket"]),
+            *stored_month("directory", 4),
             cold_hub("Minio"), cold_guide(make),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(8, *["--all-pairs"] if seed() == SEED else []),

@@ -68,6 +68,7 @@ def round_stages(share):
             [plan.lifecycle(more("lifecycle")),
              plan.lifecycle(more("lifecycle"), "--feature=versions", name="lifecycle versions"),
              *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
+             *plan.stored_month("directory", 20), *plan.stored_month("bucket", 20),
              *plan.s3("SeaweedFS", "seaweedfs"), plan.cold_hub("SeaweedFS"),
              *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100, MESHSYNC_WRITERS=1000),
              *plan.scripts("e2e", ["test_sql_random"], MESHSYNC_RANDOM=1),

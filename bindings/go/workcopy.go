@@ -24,6 +24,8 @@ type PathOptions struct {
 	Directory   string
 	Key         string        // A read key, which needs no node. The default is $MESHNODE_KEY.
 	Peers       []string      // Addresses to dial besides the known ones.
+	To          string        // The s3:// URL or directory in which Push keeps the versions.
+	Storage     string        // Where this machine finds that storage, if it has moved.
 	At          string        // The version to pull and to pin: an id, a tag, or "main".
 	Only        []string      // Patterns that select files. A pull remembers them, until "**".
 	Tag         string        // A permanent name for the pushed version.
@@ -37,6 +39,7 @@ type PathOptions struct {
 	DryRun      bool          // Prune only lists the versions.
 	Offline     bool          // Neither contact nor wait for other machines.
 	Timeout     time.Duration // The longest wait without progress. The default is 30 seconds.
+	Grace       time.Duration // Prune spares newer uploads to the storage. The default is a week.
 	// Progress is called about ten times a second. It must not use Node.
 	Progress func(PathProgress)
 }
@@ -96,7 +99,7 @@ type PathReport struct {
 var pathRemedies = strings.NewReplacer(" --force", " Force", " --merge", " Merge", " --at", " At",
 	" --only", " Only", " --tag", " Tag", " --detach", " Detach", " --copy-links", " CopyLinks",
 	" --allow-erased", " AllowErased", " --approve", " Approve", " --offline", " Offline",
-	" --peer", " Peers")
+	" --peer", " Peers", " --to", " To", " --storage", " Storage", " --grace", " Grace")
 
 func copyItems[From, To any](items *From, count int, convert func(From) To) (all []To) {
 	for _, item := range unsafe.Slice(items, count) {
@@ -142,8 +145,8 @@ func cStrings(c *raw.Call, texts []string) **byte {
 }
 
 func (o *PathOptions) raw(c *raw.Call) *raw.WorkcopyOptions {
-	if o.Timeout < 0 {
-		c.Failf(raw.E_INVALID, "Timeout is negative; use 0 for the default")
+	if o.Timeout < 0 || o.Grace < 0 {
+		c.Failf(raw.E_INVALID, "Timeout or Grace is negative; use 0 for the default")
 	}
 	flags := bit(o.Force)*raw.WORKCOPY_FORCE | bit(o.Detach)*raw.WORKCOPY_DETACH |
 		bit(o.CopyLinks)*raw.WORKCOPY_COPY_LINKS | bit(o.Approve)*raw.WORKCOPY_APPROVE |
@@ -153,6 +156,8 @@ func (o *PathOptions) raw(c *raw.Call) *raw.WorkcopyOptions {
 		Peers: cStrings(c, o.Peers), PeersCount: len(o.Peers), At: c.OrNull(o.At),
 		Only: cStrings(c, o.Only), OnlyCount: len(o.Only), Tag: c.OrNull(o.Tag),
 		Message: c.OrNull(o.Message), Flags: uint64(flags),
+		To: c.OrNull(o.To), Storage: c.OrNull(o.Storage),
+		GraceMs:   uint64(max(o.Grace.Milliseconds(), bit(o.Grace > 0))),
 		TimeoutMs: uint64(max(o.Timeout.Milliseconds(), bit(o.Timeout > 0)))}
 }
 

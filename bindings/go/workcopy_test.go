@@ -57,3 +57,15 @@ func TestPushAndPull(t *testing.T) {
 	equal(t, string(must(os.ReadFile("e/a"))), "1")
 	fails(t, errOf(os.Stat("e/b")), os.ErrNotExist)
 }
+
+func TestPushToDirectory(t *testing.T) {
+	home := t.TempDir()
+	path, node, disk, moved := home+"/f", home+"/node", home+"/disk", home+"/moved"
+	for _, size := range []int{5000, 6000} {
+		check(os.WriteFile(path, make([]byte, size), 0o666))
+		equal(t, must(Push(ctx, path, &PathOptions{Directory: node, To: disk})).Copies, 1)
+	}
+	check(os.Rename(disk, moved))
+	pruned := must(Prune(ctx, path, 1, &PathOptions{Directory: node, Storage: moved, Grace: 1}))
+	equal(t, pruned.Bytes > 0, true)
+}

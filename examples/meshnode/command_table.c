@@ -247,7 +247,8 @@ static const struct cli_command commands[] = {
      "PATH is a folder or a file, which --key makes a table. The command starts a node\n"
      "that listens on all interfaces, and keeps running. If the node already runs, it\n"
      "serves the data instead. Repeat the command for a new ticket or an edited file.\n"
-     "If PATH was pushed, only its pushed versions are shared.\n",
+     "If PATH was pushed, only its pushed versions are shared. If they are in a storage\n"
+     "('push --to'), the command only prints the ticket.\n",
      CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_READ_KEY, CLI_OPT_REVOKE_KEY, CLI_OPT_WORK_DIR,
                  CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_COPY_LINKS,
                  CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS,
@@ -257,14 +258,16 @@ static const struct cli_command commands[] = {
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
      "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
-     CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_ALLOW_ERASED, CLI_OPT_FOLLOW, CLI_OPT_LINKS,
-                 CLI_OPT_CURRENT, CLI_OPT_WORK_DIR, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_ALLOW_ERASED, CLI_OPT_STORAGE, CLI_OPT_FOLLOW,
+                 CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR, FETCH_OPTIONS, NETWORK_OPTIONS,
+                 CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"push", "PATH", "Record a version of a folder or file, and pin it in PATH.mesh",
      "Commit PATH.mesh to Git, and use 'share' to give others access. On a clone, the\n"
      "command waits until another machine holds the version, or else exits with 3.\n",
-     CLI_OPTIONS(CLI_OPT_TAG, CLI_OPT_MESSAGE, CLI_OPT_ONLY, CLI_OPT_FORCE, CLI_OPT_DETACH,
-                 CLI_OPT_COPY_LINKS, CLI_OPT_APPROVE, VERSIONS_NETWORK_OPTIONS, CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_TO_STORAGE, CLI_OPT_TAG, CLI_OPT_MESSAGE, CLI_OPT_ONLY, CLI_OPT_FORCE,
+                 CLI_OPT_DETACH, CLI_OPT_COPY_LINKS, CLI_OPT_APPROVE, VERSIONS_NETWORK_OPTIONS,
+                 CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_push},
     {"pull", "[PATH]", "Get the version that PATH.mesh pins",
      "Without PATH, pulls all pins in and below the current directory. Unpushed work is\n"
@@ -276,7 +279,8 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(VERSIONS_NETWORK_OPTIONS), CLI_LOCAL | CLI_PRINTS, 1, 1, cmd_log},
     {"prune", "PATH", "Delete the old versions of a pushed path, for everybody",
      "Their pins stop working. Tagged and detached versions stay, as does 'main'.\n",
-     CLI_OPTIONS(CLI_OPT_KEEP_COUNT, CLI_OPT_YES, CLI_OPT_DRY_RUN, VERSIONS_NETWORK_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_KEEP_COUNT, CLI_OPT_GRACE, CLI_OPT_YES, CLI_OPT_DRY_RUN,
+                 VERSIONS_NETWORK_OPTIONS),
      CLI_LOCAL | CLI_WRITES, 1, 1, cmd_prune},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"

@@ -85,6 +85,9 @@ typedef struct meshsync_workcopy_options {
     uint64_t timeout_ms;      /**< The longest wait without progress. 0 selects 30 seconds. */
     meshsync_workcopy_progress_fn progress; /**< The progress callback, or NULL. */
     void *user;                             /**< Passed to `progress`. */
+    const char *to;      /**< push: the s3:// URL or directory that keeps versions from now on. */
+    const char *storage; /**< Where this machine finds that storage, if it has moved. */
+    uint64_t grace_ms; /**< prune: spare newer uploads. 0 selects seven days, and 1 spares none. */
 } meshsync_workcopy_options;
 
 /** How a file differs, or why it made a call fail. */
@@ -153,7 +156,7 @@ typedef struct meshsync_workcopy_report {
     uint64_t bytes;   /**< The length of the added and modified files. prune: the bytes freed. */
     uint64_t heads;   /**< Number of heads. More than 1 needs a merge. */
     uint64_t created; /**< push: 1 if it made a version, or 0 if nothing had changed. */
-    uint64_t copies;  /**< push: 1 if another machine is known to hold the version, or else 0. */
+    uint64_t copies;  /**< push: 1 if the storage or another machine holds the version, or 0. */
     uint64_t interrupted;                        /**< status: 1 if a pull has not finished. */
     meshsync_error error;                        /**< The outcome for this path. */
     const struct meshsync_workcopy_report *next; /**< A pull of all pins: the next one, or NULL. */
@@ -170,6 +173,7 @@ typedef struct meshsync_workcopy_report {
  * @retval MESHSYNC_E_BUSY      A file changed during the call.
  * @retval MESHSYNC_E_STATE     A pull was interrupted, or the path is a synced folder.
  * @retval MESHSYNC_E_REFUSED   This device may not push, or a file was erased.
+ * @retval MESHSYNC_E_UNREACHABLE  The storage does not answer. The pin is unchanged.
  * @retval MESHSYNC_E_TIMEOUT   This is a clone, and no other machine holds the version yet. The
  *                              version is recorded here, but the pin is unchanged.
  * @threads Any. Blocks on the disk and on peers.

@@ -13,6 +13,14 @@
 
 enum { MSY_WC_NAME_BYTES = MESHSYNC_NAME_BYTES_MAX + 1 };
 
+/* Set by storage.h. A read key only reads the log, and keeps no session. */
+struct msy_wc_storage {
+    struct msy_storage *session;
+    struct msy_packs *packs; /* NULL unless the session has read the whole log. */
+    bool is_read, is_prepared;
+    meshsync_error problem;
+};
+
 struct msy_wc_call {
     meshsync_workcopy_options options; /* Complete, and with the default timeout. */
     struct msy_alloc *alloc;
@@ -30,8 +38,9 @@ struct msy_wc_call {
     meshsync_node *node;
     meshsync_space *space;
     struct msy_key_node key;
+    struct msy_wc_storage storage;
     char directory[PATH_MAX]; /* The node's folder, or "" for the node of a read key. */
-    bool has_synced;          /* Another member or a relay has answered. */
+    bool has_synced;          /* Another member, a relay or the storage has answered. */
     bool owns_node, has_connected, has_addresses, is_online;
     int turn_fd;
 

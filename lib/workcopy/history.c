@@ -7,6 +7,7 @@
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
+#include "workcopy/storage.h"
 
 struct history_row {
     struct msy_wc_tag tag;
@@ -195,7 +196,8 @@ static meshsync_status history_delete(const struct history *history)
         status = meshsync_content_clean(call->space, &options, &freed, call->error);
     }
     call->report->bytes = freed.bytes;
-    return status;
+    return status == MESHSYNC_OK && call->storage.packs != NULL ? msy_wc_storage_prune(call)
+                                                                : status;
 }
 
 static meshsync_status history_run(struct msy_wc_call *call, const void *arguments)
@@ -209,6 +211,10 @@ static meshsync_status history_run(struct msy_wc_call *call, const void *argumen
     meshsync_status status = msy_wc_open_subject(call, &request->subject,
                                                  request->prunes ? MSY_WC_WRITES : MSY_WC_BROWSES);
     status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
+    if (status == MESHSYNC_OK && request->prunes) {
+        status = call->storage.packs != NULL ? msy_wc_storage_check_prune(call)
+                                             : msy_wc_storage_fail(call);
+    }
     status = status == MESHSYNC_OK ? history_read(history) : status;
     if (status == MESHSYNC_OK && call->node != NULL && !call->has_synced &&
         !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) && !msy_wc_is_keeper(call)) {
@@ -248,7 +254,8 @@ meshsync_status meshsync_workcopy_prune(const char *path, uint64_t keep,
                                         const meshsync_workcopy_options *options,
                                         meshsync_workcopy_report **report, meshsync_error *error)
 {
-    static const struct msy_wc_command command = {"prune", MESHSYNC_WORKCOPY_DRY_RUN, history_run};
+    static const struct msy_wc_command command = {
+        "prune", MSY_WC_TAKES_GRACE | MESHSYNC_WORKCOPY_DRY_RUN, history_run};
     const struct history_request request = {.subject.path = path, .keep = keep, .prunes = true};
     return msy_wc_run(&command, &request, options, report, error);
 }

@@ -7,6 +7,7 @@
 
 #include <meshsync/content.h>
 #include <meshsync/space_relay.h>
+#include <meshsync/storage.h>
 
 #include "api/check_arguments.h"
 #include "api/options.h"
@@ -145,20 +146,20 @@ static meshsync_status key_create_node(const struct msy_key_request *request,
 }
 
 static meshsync_status key_connect(const struct msy_key_request *request,
-                                   const struct msy_key_node *opened, meshsync_error *error)
+                                   struct msy_key_node *opened, meshsync_error *error)
 {
-    static const meshsync_content_rule rules[] = {
-        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK, .pattern = "//tagged"},
-        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK}};
     const struct msy_ticket *key = &opened->folder->key;
     if (key->addresses_count == 0 && request->peers_count == 0 && !key->has_mailbox) {
-        return msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                        "neither the read key nor the pin of '%s' has an address; give that of a "
-                        "machine that shares it as a peer",
-                        opened->folder->path);
+        return opened->has_read_storage
+                   ? MESHSYNC_OK
+                   : msy_fail(
+                         error, MESHSYNC_E_UNREACHABLE,
+                         "neither the read key nor the pin of '%s' has an address; give that of a "
+                         "machine that shares it as a peer",
+                         opened->folder->path);
     }
-    meshsync_status status = meshsync_content_set_rules(opened->space, rules, 2, error);
-    status = status == MESHSYNC_OK ? meshsync_node_start(opened->node, error) : status;
+    meshsync_status status = meshsync_node_start(opened->node, error);
+    opened->is_started = status == MESHSYNC_OK;
     for (size_t i = 0; i < request->peers_count && status == MESHSYNC_OK; i++) {
         status = meshsync_peer_add(opened->node, request->peers[i], error);
     }
@@ -215,7 +216,8 @@ static meshsync_status key_check(const struct msy_key_node *opened, struct key_s
                         own->path);
     }
     key_survey(opened, sources);
-    if (sources->is_served || sources->is_full || !(sources->is_unknown || sources->is_unlisted)) {
+    if (opened->has_read_storage || sources->is_served || sources->is_full ||
+        !(sources->is_unknown || sources->is_unlisted)) {
         own->doubted_ms = 0;
     } else if (own->doubted_ms == 0) {
         own->doubted_ms = now_ms;
@@ -269,6 +271,69 @@ static meshsync_status key_await(const struct msy_key_request *request,
                     opened->folder->path, sources.problem.message);
 }
 
+static int32_t key_progress(void *user, const meshsync_content_progress *progress)
+{
+    const struct msy_key_request *request = *(const struct msy_key_request **)user;
+    (void)progress;
+    return request->tick(request->user) != MESHSYNC_OK;
+}
+
+/* A `url` of NULL is the key's own. */
+static meshsync_status key_read_storage(const struct msy_key_request *request,
+                                        struct msy_key_node *opened, const char *url)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_STORAGE_RECEIVE |
+                                                       MESHSYNC_STORAGE_NO_FILES,
+                                              .progress = key_progress,
+                                              .user = &request,
+                                              .stall_ms = request->timeout_ms};
+    meshsync_error *problem = &opened->storage_problem;
+    meshsync_status status =
+        url != NULL ? meshsync_storage_locate(opened->space, url, problem) : MESHSYNC_OK;
+    status =
+        status == MESHSYNC_OK ? meshsync_storage_sync(opened->space, &options, problem) : status;
+    for (int i = 1; status == MESHSYNC_E_BUSY && i < MSY_WC_MOVES_MAX; i++) {
+        status = meshsync_storage_sync(opened->space, &options, problem);
+    }
+    opened->has_read_storage = status == MESHSYNC_OK;
+    problem->status = status;
+    return status;
+}
+
+static meshsync_status key_sync(const struct msy_key_request *request, struct msy_key_node *opened,
+                                meshsync_error *error)
+{
+    static const meshsync_content_rule rules[] = {
+        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK, .pattern = "//tagged"},
+        {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK}};
+    const meshsync_error *problem = &opened->storage_problem;
+    const char *own = opened->folder->key.storage, *pinned = request->pinned_storage;
+    struct key_sources sources;
+    meshsync_status status = meshsync_content_set_rules(opened->space, rules, 2, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = request->storage != NULL || own[0] != '\0'
+                 ? key_read_storage(request, opened, request->storage)
+                 : MESHSYNC_E_UNREACHABLE;
+    /* The key may be older than the storage. This node only reads, and verifies what it reads. */
+    if ((status == MESHSYNC_E_UNREACHABLE || status == MESHSYNC_E_NOT_FOUND) &&
+        request->storage == NULL && pinned != NULL && pinned[0] != '\0' &&
+        strcmp(pinned, own) != 0) {
+        status = key_read_storage(request, opened, pinned);
+    }
+    status = status != MESHSYNC_E_CANCELLED ? key_check(opened, &sources, error) : status;
+    status = status == MESHSYNC_OK ? key_connect(request, opened, error) : status;
+    if (status == MESHSYNC_OK && !opened->has_read_storage) {
+        status = key_await(request, opened, error);
+    }
+    return status != MESHSYNC_OK && status != MESHSYNC_E_REFUSED &&
+                   status != MESHSYNC_E_CANCELLED && problem->status != MESHSYNC_OK
+               ? msy_fail(error, problem->status, "%s", problem->message)
+               : status;
+}
+
 static meshsync_status key_try(const struct msy_key_request *request, uint32_t index,
                                struct msy_key_node *out, meshsync_error *error)
 {
@@ -286,10 +351,7 @@ static meshsync_status key_try(const struct msy_key_request *request, uint32_t i
         msy_text_escape(own->key.name, own->path, sizeof own->path);
     }
     status = status == MESHSYNC_OK ? key_create_node(request, out, error) : status;
-    status = status == MESHSYNC_OK ? key_connect(request, out, error) : status;
-    if (status == MESHSYNC_OK) {
-        status = key_await(request, out, error);
-    }
+    status = status == MESHSYNC_OK ? key_sync(request, out, error) : status;
     if (status != MESHSYNC_OK) {
         msy_key_node_close(out);
     }

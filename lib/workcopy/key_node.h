@@ -3,7 +3,11 @@
 #ifndef MSY_WORKCOPY_KEY_NODE_H
 #define MSY_WORKCOPY_KEY_NODE_H
 
+#include <stdbool.h>
+
 #include <meshsync/node.h>
+
+enum { MSY_WC_MOVES_MAX = 4 }; /* The storages that one call follows from one to the next. */
 
 struct msy_key_request {
     const char *keys;                /* Read keys, separated by white space or commas. */
@@ -11,7 +15,10 @@ struct msy_key_request {
     const char *path;                /* Names the path in messages. */
     const char *parent;              /* The directory for the node, or NULL for $TMPDIR. */
     const meshsync_options *options; /* The log and network settings to use, or NULL. */
-    const char *const *peers;        /* Addresses to dial besides those in the key. */
+    const char *storage;             /* The user's URL of the storage, or NULL. */
+    const char
+        *pinned_storage;      /* That of the pin, which is the last resort. May be NULL or empty. */
+    const char *const *peers; /* Addresses to dial besides those in the key. */
     size_t peers_count;
     uint64_t timeout_ms; /* The time without progress after which the first sync fails. */
     meshsync_status (*tick)(void *user); /* Called during that wait, which an error ends. */
@@ -22,11 +29,13 @@ struct msy_key_node {
     meshsync_node *node; /* Public handles. */
     meshsync_space *space;
     struct msy_key_folder *folder;
+    bool is_started, has_read_storage;
+    meshsync_error storage_problem;
 };
 
 /* Returns `given`, or else $MESHNODE_KEY, or NULL if that is unset or blank. */
 const char *msy_key_text(const char *given);
-/* Opens and starts the node, and waits for its first sync. Returns E_NOT_FOUND if no key is for
+/* Opens the node, and syncs it with the storage or a peer. Returns E_NOT_FOUND if no key is for
  * the space, and E_REFUSED if the key is revoked. Also deletes the nodes of killed processes. */
 meshsync_status msy_key_node_open(const struct msy_key_request *request, struct msy_key_node *out,
                                   meshsync_error *error);

@@ -15,11 +15,12 @@
 
 #define PIN_MARK "meshsync-pin"
 #define PIN_RESTORE "; restore it from Git"
-enum { PIN_LINE_BYTES_MAX = MESHSYNC_ADDRESS_BYTES_MAX + 32 };
+enum { PIN_LINE_BYTES_MAX = MESHSYNC_ADDRESS_BYTES_MAX + MESHSYNC_STORAGE_URL_BYTES_MAX };
 enum { PIN_DEPTH_MAX = 64 }; /* Each level of a search holds a descriptor. */
 
-enum pin_field { PIN_FORMAT, PIN_ID, PIN_VERSION, PIN_HASH, PIN_ADDRESS, PIN_FIELDS };
-static const char *const pin_fields[PIN_FIELDS] = {PIN_MARK, "id", "version", "hash", "address"};
+enum pin_field { PIN_FORMAT, PIN_ID, PIN_VERSION, PIN_HASH, PIN_ADDRESS, PIN_STORAGE, PIN_FIELDS };
+static const char *const pin_fields[PIN_FIELDS] = {PIN_MARK, "id",      "version",
+                                                   "hash",   "address", "storage"};
 
 struct pin_parser {
     struct msy_wc_pin *pin;
@@ -40,12 +41,34 @@ static bool pin_is_plain(const char *text, const char *also)
     return text[0] != '\0' && text[0] != '-';
 }
 
+static bool pin_can_hold(const char *text, size_t len_max)
+{
+    char shown[PIN_LINE_BYTES_MAX];
+    const size_t len = strlen(text);
+    msy_text_escape(text, shown, sizeof shown);
+    return len > 0 && len <= len_max && strcmp(shown, text) == 0 && text[0] != ' ' &&
+           text[len - 1] != ' ';
+}
+
 bool msy_wc_pin_can_name(const char *version)
 {
-    char shown[MESHSYNC_NAME_BYTES_MAX + 1];
-    const size_t len = strlen(version);
-    msy_text_escape(version, shown, sizeof shown);
-    return len > 0 && strcmp(shown, version) == 0 && version[0] != ' ' && version[len - 1] != ' ';
+    return pin_can_hold(version, MESHSYNC_NAME_BYTES_MAX);
+}
+
+bool msy_wc_pin_set_storage(struct msy_wc_pin *pin, const char *url)
+{
+    static const char scheme[] = "s3://";
+    char bucket[sizeof pin->storage] = "";
+    if (strncmp(url, scheme, strlen(scheme)) == 0 && strchr(url, '?') == NULL) {
+        const char *rest = url + strlen(scheme);
+        (void)snprintf(bucket, sizeof bucket, "%.*s", (int)strcspn(rest, "/"), rest);
+    }
+    if (!pin_can_hold(url, sizeof pin->storage - 1) ||
+        (url[0] != '/' && !pin_is_plain(bucket, "-_."))) {
+        return false;
+    }
+    memcpy(pin->storage, url, strlen(url) + 1);
+    return true;
 }
 
 bool msy_wc_pin_add_address(struct msy_wc_pin *pin, const char *address)
@@ -78,6 +101,9 @@ static bool pin_set(struct pin_parser *parser, enum pin_field field, const char 
     }
     if (repeats && !parser->has_conflict) {
         return false;
+    }
+    if (field == PIN_STORAGE) {
+        return msy_wc_pin_set_storage(pin, value);
     }
     if (field == PIN_ID) {
         return meshsync_hex_parse(value, repeats ? id : pin->space, sizeof id, NULL) ==
@@ -132,6 +158,13 @@ static meshsync_status pin_parse_line(struct pin_parser *parser, meshsync_bytes 
         return msy_fail(parser->error, MESHSYNC_E_UNSUPPORTED,
                         "the pin '%s.mesh' is from a later release; update meshsync",
                         parser->shown);
+    }
+    if (strcmp(line, pin_fields[PIN_STORAGE]) == 0 && value[0] != '/' &&
+        strchr(value, '?') != NULL) {
+        return msy_fail(parser->error, MESHSYNC_E_INVALID,
+                        "the storage in the pin '%s.mesh' has settings, which could redirect your "
+                        "credentials; remove them from line %u",
+                        parser->shown, parser->line);
     }
     for (enum pin_field field = 0; field < PIN_FIELDS; field++) {
         if (strcmp(line, pin_fields[field]) == 0) {
@@ -204,6 +237,9 @@ meshsync_status msy_wc_pin_format(const struct msy_wc_pin *pin, struct msy_buf *
     /* With a constant line between them, Git merges a new version with new addresses. */
     msy_hex_encode(hex, pin->space, sizeof pin->space);
     pin_add_line(text, PIN_ID, hex);
+    if (pin->storage[0] != '\0') {
+        pin_add_line(text, PIN_STORAGE, pin->storage);
+    }
     for (uint32_t i = 0; i < pin->addresses_count; i++) {
         pin_add_line(text, PIN_ADDRESS, pin->addresses[i]);
     }

@@ -3,6 +3,7 @@
 #ifndef MSY_WORKCOPY_PIN_H
 #define MSY_WORKCOPY_PIN_H
 
+#include <meshsync/storage.h>
 #include <meshsync/sync.h>
 
 #include "workcopy/record.h"
@@ -14,6 +15,7 @@ struct msy_wc_pin {
     struct msy_wc_ref version;
     char other[MESHSYNC_NAME_BYTES_MAX + 1];  /* The second version of a Git conflict. */
     char common[MESHSYNC_NAME_BYTES_MAX + 1]; /* Its base, which the style diff3 shows. */
+    char storage[MESHSYNC_STORAGE_URL_BYTES_MAX];
     uint32_t addresses_count;
     char addresses[MSY_WC_PIN_ADDRESSES_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
 };
@@ -34,6 +36,8 @@ meshsync_status msy_wc_pin_write(const struct msy_wc_record *record, const struc
 bool msy_wc_pin_can_name(const char *version);
 /* Returns false unless the address is HOST:PORT. Drops duplicates and those beyond the limit. */
 bool msy_wc_pin_add_address(struct msy_wc_pin *pin, const char *address);
+/* Returns false unless the URL is an absolute path, or s3://BUCKET/PREFIX without settings. */
+bool msy_wc_pin_set_storage(struct msy_wc_pin *pin, const char *url);
 /* Appends the paths of the pins in and below a directory, sorted, each with its suffix and a
  * zero. Enters no link, node, pinned path or other repository. */
 meshsync_status msy_wc_pin_find_all(const char *directory, struct msy_buf *paths,

@@ -9,6 +9,7 @@
 #include "workcopy/project.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
+#include "workcopy/storage.h"
 #include "workcopy/update.h"
 
 enum { PULL_PINS_BYTES_MAX = 16 << 20 }; /* The paths of about 100,000 pins. */
@@ -59,6 +60,9 @@ static meshsync_status pull_await(struct msy_wc_call *call, struct msy_wc_manife
 meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manifest *manifest)
 {
     const meshsync_status status = pull_await(call, manifest);
+    if (status == MESHSYNC_E_NOT_FOUND && msy_wc_storage_fail(call) != MESHSYNC_OK) {
+        return call->error->status;
+    }
     if (status == MESHSYNC_E_NOT_FOUND && !call->has_synced) {
         return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
                         "cannot reach the sharer%s%.60s; check that 'meshnode share' runs and that "
@@ -70,7 +74,7 @@ meshsync_status msy_wc_pull_begin(struct msy_wc_call *call, struct msy_wc_manife
         return msy_fail(call->error, MESHSYNC_E_UNSUPPORTED,
                         "this share is no directory or file; run 'meshnode clone' without --at");
     }
-    return status;
+    return status == MESHSYNC_OK ? msy_wc_storage_announce(call) : status;
 }
 
 /* Adds a version unless the path has it. An interrupted merge comes first. */
@@ -176,6 +180,11 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
 {
     struct msy_wc_call *call = pull->call;
     const bool is_main = at != NULL && strcmp(at, MSY_WC_MAIN) == 0;
+    /* Any name but an id may be an alias that has moved. */
+    if (at != NULL && !msy_wc_is_id(msy_key_name(at)) &&
+        msy_wc_storage_check_latest(call) != MESHSYNC_OK) {
+        return call->error->status;
+    }
     if (is_main && pull->heads.count > 1) {
         for (uint32_t i = 0; i < pull->heads.count; i++) {
             pull_add_side(pull, pull->heads.ids[i]);
@@ -228,6 +237,9 @@ meshsync_status msy_wc_pull_to(struct msy_wc_call *call, const struct msy_wc_man
         return msy_wc_no_memory(call);
     }
     pull->call = call;
+    if (call->pin_error.status == MESHSYNC_E_NOT_FOUND) {
+        msy_wc_storage_pin(call);
+    }
     pull->goal =
         (struct msy_wc_goal){.manifest = manifest, .heads = &pull->heads, .only = pull->only};
     meshsync_status status = msy_wc_refuse_synced(call);

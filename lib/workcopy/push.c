@@ -17,6 +17,7 @@
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
+#include "workcopy/storage.h"
 
 /* Only a forged record is deeper. Its children start again, so that no depth overflows. */
 #define PUSH_DEPTH_MAX (UINT64_C(1) << 62)
@@ -63,6 +64,7 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
     }
     status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_refuse_part(place, "push", call->error) : status;
+    status = status == MESHSYNC_OK ? msy_wc_storage_check_target(call) : status;
     msy_wc_place_close(place);
     place->parent_fd = -1;
     return status;
@@ -118,14 +120,22 @@ static meshsync_status push_open(struct msy_wc_call *call)
     meshsync_status status = msy_wc_open_space(call, MSY_WC_WRITES);
     if (status == MESHSYNC_E_NOT_FOUND && !has_pin && state->only[0] == '\0') {
         memset(&call->record.state, 0, sizeof call->record.state);
-        return MESHSYNC_OK;
+        return call->options.storage == NULL
+                   ? MESHSYNC_OK
+                   : msy_fail(call->error, MESHSYNC_E_INVALID,
+                              "%s has no storage yet; give it one with --to", call->shown);
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
         msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
                     call->shown);
     }
     status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
-    return status == MESHSYNC_OK ? push_check_space(call) : status;
+    status = status == MESHSYNC_OK ? push_check_space(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
+    if (status == MESHSYNC_OK && (status = msy_wc_storage_check_latest(call)) != MESHSYNC_OK) {
+        msy_wc_note(call, "nothing was pushed; --offline records a version for a later push");
+    }
+    return status;
 }
 
 static meshsync_status push_save_record(struct msy_wc_call *call)
@@ -154,7 +164,8 @@ static meshsync_status push_create(struct msy_wc_call *call)
             status = meshsync_space_find(call->node, name, &rival, call->error);
         }
     }
-    return status == MESHSYNC_OK ? push_save_record(call) : status;
+    status = status == MESHSYNC_OK ? push_save_record(call) : status;
+    return status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
 }
 
 static meshsync_status push_advance_base(struct msy_wc_call *call)
@@ -181,8 +192,8 @@ static meshsync_status push_restock(void *user)
 
 static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
 {
-    const struct msy_wc_delivery delivery = {&push->base, is_required, push->has_backlog,
-                                             push_restock, push};
+    const struct msy_wc_delivery delivery = {&push->base,       &push->files, is_required,
+                                             push->has_backlog, push_restock, push};
     return msy_wc_deliver(push->call, &delivery);
 }
 
@@ -217,6 +228,9 @@ static meshsync_status push_finish(struct msy_wc_push *push)
     }
     if (is_keeper && strcmp(pinned.name, state->base.name) != 0) {
         msy_wc_pin_own_addresses(call);
+    }
+    if (call->options.to != NULL || strcmp(pinned.name, state->base.name) != 0) {
+        msy_wc_storage_pin(call);
     }
     memcpy(call->pin.space, state->space, sizeof state->space);
     call->pin.version = state->base;
@@ -566,8 +580,8 @@ meshsync_status meshsync_workcopy_push(const char *path, const meshsync_workcopy
 {
     static const struct msy_wc_command command = {
         "push",
-        MSY_WC_TAKES_ONLY | MSY_WC_TAKES_TAG | MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_DETACH |
-            MESHSYNC_WORKCOPY_COPY_LINKS | MESHSYNC_WORKCOPY_APPROVE,
+        MSY_WC_TAKES_ONLY | MSY_WC_TAKES_TAG | MSY_WC_TAKES_TO | MESHSYNC_WORKCOPY_FORCE |
+            MESHSYNC_WORKCOPY_DETACH | MESHSYNC_WORKCOPY_COPY_LINKS | MESHSYNC_WORKCOPY_APPROVE,
         push_run};
     return msy_wc_run(&command, path, options, report, error);
 }

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the new and changed files of a push into the node. */
+/* Reads the new and changed files of a push into the node, or straight into the storage. */
 #include "files/bulk.h"
+#include "storage/packs.h"
 #include "workcopy/erased.h"
 #include "workcopy/manifest.h"
 #include "workcopy/push.h"
 #include "workcopy/report.h"
+#include "workcopy/storage.h"
 
 struct push_store {
     struct msy_wc_push *push;
     struct msy_wc_listing held;       /* The base as the node has it. */
     struct msy_wc_listing erased;     /* Files of the base. */
     struct msy_wc_listing erased_ids; /* Their contents, with hexadecimal ids as paths. */
+    enum msy_wc_sink sink;
     char first_erased[MSY_WC_SHOWN_BYTES];
     uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX];
 };
@@ -68,22 +71,28 @@ static meshsync_status push_store_entry(struct push_store *store, struct msy_wc_
     if (!push_store_is_hashed(entry) &&
         (store->erased.count > 0 ||
          (push->trusts_base && held != NULL && held->root.size == entry->root.size))) {
-        status = msy_wc_scan_read(call, &push->edits.scan, NULL, entry, store->data);
+        status = msy_wc_scan_read(call, &push->edits.scan, MSY_WC_NOWHERE, entry, store->data);
     }
     if (status != MESHSYNC_OK || push_store_refuses(store, entry, held)) {
         return status;
     }
     bool is_kept = held != NULL && msy_wc_entry_equal(entry, held);
-    if (is_kept && !push->trusts_base) {
+    if (is_kept && store->sink == MSY_WC_INTO_STORAGE) {
+        is_kept = !call->storage.is_prepared || msy_packs_have(call->storage.packs, &held->root);
+    } else if (is_kept && !push->trusts_base) {
         status = msy_bulk_is_kept(call->space, &held->root, &is_kept, call->error);
     }
     if (status != MESHSYNC_OK || is_kept) {
         *entry = *held;
         return status;
     }
+    if (store->sink == MSY_WC_INTO_STORAGE &&
+        (status = msy_wc_storage_prepare(call)) != MESHSYNC_OK) {
+        return status;
+    }
     if (entry->kind == MSY_CONTENT_FILE) {
         call->progress.done_bytes = done_bytes;
-        return msy_wc_scan_read(call, &push->edits.scan, call->space, entry, store->data);
+        return msy_wc_scan_read(call, &push->edits.scan, store->sink, entry, store->data);
     }
     return entry->root.size > MSY_CONTENT_INLINE_BYTES_MAX ? push_store_link(call, entry) : status;
 }
@@ -147,9 +156,14 @@ static meshsync_status push_store_read_base(struct push_store *store)
 meshsync_status msy_wc_push_store(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
-    struct push_store store = {.push = push};
+    const bool uploads = call->storage.packs != NULL;
+    struct push_store store = {.push = push,
+                               .sink = uploads && !msy_wc_is_keeper(call) ? MSY_WC_INTO_STORAGE
+                                                                          : MSY_WC_INTO_NODE};
     push->files.is_file = push->edits.files.is_file;
     meshsync_status status = push_store_read_base(&store);
+    status = status == MESHSYNC_OK && uploads ? msy_wc_storage_begin_push(call, push->base.ref.name)
+                                              : status;
     status = status == MESHSYNC_OK ? push_store_all(&store) : status;
     msy_wc_listing_fini(&store.held);
     msy_wc_listing_fini(&store.erased);
@@ -160,5 +174,8 @@ meshsync_status msy_wc_push_store(struct msy_wc_push *push)
                         "delete it, and push again",
                         store.first_erased, call->shown);
     }
-    return status == MESHSYNC_OK ? meshsync_content_sync(call->space, call->error) : status;
+    status = status == MESHSYNC_OK ? meshsync_content_sync(call->space, call->error) : status;
+    return status == MESHSYNC_OK && call->storage.is_prepared
+               ? msy_wc_storage_supply(call, &push->files)
+               : status;
 }

@@ -14,6 +14,7 @@
 #include "system/clock.h"
 #include "workcopy/manifest.h"
 #include "workcopy/report.h"
+#include "workcopy/storage.h"
 
 enum {
     REMOTE_POLL_MS = 10,
@@ -116,7 +117,10 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call)
     }
     call->has_connected = true;
     meshsync_status status = remote_dial(call, node);
-    if (status == MESHSYNC_OK && call->owns_node) {
+    /* A node with nobody to dial would only visit the storage a second time. */
+    const bool is_needed = call->storage.session == NULL || call->has_addresses ||
+                           node->client != NULL || remote_relay_state(call) >= 0;
+    if (status == MESHSYNC_OK && call->owns_node && is_needed) {
         status = meshsync_node_start(call->node, call->error);
     }
     call->is_online = status == MESHSYNC_OK &&
@@ -149,7 +153,7 @@ static void remote_survey_links(const struct msy_wc_call *call, struct remote_su
 
 static struct remote_survey remote_survey(const struct msy_wc_call *call)
 {
-    struct remote_survey survey = {.is_synced = false};
+    struct remote_survey survey = {.is_synced = call->storage.is_read};
     meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_catch_up gap = {.size = sizeof gap};
     const meshsync_node *node = remote_node(call);
@@ -170,7 +174,7 @@ static struct remote_survey remote_survey(const struct msy_wc_call *call)
     survey.is_greeting |= relay == MESHSYNC_SPACE_RELAY_CONNECTING;
     survey.is_dialling |= relay == MESHSYNC_SPACE_RELAY_STOPPED;
     /* A newcomer is refused until a member has admitted it. */
-    if (gap.has_data == 0) {
+    if (gap.has_data == 0 && !call->storage.is_read) {
         survey.is_greeting |=
             survey.is_connected || survey.is_synced || relay == MESHSYNC_SPACE_RELAY_WAITING;
         survey.is_synced = false;
@@ -215,7 +219,7 @@ static bool remote_is_unadmitted(const struct msy_wc_call *call, uint64_t *since
     return now_ms - *since_ms > REMOTE_REPORT_MS + call->options.timeout_ms / 10;
 }
 
-meshsync_status msy_wc_sync(struct msy_wc_call *call)
+static meshsync_status remote_sync_members(struct msy_wc_call *call)
 {
     meshsync_status status = msy_wc_connect(call);
     struct msy_deadline deadline = msy_wc_deadline(call);
@@ -235,10 +239,10 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
             (survey.is_greeting && (!survey.is_synced || waited_ms < REMOTE_DIAL_MS)) ||
             (survey.is_dialling &&
              waited_ms < (survey.is_synced ? REMOTE_FURTHER_MS : REMOTE_DIAL_MS));
-        call->has_synced = survey.is_synced && !survey.is_fetching;
+        call->has_synced = call->storage.is_read || (survey.is_synced && !survey.is_fetching);
         if (!waits || msy_wc_is_late(call, &deadline) ||
             (!was_connected && remote_is_unadmitted(call, &asked_ms))) {
-            return remote_check_access(call, waits);
+            return remote_check_access(call, waits && !call->storage.is_read);
         }
         /* The node remembers an earlier refusal until a member has answered again. */
         status = waited_ms > REMOTE_REPORT_MS ? remote_check_access(call, false) : status;
@@ -248,6 +252,21 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
                      : status;
     }
     return status;
+}
+
+meshsync_status msy_wc_sync(struct msy_wc_call *call)
+{
+    meshsync_status status = msy_wc_storage_read(call);
+    status = status == MESHSYNC_OK ? remote_sync_members(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_storage_read(call) : status; /* A peer may name one. */
+    if (status == MESHSYNC_OK && call->storage.session != NULL) {
+        status = remote_check_access(call, false);
+    }
+    /* A revoked device cannot read its own revocation. */
+    return status == MESHSYNC_OK && call->storage.problem.status == MESHSYNC_E_REFUSED &&
+                   call->options.to == NULL
+               ? msy_wc_storage_check_latest(call)
+               : status;
 }
 
 /* ---- Sending ---- */
@@ -380,7 +399,17 @@ meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_del
     meshsync_status status = MESHSYNC_E_TIMEOUT;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
     msy_error_clear(call->error);
-    if (call->is_online) {
+    if (call->storage.packs != NULL) {
+        holder = "the storage";
+        status = msy_wc_storage_deliver(call, delivery);
+        if (status != MESHSYNC_OK) {
+            msy_wc_note(
+                call, "version %s is recorded here, but the pin is unchanged; push again to finish",
+                delivery->version->ref.name);
+            return status;
+        }
+        msy_wc_announce(call);
+    } else if (call->is_online) {
         status = remote_await_relay(call);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
             holder = "another machine";

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Exchanges versions with the other places that hold a path: its members and its relay. */
+/* Exchanges versions with the other places that hold a path: members, relay and storage. */
 #ifndef MSY_WORKCOPY_REMOTE_H
 #define MSY_WORKCOPY_REMOTE_H
 
@@ -8,7 +8,7 @@
 /* Starts the node's network, and dials the addresses of the pin and the options. It does not wait,
  * may be repeated, and does nothing for an offline call. */
 meshsync_status msy_wc_connect(struct msy_wc_call *call);
-/* Connects, and waits until this node has what the reachable members have. If none is reachable,
+/* Reads the storage, connects, and gets what the reachable members have. If nothing is reachable,
  * it soon returns OK, and call->has_synced stays false. Returns E_REFUSED after a revocation. */
 meshsync_status msy_wc_sync(struct msy_wc_call *call);
 /* An empty file in .meshwork/NAME, from the recording of a version until a delivery succeeds. */
@@ -17,8 +17,9 @@ bool msy_wc_has_backlog(const struct msy_wc_call *call);
 
 struct msy_wc_delivery {
     const struct msy_wc_version *version;
-    bool is_required; /* It is E_TIMEOUT if no place takes the version. */
-    bool has_backlog; /* Earlier versions may be undelivered too. */
+    const struct msy_wc_listing *files; /* Those that this call has stored for it, or none. */
+    bool is_required;                   /* It is E_TIMEOUT if no place takes the version. */
+    bool has_backlog;                   /* Earlier versions may be undelivered too. */
     /* Stores the files that the node has left to a member, which turns out to lack some. */
     meshsync_status (*restock)(void *user);
     void *user;

@@ -13,6 +13,7 @@
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "secure/crypto.h"
+#include "storage/packs.h"
 
 enum { SCAN_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 
@@ -88,8 +89,7 @@ static int32_t scan_on_stored(void *user, const meshsync_content_progress *progr
     return scan_on_hashed(user, progress->done_bytes, 0) != MESHSYNC_OK;
 }
 
-/* Stores the file too if `space` is given. */
-static meshsync_status scan_read(struct msy_wc_call *call, int file, meshsync_space *space,
+static meshsync_status scan_read(struct msy_wc_call *call, int file, enum msy_wc_sink sink,
                                  struct msy_wc_entry *entry, uint8_t *data)
 {
     struct scan_reading reading = {call, call->progress.done_bytes};
@@ -100,12 +100,18 @@ static meshsync_status scan_read(struct msy_wc_call *call, int file, meshsync_sp
     struct msy_cstore_added added;
     meshsync_error cause = {.message = ""};
     const meshsync_status status =
-        space != NULL ? msy_bulk_add(space, file, &options, &added, &cause)
-                      : msy_bulk_hash(call->alloc, file, &progress, &added, &cause);
+        sink == MSY_WC_INTO_STORAGE
+            ? msy_packs_add_file(call->storage.packs, file, &progress, &added)
+        : sink == MSY_WC_INTO_NODE ? msy_bulk_add(call->space, file, &options, &added, &cause)
+                                   : msy_bulk_hash(call->alloc, file, &progress, &added, &cause);
+    if (status != MESHSYNC_OK && sink == MSY_WC_INTO_STORAGE) {
+        cause = *call->error;
+    }
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_BUSY ? scan_changed(call, entry->path)
-                                         : msy_fail(call->error, status, "%s: %s",
-                                                    msy_wc_show(entry->path, shown), cause.message);
+        return status == MESHSYNC_E_BUSY && sink != MSY_WC_INTO_STORAGE
+                   ? scan_changed(call, entry->path)
+                   : msy_fail(call->error, status, "%s: %s", msy_wc_show(entry->path, shown),
+                              cause.message);
     }
     entry->root = added.root;
     if (added.root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {
@@ -120,13 +126,13 @@ meshsync_status msy_wc_hash_file(struct msy_wc_call *call, int file, const char 
 {
     uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX];
     struct msy_wc_entry entry = {.path = path};
-    const meshsync_status status = scan_read(call, file, NULL, &entry, data);
+    const meshsync_status status = scan_read(call, file, MSY_WC_NOWHERE, &entry, data);
     *root = entry.root;
     return status;
 }
 
 meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_scan *scan,
-                                 meshsync_space *space, struct msy_wc_entry *entry,
+                                 enum msy_wc_sink sink, struct msy_wc_entry *entry,
                                  uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX])
 {
     struct stat about;
@@ -138,7 +144,7 @@ meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_s
         return scan_fail(call, entry->path, errno);
     }
     /* The stamp also shows that no link has led to another file. */
-    meshsync_status status = scan_read(call, file, space, entry, data);
+    meshsync_status status = scan_read(call, file, sink, entry, data);
     if (status == MESHSYNC_OK &&
         (msy_fs_stat(file, &about) != 0 || msy_wc_stamp(&about) != entry->stamp)) {
         status = scan_changed(call, entry->path);
@@ -177,7 +183,7 @@ static meshsync_status scan_add(struct scan_walk *walk, const struct scan_level 
     if (entry.kind == MSY_CONTENT_FILE &&
         !msy_wc_cache_get(scan->cache, msy_key_name(entry.path), about, entry.root.id) &&
         !scan->defers_hashes) {
-        status = msy_wc_scan_read(walk->call, scan, NULL, &entry, data);
+        status = msy_wc_scan_read(walk->call, scan, MSY_WC_NOWHERE, &entry, data);
     }
     walk->call->progress.done_files++;
     return status == MESHSYNC_OK ? msy_wc_listing_add(walk->call, &scan->files, &entry) : status;

@@ -31,10 +31,11 @@ struct msy_wc_scan {
 /* Scans call->place, whatever the selection. Call msy_wc_scan_fini() after a failure too. */
 meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan);
 void msy_wc_scan_fini(struct msy_wc_scan *scan);
-/* Completes a scanned file's entry, and stores its bytes if `space` is not NULL. Returns E_BUSY
+enum msy_wc_sink { MSY_WC_NOWHERE, MSY_WC_INTO_NODE, MSY_WC_INTO_STORAGE };
+/* Completes a scanned file's entry, and puts its bytes into the sink. Returns E_BUSY
  * if the file has changed since the scan. */
 meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_scan *scan,
-                                 meshsync_space *space, struct msy_wc_entry *entry,
+                                 enum msy_wc_sink sink, struct msy_wc_entry *entry,
                                  uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX]);
 /* A hash of a file's inode, mode, size and times, which shows whether it has changed. */
 uint64_t msy_wc_stamp(const struct stat *file);

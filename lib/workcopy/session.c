@@ -19,6 +19,7 @@
 #include "workcopy/manifest.h"
 #include "workcopy/project.h"
 #include "workcopy/report.h"
+#include "workcopy/storage.h"
 
 #define SESSION_LOCK_NAME "workcopy.lock"
 enum { SESSION_TIMEOUT_MS = 30000, SESSION_RETRY_MS = 20 };
@@ -242,6 +243,8 @@ meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, cons
                                             .path = id != NULL ? call->shown : NULL,
                                             .parent = call->record.lock_fd >= 0 ? parent : NULL,
                                             .options = call->options.node_options,
+                                            .storage = call->options.storage,
+                                            .pinned_storage = call->pin.storage,
                                             .peers = peers,
                                             .peers_count = count,
                                             .timeout_ms = call->options.timeout_ms,
@@ -253,7 +256,10 @@ meshsync_status msy_wc_open_key(struct msy_wc_call *call, const char *keys, cons
     if (status == MESHSYNC_OK) {
         call->node = call->key.node;
         call->space = call->key.space;
-        call->has_synced = call->is_online = true;
+        call->has_synced = true;
+        call->is_online = call->key.is_started;
+        call->storage.is_read = call->key.has_read_storage;
+        call->storage.problem = call->key.storage_problem;
     }
     return status;
 }
@@ -353,9 +359,17 @@ static meshsync_status session_check(const struct msy_wc_command *command,
     unwanted = options->only_count > 0 && (takes & MSY_WC_TAKES_ONLY) == 0 ? "only" : unwanted;
     unwanted = options->tag != NULL && (takes & MSY_WC_TAKES_TAG) == 0 ? "tag" : unwanted;
     unwanted = options->message != NULL && (takes & MSY_WC_TAKES_TAG) == 0 ? "message" : unwanted;
+    unwanted = options->to != NULL && (takes & MSY_WC_TAKES_TO) == 0 ? "to" : unwanted;
+    unwanted = options->grace_ms != 0 && (takes & MSY_WC_TAKES_GRACE) == 0 ? "grace" : unwanted;
     if (unwanted != NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the option %s does not apply to %s", unwanted,
                         command->name);
+    }
+    if ((options->to != NULL) + (options->storage != NULL) +
+            ((options->flags & MESHSYNC_WORKCOPY_OFFLINE) != 0) >
+        1) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "give at most one of --to, --storage and --offline");
     }
     if (options->flags >> flags_count != 0) {
         return msy_fail(error, MESHSYNC_E_UNSUPPORTED, "a flag needs a later release");
@@ -404,6 +418,7 @@ static meshsync_status session_run(struct msy_wc_call *call, const struct msy_wc
     call->place.parent_fd = call->record.dir_fd = call->record.lock_fd = call->turn_fd = -1;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     meshsync_status status = command->run(call, arguments);
+    msy_wc_storage_close(call, status);
     session_close(call);
     status = status == MESHSYNC_OK ? msy_wc_report_status(call->report) : status;
     if (status == MESHSYNC_OK) {

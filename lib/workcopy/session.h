@@ -6,7 +6,13 @@
 #include "workcopy/call.h"
 
 /* The options that a call accepts, as bits beside those of enum meshsync_workcopy_flag. */
-enum { MSY_WC_TAKES_AT = 1 << 24, MSY_WC_TAKES_ONLY = 1 << 25, MSY_WC_TAKES_TAG = 1 << 26 };
+enum {
+    MSY_WC_TAKES_AT = 1 << 24,
+    MSY_WC_TAKES_ONLY = 1 << 25,
+    MSY_WC_TAKES_TAG = 1 << 26,
+    MSY_WC_TAKES_TO = 1 << 27,
+    MSY_WC_TAKES_GRACE = 1 << 28
+};
 
 struct msy_wc_command {
     const char *name;

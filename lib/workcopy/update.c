@@ -13,6 +13,7 @@
 #include "workcopy/erased.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
+#include "workcopy/storage.h"
 
 static bool update_is_live(const struct msy_wc_update *update)
 {
@@ -156,10 +157,19 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
     bool is_exact = false;
     meshsync_status status = update_is_live(update) ? update_read_tag(update, goal, &is_exact)
                                                     : update_read_version(update, goal, &is_exact);
+    if (status == MESHSYNC_E_NOT_FOUND && msy_wc_storage_fail(call) != MESHSYNC_OK) {
+        return call->error->status;
+    }
     if (status == MESHSYNC_E_NOT_FOUND && strcmp(goal->name, call->record.state.base.name) == 0) {
         msy_wc_note(call,
                     "the node has lost the version that the files came from, as after a restore; "
                     "if no other machine has it, record them again by pushing with --force");
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && goal->hash != NULL && call->storage.is_read) {
+        return msy_fail(
+            call->error, status,
+            "the pinned version %s of '%s' is not in the storage; push again where it was made",
+            msy_wc_show(goal->name, shown), call->shown);
     }
     if (status == MESHSYNC_E_NOT_FOUND && goal->hash != NULL) {
         return msy_fail(call->error, call->has_synced ? status : MESHSYNC_E_TIMEOUT,

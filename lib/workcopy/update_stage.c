@@ -128,7 +128,7 @@ static meshsync_status stage_fetch(struct stage *stage, uint32_t count)
         status == MESHSYNC_E_DISK_FULL
             ? "the disk or the node's store is full; free some space, and repeat to resume"
             : cause.message,
-        status == MESHSYNC_E_TIMEOUT
+        status == MESHSYNC_E_TIMEOUT && call->storage.session == NULL && !call->storage.is_read
             ? "; run 'meshnode share' where it was pushed, and repeat to resume"
             : "");
     call->error->system_errno = cause.system_errno;

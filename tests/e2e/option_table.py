@@ -514,11 +514,14 @@ HOSTING = borrowed("run", "listen advertise peer lan lan-group map-ports router 
 PUSHED = "tests/e2e/test_version_commands.py"
 PUSHED_FLAG = Option(shown_by=PUSHED, alone=True)
 PUSHED_NAME = Option("a", "b", shown_by=PUSHED, alone=True)
-REMOTE = {**borrowed("run", "peer proxy verbose"), "offline": PUSHED_FLAG,
+STORED = "tests/e2e/test_push_to.py"
+STORED_URL = replace(PUSHED_NAME, shown_by=STORED)
+REMOTE = {**borrowed("run", "peer proxy verbose"), "offline": PUSHED_FLAG, "storage": STORED_URL,
           "timeout": replace(SECONDS, shown_by=PUSHED)}
-SELECTION = {"at": PUSHED_NAME, "only": PUSHED_NAME, "allow-erased": PUSHED_FLAG}
+SELECTION = {"at": PUSHED_NAME, "only": PUSHED_NAME, "allow-erased": PUSHED_FLAG,
+             "storage": STORED_URL}
 COMMANDS["push"] = Command("push absent", {
-    **REMOTE, **borrowed("run", "encrypt cost"),
+    **REMOTE, **borrowed("run", "encrypt cost"), "to": STORED_URL,
     **dict.fromkeys(("tag", "message", "only"), PUSHED_NAME),
     **dict.fromkeys(("force", "detach", "copy-links", "approve"), PUSHED_FLAG)})
 COMMANDS["pull"] = Command("pull absent", {
@@ -526,7 +529,7 @@ COMMANDS["pull"] = Command("pull absent", {
 COMMANDS["log"] = Command("log absent", REMOTE)
 COMMANDS["prune"] = Command("prune absent --keep 1", {
     **REMOTE, "keep": Option("1", "2", "all", base="prune absent", shown_by=PUSHED),
-    "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})
+    "grace": replace(SECONDS, shown_by=STORED), "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})
 # Both command lines fail at their path, before they start a node.
 COMMANDS["share"] = Command("share absent", {
     **borrowed("folder add", "work-dir"),

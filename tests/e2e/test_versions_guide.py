@@ -2,20 +2,26 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs docs/guides/versions.md in a real Git repository, with daily updates between its sections.
 After every meshnode command, a model says which bytes must be on the disk. Groups of 20
-simultaneous jobs pull the commits of the month."""
+simultaneous jobs pull the commits of the month.
+
+The arguments `directory JOBS` and `bucket JOBS` run the month through a storage instead."""
 
 import os
 import random
 import re
 import shlex
 import shutil
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from sharers import Machine
 from support import MESHNODE, ROOT, Place, command, main
 
-JOBS = 20
+sys.path.append(str(Path(ROOT, "tests/support")))
+from s3_servers import Minio  # noqa: E402
+
+JOBS = int(sys.argv[2]) if sys.argv[2:] else 20
 DAYS_AFTER = {"Go back": 8, "Work on a Git branch": 4, "Resolve a conflict": 8}
 BUILD_IMAGES = """import os, pathlib, random
 for part, count in (("train", 24), ("val", 6)):
@@ -33,6 +39,8 @@ os.mkdir("images/unsorted")
 class Served:
     """How the versions travel: through the owner's running node."""
 
+    env = ()
+
     def adapt(self, line):
         """Returns the command to run for a line of the guide."""
         return line
@@ -40,6 +48,20 @@ class Served:
     def invite(self, owner, words):
         """Runs the first `share`, and returns the ticket."""
         return owner.serve(*words, cwd="repo")[1]
+
+
+class Stored:
+    """Each member's command ends before the next begins, so no two are ever online together."""
+
+    def __init__(self, url, env=()):
+        self.url, self.env = url, env
+
+    def adapt(self, line):
+        return line.replace("--tag v1", f"--tag v1 --to {self.url}").replace(
+            "prune images", "prune images --grace 0")
+
+    def invite(self, owner, words):
+        return owner.must("share", *words, cwd="repo").out.split()[2]
 
 
 def files(machine):
@@ -85,6 +107,7 @@ class Month:
         machine = Machine(self.place, name)
         machine.env = {key: text for key, text in machine.env.items()
                        if not key.startswith(("GIT_", "XDG_"))}
+        machine.env.update(self.transport.env)
         machine.env.update(PATH=f"{os.path.dirname(MESHNODE)}:{os.environ['PATH']}",
                            GIT_CONFIG_NOSYSTEM="1")
         machine.write(".gitconfig", f"[user]\nname={name}\nemail={name}@example.com\n"
@@ -226,7 +249,12 @@ class Month:
 
 def test(checks):
     with Place("month") as place:
-        Month(checks, place, Served()).run()
+        if "bucket" in sys.argv:
+            with Minio() as server:
+                Month(checks, place, Stored(server.url("images"), server.environment())).run()
+        else:
+            Month(checks, place,
+                  Stored(place.path("disk")) if "directory" in sys.argv else Served()).run()
 
 
 if __name__ == "__main__":

@@ -22,6 +22,8 @@ static void check_pin(meshsync_bytes input, struct msy_buf *out)
          msy_wc_pin_parse(msy_buf_bytes(out), "d", &again, NULL) != MESHSYNC_OK ||
          memcmp(&pin.version, &again.version, sizeof pin.version) != 0 ||
          memcmp(pin.space, again.space, sizeof pin.space) != 0 ||
+         strcmp(pin.storage, again.storage) != 0 ||
+         (pin.storage[0] != '/' && strchr(pin.storage, '?') != NULL) ||
          memcmp(pin.addresses, again.addresses, sizeof pin.addresses) != 0)) {
         abort();
     }

@@ -174,8 +174,9 @@ static const char **workcopy_texts_from(PyObject *tuple, size_t *count)
     return texts;
 }
 
-/* workcopy(command, (path, first, second, directory, key, at, tag, message), peers, only,
- * (keep, flags, timeout_ms), node or supplier of a secret, progress) -> (error, reports) */
+/* workcopy(command, (path, first, second, directory, key, at, tag, message, to, storage), peers,
+ * only, (keep, flags, timeout_ms, grace_ms), node or supplier of a secret, progress)
+ * -> (error, reports) */
 static PyObject *workcopy_call(PyObject *module, PyObject *args)
 {
     struct workcopy call = {
@@ -183,13 +184,14 @@ static PyObject *workcopy_call(PyObject *module, PyObject *args)
     meshsync_workcopy_options *options = &call.options;
     int (*const text)(PyObject *, void *) = workcopy_text_from;
     PyObject *peers = NULL, *only = NULL, *node = NULL;
-    unsigned long long flags = 0, timeout_ms = 0;
+    unsigned long long flags = 0, timeout_ms = 0, grace_ms = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "s(O&O&O&O&O&O&O&O&)O!O!(KKK)OO", &call.command, text, &call.path,
-                          text, &call.first, text, &call.second, text, &options->directory, text,
-                          &options->key, text, &options->at, text, &options->tag, text,
-                          &options->message, &PyTuple_Type, &peers, &PyTuple_Type, &only,
-                          &call.keep, &flags, &timeout_ms, &node, &call.progress)) {
+    if (!PyArg_ParseTuple(args, "s(O&O&O&O&O&O&O&O&O&O&)O!O!(KKKK)OO", &call.command, text,
+                          &call.path, text, &call.first, text, &call.second, text,
+                          &options->directory, text, &options->key, text, &options->at, text,
+                          &options->tag, text, &options->message, text, &options->to, text,
+                          &options->storage, &PyTuple_Type, &peers, &PyTuple_Type, &only,
+                          &call.keep, &flags, &timeout_ms, &grace_ms, &node, &call.progress)) {
         return NULL;
     }
     if (PyObject_TypeCheck(node, core.node)) {
@@ -205,6 +207,7 @@ static PyObject *workcopy_call(PyObject *module, PyObject *args)
     options->peers = addresses;
     options->only = patterns;
     options->flags = flags;
+    options->grace_ms = grace_ms;
     options->timeout_ms = timeout_ms;
     options->user = &call;
     PyObject *result = patterns == NULL ? NULL : workcopy_run(&call);

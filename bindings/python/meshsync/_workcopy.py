@@ -33,6 +33,12 @@ def _text(name: str, value: str | None) -> bytes | None:
     return None if value is None else value.encode()
 
 
+def _milliseconds(name: str, seconds: float | None) -> int:
+    """The library takes 0 for its default."""
+    return 0 if seconds is None else int(
+        min(max(_arguments.timeout(name, seconds) * 1000, 1), _TIMEOUT_MS_MAX))
+
+
 def _supply_secret(is_new: bool) -> object:
     if _secrets._credential() is None:
         raise SecretError("the node is locked: pass node=meshsync.open(folder, secret=...)")
@@ -78,24 +84,25 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
           key: str | None = None, at: str | None = None, tag: str | None = None,
           message: str | None = None, peers: str | Sequence[str] = (),
           only: str | Sequence[str] | None = None, timeout: float | None = None,
+          to: LocalPath | None = None, storage: LocalPath | None = None, grace: float | None = None,
           progress: Reporter = False, **flags: bool) -> list[PathReport]:
     if node is not None and not isinstance(node, Node):
         folder = os.path.realpath(os.path.expanduser(node))
         node = _open._find(folder, "owner", "auto", "client") or node
     texts = (_path(path), first, second, None if isinstance(node, Node) else _path(node),
-             _text("key", key), _text("at", at), _text("tag", tag), _text("message", message))
+             _text("key", key), _text("at", at), _text("tag", tag), _text("message", message),
+             _path(to), _path(storage))
     addresses = tuple(map(os.fsencode, _arguments.texts("peers", peers)))
     patterns = () if only is None else tuple(map(os.fsencode, _arguments.texts("only", only)))
     if only is not None and not patterns:
         raise ValueError('only has no patterns: pass at least one, or "**" for all files')
     bits = sum(_arguments.flag(name, on) << _FLAGS.index(name) for name, on in flags.items())
-    timeout_ms = 0 if timeout is None else int(
-        min(max(_arguments.timeout("timeout", timeout) * 1000, 1), _TIMEOUT_MS_MAX))
+    numbers = (keep, bits, _milliseconds("timeout", timeout), _milliseconds("grace", grace))
     _log.start()
     with Meter(None, progress) as meter:
         phases = _Phases(meter)
         failure, rows = _core.workcopy(
-            command, texts, addresses, patterns, (keep, bits, timeout_ms),
+            command, texts, addresses, patterns, numbers,
             (node._inner or node) if isinstance(node, Node) else _supply_secret,
             None if meter.callback is None else phases)
         reports = [report_of(row) for row in rows]
@@ -111,18 +118,20 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
     return reports
 
 
-def push(path: LocalPath, *, tag: str | None = None, message: str | None = None,
+def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None,
+         message: str | None = None,
          only: str | Sequence[str] | None = None, force: bool = False, detach: bool = False,
          copy_links: bool = False, approve: bool = False, node: Node | LocalPath | None = None,
          peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
-         progress: Reporter = False) -> PathReport:
+         storage: LocalPath | None = None, progress: Reporter = False) -> PathReport:
     """Record exactly what is in a directory or file, and write its pin PATH.mesh.
 
     A warning is logged if only this machine holds the version. Repeating an interrupted call
-    completes it. The last five arguments mean the same in the other functions.
+    completes it. The last six arguments mean the same in the other functions.
 
     Args:
         path: The directory or file, or its pin.
+        to: "s3://BUCKET/PREFIX" or a directory, which from now on holds the versions.
         tag: A permanent name for the version.
         message: A description of the version.
         only: Record only the changes of the files that match these patterns.
@@ -135,6 +144,7 @@ def push(path: LocalPath, *, tag: str | None = None, message: str | None = None,
         peers: Addresses to dial besides the known ones.
         offline: Neither contact nor wait for other machines.
         timeout: The longest wait without progress. The default is 30 seconds.
+        storage: Where this machine finds the path's storage, if that has moved.
         progress: True to print the progress, or a function that receives each Progress.
 
     Raises:
@@ -143,23 +153,26 @@ def push(path: LocalPath, *, tag: str | None = None, message: str | None = None,
     """
     return _call("push", path, node, tag=tag, message=message, only=only, force=force,
                  detach=detach, copy_links=copy_links, approve=approve, peers=peers,
-                 offline=offline, timeout=timeout, progress=progress)[0]
+                 to=to, storage=storage, offline=offline, timeout=timeout, progress=progress)[0]
 
 
 @overload
 def pull(path: LocalPath, *, at: str | None = ..., only: str | Sequence[str] | None = ...,
          force: bool = ..., merge: bool = ..., allow_erased: bool = ..., key: str | None = ...,
          node: Node | LocalPath | None = ..., peers: str | Sequence[str] = ..., offline: bool = ...,
-         timeout: float | None = ..., progress: Reporter = ...) -> PathReport: ...
+         timeout: float | None = ..., storage: LocalPath | None = ...,
+         progress: Reporter = ...) -> PathReport: ...
 @overload
 def pull(path: None = ..., *, at: str | None = ..., only: str | Sequence[str] | None = ...,
          force: bool = ..., merge: bool = ..., allow_erased: bool = ..., key: str | None = ...,
          node: Node | LocalPath | None = ..., peers: str | Sequence[str] = ..., offline: bool = ...,
-         timeout: float | None = ..., progress: Reporter = ...) -> list[PathReport]: ...
+         timeout: float | None = ..., storage: LocalPath | None = ...,
+         progress: Reporter = ...) -> list[PathReport]: ...
 def pull(path: LocalPath | None = None, *, at: str | None = None,
          only: str | Sequence[str] | None = None, force: bool = False, merge: bool = False,
          allow_erased: bool = False, key: str | None = None, node: Node | LocalPath | None = None,
          peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
+         storage: LocalPath | None = None,
          progress: Reporter = False) -> PathReport | list[PathReport]:
     """Make a path equal to its pinned version.
 
@@ -179,17 +192,19 @@ def pull(path: LocalPath | None = None, *, at: str | None = None,
     """
     reports = _call("pull", path, node, at=at, only=only, force=force, merge=merge,
                     allow_erased=allow_erased, key=key, peers=peers, offline=offline,
-                    timeout=timeout, progress=progress)
+                    storage=storage, timeout=timeout, progress=progress)
     return reports if path is None else reports[0]
 
 
 def clone(ticket: str, path: LocalPath | None = None, *, at: str | None = None,
           only: str | Sequence[str] | None = None, allow_erased: bool = False,
           node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
-          timeout: float | None = None, progress: Reporter = False) -> PathReport:
+          timeout: float | None = None, storage: LocalPath | None = None,
+          progress: Reporter = False) -> PathReport:
     """Join a pushed path, and pull "main" or `at`. By default, the path keeps its name."""
     return _call("clone", path, node, first=_text("ticket", ticket), at=at, only=only,
-                 allow_erased=allow_erased, peers=peers, timeout=timeout, progress=progress)[0]
+                 allow_erased=allow_erased, peers=peers, timeout=timeout, storage=storage,
+                 progress=progress)[0]
 
 
 def status(path: LocalPath, *, node: Node | LocalPath | None = None,
@@ -200,32 +215,36 @@ def status(path: LocalPath, *, node: Node | LocalPath | None = None,
 
 def log(path: LocalPath, *, key: str | None = None, node: Node | LocalPath | None = None,
         peers: str | Sequence[str] = (), offline: bool = False,
-        timeout: float | None = None) -> PathReport:
+        timeout: float | None = None, storage: LocalPath | None = None) -> PathReport:
     """List, in `versions`, the versions of a pushed path, newest first."""
-    return _call("log", path, node, key=key, peers=peers, offline=offline, timeout=timeout)[0]
+    return _call("log", path, node, key=key, peers=peers, offline=offline, timeout=timeout,
+                 storage=storage)[0]
 
 
 def diff(path: LocalPath, before: str | None = None, after: str | None = None, *,
          only: str | Sequence[str] | None = None, key: str | None = None,
          node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
          offline: bool = False, timeout: float | None = None,
-         progress: Reporter = False) -> PathReport:
+         storage: LocalPath | None = None, progress: Reporter = False) -> PathReport:
     """List, in `files`, the differences between two versions of a pushed path.
 
     `before` defaults to the version of the last push or pull, and `after` to the local files.
     """
     return _call("diff", path, node, first=_text("before", before), second=_text("after", after),
                  only=only, key=key, peers=peers, offline=offline, timeout=timeout,
-                 progress=progress)[0]
+                 storage=storage, progress=progress)[0]
 
 
-def prune(path: LocalPath, *, keep: int, dry_run: bool = False,
+def prune(path: LocalPath, *, keep: int, dry_run: bool = False, grace: float | None = None,
           node: Node | LocalPath | None = None, peers: str | Sequence[str] = (),
-          offline: bool = False, timeout: float | None = None) -> PathReport:
+          offline: bool = False, timeout: float | None = None,
+          storage: LocalPath | None = None) -> PathReport:
     """Delete old versions for all members, and list them in `versions`. Their pins stop working.
 
     The newest `keep` versions stay, as do tagged and detached ones, the heads, and the path's own.
-    With `dry_run`, nothing is deleted.
+    With `dry_run`, nothing is deleted. A storage keeps the uploads of the last `grace` seconds, by
+    default a week, until a later prune.
     """
     return _call("prune", path, node, keep=_arguments.integer("keep", keep, 0, _arguments.U64_MAX),
-                 dry_run=dry_run, peers=peers, offline=offline, timeout=timeout)[0]
+                 dry_run=dry_run, peers=peers, offline=offline, timeout=timeout, grace=grace,
+                 storage=storage)[0]

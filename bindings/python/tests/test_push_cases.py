@@ -284,3 +284,17 @@ def test_kept_versions():
         ms.pull("d", at="main", merge=True, node=node)
         assert len(ms.push("d", node=node).versions[0].parents) == 2
         assert pulled("main", node) == {"a": BIG * 3, "ours": b"1", "theirs": BIG * 4}
+
+
+def test_a_directory_holds_the_versions():
+    for _ in range(2):
+        write("d", a=os.urandom(100_000))
+        assert ms.push("d", to=Path("disk")).copies == 1
+    assert ms.prune("d", keep=1).bytes < 100_000 <= ms.prune("d", keep=1, grace=0).bytes
+    with ms.open("meshnode-data", network=False) as node:
+        ticket, key = node.space("d").invite(), node.space("d").create_read_key("ci")
+        assert node.space("d").files("files")["a"].read() == tree("d")["a"]
+    os.rename("disk", "moved")
+    ms.clone(ticket, "copy", node="other", storage="moved")
+    ms.clone(key, "job", storage="moved")
+    assert tree("copy") == tree("job") == tree("d")

@@ -25,7 +25,7 @@ OTHER = "ab" * 32
 RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
 SELECT = {"path": "d", "include": ["*"], "exclude": "b"}
 WAIT = {"timeout": 20, "progress": False}
-REMOTE = {"peers": [], "offline": False, "timeout": 20}
+REMOTE = {"peers": [], "storage": None, "offline": False, "timeout": 20}
 NO_SECRET = {"secret": None, "secret_file": None, "secret_command": None}
 REASON = {"why": "w", "job": "j", "run": "r", "inputs": ["i"], "notes": {"n": "v"}}
 # Classes that programs construct. The package constructs all others.
@@ -210,17 +210,17 @@ class Client(list):
 # Valid arguments, with a value for every parameter.
 CALLS = {
     "push": lambda w: dict(w.pushed | REMOTE, tag="v", message="m", only=None, force=False,
-                           detach=False, copy_links=False, approve=False, progress=False),
+                           detach=False, copy_links=False, approve=False, progress=False, to=None),
     "pull": lambda w: dict(w.pushed | REMOTE, at="main", only=None, force=False, merge=False,
                            allow_erased=False, key=None, progress=False),
     "clone": lambda w: dict(w.pushed | WAIT, ticket=w.Node.space("pushed").invite(), at="main",
                             path=w.folder / "clone", node=w.folder / "second", only=None,
-                            allow_erased=False, peers=[]),
+                            allow_erased=False, peers=[], storage=None),
     "status": lambda w: dict(w.pushed, progress=False),
     "log": lambda w: dict(w.pushed | REMOTE, key=None),
     "diff": lambda w: dict(w.pushed | REMOTE, before="main", after="main", only=None, key=None,
                            progress=False),
-    "prune": lambda w: dict(w.pushed | REMOTE, keep=1, dry_run=False),
+    "prune": lambda w: dict(w.pushed | REMOTE, keep=1, dry_run=False, grace=0),
     "Space.create_read_key": lambda w: dict(name="ci"),
     "Space.revoke_read_key": lambda w: w.Space.create_read_key("ci") and dict(name="ci"),
     "Node.budget": lambda w: w.task_settings and dict(name="b"),

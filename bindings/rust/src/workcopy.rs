@@ -30,6 +30,12 @@ pub struct Options<'a> {
     pub key: Option<&'a str>,
     /// Addresses to dial besides the known ones.
     pub peers: &'a [&'a str],
+    /// `s3://BUCKET/PREFIX` or a directory, in which a push keeps the versions from now on.
+    pub to: Option<&'a str>,
+    /// Where this machine finds that storage, if it has moved.
+    pub storage: Option<&'a str>,
+    /// [`prune`] spares newer uploads to the storage. The default is a week.
+    pub grace: Option<Duration>,
     /// The version to pull and to pin: an id, a tag, or `main`.
     pub at: Option<&'a str>,
     /// Patterns that select files. A pull remembers them, until `**`.
@@ -191,7 +197,8 @@ impl From<Failure> for Error {
 
 /// Names the fields of [`Options`] in place of the flags of `meshnode`.
 fn in_rust(message: String) -> String {
-    let flags = "force merge at only tag detach copy-links allow-erased approve offline";
+    let flags =
+        "force merge at only tag detach copy-links allow-erased approve offline to storage grace";
     flags.split(' ').fold(message.replace(" --peer", " Options::peers"), |message, flag| {
         message.replace(&format!(" --{flag}"), &format!(" Options::{}", flag.replace('-', "_")))
     })
@@ -316,6 +323,7 @@ impl Options<'_> {
         let directory = self.directory.map(c_path).transpose()?;
         let (key, at) = (optional(self.key)?, optional(self.at)?);
         let (tag, message) = (optional(self.tag)?, optional(self.message)?);
+        let (to, storage) = (optional(self.to)?, optional(self.storage)?);
         let mut observer = Observer { reporter: self.progress, panic: None };
         let options = sys::meshsync_workcopy_options {
             node: self.node.map_or(ptr::null_mut(), Node::as_raw),
@@ -328,6 +336,9 @@ impl Options<'_> {
             only_count: only.len(),
             tag: or_null(&tag),
             message: or_null(&message),
+            to: or_null(&to),
+            storage: or_null(&storage),
+            grace_ms: self.grace.map_or(0, |grace| millis(grace).max(1)),
             flags: self.flags(),
             timeout_ms: self.timeout.map_or(0, |timeout| millis(timeout).max(1)),
             progress: Some(observe),

@@ -201,13 +201,18 @@ static int host_stop(struct guest *guest)
     return host->code;
 }
 
+static bool host_lacks_network(const struct host *host)
+{
+    return !host->ctx.running && (host->sharing->stays || !host->sharing->has_storage);
+}
+
 static int host_as_client(struct host *host)
 {
     struct cli_context *ctx = &host->ctx;
     struct home_buffer expanded;
     char owner[64];
     int code = CLI_EXIT_DONE;
-    if (!ctx->running) {
+    if (host_lacks_network(host)) {
         return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
                         "%s owns '%s' with its network off; start the network there, or select "
                         "another directory with -d DIR",
@@ -299,7 +304,8 @@ static int host_attempt(struct host *host)
     }
     int code = sharing_check(host->sharing, status);
     if (code == CLI_EXIT_DONE && ctx->node != NULL) {
-        code = !ctx->running && host->sharing->retries-- > 0 ? GUEST_AGAIN : host_as_client(host);
+        code = host_lacks_network(host) && host->sharing->retries-- > 0 ? GUEST_AGAIN
+                                                                        : host_as_client(host);
         (void)meshsync_node_close(ctx->node); /* The owner has answered every commit. */
         return code;
     }

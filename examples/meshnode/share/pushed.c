@@ -4,6 +4,7 @@
 
 #include <ctype.h>
 #include <meshsync/read_key.h>
+#include <meshsync/storage.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -50,7 +51,30 @@ static int pushed_prepare(struct sharing *sharing)
                         "pushed it",
                         ctx->args.argv[0]);
     }
+    if (sharing->has_storage) {
+        sharing->retries = 0; /* The outage of a storage is no sign that the node has stopped. */
+    }
     return sharing_check(sharing, status);
+}
+
+static int32_t pushed_on_upload(void *user, const meshsync_content_progress *now)
+{
+    struct sharing *sharing = user;
+    meshsync_content_progress shown = *now;
+    shown.reason = "";
+    sharing->progress.action = "uploading";
+    return !progress_report(&sharing->progress, &shown);
+}
+
+int pushed_tell_storage(struct sharing *sharing)
+{
+    const meshsync_content_options options = {
+        .size = sizeof options, .progress = pushed_on_upload, .user = sharing};
+    const meshsync_status status =
+        sharing->has_storage ? meshsync_storage_sync(sharing->ctx->space, &options, &sharing->error)
+                             : MESHSYNC_OK;
+    progress_clear(&sharing->progress);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(sharing->ctx, status, &sharing->error);
 }
 
 /* Jobs also read from the relay, which obeys only what it has been told. */
@@ -95,11 +119,19 @@ static int pushed_revoke_key(struct sharing *sharing)
     int code = sharing_check(sharing,
                              meshsync_read_key_revoke(sharing->ctx->space, name, &sharing->error));
     code = code == CLI_EXIT_DONE ? pushed_tell_relay(sharing) : code;
+    if (code == CLI_EXIT_DONE && (code = pushed_tell_storage(sharing)) != CLI_EXIT_DONE) {
+        cli_warn(sharing->ctx,
+                 "the key is revoked here, but works until this machine reaches the storage");
+    }
     if (code == CLI_EXIT_DONE) {
         pushed_tell_members(sharing->ctx);
         code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
     }
     io_flush(&sharing->ctx->io);
+    if (code == CLI_EXIT_DONE && sharing->has_storage && !sharing->ctx->json) {
+        io_errf(&sharing->ctx->io, "The key can still decrypt the versions pushed so far. Also "
+                                   "withdraw the jobs' access to the storage.\n");
+    }
     return code;
 }
 
@@ -169,9 +201,18 @@ static void pushed_suggest_path(const char *path, char out[NAME_MAX + 1])
 int pushed_share(struct cli_context *ctx, const struct msy_wc_lookup *found)
 {
     const bool revokes = cli_given(&ctx->args, CLI_OPT_REVOKE_KEY);
+    const bool has_storage = versions_have_storage(ctx, found);
+    bool serves = !has_storage;
+    for (int i = 0; i < ctx->args.given_count; i++) {
+        serves |=
+            cli_options_have(CLI_OPTIONS(CLI_OPT_LISTEN, CLI_OPT_ADVERTISE, CLI_OPT_LAN,
+                                         CLI_OPT_MAP_PORTS, CLI_OPT_HTTP, CLI_OPT_RELAY_TICKET),
+                             ctx->args.given[i].option);
+    }
     struct pushed pushed = {.sharing = {.prepare = pushed_prepare,
                                         .work = revokes ? pushed_revoke_key : pushed_work,
-                                        .stays = !revokes,
+                                        .stays = serves && !revokes,
+                                        .has_storage = has_storage,
                                         .is_pushed = true,
                                         .manifest.collection = "files",
                                         .ctx = ctx,

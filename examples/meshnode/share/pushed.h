@@ -11,5 +11,7 @@ int pushed_share(struct cli_context *ctx, const struct msy_wc_lookup *found);
 int pushed_clone(struct cli_context *ctx, const char *ticket, const char *path);
 /* Refuses the first of these options that was given. `reason` follows its name. */
 int pushed_refuse(struct cli_context *ctx, cli_options options, const char *reason);
+/* Returns once the path's storage, if it has one, knows all tickets and keys. */
+int pushed_tell_storage(struct sharing *sharing);
 
 #endif

@@ -449,6 +449,11 @@ void share_print_server(struct sharing *sharing)
 {
     struct cli_context *ctx = sharing->ctx;
     char owner[64];
+    if (sharing->has_storage && !sharing->stays) {
+        io_errf(&ctx->io,
+                "The other machine also needs access to the storage. This one can go offline.\n");
+        return;
+    }
     io_errf(&ctx->io, "The data is served %s%s.\n",
             ctx->beside ? "by the running node, "
                         : "until you press Ctrl-C. 'meshnode run --shares' serves it again",
@@ -504,6 +509,10 @@ int share_begin_serving(struct sharing *sharing, const char *ticket)
     struct cli_context *ctx = sharing->ctx;
     int code =
         cli_given(&ctx->args, CLI_OPT_RELAY_TICKET) ? share_await_relay(sharing) : CLI_EXIT_DONE;
+    code = code == CLI_EXIT_DONE ? pushed_tell_storage(sharing) : code;
+    if (sharing->has_storage && !sharing->stays) {
+        return code;
+    }
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, serving_record(sharing, ticket)) : code;
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, project_follow_file(sharing)) : code;
     if (code == CLI_EXIT_DONE && !ctx->beside) {
@@ -528,7 +537,7 @@ int share_invite(struct sharing *sharing)
             meshsync_invite_create(ctx->space, &invite, ticket, &sharing->error);
         code = sharing_check(sharing, status);
     }
-    if (code == CLI_EXIT_DONE &&
+    if (code == CLI_EXIT_DONE && !sharing->has_storage &&
         meshsync_ticket_address_at(ticket, 0, address, NULL) == MESHSYNC_E_END) {
         code = cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
                         "the node has no address that a clone could dial; restart it with "

@@ -61,7 +61,8 @@ struct sharing {
     bool is_new; /* True if this command has created the space. */
     /* True if the path was given with a final slash. */
     bool names_directory;
-    bool is_pushed; /* manifest.name is then the path to suggest, quoted for a shell. */
+    bool has_storage; /* The pushed path needs no server. */
+    bool is_pushed;   /* manifest.name is then the path to suggest, quoted for a shell. */
 };
 
 /* ---- host.c ---- */

@@ -10,6 +10,7 @@
 
 #include "commit.h"
 #include "daemon/node_options.h"
+#include "durations.h"
 #include "files/progress.h"
 #include "home_paths.h"
 #include "secret/unlock.h"
@@ -28,7 +29,7 @@ struct path_call {
     char action[96];
     const char *only[CLI_GIVEN_MAX];
     const char *peers[CLI_GIVEN_MAX];
-    struct home_buffer expanded;
+    struct home_buffer expanded, to, storage;
 };
 
 static const struct {
@@ -85,6 +86,11 @@ static int32_t path_progress(void *user, const meshsync_workcopy_progress *now)
     return !progress_report(&call->progress, &shown) || atomic_load(&path_signal) != 0;
 }
 
+static const char *path_expand(const char *path, struct home_buffer *buffer)
+{
+    return path != NULL ? home_path(path, buffer) : NULL;
+}
+
 static int path_begin(struct path_call *call, struct cli_context *ctx, const char *path)
 {
     static struct home_buffer addresses[CLI_GIVEN_MAX];
@@ -102,7 +108,9 @@ static int path_begin(struct path_call *call, struct cli_context *ctx, const cha
                                        .message = cli_text(args, CLI_OPT_MESSAGE),
                                        .progress = path_progress,
                                        .user = call}};
-    call->path = path != NULL ? home_path(path, &call->expanded) : NULL;
+    call->path = path_expand(path, &call->expanded);
+    options->to = path_expand(cli_text(args, CLI_OPT_TO_STORAGE), &call->to);
+    options->storage = path_expand(cli_text(args, CLI_OPT_STORAGE), &call->storage);
     for (int i = 0; i < args->given_count; i++) {
         if (args->given[i].option == CLI_OPT_ONLY) {
             call->only[options->only_count++] = args->given[i].text;
@@ -300,6 +308,11 @@ int cmd_prune(struct cli_context *ctx, int argc, char **argv)
         return cli_usage(ctx, "give the number of recent versions to keep, as in --keep 10");
     }
     int code = path_begin(&call, ctx, argv[0]);
+    if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_GRACE)) {
+        code = read_seconds(ctx, "--grace", cli_text(&ctx->args, CLI_OPT_GRACE),
+                            &call.options.grace_ms);
+        call.options.grace_ms += call.options.grace_ms == 0;
+    }
     if (code == CLI_EXIT_DONE && !cli_given(&ctx->args, CLI_OPT_YES) &&
         !cli_given(&ctx->args, CLI_OPT_DRY_RUN)) {
         code = prune_confirm(&call, keep);

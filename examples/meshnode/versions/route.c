@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Chooses the node of a command, and decides whether an argument names a space or a pushed path. */
+#include <meshsync/storage.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,6 +91,17 @@ static meshsync_status route_open(struct cli_context *ctx, meshsync_node **node,
     cli_node_options(ctx, &options);
     options.mode = MESHSYNC_MODE_READ;
     return cli_node_open(&options, node, error);
+}
+
+bool versions_have_storage(struct cli_context *ctx, const struct msy_wc_lookup *found)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_node *node = NULL;
+    const bool has =
+        route_open(ctx, &node, NULL) == MESHSYNC_OK &&
+        meshsync_storage_get(sharing_space(node, found->space), &info, NULL) == MESHSYNC_OK;
+    (void)meshsync_node_close(node); /* Nothing was written. */
+    return has;
 }
 
 /* The name of an ordinary space keeps its meaning. That of a pushed path's space does not, because

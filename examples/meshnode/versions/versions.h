@@ -9,7 +9,7 @@
 
 /* Options of the commands that contact other machines. */
 #define VERSIONS_NETWORK_OPTIONS                                                                   \
-    CLI_OPT_PEER, CLI_OPT_PROXY, CLI_OPT_OFFLINE, CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE
+    CLI_OPT_PEER, CLI_OPT_PROXY, CLI_OPT_STORAGE, CLI_OPT_OFFLINE, CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE
 
 /* Takes the node and the path. */
 #define VERSIONS_NOT_ON_NODE                                                                       \
@@ -37,5 +37,6 @@ meshsync_status versions_lookup(const struct cli_context *ctx, const char *path,
                                 struct msy_wc_lookup *found, meshsync_error *error);
 /* Sets ctx->dir to the node that a push or pull of `path` uses. `path` may be NULL. */
 void versions_choose_node(struct cli_context *ctx, const char *path);
+bool versions_have_storage(struct cli_context *ctx, const struct msy_wc_lookup *found);
 
 #endif

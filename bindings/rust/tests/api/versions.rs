@@ -54,3 +54,18 @@ fn push_and_pull() -> Outcome {
     assert_eq!((fs::read(copy.join("a"))?, copy.join("b").exists()), (b"333".into(), false));
     Ok(())
 }
+
+#[test]
+fn push_to_directory() -> Outcome {
+    let home = folder();
+    let [path, node, disk, moved] = ["f", "node", "disk", "moved"].map(|name| home.0.join(name));
+    let here = Options { directory: Some(&node), ..Default::default() };
+    for byte in [1, 2] {
+        fs::write(&path, [byte; 5000])?;
+        assert_eq!(push(&path, Options { to: disk.to_str(), ..here })?.copies, 1);
+    }
+    fs::rename(&disk, &moved)?;
+    let grace = Some(std::time::Duration::ZERO);
+    assert!(prune(&path, 1, Options { storage: moved.to_str(), grace, ..here })?.bytes > 0);
+    Ok(())
+}

@@ -1,0 +1,407 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Orders the requests of a push, pull or prune to the storage of its path. */
+#include "workcopy/storage.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "api/check_arguments.h"
+#include "fs/fs.h"
+#include "fs/kernel.h"
+#include "secure/crypto.h"
+#include "storage/pack_format.h"
+#include "storage/packs.h"
+#include "workcopy/report.h"
+#include "workcopy/scan.h"
+
+#define STORAGE_STAMP_NAME "stored"
+enum { STORAGE_STAMP_BYTES = 16 };
+
+static int32_t storage_progress(void *user, const meshsync_content_progress *progress)
+{
+    struct msy_wc_call *call = user;
+    return call->progress.phase == MESHSYNC_WORKCOPY_READING /* The push counts its own files. */
+               ? msy_wc_tick(call) != MESHSYNC_OK
+               : msy_wc_forward_progress(call, progress);
+}
+
+static meshsync_content_options storage_options(struct msy_wc_call *call)
+{
+    return (meshsync_content_options){.size = sizeof(meshsync_content_options),
+                                      .progress = storage_progress,
+                                      .user = call,
+                                      .stall_ms = call->options.timeout_ms};
+}
+
+static void storage_end(struct msy_wc_storage *storage)
+{
+    msy_packs_free(storage->packs);
+    msy_storage_close(storage->session);
+    *storage = (struct msy_wc_storage){.session = NULL};
+}
+
+meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
+{
+    struct msy_wc_storage *storage = &call->storage;
+    const meshsync_content_options options = storage_options(call);
+    meshsync_space *space = NULL;
+    if (call->node == NULL || call->key.node != NULL || storage->is_read ||
+        storage->problem.status != MESHSYNC_OK ||
+        msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_check_space(call->space, &space, call->error);
+    if (status != MESHSYNC_OK || space->node->options.mode == MESHSYNC_MODE_READ) {
+        return status;
+    }
+    if (call->options.storage != NULL &&
+        (status = meshsync_storage_locate(call->space, call->options.storage, call->error)) !=
+            MESHSYNC_OK) {
+        return status;
+    }
+    status = MESHSYNC_E_BUSY; /* The log says so if the storage has moved. */
+    for (int i = 0; status == MESHSYNC_E_BUSY && i < MSY_WC_MOVES_MAX; i++) {
+        storage_end(storage);
+        status = msy_storage_open(space, &options, &storage->session, call->error);
+        status = status == MESHSYNC_OK ? msy_storage_read(storage->session, call->error) : status;
+    }
+    /* This node may have the changes that the log has lost. */
+    if (status == MESHSYNC_E_STORE_CORRUPT && storage->session != NULL) {
+        status = msy_storage_visit(storage->session, call->error);
+    }
+    meshsync_storage_info info = {.size = sizeof info};
+    if (status == MESHSYNC_E_NOT_FOUND &&
+        meshsync_storage_get(call->space, &info, NULL) == status) {
+        storage_end(storage);
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK) {
+        call->has_synced = storage->is_read = true;
+        return msy_packs_new(storage->session, &storage->packs, call->error);
+    }
+    storage->problem = *call->error;
+    storage->problem.status = status;
+    return status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
+}
+
+meshsync_status msy_wc_storage_fail(struct msy_wc_call *call)
+{
+    if (call->storage.problem.status != MESHSYNC_OK) {
+        *call->error = call->storage.problem;
+    }
+    return call->storage.problem.status;
+}
+
+meshsync_status msy_wc_storage_check_latest(struct msy_wc_call *call)
+{
+    return call->has_synced && call->storage.problem.status != MESHSYNC_E_STORE_CORRUPT
+               ? MESHSYNC_OK
+               : msy_wc_storage_fail(call);
+}
+
+/* A whole visit uploads files before the changes that name them, and carries out erasures. */
+static meshsync_status storage_publish(struct msy_wc_call *call)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    const meshsync_status status = meshsync_storage_get(call->space, &info, call->error);
+    return status != MESHSYNC_OK ? status
+           : info.unsent_changes > 0 || info.erasure_pending != 0 || msy_wc_has_backlog(call)
+               ? msy_storage_visit(call->storage.session, call->error)
+               : msy_storage_write(call->storage.session, call->error);
+}
+
+meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
+{
+    if (call->storage.packs == NULL || !call->storage.session->may_write) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = storage_publish(call);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
+        return status;
+    }
+    msy_wc_note(call, "this machine could read the storage, but not update it: %s",
+                call->error->message);
+    return MESHSYNC_OK;
+}
+
+void msy_wc_storage_close(struct msy_wc_call *call, meshsync_status outcome)
+{
+    const meshsync_error *problem = &call->storage.problem;
+    meshsync_storage_info info = {.size = sizeof info};
+    if (problem->status != MESHSYNC_OK && problem->status != outcome) {
+        msy_wc_note(call, "the storage was not used: %s", problem->message);
+    }
+    /* The author of a pin must not choose where a member's next push goes. */
+    if ((outcome == MESHSYNC_E_TIMEOUT || outcome == MESHSYNC_E_UNREACHABLE ||
+         outcome == MESHSYNC_E_NOT_FOUND) &&
+        call->space != NULL && call->pin.storage[0] != '\0' &&
+        (meshsync_storage_get(call->space, &info, NULL) != MESHSYNC_OK ||
+         strcmp(info.url, call->pin.storage) != 0)) {
+        msy_wc_note(call,
+                    "the pin names a storage that this machine does not know; if you trust it, "
+                    "give it with --storage: %s",
+                    call->pin.storage);
+    }
+    storage_end(&call->storage);
+}
+
+void msy_wc_storage_pin(struct msy_wc_call *call)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    if (meshsync_storage_get(call->space, &info, NULL) != MESHSYNC_OK ||
+        !msy_wc_pin_set_storage(&call->pin, info.url)) {
+        call->pin.storage[0] = '\0';
+    }
+}
+
+/* ---- Attaching ---- */
+
+meshsync_status msy_wc_storage_check_target(struct msy_wc_call *call)
+{
+    char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
+    char *real = call->scratch;
+    struct stat pushed, above;
+    if (call->options.to == NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_storage_url(call->options.to, url, call->error);
+    if (status != MESHSYNC_OK || url[0] != '/' || stat(call->place.path, &pushed) != 0) {
+        return status;
+    }
+    while (url[0] != '\0' && msy_fs_realpath(url, real) == NULL) {
+        *strrchr(url, '/') = '\0';
+    }
+    for (; url[0] != '\0' && real[0] != '\0'; *strrchr(real, '/') = '\0') {
+        if (stat(real, &above) == 0 && above.st_dev == pushed.st_dev &&
+            above.st_ino == pushed.st_ino) {
+            return msy_fail(call->error, MESHSYNC_E_INVALID,
+                            "the storage would be inside %s; give --to a directory outside it",
+                            call->place.shown);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* The storage replaces this node as the holder of all versions, unless the user has set rules. */
+static meshsync_status storage_hand_over(struct msy_wc_call *call)
+{
+    meshsync_content_rule rule = {.size = sizeof rule};
+    if (meshsync_content_rule_at(call->space, 0, &rule, NULL) != MESHSYNC_E_END) {
+        return MESHSYNC_OK;
+    }
+    rule = (meshsync_content_rule){.size = sizeof rule, .want = MESHSYNC_WANT_ASK};
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
+    meshsync_status status = msy_storage_prepare(call->storage.session, call->error);
+    status = status == MESHSYNC_OK ? msy_packs_send(call->storage.packs, true) : status;
+    return status == MESHSYNC_OK ? meshsync_content_set_rules(call->space, &rule, 1, call->error)
+                                 : status;
+}
+
+meshsync_status msy_wc_storage_attach(struct msy_wc_call *call)
+{
+    const meshsync_content_options options = storage_options(call);
+    meshsync_storage_info info = {.size = sizeof info};
+    char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
+    if (call->options.to == NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_storage_url(call->options.to, url, call->error);
+    const bool is_current = status == MESHSYNC_OK &&
+                            meshsync_storage_get(call->space, &info, NULL) == MESHSYNC_OK &&
+                            (strcmp(url, info.url) == 0 || strcmp(url, info.local_url) == 0);
+    /* A script that always passes the URL must not start again on an unmounted disk. */
+    if (status == MESHSYNC_OK &&
+        (!is_current || (!call->storage.is_read && call->pin.storage[0] == '\0'))) {
+        storage_end(&call->storage);
+        status = meshsync_storage_add(call->space, call->options.to, NULL, &options, call->error);
+        status = status == MESHSYNC_OK ? msy_wc_storage_read(call) : status;
+    }
+    status = status == MESHSYNC_OK ? msy_wc_storage_fail(call) : status;
+    return status == MESHSYNC_OK && call->storage.packs != NULL ? storage_hand_over(call) : status;
+}
+
+/* ---- Pushing ---- */
+
+meshsync_status msy_wc_storage_prepare(struct msy_wc_call *call)
+{
+    if (call->storage.is_prepared) {
+        return MESHSYNC_OK;
+    }
+    call->storage.is_prepared = true;
+    const meshsync_status status = msy_storage_prepare(call->storage.session, call->error);
+    return status == MESHSYNC_OK ? msy_packs_refresh(call->storage.packs) : status;
+}
+
+static meshsync_status storage_stamp_add(void *stamp, const char *name, uint64_t bytes)
+{
+    uint8_t size[sizeof bytes], hash[STORAGE_STAMP_BYTES];
+    const meshsync_bytes parts[] = {{size, sizeof size}, msy_key_name(name)};
+    msy_put_be64(size, bytes);
+    msy_hash(hash, sizeof hash, parts, 2);
+    for (size_t i = 0; i < sizeof hash; i++) {
+        ((uint8_t *)stamp)[i] += hash[i];
+    }
+    return MESHSYNC_OK;
+}
+
+/* Hashes the id of a version, and the listings of markers and packs in any order. */
+static meshsync_status storage_stamp(struct msy_wc_call *call, const char *id, uint8_t *stamp)
+{
+    const meshsync_cold_tier *backend = &call->storage.session->backend;
+    memset(stamp, 0, STORAGE_STAMP_BYTES);
+    (void)storage_stamp_add(stamp, id, 0);
+    const meshsync_status status =
+        backend->list(backend->user, MSY_PACK_MARKERS, storage_stamp_add, stamp, call->error);
+    return status == MESHSYNC_OK
+               ? backend->list(backend->user, MSY_PACK_PACKS, storage_stamp_add, stamp, call->error)
+               : status;
+}
+
+meshsync_status msy_wc_storage_begin_push(struct msy_wc_call *call, const char *base)
+{
+    uint8_t stamp[STORAGE_STAMP_BYTES];
+    struct msy_buf saved;
+    msy_buf_init(&saved, call->alloc, 2 * sizeof stamp);
+    const bool has_saved = !msy_wc_is_keeper(call) &&
+                           msy_wc_read_file(call->record.dir_fd, STORAGE_STAMP_NAME, &saved) == 0;
+    const meshsync_status status = has_saved ? storage_stamp(call, base, stamp) : MESHSYNC_OK;
+    const bool is_same =
+        has_saved && msy_bytes_equal(msy_buf_bytes(&saved), msy_bytes(stamp, sizeof stamp));
+    msy_buf_fini(&saved);
+    return status != MESHSYNC_OK || is_same ? status : msy_wc_storage_prepare(call);
+}
+
+/* The file is hashed first, so that no edit is uploaded that the user has not pushed. */
+static meshsync_status storage_supply_file(struct msy_wc_call *call, bool is_file,
+                                           const struct msy_wc_entry *entry)
+{
+    struct msy_cstore_added added;
+    (void)snprintf(call->scratch, sizeof call->scratch, "%s%s%s", call->place.name,
+                   is_file ? "" : "/", is_file ? "" : entry->path);
+    const int file = msy_fs_open_user(call->place.parent_fd, call->scratch,
+                                      O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+    const bool is_same = file >= 0 &&
+                         msy_wc_hash_file(call, file, entry->path, &added.root) == MESHSYNC_OK &&
+                         memcmp(added.root.id, entry->root.id, sizeof added.root.id) == 0;
+    const meshsync_status status =
+        is_same ? msy_packs_add_file(call->storage.packs, file, NULL, &added) : msy_wc_tick(call);
+    msy_fs_close(file);
+    return status;
+}
+
+meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy_wc_listing *files)
+{
+    struct msy_packs *packs = call->storage.packs;
+    char shown[MSY_WC_SHOWN_BYTES];
+    struct msy_wc_entry entry;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < files->count; i++) {
+        msy_wc_listing_at(files, i, &entry);
+        if (msy_packs_have(packs, &entry.root)) {
+            continue;
+        }
+        status = msy_packs_add_stored(packs, &entry.root);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            status = storage_supply_file(call, files->is_file, &entry);
+        }
+        if (status == MESHSYNC_OK && !msy_packs_have(packs, &entry.root)) {
+            return msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
+                            "neither the storage nor this machine has %s of %s; push from a copy "
+                            "that has the file, and then push here again",
+                            msy_wc_show(entry.path, shown), call->shown);
+        }
+        status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
+    }
+    return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
+}
+
+/* A prune that has not seen the envelope may have retired packs meanwhile. */
+static meshsync_status storage_confirm(struct msy_wc_call *call, const char *id,
+                                       const struct msy_wc_listing *files)
+{
+    const uint64_t uploaded_bytes = msy_packs_uploaded_bytes(call->storage.packs);
+    uint8_t stamp[STORAGE_STAMP_BYTES];
+    call->storage.is_prepared = false;
+    meshsync_status status = storage_stamp(call, id, stamp);
+    status = status == MESHSYNC_OK ? msy_wc_storage_prepare(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_storage_supply(call, files) : status;
+    if (status == MESHSYNC_OK && uploaded_bytes == msy_packs_uploaded_bytes(call->storage.packs)) {
+        /* Without the stamp, the next push only takes longer. */
+        (void)msy_wc_write_file(call->record.dir_fd, STORAGE_STAMP_NAME, STORAGE_STAMP_NAME ".new",
+                                msy_bytes(stamp, sizeof stamp));
+    }
+    return status;
+}
+
+static void storage_note_guests(struct msy_wc_call *call)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    char hex[2 * sizeof device + 1];
+    for (uint32_t i = 0;
+         meshsync_storage_unconfirmed_at(call->space, i, device, NULL) == MESHSYNC_OK; i++) {
+        msy_hex_encode(hex, device, sizeof device);
+        msy_wc_note(call,
+                    "a device was first seen after its ticket had closed; it gets new versions "
+                    "once the path's owner runs 'meshnode storage confirm PATH %.16s'",
+                    hex);
+    }
+}
+
+meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
+                                       const struct msy_wc_delivery *delivery)
+{
+    struct msy_wc_storage *storage = &call->storage;
+    struct msy_wc_listing recorded = {.count = 0};
+    const struct msy_wc_listing *files = delivery->files;
+    meshsync_status status = MESHSYNC_OK;
+    if (files->count == 0) {
+        bool is_exact = false;
+        files = &recorded;
+        status = msy_wc_version_files(call, delivery->version, &recorded, &is_exact);
+        status = status == MESHSYNC_OK ? msy_wc_storage_prepare(call) : status;
+        status = status == MESHSYNC_OK ? msy_wc_storage_supply(call, files) : status;
+    }
+    status = status == MESHSYNC_OK ? storage_publish(call) : status;
+    if (status == MESHSYNC_OK &&
+        (call->report->created != 0 || delivery->has_backlog || storage->is_prepared)) {
+        status = storage_confirm(call, delivery->version->ref.name, files);
+    }
+    msy_wc_listing_fini(&recorded);
+    if (status == MESHSYNC_OK) {
+        storage_note_guests(call);
+    }
+    return status;
+}
+
+/* ---- Pruning ---- */
+
+meshsync_status msy_wc_storage_check_prune(struct msy_wc_call *call)
+{
+    return !call->storage.session->has_weak_listings
+               ? MESHSYNC_OK
+               : msy_fail(call->error, MESHSYNC_E_UNSUPPORTED,
+                          "the storage of %s is on a network file system, where a prune could miss "
+                          "a running push; prune on the file server while nobody pushes",
+                          call->shown);
+}
+
+meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
+{
+    const uint64_t grace_ms = call->options.grace_ms;
+    struct msy_packs_pruned pruned = {.freed_bytes = 0};
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
+    meshsync_status status = storage_publish(call);
+    if (status == MESHSYNC_OK) {
+        status = msy_packs_prune(call->storage.packs,
+                                 grace_ms == 0 ? MSY_PACKS_GRACE_MS : grace_ms - 1, &pruned);
+    }
+    call->report->bytes += pruned.freed_bytes;
+    if (pruned.spared_bytes > 0) {
+        msy_wc_note(call,
+                    "%" PRIu64 " unused bytes stay in the storage, because a running push may need "
+                    "recent uploads; prune again %s, or with a shorter --grace",
+                    pruned.spared_bytes, grace_ms == 0 ? "in a week" : "later");
+    }
+    return status;
+}

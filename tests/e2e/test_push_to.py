@@ -1,0 +1,263 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Pushed paths travel through a storage that moves, fails and loses objects. The files on the disk
+are the oracle. The argument `bucket` runs the guide on MinIO, and counts requests."""
+
+import os
+import re
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+from sharers import Machine
+from support import ROOT, Place, main
+from test_version_commands import fails
+
+sys.path.append(str(Path(ROOT, "tests/support")))
+from s3_proxy import Proxy, error  # noqa: E402
+from s3_servers import Minio  # noqa: E402
+
+SIZE = 300_000
+
+
+def size(folder):
+    return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
+
+
+def holds(folder, data):
+    return any(data[:64] in path.read_bytes() for path in folder.rglob("*") if path.is_file())
+
+
+def edit(machine, *names):
+    for name in names:
+        machine.write(f"images/{name}", os.urandom(SIZE))
+    return machine.tree("images")
+
+
+class Team:
+    def __init__(self, checks, place):
+        self.checks, self.disk = checks, Path(place.path("a disk"))
+        self.ada, self.ben, self.job = (Machine(place, name) for name in ("ada", "ben", "job"))
+        self.first = edit(self.ada, "train/0.jpg", "train/1.jpg", "val/0.jpg", "val/1.jpg")
+
+    def publish(self):
+        self.ada.must("push", "images", "--to", self.disk)
+        self.ticket = self.ada.share("images", "--write")
+        self.ben.must("clone", self.ticket)
+        return self.ada, self.ben
+
+    def give_key(self):
+        key = self.ada.must("share", "images", "--read-key", "ci").out.strip()
+        self.job.env["MESHNODE_KEY"] = key
+
+    def pulls(self, machine, wanted, *words, pin_of=None):
+        if pin_of:
+            machine.write("images.mesh", pin_of.text("images.mesh"))
+        machine.must("pull", "images", *words)
+        self.checks.that(machine.tree("images") == wanted, f"{machine.home.name} pulls {words}")
+
+
+def streaming(checks, team):
+    ada, ben = team.publish()
+    checks.that(ben.tree("images") == team.first, "a clone")
+    checks.equal(ben.text("images.mesh"), ada.text("images.mesh"), "its pin")
+    data = team.first["val/0.jpg"]
+    checks.equal([holds(ada.home / "meshnode-data", data), holds(team.disk, data),
+                  holds(team.disk, b"0.jpg")], [False] * 3, "no second copy, and no plain text")
+    before = size(team.disk)
+    (ben.home / "images/train").rename(ben.home / "images/moved")
+    report = ben.must("push", "images", "--to", team.disk, "--json").one()
+    checks.that(report["copies"] == 1 and size(team.disk) - before < SIZE / 4, "a rename", report)
+    ben.must("pull", "images", "--only", "val/**")
+    edit(ben, "val/2.jpg")
+    ben.must("push", "images")
+    ben.must("pull", "images", "--only", "**")
+    team.pulls(ada, ben.tree("images"), pin_of=ben)
+    checks.equal(len(ada.tree("images")), 5, "a partial copy keeps the other files")
+    ada.write("model", data)
+    ada.must("push", "model", "--to", "~/relative")
+    ben.must("clone", ada.share("model"))
+    checks.that((ben.home / "model").read_bytes() == data, "a single file")
+
+
+def mistakes(checks, team):
+    ada = team.ada
+    ada.write("full/thesis", "mine")
+    for words in (("--to", "images/store"), ("--to", "full"), ("--to", "no/parent"), ("--to", ""),
+                  ("--to", "gs://bucket/x"), ("--to", "new", "--offline"), ("--storage", "new")):
+        answer = ada.run("push", "images", *words)
+        checks.that(answer.code > 0 and ada.text("images.mesh") is None, f"{words}", answer)
+    checks.that(ada.tree("images") == team.first and ada.tree("full") == {"thesis": b"mine"},
+                "refusals change nothing")
+    _, ben = team.publish()
+    for machine in (ada, ben):
+        checks.that(machine.run("push", "images", "--to", "other").code > 0, "a second storage")
+    checks.that(ada.run("push", "full", "--to", team.disk).code > 0, "another path's storage")
+    team.pulls(ben, team.first, "--at", "main")
+
+
+def outage(checks, team):
+    ada, ben = team.publish()
+    away, pin = team.disk.rename(team.disk.with_name("away")), ada.text("images.mesh")
+    team.disk.mkdir()  # A mount point.
+    second = edit(ada, "new")
+    for words in (("push",), ("push", "--to", team.disk), ("share",), ("prune", "--keep", "1")):
+        fails(checks, ada.run(*words, "images"), 3, "a disk")
+    fails(checks, ben.run("pull", "images", "--at", "main"), 3, "a disk")
+    fails(checks, ben.run("pull", "images"), 0, "the storage was not used")
+    checks.equal((ada.text("images.mesh"), os.listdir(team.disk)), (pin, []), "nothing is written")
+    ada.must("push", "images", "--offline", "--tag", "second")
+    third = edit(ada, "new")
+    ada.must("push", "images", "--offline")
+    ada.must("push", "images", "--storage", away)
+    team.pulls(ben, second, "--at", "second", "--storage", away)
+    team.pulls(ben, third, pin_of=ada)
+    team.job.must("clone", team.ticket, "--storage", away)
+    checks.that(team.job.tree("images") == third, "a clone under another mount point")
+
+
+def pins(checks, team):
+    ada, ben = team.publish()
+    team.give_key()
+    decoy, pin = shutil.copytree(team.disk, team.disk.with_name("decoy")), ben.text("images.mesh")
+    ben.write("images.mesh", pin.replace(str(team.disk), "s3://b/p?profile=admin"))
+    fails(checks, ben.run("pull"), 2, "redirect")
+    ben.write("images.mesh", pin.replace(str(team.disk), str(decoy)))
+    before, second = size(decoy), edit(ben, "new")
+    ben.must("push", "images")
+    checks.equal((size(decoy), "decoy" in ben.text("images.mesh")), (before, False), "a decoy")
+    team.pulls(ada, second, pin_of=ben)
+    moved, third = team.disk.rename(team.disk.with_name("moved")), edit(ada, "new")
+    ada.must("push", "images", "--to", moved)
+    team.pulls(team.job, third, pin_of=ada)
+    ben.write("images.mesh", ada.text("images.mesh"))
+    fails(checks, ben.run("pull"), 3, f"--storage: {moved}")
+    team.pulls(ben, third, "--storage", moved)
+    fourth = edit(ada, "new")
+    ada.must("push", "images", "--to", shutil.copytree(moved, moved.with_name("copied")))
+    for machine in (ben, team.job):  # The previous storage leads to the new one.
+        team.pulls(machine, fourth, "--at", "main")
+
+
+def served_before(checks, team):
+    ada, ben = team.ada, team.ben
+    ada.must("push", "images", "--tag", "first")
+    server, ticket = ada.serve("images", "--write")
+    team.give_key()
+    second = edit(ada, "val/0.jpg")
+    ada.must("push", "images")
+    ben.must("clone", ticket)
+    ada.must("push", "images", "--to", team.disk)
+    team.pulls(team.job, second, pin_of=ada)
+    third = edit(ada, "val/0.jpg")
+    ada.must("push", "images")
+    server.stop()
+    team.pulls(team.job, third, pin_of=ada)
+    team.pulls(ben, team.first, "--at", "first", "--storage", team.disk)
+    ada.serve("images")
+    team.pulls(ben, third, "--at", "main")
+    fourth = edit(ben, "new")
+    fails(checks, ben.run("push", "images"), 0, "held by the storage")
+    team.pulls(ada, fourth, pin_of=ben)
+
+
+def losses(checks, team):
+    ada, ben = team.publish()
+    team.give_key()
+    ben.must("pull", "images", "--only", "val/**")
+    shutil.rmtree(team.disk / "packs")
+    team.job.write("images.mesh", ada.text("images.mesh"))
+    answer = team.job.run("pull", "--timeout", "1")
+    checks.that(answer.code > 0 and not team.job.tree("images"), "lost packs", answer)
+    shutil.rmtree(ben.home / "meshnode-data")
+    ben.must("clone", team.ticket)
+    fails(checks, ben.run("push", "images"), 1, "train/0.jpg")
+    ada.must("push", "images")
+    team.pulls(team.job, team.first)
+    before = set((team.disk / "log").iterdir())
+    edit(ada, "new")
+    ada.must("push", "images")
+    for path in set((team.disk / "log").iterdir()) - before:
+        path.write_bytes(path.read_bytes()[:-1])
+    for machine in (ben, team.job):
+        answer = machine.run("pull", "images", "--at", "main")
+        checks.that(answer.code > 0, "a damaged log hides the latest version", answer)
+
+
+def removal(checks, team):
+    ada, ben = team.publish()
+    second = edit(ada, *team.first)
+    ada.must("push", "images")
+    team.pulls(ben, second, pin_of=ada)
+    fails(checks, ada.run("prune", "images", "--keep", "1", "--yes"), 0, "--grace")
+    checks.equal(size(team.disk) // SIZE, 8, "recent uploads stay")
+    ada.must("prune", "images", "--keep", "1", "--yes", "--grace", "0")
+    checks.equal(size(team.disk) // SIZE, 4, "a later prune frees them")
+    ada.run("erase", "images", "files", "val/0.jpg")  # It is pending until Ben has visited.
+    fails(checks, ben.run("push", "images"), 5, "erased")
+    del second["val/0.jpg"]
+    shutil.rmtree(ada.home / "images")
+    for machine in (ben, ada):
+        team.pulls(machine, second, "--allow-erased")
+    checks.equal(size(team.disk) // SIZE, 3, "the erased file has left the storage")
+
+
+def run_guide(checks, team):
+    text, values = Path(ROOT, "docs/guides/no-server.md").read_text(encoding="utf-8"), {}
+    for who, line in re.findall(r"^(\w+)\$ (.*)", text, re.MULTILINE):
+        program, *words = (values.get(word, word) for word in shlex.split(line))
+        if program == "rm":
+            (getattr(team, who).home / words[0]).unlink()
+        elif secret := re.search(r"\b\w{100,}", getattr(team, who).must(*words).out):
+            values["KEY" if "--read-key" in words else "TICKET"] = secret[0]
+    del team.first["val/0.jpg"]
+    checks.that(team.ada.tree("images") == team.first, "the guide's update")
+    checks.that(team.job.tree("images") == {"val/1.jpg": team.first["val/1.jpg"]}, "its job")
+
+
+def bucket(checks, team):
+    ada, ben, job = team.ada, team.ben, team.job
+    with Minio("team") as server, Proxy(server.port) as proxy:
+        for machine in (ada, ben, job):
+            machine.env.update(server.environment(proxy.endpoint))
+        run_guide(checks, team)
+        team.give_key()
+        for word in ("push", "pull", "log"):
+            ben.must(word, "images")
+            proxy.requests.clear()
+            ben.must(word, "images")
+            checks.that(0 < len(proxy.requests) <= 5, f"an idle {word}", proxy.requests)
+        for prefix in ("/packs/", "/index/", "/log/"):
+            pin, wanted = ben.text("images.mesh"), edit(ben, "new")
+            proxy.rule = lambda request, prefix=prefix: (
+                error(403, "AccessDenied") if request.method == "PUT" and prefix in request.target
+                else None)
+            answer = ben.run("push", "images")
+            checks.that(answer.code > 0 and ben.text("images.mesh") == pin, prefix, answer)
+            proxy.inject()
+            ben.must("push", "images")
+            proxy.requests.clear()
+            team.pulls(job, wanted, "--only", "**", pin_of=ben)
+            checks.equal({request.method for request in proxy.requests}, {"GET"}, "a job reads")
+
+        def prune_first(_):
+            ada.must("prune", "images", "--keep", "1", "--yes", "--grace", "0")
+
+        # The prune deletes Ben's new pack, because it cannot see his envelope yet.
+        wanted = edit(ben, "new")
+        proxy.inject(prune_first, when=lambda r: r.method == "PUT" and "/log/" in r.target)
+        ben.must("push", "images")
+        checks.that(any("/retired/" in r.target for r in proxy.requests), "the prune has run")
+        team.pulls(job, wanted, pin_of=ben)
+
+
+def test(checks):
+    for case in (streaming, mistakes, outage, pins, served_before, losses, removal, bucket):
+        if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
+            with Place("push-to") as place:
+                case(checks, Team(checks, place))
+
+
+if __name__ == "__main__":
+    main(test)
