@@ -28,7 +28,9 @@ struct project_walk {
 struct project_search {
     const struct msy_wc_place *own;
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
-    uint32_t count;
+    uint64_t inode;       /* Of the moved path. */
+    uint32_t rank, count; /* Of its likeliest records. */
+    uint32_t state_crc;
     char found[PATH_MAX];
     struct msy_wc_place place;
     struct msy_wc_record record, own_record;
@@ -145,12 +147,23 @@ static void project_close(struct project_search *search)
     msy_wc_place_close(&search->place);
 }
 
+/* Deleted copies leave records too. A push has noted the inode, and records with the same base and
+ * selection count as one. */
 static void project_count_orphan(void *user, const char *pin)
 {
     struct project_search *search = user;
     if (project_open_orphan(search, pin)) {
-        (void)snprintf(search->found, PATH_MAX, "%s", pin);
-        search->count++;
+        const struct msy_wc_state *state = &search->record.state;
+        const uint32_t rank = msy_get_be64(state->link) == search->inode ? 2 : 1;
+        const uint32_t crc = msy_crc32c(msy_crc32c(0, &state->base, sizeof state->base),
+                                        state->only, strlen(state->only));
+        if (rank > search->rank) {
+            (void)snprintf(search->found, PATH_MAX, "%s", pin);
+            search->rank = rank;
+            search->state_crc = crc;
+            search->count = 1;
+        }
+        search->count += rank == search->rank && crc != search->state_crc;
     }
     project_close(search);
 }
@@ -164,7 +177,6 @@ static void project_adopt(struct project_search *search)
         !search->own_record.exists) {
         (void)snprintf(from, sizeof from, MSY_WC_WORK_NAME "/%s", search->place.name);
         (void)snprintf(to, sizeof to, MSY_WC_WORK_NAME "/%s", own->name);
-        msy_git_hide_path(own->parent, own->name, false);
         (void)(msy_fs_remove_tree(own->parent_fd, to) == 0 &&
                renameat(search->place.parent_fd, from, own->parent_fd, to) == 0);
     }
@@ -173,15 +185,20 @@ static void project_adopt(struct project_search *search)
 
 void msy_wc_follow_move(const struct msy_wc_place *place)
 {
+    struct stat path;
     if (project_has_record(place->parent_fd, place->name) ||
-        project_type(place->parent_fd, "", place->name, "") == 0) {
+        fstatat(place->parent_fd, place->name, &path, 0) != 0) {
         return;
     }
     struct project_search *search = msy_new(place->alloc, sizeof *search);
     if (search != NULL && project_read_pin(place, &search->pin)) {
         search->own = place;
+        search->inode = path.st_ino;
         memcpy(search->space, search->pin.space, sizeof search->space);
         project_walk(place->alloc, place->parent, true, project_count_orphan, search);
+        if (search->count > 0) {
+            msy_git_hide_path(place->parent, place->name, false);
+        }
         if (search->count == 1) {
             project_adopt(search);
         }

@@ -24,6 +24,10 @@ def says(ada, text, *words, code=0, expected=True):
 def moved(ada):
     ada.push(ONE, "-d", "elsewhere", path="p/d")
     ada.commit()
+    ada.write("p/deleted.mesh", ada.text("p/d.mesh"))  # This copy leaves a record behind.
+    ada.must("pull", "p/deleted", "-d", "elsewhere")
+    shutil.rmtree(ada.home / "p/deleted")
+    (ada.home / "p/deleted.mesh").unlink()
     ada.must("pull", "p/d", "--only", "sub/**")
     (ada.home / "p/data").mkdir()
     ada.git("mv", "d.mesh", "data/e.mesh")
