@@ -175,7 +175,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "unit/folder/test_folder_lifecycle", "python/test_files", "python/test_processes",
         "python/test_transact", "e2e/test_metered_files",
         "e2e/test_relayed_files", "e2e/test_outlook", "e2e/test_repair_state", "e2e/test_rotation",
-        "python/test_push_pull",
+        "python/test_push_pull", "e2e/test_stored_spaces",
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",
@@ -856,6 +856,7 @@ def beyond_check(make):
             cold_hub("Minio"), cold_guide(make),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(8, *["--all-pairs"] if seed() == SEED else []),
+            lifecycle(2, "--storage", name="lifecycle storage"),
             lifecycle(2, "--feature=versions", name="lifecycle versions"),
             script("lifecycle faults", "tests/lifecycle/test_lifecycle.py", "--faults",
                    targets=plain("meshnode", "drivers", "python")),

@@ -66,6 +66,7 @@ def round_stages(share):
              *randomized(plan.without((*plan.STRIDED, *plan.TRIES), plan.DEEP), "seconds"),
              *plan.encrypted_tests(plan.ENCRYPTED)],
             [plan.lifecycle(more("lifecycle")),
+             plan.lifecycle(more("lifecycle"), "--storage", name="lifecycle storage"),
              plan.lifecycle(more("lifecycle"), "--feature=versions", name="lifecycle versions"),
              *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
              *plan.stored_month("directory", 20), *plan.stored_month("bucket", 20),

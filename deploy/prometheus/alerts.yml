@@ -20,6 +20,7 @@ groups:
           meshsync_space_peers == 0
           and (meshsync_space_devices > 1 or meshsync_space_admitted == 0)
           unless meshsync_space_relay_up == 1
+          unless meshsync_space_storage_up == 1
           unless meshsync_space_awaits_members == 1
         for: 5m
         labels:
@@ -38,12 +39,22 @@ groups:
           summary: "The relay of {{ $labels.space }} is failing for {{ $labels.instance }}"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/relay-failed.md
 
+      - alert: StorageFailed
+        expr: meshsync_space_storage_up == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The storage of {{ $labels.space }} is failing for {{ $labels.instance }}"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/storage-failed.md
+
       # Only scraped nodes are compared, so a sleeping laptop is no partition. Isolated covers the
       # nodes without peers.
       - alert: Partitioned
         expr: |
           count by (space_id) (count_values by (space_id) ("side",
             meshsync_space_partition and ignoring (space_id) meshsync_space_peers > 0
+            unless ignoring (space_id) meshsync_space_storage_up == 1
             unless ignoring (space_id) meshsync_space_relay_up == 1)) > 1
         for: 5m
         labels:

@@ -46,6 +46,23 @@ tests:
           - {labels: '{alertname="Isolated"}', value: 1}
           - {labels: '{alertname="RelayFailed"}', value: 1}
 
+  - name: a node without peers is healthy until its storage fails
+    interval: 1m
+    input_series:
+      - series: 'meshsync_space_peers{space="s"}'
+        values: 0x19
+      - series: 'meshsync_space_devices{space="s"}'
+        values: 3x19
+      - series: 'meshsync_space_storage_up{space="s"}'
+        values: 1x9 0x9
+    promql_expr_test:
+      - {eval_time: 9m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples:
+          - {labels: '{alertname="Isolated"}', value: 1}
+          - {labels: '{alertname="StorageFailed"}', value: 1}
+
   - name: the only device of a hub sleeps
     interval: 1m
     input_series:

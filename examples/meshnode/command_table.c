@@ -5,6 +5,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "daemon/node_options.h"
 #include "ml/branch.h"
 #include "ml/federated.h"
@@ -364,6 +365,27 @@ static const struct cli_command commands[] = {
     {"sync", "", "Sync a metered or stopped node once", sync_details,
      CLI_OPTIONS(CLI_OPT_BUDGET, CLI_OPT_TIMEOUT, CLI_OPT_PEER),
      CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 0, 0, cmd_sync},
+    {"storage add", "SPACE URL", "Sync a space through a bucket or a directory",
+     "URL is s3://BUCKET/PREFIX, or a directory. It gets only encrypted objects.\n",
+     CLI_OPTIONS(CLI_OPT_LABEL, CLI_OPT_VERBOSE), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 2,
+     2, cmd_storage_add},
+    {"storage sync", "SPACE", "Read a space's storage, and upload all that it lacks", NULL,
+     CLI_OPTIONS(CLI_OPT_TIMEOUT, CLI_OPT_VERBOSE), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1,
+     1, cmd_storage_sync},
+    {"storage status", "SPACE", "Show the result of the last visit to a space's storage", NULL, 0,
+     CLI_PRINTS, 1, 1, cmd_storage_status},
+    {"storage locate", "SPACE URL", "Set where this node alone finds a space's storage", NULL, 0,
+     CLI_WRITES | CLI_LONG_RUNNING, 2, 2, cmd_storage_locate},
+    {"storage confirm", "SPACE WHO", "Accept a guest that appeared after its ticket had closed",
+     NULL, 0, CLI_WRITES | CLI_LONG_RUNNING, 2, 2, cmd_storage_confirm},
+    {"storage compact", "SPACE", "Replace the log in a space's storage with one envelope", NULL,
+     CLI_OPTIONS(CLI_OPT_VERBOSE), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1, 1,
+     cmd_storage_compact},
+    {"storage repair", "SPACE", "Replace damaged or lost objects with this node's data", NULL,
+     CLI_OPTIONS(CLI_OPT_VERBOSE), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1, 1,
+     cmd_storage_repair},
+    {"storage remove", "SPACE", "Stop using a space's storage, on all nodes", NULL, 0,
+     CLI_WRITES | CLI_LONG_RUNNING, 1, 1, cmd_storage_remove},
     {"relay add", "SPACE TICKET", "Sync a space through a mailbox on an untrusted relay",
      "TICKET is the output of 'relay create'; '-' reads it from standard input.\n",
      CLI_OPTIONS(CLI_OPT_LABEL), CLI_WRITES | CLI_STDIN, 2, 2, cmd_relay_add},

@@ -13,6 +13,7 @@
 #include "bucket/bucket.h"
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "connect/letters_erase.h"
 #include "daemon/control.h"
 #include "home_paths.h"
@@ -130,8 +131,9 @@ static bool dispatch_asks_owner(const struct cli_context *ctx)
 {
     const cli_handler handler = ctx->command->handler;
     return (ctx->command->flags & CLI_RUNNING) != 0 || handler == cmd_status || handler == cmd_id ||
-           handler == cmd_wait || handler == cmd_relay_status || handler == cmd_content_info ||
-           handler == cmd_doctor || handler == cmd_survey || handler == cmd_task_result;
+           handler == cmd_wait || handler == cmd_relay_status || handler == cmd_storage_status ||
+           handler == cmd_content_info || handler == cmd_doctor || handler == cmd_survey ||
+           handler == cmd_task_result;
 }
 
 /* Opens the node as a client. Returns E_NOT_FOUND if no program shares the folder. */

@@ -14,6 +14,7 @@
 #include "bucket/bucket.h"
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "files/bucket_file.h"
 #include "files/output_format.h"
 #include "fs/kernel.h"
@@ -314,7 +315,7 @@ static int files_save(struct cli_context *ctx, struct files *files, const char *
 
 /* ---- All files of a command ---- */
 
-/* Makes the DIRECTORY argument of a folder command absolute. */
+/* Makes the DIRECTORY argument of a command absolute. */
 static int files_directory(struct cli_context *ctx, struct files *files)
 {
     struct home_buffer expanded;
@@ -347,6 +348,10 @@ static int files_argument(struct cli_context *ctx, struct files *files)
     const uint32_t flags = ctx->command->flags;
     if (ctx->args.argc > 1 && (handler == cmd_folder_add || handler == cmd_folder_remove ||
                                handler == cmd_folder_status || handler == cmd_folder_sync)) {
+        return files_directory(ctx, files);
+    }
+    if ((handler == cmd_storage_add || handler == cmd_storage_locate) &&
+        strstr(ctx->args.argv[1], ":/") == NULL) {
         return files_directory(ctx, files);
     }
     if (!reads && (flags & (CLI_FILE_0 | CLI_FILE_1)) == 0) {

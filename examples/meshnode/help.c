@@ -25,6 +25,7 @@ static const struct {
     {"ML workflows",
      {"rules", "quarantine", "profile", "drift", "lineage", "rollout", "task*", "budget"}},
     {"Peers and syncing", {"peers", "peer*", "nodes", "wait", "sync", "meter", "survey", "digest"}},
+    {"Buckets and directories", {"storage*"}},
     {"Relays and offline transfer", {"relay*", "bundle*"}},
     {"Connectors", {"connector*"}},
     {"Encryption, tokens and audit", {"encrypt", "key*", "token*", "audit*"}},

@@ -21,6 +21,12 @@ MESHSYNC_BEGIN_DECLS
 /** Size of a buffer for the URL of a storage, including the terminating zero. */
 #define MESHSYNC_STORAGE_URL_BYTES_MAX 300
 
+/**
+ * A value of meshsync_erase_report.held_by: the storage may hold erased data. The report names
+ * a writer that must sync or be revoked, or this device if only the rewrite of the storage remains.
+ */
+#define MESHSYNC_HELD_BY_STORAGE 100
+
 /** Bits of meshsync_content_options.flags for meshsync_storage_sync(). */
 typedef enum meshsync_storage_flag {
     MESHSYNC_STORAGE_RECEIVE = 16777216,  /**< Only read the storage. */

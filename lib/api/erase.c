@@ -124,7 +124,7 @@ static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *
         status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), report, error);
     }
     msy_buf_fini(&keys);
-    return status == MESHSYNC_OK ? msy_storage_hooks.erase(space, error) : status;
+    return status == MESHSYNC_OK ? msy_storage_hooks.erase(space, report, error) : status;
 }
 
 meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *erasure,

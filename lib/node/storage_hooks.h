@@ -3,6 +3,8 @@
 #ifndef MSY_NODE_STORAGE_HOOKS_H
 #define MSY_NODE_STORAGE_HOOKS_H
 
+#include <meshsync/erase.h>
+
 #include "base/deadline.h"
 #include "node/courier_hooks.h"
 
@@ -32,8 +34,9 @@ struct msy_storage_hooks {
                            meshsync_error *error);
     /* Visits the space's storage, if it has one. A failure raises an alarm. */
     void (*errand)(meshsync_space *space, enum msy_storage_errand errand);
-    /* The same if an erasure is pending there, but returns the failure. */
-    meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
+    /* The same if an erasure is pending there, but returns the failure and fills the report. */
+    meshsync_status (*erase)(meshsync_space *space, meshsync_erase_report *report,
+                             meshsync_error *error);
 };
 extern const struct msy_storage_hooks msy_storage_hooks;
 

@@ -297,6 +297,19 @@ meshsync_status meshsync_storage_confirm(meshsync_space *space, const uint8_t *d
 
 /* ---- Describing ---- */
 
+bool msy_storage_was_used(meshsync_space *handle)
+{
+    meshsync_space *space = NULL;
+    struct msy_store_txn *txn = NULL;
+    if (msy_check_space(handle, &space, NULL) != MESHSYNC_OK ||
+        msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
+        return true;
+    }
+    const bool was_used = msy_storage_mentioned(&space->node->alloc, txn, space->number);
+    msy_node_end_read(txn);
+    return was_used;
+}
+
 static const uint8_t *api_unconfirmed(const struct msy_audience *audience, uint32_t index)
 {
     const struct msy_party *parties = (const void *)audience->parties.data;

@@ -301,13 +301,26 @@ static bool visitors_has_all(meshsync_space *space)
            info.unsent_changes == 0;
 }
 
-static meshsync_status visitors_erase(meshsync_space *space, meshsync_error *error)
+static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_report *report,
+                                      meshsync_error *error)
 {
+    static const uint8_t nobody[MESHSYNC_NODE_ID_BYTES];
     meshsync_storage_info info = {.size = sizeof info};
-    const meshsync_status status = meshsync_storage_get(space->handle, &info, NULL);
-    return status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && info.erasure_pending == 0)
-               ? MESHSYNC_OK
-               : visitors_try(space, MSY_STORAGE_AFTER_ERASING, error);
+    meshsync_status status = meshsync_storage_get(space->handle, &info, NULL);
+    if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && info.erasure_pending == 0)) {
+        return MESHSYNC_OK;
+    }
+    status = visitors_try(space, MSY_STORAGE_AFTER_ERASING, error);
+    if (status == MESHSYNC_OK && report->held_by != MESHSYNC_HELD_BY_NOTHING) {
+        return status;
+    }
+    status = status == MESHSYNC_OK ? meshsync_storage_get(space->handle, &info, error) : status;
+    if (status == MESHSYNC_OK && info.erasure_pending != 0) {
+        const bool has_writer = memcmp(info.erasure_awaits, nobody, sizeof nobody) != 0;
+        report->held_by = MESHSYNC_HELD_BY_STORAGE;
+        memcpy(report->device, has_writer ? info.erasure_awaits : space->node->id, sizeof nobody);
+    }
+    return status;
 }
 
 static void visitors_errand(meshsync_space *space, enum msy_storage_errand errand)

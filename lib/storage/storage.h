@@ -57,6 +57,8 @@ meshsync_status msy_storage_note_erased(struct msy_storage *storage, uint64_t er
 /* All steps of meshsync_storage_sync(), including those for files. */
 meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *error);
 
+/* Returns false only if the space has never had a storage. */
+bool msy_storage_was_used(meshsync_space *handle);
 /* Checks a URL, and makes a directory's path absolute. */
 meshsync_status msy_storage_url(const char *given, char url[MESHSYNC_STORAGE_URL_BYTES_MAX],
                                 meshsync_error *error);

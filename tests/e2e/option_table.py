@@ -41,6 +41,7 @@ SPAN = Option("30d", "12h", "long")
 GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py", alone=True)
 VERSIONS = "tests/e2e/cli_branches.py"
 RELAYED = "tests/e2e/test_relayed_spaces.py"
+STORED = "tests/e2e/test_stored_spaces.py"
 RETENTION = "tests/e2e/test_folder_retention.py"
 FILES = "tests/e2e/test_files.py"
 PROFILES = "bindings/python/tests/test_profile.py"
@@ -471,6 +472,16 @@ COMMANDS = {
         "eu", "us", "e u", base="relay add eu {mailbox}", shown_by=RELAYED, alone=True)}),
     "relay remove": Command("relay remove relayed"),
     "relay status": Command("relay status relayed"),
+    "storage add": Command("storage add s absent/disk", {"verbose": PROGRESS, "label": Option(
+        "eu", "us", "e u", shown_by=STORED, alone=True)}),
+    "storage sync": Command("storage sync s", {
+        "verbose": PROGRESS, "timeout": replace(SECONDS, shown_by=STORED)}),
+    "storage compact": Command("storage compact s", {"verbose": PROGRESS}),
+    "storage repair": Command("storage repair s", {"verbose": PROGRESS}),
+    "storage status": Command("storage status s"),
+    "storage locate": Command("storage locate s absent"),
+    "storage confirm": Command("storage confirm s {guest}"),
+    "storage remove": Command("storage remove s"),
     "relay list": Command("relay list"),
     "relay quota": Command("relay quota m 1MB"),
     "relay delete": Command("relay delete m"),

@@ -986,7 +986,7 @@ def test(checks):
         # The tests of these commands check their forms.
         others = ("bundle-", "access-", "space-invites", "space-withdraw", "space-upgrade", "erase",
                   "audit-", "token", "config-check", "reload", "connector-",
-                  "doctor", "survey", "ui", "relay-", "mailbox", "key-status",
+                  "doctor", "survey", "ui", "relay-", "storage-", "mailbox", "key-status",
                   "key-rotate", "key-discard", "task",
                   "folder-", "content-", "get-file", "progress", "path-")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used

@@ -155,6 +155,11 @@ def cases(world):
         "relay add": [quiet(SPACE, EVIL), quiet(SPACE, "-", "--label", EVIL, data=EVIL.encode())],
         "relay status": [Case(SPACE)],
         "relay remove": [Case(SPACE)],
+        "storage add": [quiet(SPACE, "s3:/" + EVIL), quiet(SPACE, "/absent/" + EVIL)],
+        "storage locate": [quiet(SPACE, "/absent/" + EVIL)],
+        "storage confirm": [quiet(SPACE, EVIL)],
+        **{f"storage {verb}": [Case(SPACE)]
+           for verb in ("sync", "status", "compact", "repair", "remove")},
         "relay list": [quiet()],
         "relay quota": [quiet("m", "1MB"), quiet("m", EVIL)],
         "relay delete": [quiet("m"), quiet(EVIL)],

@@ -9,7 +9,7 @@ from pathlib import Path
 from device import DISK_BYTES, Device
 from feature import Feature
 from model import Fact
-from routes import ROUTES, Relay
+from routes import ROUTES, Relay, Storage
 from shell import Mismatch, expect
 from world import World
 
@@ -174,7 +174,7 @@ def restore(world: World) -> None:
         device.cli(f"restore {device}/backup")
     lose_store(world, device, known)
     notify(world, "restore", device)
-    if not isinstance(world.route, Relay) and world.chance(0.4):
+    if not isinstance(world.route, Relay | Storage) and world.chance(0.4):
         world.say(f"{device} runs without reaching anybody")
         device.start()
         device.cli("folder sync lab --timeout 0.3", check=False)
@@ -221,6 +221,7 @@ def undo(world: World) -> None:
 def erasure(world: World) -> None:
     device = world.pick(lambda device: device.manages)
     world.begin("erasure", device)
+    device.exposed |= world.route.is_visited
     world.has_snapshots = True
     for feature in world.features:
         feature.erase(device)
@@ -240,7 +241,7 @@ def revocation(world: World) -> None:
     world.model.exclude([fact for fact in world.model.facts[count:] if fact.author == device.name])
     world.begin("revocation", admin)
     admin.cli(f"access revoke lab {device.id}")
-    admin.exposed |= isinstance(world.route, Relay)  # The command visits the mailbox.
+    admin.exposed |= isinstance(world.route, Relay | Storage)  # The command visits them.
     world.record(admin, "access", device.name, None)
     world.devices.remove(device)
     world.revoked.append(device)

@@ -6,7 +6,6 @@ from collections import Counter
 from events import EVENTS, INAPPLICABLE
 from feature import select
 from links import CONDITIONS, GOOD
-from routes import ROUTES
 
 # The hard cases, which must occur on every route.
 CASES = [*(f"siblings in {name}" for name in ("tables", "columns", "files", "folders")),
@@ -14,15 +13,19 @@ CASES = [*(f"siblings in {name}" for name in ("tables", "columns", "files", "fol
 LINKS = [condition.name for condition in CONDITIONS if condition is not GOOD]
 
 
-def report(counts: Counter[tuple[str, str]], can_mount: bool, only: list[str]) -> bool:
+def report(counts: Counter[tuple[str, str]], can_mount: bool, only: list[str],
+           routes: list[str]) -> bool:
     """Prints the number of seeds for each pair. Returns whether no possible pair is missing."""
     features = [feature.name for feature in select(only)]
     reasons = {(feature.name, other): reason
                for feature in select(only) for other, reason in feature.inapplicable.items()}
     reasons |= INAPPLICABLE | {(link, "bundles"): "bundles need no link" for link in LINKS}
+    if "storage" in routes:
+        reasons |= {(link, "storage"): "no devices connect" for link in LINKS}
+        reasons |= {(name, "lost mailbox"): "there is no relay" for name in features}
     applicable = []
     for rows, columns in ((features, [*EVENTS]),
-                          ([*features, *EVENTS, *CASES, *LINKS], [*ROUTES])):
+                          ([*features, *EVENTS, *CASES, *LINKS], routes)):
         print("\n" + " " * 19, *columns, sep="  ")
         for row in rows:
             cells = (f"{'-' if (row, column) in reasons else counts[row, column]:>{len(column)}}"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The four ways in which the devices of a sequence reach each other."""
+"""The ways in which the devices of a sequence reach each other."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from device import Device
 from links import GOOD, Proxy
 from model import Fact
+from shell import Mismatch
 
 if TYPE_CHECKING:
     from world import World
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
 class Route:
     hub: Device | None = None  # A member that takes part in every sync.
     group_min = 2  # The fewest devices that can sync.
+    ticket_options = "--uses 1"
+    is_visited = False  # Whether commands on a stopped node may use the route by themselves.
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -55,6 +58,9 @@ class Route:
 
     def flush(self, group: list[Device]) -> None:
         """Waits until the devices have received from the route, and sent to it, all they can."""
+
+    def admitted(self, group: list[Device]) -> None:
+        """Runs when the devices of a sync have all become members."""
 
 
 class Direct(Route):
@@ -104,6 +110,41 @@ class Relay(Route):
             self.unaware.discard(device)
 
 
+class Storage(Route):
+    group_min = 1
+    ticket_options = ""
+    is_visited = True
+
+    def set_up(self) -> None:
+        seed = self.world.seed
+        url = "storage" if seed % 2 else f"s3://bucket/storage-{seed}"
+        self.world.founder.cli(f"storage add lab {url}")
+
+    def send(self, sender: Device, receiver: Device, files: bool = True) -> None:
+        """This only shortens the delay before running nodes visit."""
+        for device in sender, receiver:
+            device.cli("storage sync lab", check=False)
+
+    def exchange(self, group: list[Device]) -> None:
+        for device in group:
+            device.cli("storage sync lab", check=False)
+
+    def flush(self, group: list[Device]) -> None:
+        for device in group:
+            reply = device.cli("storage sync lab", check=False)
+            # The feature checks its folders, and settles those that wait for their user.
+            if reply.code != 0 and "was visited, but a folder" not in reply.text:
+                raise Mismatch(f"the visit of {device} failed: {reply.text}")
+            self.stored |= device.knows
+
+    def admitted(self, group: list[Device]) -> None:
+        """An open ticket would let a revoked device read on."""
+        for inviter in (d for d in group if any(other.inviter is d for other in group)):
+            for row in inviter.cli("space invite lab --list").rows:
+                if row["open"] and row["by"] == inviter.id:
+                    inviter.cli(f"space invite lab --withdraw {row['id']}")
+
+
 class Bundles(Route):
     def send(self, sender: Device, receiver: Device, files: bool = True) -> None:
         # A sender can encrypt only for the keys that it knows.
@@ -119,4 +160,10 @@ class Bundles(Route):
         receiver.cli("bundle apply bundle --trust")
 
 
-ROUTES: dict[str, type[Route]] = {"direct": Direct, "hub": Hub, "relay": Relay, "bundles": Bundles}
+ROUTES: dict[str, type[Route]] = {"direct": Direct, "hub": Hub, "relay": Relay, "bundles": Bundles,
+                                  "storage": Storage}
+
+
+def in_turn(is_storage: bool) -> list[str]:
+    """The routes that consecutive seeds take."""
+    return [name for name in ROUTES if (name == "storage") == is_storage]

@@ -9,7 +9,7 @@ from random import Random
 from device import Device
 from events import EVENTS, INAPPLICABLE, back_up, work
 from feature import SPARED
-from routes import ROUTES, Bundles
+from routes import Bundles, in_turn
 from shell import Mismatch, expect
 from world import World
 
@@ -49,7 +49,7 @@ def choose_events(world: World, events: list[str]) -> list[list[str]]:
     on each route. The order of the turns changes after 32 seeds."""
     possible = [name for name in events if (name, world.route_name) not in INAPPLICABLE]
     Random(f"{world.route_name} {world.seed // 32}").shuffle(possible)
-    first = world.seed // len(ROUTES) * 2 * ROUNDS
+    first = world.seed // len(in_turn(world.route_name == "storage")) * 2 * ROUNDS
     names = [possible[(first + turn) % len(possible)] for turn in range(2 * ROUNDS)]
     names += world.random.choices(possible, k=world.random.randint(0, 2))
     world.random.shuffle(names)

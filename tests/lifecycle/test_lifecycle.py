@@ -26,8 +26,8 @@ import faults
 import pairs
 from events import EVENTS
 from feature import discover
-from links import CONDITIONS
-from routes import ROUTES
+from links import CONDITIONS, GOOD
+from routes import in_turn
 from sequence import play
 from shell import Mismatch, Shell
 from world import World
@@ -74,8 +74,9 @@ def run_fault(name: str, args: argparse.Namespace) -> bool:
 
 
 def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
-    route, begin = [*ROUTES][seed % len(ROUTES)], time.monotonic()
-    link = CONDITIONS[(seed - 1) // len(ROUTES) % len(CONDITIONS)]
+    routes = in_turn(args.storage)
+    route, begin = routes[seed % len(routes)], time.monotonic()
+    link = GOOD if args.storage else CONDITIONS[(seed - 1) // len(routes) % len(CONDITIONS)]
     with open_shell(args) as shell:
         world = World(shell, seed, route, args.features, link)
         try:
@@ -84,6 +85,7 @@ def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
             if args.keep:
                 subprocess.run(["cp", "-a", ".", args.keep / str(seed)])
             replay = shlex.join(["python3", sys.argv[0], f"--build={args.build}", f"--seed={seed}",
+                                 *["--storage"] * args.storage,
                                  *(f"--feature={name}" for name in args.features),
                                  *(f"--event={name}" for name in args.events)])
             return Outcome("\n".join([f"# The commands of seed {seed}:", *shell.transcript,
@@ -122,6 +124,7 @@ def parse_arguments() -> argparse.Namespace:
         choices=[kind.name for kind in discover()], help="use only this feature; may be repeated")
     add("--event", dest="events", action="append", default=[], choices=EVENTS,
         help="use only this event; may be repeated")
+    add("--storage", action="store_true", help="sync only through a directory or MinIO")
     add("--faults", action="store_true", help="instead, show that the checks notice faults")
     add("--keep", type=absolute, help="copy the nodes of failing seeds into this folder")
     add("--verbose", action="store_true", help="print the commands of passing seeds too")
@@ -145,7 +148,7 @@ def main() -> int:
     counts: Counter[tuple[str, str]] = Counter()
     failed = []
     with Minio() as server, ProcessPoolExecutor(min(args.jobs, args.seeds)) as pool:
-        os.environ.update(server.environment())  # For the cold tiers.
+        os.environ.update(server.environment())  # For the cold tiers and storages.
         seeds = {pool.submit(run_seed, seed, args): seed
                  for seed in range(args.seed, args.seed + args.seeds)}
         try:
@@ -157,7 +160,8 @@ def main() -> int:
                     failed.append(seeds[future])
         finally:
             pool.shutdown(cancel_futures=True)
-    is_complete = bool(counts) and pairs.report(counts, args.in_namespace, args.features)
+    is_complete = bool(counts) and pairs.report(counts, args.in_namespace, args.features,
+                                                in_turn(args.storage))
     print(f"{args.seeds - len(failed)} of {args.seeds} seeds passed"
           + (f"; failed: {sorted(failed)}" if failed else ""))
     return 1 if failed or (args.all_pairs and not is_complete) else 0

@@ -117,7 +117,9 @@ class World:
 
     def join(self, device: Device, inviter: Device) -> None:
         role = "member" if device.manages else device.role
-        ticket = inviter.cli(f"space invite lab --uses 1 --role {role}")["ticket"]
+        options = f"{self.route.ticket_options} --role {role}"
+        ticket = inviter.cli(f"space invite lab {options}")["ticket"]
+        inviter.exposed |= self.route.is_visited
         device.cli(f"space join {ticket}")
         device.recovering, device.inviter = True, inviter
         self.record(inviter, "access", device.name, device.role)
@@ -148,6 +150,7 @@ class World:
         for device in late:
             self.group.append(device)
             self._converge()
+        self.route.admitted(group)
         self._retire_old_keys()
         known = self.route.stored.union(*(device.knows for device in group))
         for fact in known:

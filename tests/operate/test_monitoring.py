@@ -158,7 +158,10 @@ def lasting_faults(place):
     ticket = hub.json("relay", "create", "lost", "--quota", "1MB", "--address",
                       "unix:" + place.path("nobody")).one()["ticket"]
     start(hub)
-    must(*mesh(place, "stranded"), "relay", "add", "s", ticket)
+    stranded, = mesh(place, "stranded")
+    must(stranded, "storage", "add", "s", place.path("storage"))
+    os.rename(place.path("storage"), place.path("unmounted"))
+    must(stranded, "relay", "add", "s", ticket)
     endpoint = url_of(hub)  # It is no S3 server.
     os.environ.update(AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="secret")
     must(*mesh(place, "frozen", options=["--cold-tier", f"s3://lake/x?endpoint={endpoint}"]),
@@ -167,7 +170,7 @@ def lasting_faults(place):
             ("ClockSkew", "holding"), ("PeerStuck", "ahead"), ("Errors", "damaged"),
             ("FilesStalled", "cramped"), ("FolderBlocked", "source"), ("MailboxFull", "hub"),
             ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge"), ("RelayFailed", "stranded"),
-            ("ColdTierFailing", "frozen")}
+            ("ColdTierFailing", "frozen"), ("StorageFailed", "stranded")}
 
 
 def diverging_pair(place):

@@ -18,7 +18,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "base/moved_path.h", "secure/ticket_flags.h", "workcopy/lookup.h",
-                      "workcopy/session.h", "base/hide_keys.h",
+                      "workcopy/session.h", "base/hide_keys.h", "storage/storage.h",
                       "bucket/bucket.h", "bucket/program.h", "bucket/worker.h",
                       "system/pulse.h", "system/thread.h", "files/erased_letter.h",
                       "files/shared_file.h", "folder/names.h", "system/file_writers.h",

@@ -4,6 +4,8 @@
 #include "core.h"
 #include "secret.h"
 
+#include <meshsync/storage.h>
+
 #include <string.h>
 
 /* A library call that runs without the GIL. */
@@ -460,6 +462,28 @@ static PyObject *content_wait(PyObject *module, PyObject *args)
                                          &call.options, &call.error)));
 }
 
+/* storage_add(space, url, label, options) */
+static PyObject *storage_add(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    const char *url = NULL, *label = NULL;
+    (void)module;
+    return none_if(PyArg_ParseTuple(args, "O!yzO&", core.space, &call.space, &url, &label,
+                                    options_from, &call) &&
+                   CALL(call, meshsync_storage_add(call.space->handle, url, label, &call.options,
+                                                   &call.error)));
+}
+
+/* storage_sync(space, options) */
+static PyObject *storage_sync(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    (void)module;
+    return none_if(
+        PyArg_ParseTuple(args, "O!O&", core.space, &call.space, options_from, &call) &&
+        CALL(call, meshsync_storage_sync(call.space->handle, &call.options, &call.error)));
+}
+
 /* A rule is (want, table, pattern, bytes_min, bytes_max, until). */
 static bool rule_from(PyObject *object, meshsync_content_rule *rule)
 {
@@ -733,6 +757,8 @@ static PyMethodDef content_methods[] = {
     {"content_pin", content_pin, METH_VARARGS, NULL},
     {"content_unpin", content_unpin, METH_VARARGS, NULL},
     {"content_pin_next", content_pin_next, METH_VARARGS, NULL},
+    {"storage_add", storage_add, METH_VARARGS, NULL},
+    {"storage_sync", storage_sync, METH_VARARGS, NULL},
     {"content_wait", content_wait, METH_VARARGS, NULL},
     {"content_set_rules", content_set_rules, METH_VARARGS, NULL},
     {"content_rule_at", content_rule_at, METH_VARARGS, NULL},

@@ -450,6 +450,7 @@ int core_add_erase(PyObject *module);
 int core_add_text(PyObject *module);
 int core_add_catch_up(PyObject *module);
 int core_add_space_relay(PyObject *module);
+int core_add_space_storage(PyObject *module);
 int core_add_content(PyObject *module);
 int core_add_local_files(PyObject *module);
 int core_add_folder(PyObject *module);

@@ -193,10 +193,11 @@ PyMODINIT_FUNC PyInit__core(void)
         core_add_undo(module) != 0 || core_add_load(module) != 0 || core_add_compact(module) != 0 ||
         core_add_rules(module) != 0 || core_add_profile(module) != 0 ||
         core_add_erase(module) != 0 || core_add_text(module) != 0 || core_add_query(module) != 0 ||
-        core_add_space_relay(module) != 0 || core_add_catch_up(module) != 0 ||
-        core_add_content(module) != 0 || core_add_local_files(module) != 0 ||
-        core_add_secret(module) != 0 || core_add_folder(module) != 0 ||
-        core_add_mailbox(module) != 0 || core_add_workcopy(module) != 0) {
+        core_add_space_relay(module) != 0 || core_add_space_storage(module) != 0 ||
+        core_add_catch_up(module) != 0 || core_add_content(module) != 0 ||
+        core_add_local_files(module) != 0 || core_add_secret(module) != 0 ||
+        core_add_folder(module) != 0 || core_add_mailbox(module) != 0 ||
+        core_add_workcopy(module) != 0) {
         Py_XDECREF(module);
         return NULL;
     }

@@ -81,6 +81,7 @@ from ._rotation import discard_keys, rotate_key
 from ._rules import Quarantined
 from ._secrets import PROMPT
 from ._space_relay import Relay
+from ._space_storage import Storage
 from ._table import Entry
 from ._table_load import LoadResult
 from ._tags import Tag
@@ -109,8 +110,8 @@ __all__ = [
     "MailboxTicket", "Maps", "MergeMissing", "Merged", "Neighbor", "Node", "NotFound", "Op",
     "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Published",
     "Quarantined", "Range", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout",
-    "Rule", "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag",
-    "Task", "TaskResult", "TaskStatus", "TaskStep", "Text", "TextConflict", "Texts",
+    "Rule", "SecretError", "Sets", "Snapshot", "Space", "Storage", "Submitted", "SyncReport",
+    "Table", "Tag", "Task", "TaskResult", "TaskStatus", "TaskStep", "Text", "TextConflict", "Texts",
     "Ticket", "Timeout", "Trend",
     "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
     "WrongType", "clean", "discard_keys", "drift", "encrypt", "migrate", "open", "protect",

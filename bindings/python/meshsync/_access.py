@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, cast
 
 from . import _core
 from ._arguments import flag, integer
@@ -474,6 +474,11 @@ class AccessMixin(SpaceBase):
             logger.warning("the owner of a revoked device could join again with an open ticket: "
                            "%s; call space.withdraw() on the device that created it",
                            ", ".join(one.id[:_SHORT_CHARS] for one in result.open_tickets))
+        if targets and not dry_run and (storage := cast(Any, self).storage()):
+            logger.warning("withdraw the device's credentials for %r: until then, it can read the "
+                           "earlier data there, and delete any object, even this revocation%s",
+                           storage.url,
+                           "; an open ticket also opens new data" if storage.open_tickets else "")
         return result
 
     def decisions(self) -> list[Decision]:

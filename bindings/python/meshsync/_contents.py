@@ -272,6 +272,9 @@ class Contents:
         if cast(Any, self._space).relay() is not None and not self._space.peers():
             warn("no peer is connected, and a relay cannot confirm that another node keeps a file: "
                  "connect to that node or to a hub")
+        elif cast(Any, self._space).storage() is not None and not self._space.peers():
+            warn("no peer is connected, and the storage is no peer: space.sync_storage() waits "
+                 "until the storage has every file")
 
     # Rules and pins.
 

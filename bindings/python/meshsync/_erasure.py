@@ -41,7 +41,8 @@ class _Progress(NamedTuple):
     version: str
     """The version of the erasure, for space.wait(). "" if no keys were given."""
     waits_for: str | None
-    """The ID of an administrator whose confirmation is missing, or None if this node is done."""
+    """The ID of an administrator whose confirmation is missing, or None if this node is done. A
+    storage awaits every device that can write."""
     name: str
     """The name of that administrator's device."""
 
@@ -136,6 +137,11 @@ class ErasureMixin(_core.Space):
         if copies := sorted({one for branch in related for one in branch[:2]} - {table}):
             warn("an erasure does not reach the copies that branching made: erase the keys also in "
                  + ", ".join(map(repr, copies)))
+        if _core.storage_get(self) is not None:
+            notes.append("the owner of the storage must delete any backups, snapshots and replicas")
+            if held_by:
+                notes.append(f"the storage may hold the data until device {device[:16]} has synced "
+                             "or is revoked; then call space.erase() again")
         log_notes(notes)
         erased = Erased(values, version, device if held_by else None, name)
         erased.copies = found

@@ -55,6 +55,7 @@ from ._progress import Meter, Reporter
 from ._pushed_files import MAIN, PushedFiles, is_pushed, main_of
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
+from ._space_storage import StorageMixin
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
 from ._text import Lists, TextConflict, Texts
 from ._txn import TxnMixin
@@ -86,13 +87,22 @@ class Ticket(str):
         return found
 
 
-def _is_ticket_for(ticket: str, space_id: str) -> bool:
-    """Return whether a ticket belongs to the space with this ID."""
+def _ticket_bytes(ticket: str) -> bytes:
     text = str(ticket).strip()[4:]
     try:
-        return bytes.fromhex(space_id) in base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+        return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
     except ValueError:
-        return False
+        return b""
+
+
+def _is_ticket_for(ticket: str, space_id: str) -> bool:
+    """Return whether a ticket belongs to the space with this ID."""
+    return bytes.fromhex(space_id) in _ticket_bytes(ticket)
+
+
+def _names_storage(ticket: str) -> bool:
+    """Test the flag in the first byte; see docs/internals/ticket.md."""
+    return any(flags & 0x20 for flags in _ticket_bytes(ticket)[:1])
 
 
 class Node(MailboxesMixin, BudgetMixin, NodeBase):
@@ -225,7 +235,7 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
             warn("wait=False is treated as None: pass a number of seconds, or None")
         seconds = None if wait is None or wait is False else _arguments.timeout("wait", wait)
         if (seconds is not None and not self._network and not self.read_only
-                and self._joined_with(ticket) is None):
+                and self._joined_with(ticket) is None and not _names_storage(ticket)):
             raise Refused("wait needs the network, and this node has network=False: join without "
                           "wait, or call node.start()")
         try:
@@ -242,7 +252,11 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
             warn(f"name={name!r} has no effect: this node has already joined the space as "
                  f"{space.name!r}")
         if seconds is not None:
-            hint = "" if Ticket(ticket).addresses else " (the ticket has no address)"
+            if (not self._network and not self.read_only and space.storage()
+                    and not space.catch_up_state().caught_up):
+                space.sync_storage(files=False, timeout=seconds)
+            has_route = Ticket(ticket).addresses or space.storage()
+            hint = "" if has_route else " (the ticket has no address)"
             space._wait_for(space._wait_synced, seconds, "first sync not finished" + hint)
         return space
 
@@ -268,7 +282,7 @@ def _missing_merge(name: str, merge: str, wanted: int) -> Merge:
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
             BundlesMixin, FoldersMixin, BranchMixin, RulesMixin, ProfileMixin, RolloutMixin,
-            FederatedMixin, LineageMixin, _access.AccessMixin):
+            FederatedMixin, LineageMixin, StorageMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from threading import Event
-from typing import NamedTuple
+from typing import Any, NamedTuple, cast
 
 from . import _core
 from ._arguments import U32_MAX, flag, integer
@@ -59,6 +59,8 @@ class WaitMixin(RelayMixin):
                     why = refusal["message"]
                 elif (relay := self.relay()) is not None and relay.problem is not None:
                     why = relay.problem
+                elif (storage := cast(Any, self).storage()) and storage.problem is not None:
+                    why = storage.problem
                 elif (state := self.catch_up_state()).has_data and state.message:
                     why += f"; {state.message}"
                 elif (peers := self.node.peers()) and not any(peer["spaces"] for peer in peers):
@@ -120,16 +122,17 @@ class WaitMixin(RelayMixin):
     def catch_up(self, timeout: float | None = None) -> None:
         """Wait until this node is connected to peers and has received all their changes.
 
-        If the space has a relay and no peer is connected, this is wait_relay(). Either way,
-        catch_up_state() must agree. `timeout` works as in wait().
+        If the space has a relay and no peer is connected, this is wait_relay(). A storage is read
+        first. Either way, catch_up_state() must agree. `timeout` works as in wait().
         """
         timeout = limit_of(timeout)
         relayed, deadline = self.relay() is not None, Deadline(self._idle_ms, timeout)
+        stored = cast(Any, self)._read_storage(timeout)
 
         def ready(wait_ms: int) -> bool:
             peers = [peer for peer in self.node.peers() if peer["spaces"]]
-            synced = bool(peers) and all(peer["state"] == "live" and not peer["behind"]
-                                         for peer in peers)
+            synced = bool(peers or stored) and all(peer["state"] == "live" and not peer["behind"]
+                                                   for peer in peers)
             if relayed and not peers and (relay := self.relay()) and relay.state in _RELAY_READY:
                 self._wait_relay(deadline)
                 synced = True

@@ -48,6 +48,12 @@ class World:
         self.Table["gaps"] = {}
         self.Space.tag("v1")
 
+    @cached_property
+    def storage(self):
+        self.Node.meter("notes")  # No visit in the background changes the state.
+        self.Space.add_storage(self.folder / "disk")
+        return self.folder / "disk"
+
     Columns = cached_property(lambda self: self.Table.columns())
     Counters = cached_property(lambda self: self.Space.counters("hits"))
     Sets = cached_property(lambda self: self.Space.sets("sets"))
@@ -309,6 +315,11 @@ CALLS = {
     "Space.wait": lambda w: dict(version=w.version, timeout=5, peers=0, agreed=False),
     "Space.add_relay": lambda w: dict(ticket=w.Node.create_mailbox("r", address="unix:a"),
                                       label=None),
+    "Space.add_storage": lambda w: dict(url=w.folder / "disk", label=None, progress=False),
+    "Space.locate_storage": lambda w: dict(url=w.storage),
+    "Space.confirm_guest": lambda w: w.storage and dict(device=w.Node.id),
+    "Space.sync_storage": lambda w: w.storage and dict(
+        upload=True, files=True, compact=False, repair=False, timeout=60, progress=False),
     "Space.wait_relay": lambda w: dict(timeout=0),
     "Space.catch_up": lambda w: dict(timeout=0),
     "Space.watch": lambda w: dict(since="", node_events=True),

@@ -6,6 +6,7 @@
 
 #include "base/internal_collections.h"
 #include "commands.h"
+#include "commands/space_storage.h"
 #include "connect/letters_erase.h"
 #include "files/links.h"
 #include "lookup.h"
@@ -21,7 +22,10 @@ static json_t *erase_json(const meshsync_erase_report *report, const struct depe
         json_put(line, "values", json_of_u64(report->values)) &&
         json_put(line, "version",
                  report->version.len > 0 ? json_of_token(&report->version) : json_null()) &&
-        json_put(line, "held_by", held ? json_string("administrator") : json_null()) &&
+        json_put(line, "held_by",
+                 held ? json_string(report->held_by == MESHSYNC_HELD_BY_STORAGE ? "storage"
+                                                                                : "administrator")
+                      : json_null()) &&
         (copies->list == NULL ||
          (json_put(line, "copies", json_incref(copies->list)) &&
           json_put(line, "searched_all", json_boolean(copies->status == MESHSYNC_OK)))) &&
@@ -38,7 +42,11 @@ static json_t *erase_json(const meshsync_erase_report *report, const struct depe
 static void erase_print(struct cli_context *ctx, const meshsync_erase_report *report)
 {
     char number[32];
-    if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
+    if (report->held_by == MESHSYNC_HELD_BY_STORAGE) {
+        io_text(&ctx->io, "erased here, but the storage awaits device ");
+        print_hex(ctx, report->device, 8);
+        io_text(&ctx->io, "; " STORAGE_ERASURE_REMEDY "\n");
+    } else if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
         io_text(&ctx->io, "deleted; the values will be erased once administrator ");
         print_hex(ctx, report->device, 4);
         io_text(&ctx->io, report->name[0] != '\0' ? " " : "");
@@ -99,6 +107,10 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     }
     if (erasure != NULL && report.values == 0) {
         erase_warn_if_dropped(ctx, erasure->collection);
+    }
+    if (space_storage_exists(space)) {
+        cli_warn(ctx,
+                 "the owner of the storage must delete any backups, snapshots and replicas of it");
     }
     letters_erase(ctx);
     if (erasure != NULL) {

@@ -9,6 +9,7 @@
 #include "commands/access.h"
 #include "commands/open_tickets.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
@@ -156,6 +157,7 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     grant_warn_of_keys(ctx, space, device, NULL);
+    space_storage_warn_of_failure(ctx, space);
     if (!ctx->json) {
         print_hex(ctx, device, 8);
         io_printf(&ctx->io, " is now %s of '%s'\n",
@@ -356,19 +358,24 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
             code = grant_revoke_one(ctx, space, argv[0], given.items[i].device, what, &removed);
         }
     }
-    if (code == CLI_EXIT_DONE && what != MESHSYNC_REVOKE_DEVICE && space_relay_exists(space)) {
+    const bool is_relayed = code == CLI_EXIT_DONE && space_relay_exists(space);
+    if (code == CLI_EXIT_DONE && what != MESHSYNC_REVOKE_DEVICE &&
+        (is_relayed || space_storage_exists(space))) {
         cli_warn(ctx,
                  "revoking excludes any writes of the device that this node has not fetched from "
-                 "the relay; to keep them, %s",
-                 dry ? "run 'meshnode wait SPACE --relay' first"
-                     : "and only if you trust the device, reinstate it with 'access grant', sync "
-                       "both nodes, and revoke it again");
+                 "the %s; to keep them, %s",
+                 is_relayed ? "relay" : "storage",
+                 dry && is_relayed ? "run 'meshnode wait SPACE --relay' first"
+                 : dry             ? "run 'meshnode storage sync SPACE' first"
+                       : "and only if you trust the device, reinstate it with 'access grant', sync "
+                         "both nodes, and revoke it again");
     }
     for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
         grant_warn_of_keys(ctx, space, given.items[i].device, NULL);
     }
     if (code == CLI_EXIT_DONE) {
         code = open_tickets_report(ctx, space, argv[0], &removed);
+        space_storage_warn_of_revoked(ctx, space);
     }
     free(given.items);
     free(removed.items);
@@ -416,8 +423,10 @@ static int grant_report_replacement(struct cli_context *ctx, meshsync_space *spa
     }
     grant_warn_of_keys(ctx, space, old, device);
     meshsync_status status = grant_explain(space, old, &access, &error);
-    return status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
+    code = status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
                                  : cli_error(ctx, status, &error);
+    space_storage_warn_of_revoked(ctx, space);
+    return code;
 }
 
 int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)

@@ -10,6 +10,7 @@
 #include "commands/access.h"
 #include "commands/open_tickets.h"
 #include "commands/pasted_ticket.h"
+#include "commands/space_storage.h"
 #include "durations.h"
 #include "lookup.h"
 #include "print.h"
@@ -18,10 +19,15 @@
 /* Prints the text on a line, or as {"NAME":text} with --json. */
 static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)
 {
-    static const char warning[] =
-        "the ticket has no address, because this node has never listened: start 'meshnode run "
-        "--listen ADDR:PORT' and invite again, or its holder needs --peer or --lan";
-    const bool warns = pasted_ticket_lacks_address(text);
+    const bool is_stored = space_storage_exists(ctx->space);
+    const char *warning =
+        is_stored ? "a ticket with --uses cannot join through the storage, and has no address: "
+                    "omit --uses, or its holder needs --peer or --lan"
+                  : "the ticket has no address, because this node has never listened: start "
+                    "'meshnode run "
+                    "--listen ADDR:PORT' and invite again, or its holder needs --peer or --lan";
+    const bool warns =
+        pasted_ticket_lacks_address(text) && (!is_stored || cli_given(&ctx->args, CLI_OPT_USES));
     if (!ctx->json) {
         io_printf(&ctx->io, "%s\n", text);
         if (warns) {
@@ -216,5 +222,9 @@ int cmd_space_invite(struct cli_context *ctx, int argc, char **argv)
     if (cli_given(&ctx->args, CLI_OPT_INVITES)) {
         return invite_list(ctx, space);
     }
-    return withdraw != NULL ? invite_withdraw(ctx, space, withdraw) : invite_make(ctx, space);
+    code = withdraw != NULL ? invite_withdraw(ctx, space, withdraw) : invite_make(ctx, space);
+    if (code == CLI_EXIT_DONE) {
+        space_storage_warn_of_failure(ctx, space);
+    }
+    return code;
 }

@@ -9,6 +9,7 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/pasted_ticket.h"
+#include "commands/space_storage.h"
 #include "connect/letters_erase.h"
 #include "connect/service.h"
 #include "init_rollback.h"
@@ -264,7 +265,8 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
             space_join_pasted(ctx->node, text != NULL ? text : argv[0],
                               cli_text(&ctx->args, CLI_OPT_AS), &space, &error);
         const char *warning =
-            pasted_ticket_lacks_address(text != NULL ? text : argv[0])
+            status == MESHSYNC_OK && !space_storage_exists(space) &&
+                    pasted_ticket_lacks_address(text != NULL ? text : argv[0])
                 ? "the ticket has no address: unless this node already reaches a member, "
                   "use 'meshnode peer add ADDR:PORT', or run it with --peer or --lan"
                 : NULL;

@@ -12,6 +12,7 @@
 #include "commands/mailbox.h"
 #include "commands/outlook.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "connect/service.h"
 #include "files/summary.h"
 #include "lookup.h"
@@ -343,6 +344,7 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         const bool good = catch_up_report(ctx, &state, item) && status_install(ctx, &info, item) &&
                           status_previous(ctx, &info, item) && status_outdated(ctx, &info, item) &&
                           space_relay_report(ctx, space, item) &&
+                          space_storage_report(ctx, space, item) &&
                           rules_report(ctx, space, info.id, item) &&
                           status_compaction(ctx, space, item) && summary_of_space(ctx, space, item);
         json_decref(item);

@@ -12,6 +12,8 @@
 #include "base/deadline.h"
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
+#include "commands/sync.h"
 #include "commit.h"
 #include "files/copies.h"
 #include "files/progress.h"
@@ -80,11 +82,11 @@ static int sync_start(struct cli_context *ctx)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static bool sync_has_relay(meshsync_node *node)
+static bool sync_has_relay_or_storage(meshsync_node *node)
 {
     meshsync_space *space = NULL;
     for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
-        if (space_relay_exists(space)) {
+        if (space_relay_exists(space) || space_storage_exists(space)) {
             return true;
         }
     }
@@ -99,7 +101,7 @@ static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report
     if (!ctx->json) {
         io_printf(&ctx->io, "%s of changes received, %s sent", show_bytes(report->in_bytes, in),
                   show_bytes(report->out_bytes, out));
-        if (!sync_has_relay(ctx->node)) { /* The report counts relays as peers. */
+        if (!sync_has_relay_or_storage(ctx->node)) { /* The report counts them as peers. */
             io_printf(&ctx->io, ", with %" PRIu64 " peer%s", report->peers,
                       report->peers == 1 ? "" : "s");
         }
@@ -207,22 +209,32 @@ static uint64_t sync_commits(meshsync_node *node)
     return meshsync_node_stats(node, &stats) == MESHSYNC_OK ? stats.changes_local : 0;
 }
 
+bool sync_space_folders(struct progress *progress, meshsync_space *space, bool warns)
+{
+    meshsync_folder_info info = {.size = sizeof info};
+    bool synced = true;
+    for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
+        const bool done = sync_folder(progress, space, &info);
+        if (warns && meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK &&
+            (!done || folder_holds_files(&info))) {
+            cli_warn(progress->ctx, "%s is not synced: %s", info.directory, info.reason);
+        }
+        synced = synced && done;
+    }
+    return synced;
+}
+
 /* Returns true if all folders are synced, and they committed nothing new. */
 static bool sync_folders(struct progress *progress, bool warns)
 {
-    struct cli_context *ctx = progress->ctx;
+    meshsync_node *node = progress->ctx->node;
     meshsync_folder_info info = {.size = sizeof info};
-    const uint64_t commits = sync_commits(ctx->node);
+    const uint64_t commits = sync_commits(node);
     meshsync_space *space = NULL;
     bool synced = true;
-    for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
-        for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
-            const bool done = sync_folder(progress, space, &info);
-            if (warns && meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK &&
-                (!done || folder_holds_files(&info))) {
-                cli_warn(ctx, "%s is not synced: %s", info.directory, info.reason);
-            }
-            synced = synced && done && sync_commits(ctx->node) == commits;
+    for (uint32_t s = 0; meshsync_space_at(node, s, &space) == MESHSYNC_OK; s++) {
+        if (meshsync_folder_at(space, 0, &info, NULL) == MESHSYNC_OK) {
+            synced &= sync_space_folders(progress, space, warns) && sync_commits(node) == commits;
         }
     }
     return synced;
@@ -269,17 +281,23 @@ static void sync_warn_of_admission(struct cli_context *ctx, bool continues)
     }
 }
 
-/* Returns true if a folder or a shared file differs in a way that no further round resolves. */
-static bool sync_warn_of_differences(struct cli_context *ctx)
+bool sync_space_warn_of_differences(struct cli_context *ctx, meshsync_space *space)
 {
     meshsync_folder_info info = {.size = sizeof info};
+    bool differs = false;
+    for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
+        differs |= folder_holds_files(&info) || copies_warn_of_differences(ctx, space, &info);
+    }
+    return source_warn(ctx, space) || differs;
+}
+
+static bool sync_warn_of_differences(struct cli_context *ctx)
+{
     meshsync_space *space = NULL;
     bool differs = false;
     for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
-        for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
-            differs |= folder_holds_files(&info) || copies_warn_of_differences(ctx, space, &info);
-        }
-        differs |= source_warn(ctx, space);
+        differs |= sync_space_warn_of_differences(ctx, space);
+        space_storage_warn_of_failure(ctx, space);
     }
     return differs;
 }

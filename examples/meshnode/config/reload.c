@@ -72,6 +72,9 @@ static bool reload_spaces_differ(const struct settings *a, const struct settings
                 !reload_differs(a->spaces[i].name, b->spaces[k].name) &&
                 !reload_differs(a->spaces[i].relay_label, b->spaces[k].relay_label) &&
                 !reload_differs(a->spaces[i].relay_ticket_path, b->spaces[k].relay_ticket_path) &&
+                !reload_differs(a->spaces[i].storage, b->spaces[k].storage) &&
+                !reload_differs(a->spaces[i].storage_location, b->spaces[k].storage_location) &&
+                !reload_differs(a->spaces[i].storage_label, b->spaces[k].storage_label) &&
                 !reload_differs(a->spaces[i].label, b->spaces[k].label) &&
                 !reload_differs(a->spaces[i].ticket_path, b->spaces[k].ticket_path);
         }

@@ -8,6 +8,7 @@
 #include "commands/pasted_ticket.h"
 #include "config/folders.h"
 #include "config/relay_ticket.h"
+#include "config/storage.h"
 #include "daemon/daemon.h"
 #include "tier/location.h"
 
@@ -115,6 +116,7 @@ int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
             code = spaces_check_label(ctx, &settings->spaces[i], spaces_count(ctx->node) > before);
         }
         code = code == CLI_EXIT_DONE ? config_relay_apply(ctx, &settings->spaces[i]) : code;
+        code = code == CLI_EXIT_DONE ? config_storage_apply(ctx, &settings->spaces[i]) : code;
     }
     meshsync_error error = {.status = MESHSYNC_OK};
     const meshsync_status status =
@@ -150,6 +152,7 @@ void config_spaces_check(struct cli_context *ctx, const struct settings *setting
             cli_warn(ctx, "[space %s]: relay_label has no effect without relay_ticket_file",
                      wanted->name);
         }
+        config_storage_check(ctx, wanted);
         spaces_check_ticket(ctx, wanted, true);
         spaces_check_ticket(ctx, wanted, false);
     }

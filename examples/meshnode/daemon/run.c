@@ -16,6 +16,7 @@
 #include "bucket/bucket.h"
 #include "commands.h"
 #include "commands/rotation.h"
+#include "commands/space_storage.h"
 #include "config/reload.h"
 #include "config/spaces.h"
 #include "connect/letters_erase.h"
@@ -195,7 +196,7 @@ static void run_warn_history(struct cli_context *ctx)
     }
 }
 
-/* Returns true if the node is an active member of a space with other devices and no relay. */
+/* Returns true if the node shares a space with other devices, and has no relay or storage. */
 static bool run_shares_a_space(meshsync_node *node)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
@@ -206,6 +207,7 @@ static bool run_shares_a_space(meshsync_node *node)
         meshsync_space_relay relay = {.size = sizeof relay};
         if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
             meshsync_space_relay_get(space, &relay, NULL) != MESHSYNC_OK &&
+            !space_storage_exists(space) &&
             (info.members > 1 || memcmp(info.founder, id, sizeof id) != 0)) {
             return true;
         }

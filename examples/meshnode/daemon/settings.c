@@ -141,8 +141,28 @@ static void settings_open_space(struct settings *settings, const struct config_e
     settings->spaces[settings->spaces_count++].name = header->value;
 }
 
+/* A URL is no path, and the library explains a mistyped one. */
+static const char *settings_storage(struct settings *settings, const char *value)
+{
+    return strstr(value, ":/") != NULL ? value : config_path(&settings->file, value);
+}
+
 static bool settings_set_space(struct settings *settings, const struct config_entry *entry)
 {
+    if (strcmp(entry->key, "storage") == 0) {
+        settings->spaces[settings->spaces_count - 1].storage =
+            settings_storage(settings, entry->value);
+        return true;
+    }
+    if (strcmp(entry->key, "storage_location") == 0) {
+        settings->spaces[settings->spaces_count - 1].storage_location =
+            settings_storage(settings, entry->value);
+        return true;
+    }
+    if (strcmp(entry->key, "storage_label") == 0) {
+        settings->spaces[settings->spaces_count - 1].storage_label = entry->value;
+        return true;
+    }
     if (strcmp(entry->key, "relay_ticket_file") == 0) {
         settings->spaces[settings->spaces_count - 1].relay_ticket_path =
             config_path(&settings->file, entry->value);
@@ -189,7 +209,8 @@ static const struct settings_section {
      settings_open_space,
      settings_set_space,
      {NULL},
-     "the keys are ticket_file, require_label, relay_ticket_file and relay_label"},
+     "the keys are ticket_file, require_label, relay_ticket_file, relay_label, storage, "
+     "storage_label and storage_location"},
     {"folder",
      folder_section_open,
      folder_section_set,

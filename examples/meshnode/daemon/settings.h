@@ -38,7 +38,8 @@ struct settings_http {
 /* A [space NAME] section. */
 struct settings_space {
     const char *name;
-    const char *relay_ticket_path, *relay_label; /* May be NULL. */
+    const char *storage, *storage_label, *storage_location; /* May be NULL. */
+    const char *relay_ticket_path, *relay_label;            /* May be NULL. */
     const char *label;       /* The label that the space must require, or NULL. */
     const char *ticket_path; /* May be NULL. The file is read only if the space is absent. */
 };

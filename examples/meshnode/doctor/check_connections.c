@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "doctor/checks.h"
 
 enum { RELAY_FAULT_MS = 24 * 3600 * 1000 /* How long a repaired fault is reported. */ };
@@ -244,7 +245,7 @@ void check_connections(struct probe *probe)
     struct connections all = {.probe = probe, .hub = connection_is_hub(probe)};
     char label[PROBE_LABEL_BYTES];
     connection_buffers(probe);
-    const bool direct = !connection_relay(probe);
+    const bool direct = !connection_relay(probe) && !space_storage_exists(probe->space);
     const bool expects_members = direct && !connection_is_sharer(probe);
     for (size_t i = 0; i < probe->devices_count && expects_members; i++) {
         const int32_t state = probe->devices[i].state;

@@ -340,6 +340,7 @@ void check_space(struct probe *probe)
     }
     check_old_keys(probe);
     check_members(probe);
+    check_storage(probe);
     if (probe->subject->running) {
         check_connections(probe);
         check_waiting_changes(probe);

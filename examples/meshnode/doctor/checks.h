@@ -25,6 +25,7 @@ void check_git(struct report *report, struct finding_origin origin);
 
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
+void check_storage(struct probe *probe);
 void check_members(struct probe *probe);
 void check_conflicts(struct probe *probe);
 void check_cold_tier(struct probe *probe);

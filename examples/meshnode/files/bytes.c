@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "commands/read_snapshot.h"
+#include "commands/space_storage.h"
 #include "commit.h"
 #include "files/links.h"
 #include "files/progress.h"
@@ -312,10 +313,11 @@ static int download_prepare(struct download *download, const meshsync_value *val
         return CLI_EXIT_DONE;
     }
     meshsync_space *space = NULL;
+    const bool is_stored = space_storage_exists(ctx->space);
     int code = cli_reach_owner(ctx);
-    if (code == CLI_EXIT_DONE && !ctx->beside && cold_location_exists(ctx->dir)) {
+    if (code == CLI_EXIT_DONE && !ctx->beside && (is_stored || cold_location_exists(ctx->dir))) {
         code = cli_reach_cold_tier(ctx);
-    } else if (code == CLI_EXIT_DONE && !ctx->running) {
+    } else if (code == CLI_EXIT_DONE && !ctx->running && !(is_stored && ctx->node != NULL)) {
         code = progress_end(&download->progress, MESHSYNC_E_READ_ONLY, NULL);
     }
     return code == CLI_EXIT_DONE ? find_space(ctx, ctx->args.argv[0], &space) : code;

@@ -9,13 +9,19 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "commands/space_storage.h"
+
 void copies_warn_of_route(struct cli_context *ctx, bool waits)
 {
     meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_space_relay relay = {.size = sizeof relay};
-    if (meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_E_END &&
-        (waits ? ctx->running
-               : meshsync_space_relay_get(ctx->space, &relay, NULL) == MESHSYNC_OK)) {
+    const bool is_alone = meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_E_END;
+    if (is_alone && space_storage_exists(ctx->space)) {
+        cli_warn(ctx, "no peer is connected, and the storage is no peer; 'meshnode storage sync' "
+                      "waits until the storage has every file");
+    } else if (is_alone &&
+               (waits ? ctx->running
+                      : meshsync_space_relay_get(ctx->space, &relay, NULL) == MESHSYNC_OK)) {
         cli_warn(ctx, "no peer is connected, and a relay or a bundle cannot confirm that another "
                       "node keeps a file; connect to that node or to a hub");
     }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "commands/space_storage.h"
 #include "commit.h"
 #include "tier/setup.h"
 #include "values/values.h"
@@ -193,6 +194,9 @@ int progress_end(struct progress *progress, meshsync_status status, const meshsy
     progress_clear(progress);
     if (status == MESHSYNC_E_CANCELLED) {
         return cli_fail(ctx, status, "the node is stopping; start it and repeat the command");
+    }
+    if (status == MESHSYNC_E_TIMEOUT && ctx->space != NULL && space_storage_exists(ctx->space)) {
+        return cli_error(ctx, status, error); /* A stopped node also fetches from a storage. */
     }
     if (!ctx->running && (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_READ_ONLY) &&
         !cold_tier_is_unready(ctx, &(meshsync_error){0})) {

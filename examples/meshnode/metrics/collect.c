@@ -11,6 +11,7 @@
 #include "audit/audit.h"
 #include "bucket/bucket.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "connect/service.h"
 #include "health/expiries.h"
 #include "health/liveness.h"
@@ -428,6 +429,21 @@ static void collect_space_relay(struct scrape *scrape, meshsync_space *space, co
                      "times that the relay lost, altered or repeated envelopes");
 }
 
+static void collect_space_storage(struct scrape *scrape, meshsync_space *space, const char *name)
+{
+    struct exposition *page = scrape->page;
+    meshsync_storage_info info = {.size = sizeof info};
+    const meshsync_status status = meshsync_storage_get(space, &info, NULL);
+    if (status == MESHSYNC_E_NOT_FOUND || !scrape_ok(scrape, status)) {
+        return;
+    }
+    label_one(page, "space", name);
+    exposition_count(page, "space_storage_up", info.status == MESHSYNC_OK,
+                     "1 unless the last visit to the space's storage failed");
+    exposition_count(page, "space_storage_unsent_changes", info.unsent_changes,
+                     "changes that the space's storage lacks");
+}
+
 static void collect_space(struct scrape *scrape, meshsync_space *space)
 {
     struct exposition *page = scrape->page;
@@ -464,6 +480,7 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     collect_partition(scrape, space, &info);
     collect_peers(scrape, space, info.name);
     collect_space_relay(scrape, space, info.name);
+    collect_space_storage(scrape, space, info.name);
     collect_files(scrape, space, info.name);
     collect_cold_tier(scrape, space, info.name);
     collect_folders(scrape, space, info.name);

@@ -10,6 +10,7 @@
 
 #include "commands.h"
 #include "commands/pasted_ticket.h"
+#include "commands/space_storage.h"
 #include "commit.h"
 #include "files/folder.h"
 #include "files/want.h"
@@ -38,6 +39,7 @@ struct clone {
     struct sharing sharing; /* First, so that a callback can cast it. */
     uint8_t ticket[TICKET_HEAD_BYTES];
     meshsync_space_relay relay;
+    meshsync_error storage; /* The result of the visit; E_NOT_FOUND without a storage. */
     struct confirmation_wait confirmation;
     meshsync_folder_info folder;
     meshsync_snapshot *snapshot; /* During the check of a folder. */
@@ -142,6 +144,9 @@ static int clone_unreachable(struct clone *clone)
         (void)fprintf(out, "tried the relay %s (%s); ", clone->relay.address,
                       clone->relay.problem[0] != '\0' ? clone->relay.problem : "no answer");
     }
+    if (clone->storage.status != MESHSYNC_E_NOT_FOUND) {
+        (void)fprintf(out, "tried the storage (%s); ", clone->storage.message);
+    }
     const int code =
         fclose(out) != 0 ? no_memory(ctx)
         : clone->was_connected
@@ -195,8 +200,8 @@ static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_cont
     const bool relayed = meshsync_space_relay_get(ctx->space, &clone->relay, NULL) == MESHSYNC_OK &&
                          (clone->relay.state == MESHSYNC_SPACE_RELAY_LIVE ||
                           clone->relay.state == MESHSYNC_SPACE_RELAY_WAITING);
-    const bool connected =
-        relayed || meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_OK;
+    const bool connected = relayed || clone->storage.status == MESHSYNC_OK ||
+                           meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_OK;
     clone->was_connected = clone->was_connected || connected;
     clone->moved_ms = moved != clone->moved ? now_ms : clone->moved_ms;
     clone->connected_ms = connected || moved != clone->moved ? now_ms : clone->connected_ms;
@@ -240,15 +245,19 @@ static bool clone_is_current(struct clone *clone)
             return false;
         }
     }
-    return peers > 0 || (clone->relay.state == MESHSYNC_SPACE_RELAY_LIVE &&
-                         (!ctx->beside || meshsync_space_relay_wait(ctx->space, SHARING_CONNECT_MS,
-                                                                    NULL) == MESHSYNC_OK));
+    return peers > 0 || clone->storage.status == MESHSYNC_OK ||
+           (clone->relay.state == MESHSYNC_SPACE_RELAY_LIVE &&
+            (!ctx->beside ||
+             meshsync_space_relay_wait(ctx->space, SHARING_CONNECT_MS, NULL) == MESHSYNC_OK));
 }
 
 static int clone_await_manifest(struct clone *clone)
 {
     struct sharing *sharing = &clone->sharing;
     meshsync_space_info info = {.size = sizeof info};
+    meshsync_content_options visit = sharing->progress.options;
+    visit.flags = MESHSYNC_STORAGE_NO_FILES;
+    clone->storage.status = meshsync_storage_sync(sharing->ctx->space, &visit, &clone->storage);
     for (;;) {
         const bool current = clone_is_current(clone);
         meshsync_status status =

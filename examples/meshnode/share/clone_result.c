@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides whether a complete copy is also the sharer's data, and whether the sharer has ours. */
+#include "commands/space_storage.h"
 #include "commit.h"
 #include "files/copies.h"
 #include "share/source.h"
@@ -11,6 +12,13 @@ static int clone_upload(struct sharing *sharing, bool has_files)
     meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_space_relay relay = {.size = sizeof relay};
     meshsync_token token;
+    if (meshsync_space_peer_at(space, 0, &peer, NULL) != MESHSYNC_OK &&
+        space_storage_exists(space)) {
+        const meshsync_status sent =
+            meshsync_storage_sync(space, &progress->options, &sharing->error);
+        progress_clear(progress);
+        return sharing_check(sharing, sent);
+    }
     const bool relayed = meshsync_space_peer_at(space, 0, &peer, NULL) != MESHSYNC_OK &&
                          meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK;
     const uint64_t begin_ms = monotonic_ms();

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "commands/space_storage.h"
 #include "daemon/daemon.h"
 #include "share/project.h"
 
@@ -165,7 +166,8 @@ static meshsync_status serving_read(struct sharing *sharing, meshsync_space *spa
         return MESHSYNC_OK;
     }
     serving.shares++;
-    serving.relayed += meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK;
+    serving.relayed +=
+        meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK || space_storage_exists(space);
     bool has_record = false;
     for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         char record[SERVING_RECORD_BYTES] = "";

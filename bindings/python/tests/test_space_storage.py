@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes without a network sync tables, files and folders through a directory."""
+
+import os
+
+import meshsync as ms
+import pytest
+
+
+@pytest.fixture
+def spaces(tmp_path):
+    with ms.open(tmp_path / "a", network=False) as a, ms.open(tmp_path / "b", network=False) as b:
+        here = a.space("lab")
+        here.table("t")["k"] = "first"
+        assert here.storage() is None
+        here.add_storage(tmp_path / "disk")
+        there = b.join(here.invite(), wait=60)
+        here.sync_storage()
+        yield here, there
+
+
+def test_tables_files_and_folders(spaces, tmp_path):
+    here, there = spaces
+    data = os.urandom(300_000)
+    (tmp_path / "in").mkdir()
+    here.add_folder(tmp_path / "in", "f")
+    (tmp_path / "in/x").write_bytes(data)
+    here.table("t")["a"], there.table("t")["b"] = 1, 2
+    there.contents.want("ask")
+    here.sync_storage()
+    there.catch_up()
+    assert there.storage().unsent == 1
+    assert there.files("f").read("x") == data
+    there.sync_storage()
+    here.sync_storage(compact=True)
+    assert dict(here.table("t")) == dict(there.table("t")) == {"k": "first", "a": 1, "b": 2}
+    assert here.storage().envelopes == 1
+
+
+def test_started_node_joins_by_itself(spaces, tmp_path):
+    with ms.open(tmp_path / "c") as node:
+        assert node.join(spaces[0].invite(), wait=60).table("t")["k"] == "first"
+
+
+def test_moved_disk(spaces, tmp_path):
+    here, there = spaces
+    moved = (tmp_path / "disk").rename(tmp_path / "moved")
+    with pytest.raises(ms.Error, match="disk"):
+        there.catch_up()
+    assert there.storage().problem
+    there.locate_storage(moved)
+    there.catch_up()
+    assert there.storage()[:3] == (str(tmp_path / "disk"), str(moved), None)
+    here.remove_storage()
+    with pytest.raises(ms.NotFound):
+        here.sync_storage()
+
+
+def test_erasure_awaits_each_writer(spaces, caplog):
+    here, there = spaces
+    assert here.erase("t", "k").waits_for == there.node.id
+    assert here.storage().erasure_pending
+    here.revoke(there.node.id, withdraw_tickets=True)
+    assert here.erase().waits_for is None and not here.storage().erasure_pending
+    assert "credentials" in caplog.text and "backups" in caplog.text

@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'storage' commands, which sync a space through a bucket or a directory. */
+#include "commands/space_storage.h"
+
+#include <inttypes.h>
+
+#include "admission_warnings.h"
+#include "alarms.h"
+#include "commands/access.h"
+#include "commands/sync.h"
+#include "lookup.h"
+#include "print.h"
+#include "share/source.h"
+#include "values/values.h"
+
+bool space_storage_exists(meshsync_space *space)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    return meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK;
+}
+
+/* ---- The state ---- */
+
+static json_t *storage_json(meshsync_space *space, const meshsync_storage_info *info)
+{
+    uint8_t guest[MESHSYNC_NODE_ID_BYTES];
+    json_t *guests = json_array();
+    json_t *line = json_pack(
+        "{s:s,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:o,s:b,s:o}", "space", meshsync_space_name(space), "url",
+        json_of_bytes(meshsync_bytes_of(info->url)), "local_url",
+        json_of_bytes(meshsync_bytes_of(info->local_url)), "problem",
+        info->problem[0] != '\0' ? json_of_bytes(meshsync_bytes_of(info->problem)) : json_null(),
+        "unsent", json_of_u64(info->unsent_changes), "envelopes", json_of_u64(info->envelopes),
+        "log_bytes", json_of_u64(info->log_bytes), "synced_ms",
+        info->synced_ms != 0 ? json_of_u64(info->synced_ms) : json_null(), "open_tickets",
+        json_of_u64(info->open_tickets), "erasure_pending", info->erasure_pending, "unconfirmed",
+        guests);
+    for (uint32_t i = 0; line != NULL && i < info->unconfirmed &&
+                         meshsync_storage_unconfirmed_at(space, i, guest, NULL) == MESHSYNC_OK;
+         i++) {
+        if (json_array_append_new(guests, json_of_hex(guest, sizeof guest)) != 0) {
+            json_decref(line);
+            return NULL;
+        }
+    }
+    return line;
+}
+
+static void storage_print(struct cli_context *ctx, meshsync_space *space,
+                          const meshsync_storage_info *info)
+{
+    uint8_t guest[MESHSYNC_NODE_ID_BYTES];
+    io_text(&ctx->io, "storage ");
+    print_bytes(ctx, meshsync_bytes_of(info->local_url));
+    io_printf(&ctx->io, ": %" PRIu64 " change%s to send, %s", info->unsent_changes,
+              plural_s(info->unsent_changes), info->synced_ms != 0 ? "last read " : "never read");
+    if (info->synced_ms != 0) {
+        print_timestamp(ctx, info->synced_ms << 16);
+    }
+    io_text(&ctx->io, "\n");
+    if (info->problem[0] != '\0') {
+        io_printf(&ctx->io, "  %s\n", info->problem);
+    }
+    if (info->erasure_pending != 0) {
+        io_text(&ctx->io, "  it may still hold erased data; " STORAGE_ERASURE_REMEDY "\n");
+    }
+    for (uint32_t i = 0; i < info->unconfirmed &&
+                         meshsync_storage_unconfirmed_at(space, i, guest, NULL) == MESHSYNC_OK;
+         i++) {
+        io_text(&ctx->io, "  ");
+        print_hex(ctx, guest, 8);
+        io_text(&ctx->io, " was first seen after its ticket had closed, and gets new data only "
+                          "after 'meshnode storage confirm'\n");
+    }
+}
+
+bool space_storage_report(struct cli_context *ctx, meshsync_space *space, json_t *item)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = meshsync_storage_get(space, &info, &error);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        cli_warn(ctx, "%s", error.message);
+    }
+    if (status == MESHSYNC_OK && !ctx->json) {
+        io_text(&ctx->io, "  ");
+        storage_print(ctx, space, &info);
+    }
+    return status != MESHSYNC_OK || json_put(item, "storage", storage_json(space, &info));
+}
+
+static int storage_show(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = meshsync_storage_get(space, &info, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (ctx->json) {
+        return json_line(ctx, storage_json(space, &info)) ? CLI_EXIT_DONE : no_memory(ctx);
+    }
+    storage_print(ctx, space, &info);
+    return CLI_EXIT_DONE;
+}
+
+int cmd_storage_status(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    meshsync_space *space = NULL;
+    const int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    warn_if_not_admitted(ctx, space);
+    return storage_show(ctx, space);
+}
+
+/* ---- Visits ---- */
+
+/* Folders commit their changes before the visit, and install what arrived after it. */
+static int storage_exchange(struct progress *progress, meshsync_space *space)
+{
+    struct cli_context *ctx = progress->ctx;
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status = meshsync_storage_get(space, &info, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    (void)sync_space_folders(progress, space, false);
+    if (!ctx->running) {
+        sources_publish(ctx->node);
+    }
+    status = meshsync_storage_sync(space, progress_options(progress), &error);
+    progress_clear(progress);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    const bool is_synced = sync_space_folders(progress, space, true);
+    (void)sync_space_warn_of_differences(ctx, space);
+    status = meshsync_storage_get(space, &info, &error);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return cli_fail(
+            ctx, status,
+            "an administrator has removed the storage; sync with a peer or through a relay");
+    }
+    if (status == MESHSYNC_OK && info.unsent_changes > 0) { /* Such as conflict copies. */
+        progress->options.flags = 0;
+        status = meshsync_storage_sync(space, progress_options(progress), &error);
+        progress_clear(progress);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    return is_synced ? storage_show(ctx, space)
+                     : cli_fail(ctx, MESHSYNC_E_TIMEOUT,
+                                "the storage was visited, but a folder is not synced; 'meshnode "
+                                "folder status' says why");
+}
+
+/* Adds the storage first, unless `url` is NULL. */
+static int storage_visit(struct cli_context *ctx, const char *name, const char *url, uint64_t flags)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    meshsync_queue *alarms = NULL;
+    struct progress progress;
+    int code = progress_begin(&progress, ctx, "syncing");
+    code = code == CLI_EXIT_DONE ? find_space(ctx, name, &space) : code;
+    code = code == CLI_EXIT_DONE && !ctx->running ? alarms_begin(ctx, &alarms) : code;
+    if (code == CLI_EXIT_DONE && url != NULL) {
+        const meshsync_status status = meshsync_storage_add(
+            space, url, cli_text(&ctx->args, CLI_OPT_LABEL), &progress.options, &error);
+        progress_clear(&progress);
+        code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
+    }
+    progress.options.flags = flags;
+    code = code == CLI_EXIT_DONE ? storage_exchange(&progress, space) : code;
+    return alarms_end(ctx, alarms, code);
+}
+
+int cmd_storage_add(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    return storage_visit(ctx, argv[0], argv[1], 0);
+}
+
+int cmd_storage_sync(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    return storage_visit(ctx, argv[0], NULL, 0);
+}
+
+int cmd_storage_compact(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    return storage_visit(ctx, argv[0], NULL, MESHSYNC_STORAGE_COMPACT);
+}
+
+int cmd_storage_repair(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    return storage_visit(ctx, argv[0], NULL, MESHSYNC_STORAGE_REPAIR);
+}
+
+/* ---- Settings ---- */
+
+int cmd_storage_remove(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    const int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = meshsync_storage_get(space, &info, &error);
+    status = status == MESHSYNC_OK ? meshsync_storage_remove(space, &error) : status;
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        cli_warn(
+            ctx,
+            "the objects in %s stay, and later erasures do not reach them; they may be the only "
+            "copy of files and pushed versions, which 'meshnode storage add' makes readable again",
+            info.local_url);
+    }
+    return print_result(ctx, "space", argv[0], "removed the storage of");
+}
+
+int cmd_storage_locate(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    const int code = find_space(ctx, argv[0], &space);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_status status = meshsync_storage_locate(space, argv[1], &error);
+    return status == MESHSYNC_OK ? storage_show(ctx, space) : cli_error(ctx, status, &error);
+}
+
+int cmd_storage_confirm(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    uint8_t guest[MESHSYNC_NODE_ID_BYTES];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    int code = find_space(ctx, argv[0], &space);
+    code = code == CLI_EXIT_DONE ? access_find_device(ctx, space, argv[1], guest) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_status status = meshsync_storage_confirm(space, guest, &error);
+    return status == MESHSYNC_OK ? storage_show(ctx, space) : cli_error(ctx, status, &error);
+}
+
+/* ---- Warnings of other commands ---- */
+
+void space_storage_warn_of_revoked(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    if (meshsync_storage_get(space, &info, NULL) != MESHSYNC_OK) {
+        return;
+    }
+    cli_warn(ctx,
+             "withdraw the device's credentials for %s: until then, it can read the earlier data "
+             "there, and delete any object, even this revocation",
+             info.url);
+    if (info.open_tickets > 0) {
+        cli_warn(ctx, "an open ticket also opens new data in the storage, without a join; withdraw "
+                      "each one that the device may have seen");
+    }
+}
+
+void space_storage_warn_of_failure(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    if (meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK && info.status != MESHSYNC_OK) {
+        cli_warn(ctx,
+                 "space '%s' is not synced with its storage, so devices that use it may lack "
+                 "recent tickets, decisions and data: %s",
+                 meshsync_space_name(space), info.problem);
+    }
+}

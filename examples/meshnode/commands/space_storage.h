@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'storage' commands, and what other commands do and say about the storage of a space. */
+#ifndef MESHNODE_COMMANDS_SPACE_STORAGE_H
+#define MESHNODE_COMMANDS_SPACE_STORAGE_H
+
+#include <meshsync/storage.h>
+
+#include "cli.h"
+
+#define STORAGE_ERASURE_REMEDY                                                                     \
+    "let every device that can write sync, or revoke it, and then run 'meshnode erase SPACE'"
+
+int cmd_storage_add(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_remove(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_locate(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_status(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_sync(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_compact(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_repair(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_confirm(struct cli_context *ctx, int argc, char **argv);
+
+bool space_storage_exists(meshsync_space *space);
+/* Adds the storage, if there is one, to the output of 'status'. Returns false if out of memory. */
+bool space_storage_report(struct cli_context *ctx, meshsync_space *space, struct json_t *item);
+/* Says what the owner of the storage must do after a revocation. */
+void space_storage_warn_of_revoked(struct cli_context *ctx, meshsync_space *space);
+/* Warns if the visit that a command has just made failed. */
+void space_storage_warn_of_failure(struct cli_context *ctx, meshsync_space *space);
+
+#endif

@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Real processes join, sync, erase and revoke through a directory, and report its state."""
+
+import os
+import shutil
+from functools import partial
+from pathlib import Path
+
+from console_guide import run_guide
+from diagnosis import SECONDS, SHAPES, do, id_of, paste, run_scenes
+from marker_search import search
+from outlook_file import fast_clock
+from support import main, until
+
+
+def begin(scene):
+    a, disk = scene.founder(), Path(scene.place.path("disk"))
+    do(a, "storage", "add", "s", str(disk))
+    b = scene.join(a, "b")
+    sync(b, a)
+    return disk, a, b
+
+
+def sync(*nodes):
+    for node in nodes:
+        do(node, "storage", "sync", "s", "--timeout", SECONDS, seconds=SECONDS)
+
+
+def status(node):
+    found = do(node, "storage", "status", "s")
+    assert not SHAPES.wrong("storage-status", found), SHAPES.wrong("storage-status", found)
+    return found
+
+
+def value(node, key):
+    return node.run("get", "s", "c", key, seconds=SECONDS).out.strip()
+
+
+def put_file(scene, node, key):
+    path = Path(scene.place.path("file"))
+    path.write_text(os.urandom(200_000).hex())
+    do(node, "put", "s", "c", key, "--content", "--file", str(path))
+    return path.read_text()
+
+
+def size(folder):
+    return sum(path.stat().st_size for path in folder.rglob("*") if path.is_file())
+
+
+def guide(scene, checks):
+    run_guide(checks, scene.place, "storage.md")
+
+
+def never_together(scene, checks):
+    disk, a, b = begin(scene)
+    do(a, "put", "s", "c", "marker-key", "marker-value")
+    checks.equal(status(a)["unsent"], 1, "a stopped node knows what it has to send")
+    text = put_file(scene, a, "marker-file")
+    do(b, "put", "s", "c", "marker-key", "marker-other")
+    checks.equal([do(node, "sync")["more"] for node in (a, b, a)], [False] * 3, "three rounds")
+    checks.that(all("marker-key" in node.run("conflicts", "s").out for node in (a, b)), "siblings")
+    invited = a.run("space", "invite", "s", "--role", "reader")
+    reader = scene.place.node("r")
+    joined = do(reader, "space", "join", invited.out.strip())
+    checks.equal((invited.err, joined.get("warning")), ("", None), "a ticket needs no address")
+    checks.that("--uses" in a.run("space", "invite", "s", "--uses", "1").err, "a limited one does")
+    do(reader, "content", "want", "s", "ask")
+    sync(reader)
+    checks.that(do(reader, "space", "caught-up", "s")["caught_up"], "a visit catches up")
+    checks.equal(search([text[:40]], paths=[reader.folder]), {}, "no file before it is read")
+    checks.that(value(reader, "marker-file") == text, "a stopped node fetches on demand")
+    checks.equal(search(["marker-key", "marker-value", "marker-file", text[:40]],
+                        paths=[str(disk)]), {}, "what the storage sees")
+    checks.equal(do(a, "storage", "compact", "s")["envelopes"], 1, "compaction")
+    checks.equal(do(a, "status")["spaces"][0]["storage"]["url"], str(disk), "status")
+    scene.healthy(a, reader)
+    checks.equal(b.run("storage", "remove", "s").code, 5, "only administrators remove it")
+    assert not SHAPES.wrong("storage-remove", do(a, "storage", "remove", "s"))
+    checks.that("removed" in b.run("storage", "sync", "s").err, "a visit reports the removal")
+    checks.equal(b.run("storage", "status", "s").code, 1, "the others learn of the removal")
+
+
+def setbacks(scene, checks):
+    disk, a, b = begin(scene)
+    moved = disk.rename(scene.place.path("moved"))
+    do(a, "put", "s", "c", "k", "v")
+    checks.equal(a.run("storage", "sync", "s").code, 3, "an unmounted disk")
+    checks.that(a.run("sync", "--timeout", "1").code != 0 and not disk.exists(), "and for a round")
+    checks.that("not synced" in a.run("space", "invite", "s").err, "a ticket that cannot work yet")
+    scene.finds(a, "storage-failed", says=str(disk))
+    for node in a, b:
+        do(node, "storage", "locate", "s", str(moved))
+    before = set(moved.glob("log/*"))
+    sync(a)
+    for path in set(moved.glob("log/*")) - before:
+        path.write_bytes(path.read_bytes()[:-9])
+    checks.equal(b.run("storage", "sync", "s").code, 4, "a damaged envelope")
+    do(a, "storage", "repair", "s")
+    sync(b)
+    checks.equal(value(b, "k"), "v", "a repair")
+    scene.healthy(a, b)
+
+
+def erasure(scene, checks):
+    disk, a, b = begin(scene)
+    put_file(scene, a, "gone")
+    sync(a, b)
+    assert size(disk) > 200_000
+    moved = disk.rename(scene.place.path("moved"))
+    answer = a.run("erase", "s", "c", "gone")
+    checks.that(answer.code != 0 and "storage" in answer.err, "no success without it", answer)
+    moved.rename(disk)
+    checks.equal(a.run("erase", "s").code, 1, "nor while a writer is silent")
+    scene.finds(a, "storage-erasure", exits=(1,))
+    sync(b)
+    answer = a.run("erase", "s")
+    checks.that(answer.code == 0 and "backups" in answer.err, "the owner's part", answer)
+    checks.that(size(disk) < 100_000, "the file has left the storage")
+    scene.healthy(a)
+
+
+def revocation(scene, checks):
+    disk, a, b = begin(scene)
+    do(b, "put", "s", "c", "last", "kept")
+    sync(b)
+    revoke = "access", "revoke", "s", id_of(b)
+    checks.that("opens new data" in a.run(*revoke, "--dry-run").err, "open tickets are named")
+    answer = a.run(*revoke, "--withdraw-tickets")
+    checks.that(f"credentials for {disk}" in answer.err and "ticket" not in answer.err,
+                "the owner's part", answer)
+    checks.equal(value(a, "last"), "kept", "revoking visits first")
+    do(a, "put", "s", "c", "k", "secret")
+    sync(a)
+    checks.equal((b.run("storage", "sync", "s").code, value(b, "k")), (5, ""), "no new data")
+
+
+def late_guest(scene, checks):
+    _, a, _ = begin(scene)
+    guest = scene.join(a, "guest", "--expires", "1h")
+    sync(guest)
+    later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1"}
+    for node in a, guest:
+        node.run = partial(node.run, env=later)
+    do(a, "put", "s", "c", "k", "v")
+    sync(a)
+    checks.equal(status(a)["unconfirmed"], [id_of(guest)], "a late guest is named")
+    scene.finds(a, "storage-guest")
+    do(a, "storage", "confirm", "s", id_of(guest))
+    sync(guest)
+    checks.equal(value(guest, "k"), "v", "a confirmed guest reads on")
+
+
+def configured(scene, checks):
+    def start(node, keys):
+        Path(scene.place.path("conf")).write_text(f"[space s]\nstorage = disk\n{keys}")
+        assert node.start(extra=["--config", scene.place.path("conf")])
+
+    a, b = scene.founder(), scene.place.node("b")
+    start(a, "")
+    Path(scene.place.path("ticket")).write_text(do(a, "space", "invite", "s")["ticket"])
+    do(a, "put", "s", "c", "k", "v")
+    assert until(lambda: status(a)["unsent"] == 0, SECONDS, 0.2)
+    a.stop()
+    shutil.move(scene.place.path("disk"), scene.place.path("mount"))
+    start(b, "ticket_file = ticket\nstorage_location = mount\n")
+    checks.that(until(lambda: value(b, "k") == "v", SECONDS, 0.2), "running nodes visit")
+    scene.healthy(b)
+    done = paste(f"cd {scene.place.folder} && mv mount disk && "
+                 f"meshnode -d {b.folder} storage locate s disk")
+    checks.that(done.returncode == 0, "a relative path is that of the shell", done)
+    do(a, "storage", "remove", "s")
+    start(a, "")
+    checks.equal(a.run("storage", "status", "s").code, 1, "the file never undoes a removal")
+
+
+def labelled(scene, checks):
+    a, disk = scene.founder("--require-label", "eu"), scene.place.path("disk")
+    checks.that(a.run("storage", "add", "s", disk).code and not os.path.exists(disk), "no label")
+    do(a, "storage", "add", "s", disk, "--label", "eu")
+
+
+def test(checks):
+    run_scenes(checks, guide, never_together, setbacks, erasure, revocation, late_guest, configured,
+               labelled)
+
+
+if __name__ == "__main__":
+    main(test)
