@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Files travel through the packs of a storage at the cost of what is needed. Transfers resume,
+damage gives errors and never wrong bytes, and pruning and erasure free the bytes."""
+
+import random
+import shutil
+import sys
+
+from stepped_bucket import URL, Actor, Bucket
+from support import Place, main, until
+
+MIB = 1 << 20
+noise = random.Random(1).randbytes
+
+
+def pushed(bucket, files):
+    ada = bucket.machine("ada")
+    for name, data in files.items():
+        ada.write(f"d/{name}", data)
+    ada.must("push", "d", "--to", URL)
+    return ada, bucket.machine("bob"), ada.share("d", "--write")
+
+
+def pull_again(member, *more):
+    for name in "d", ".meshwork/d/staged":
+        shutil.rmtree(member.home / name, ignore_errors=True)
+    return member.run("pull", "d", "--force", *more)
+
+
+def costs(checks, bucket):
+    files = {f"{directory}/{i}": noise(2000 + 100000 * (i % 50 == 0))
+             for directory in "abc" for i in range(100)}
+    files |= {"copy": files["a/0"], "empty": b"", "inline": noise(128), "smallest": noise(129),
+              "sparse": bytes(3 * MIB) + noise(999) + bytes(3 * MIB), "zeros": bytes(3 * MIB)}
+    ada, bob, ticket = pushed(bucket, files)
+    count, size = bucket.traffic("PUT")
+    checks.that(count == 1 and size < 1.7 * MIB, "one pack, without zeros or copies", (count, size))
+    checks.that(not any(files["b/1"][:32] in data for data in bucket.objects.values()), "encrypted")
+    bob.must("clone", ticket, "d", "--only", "b")
+    count, size = bucket.traffic("GET")
+    checks.that(count <= 2 and size < 1.2 * 400000, "a directory is one range", (count, size))
+    bob.must("get", "d", "files", "c/7", "--file", "one")
+    checks.that((bob.home / "one").read_bytes() == files["c/7"] and bucket.traffic("GET")[1] < 9000,
+                "one file on demand")
+    for name in "sparse", "zeros":
+        bob.must("get", "d", "files", name, "--file", name)
+        checks.that((bob.home / name).read_bytes() == files[name], f"{name} on demand")
+    (ada.home / "d/a").rename(ada.home / "d/z")
+    ada.must("push", "d")
+    checks.equal(bucket.traffic("PUT"), (0, 0), "a rename uploads nothing")
+    for i in range(9):
+        ada.write(f"d/b/{i}", noise(2000))
+        ada.must("push", "d")
+    checks.that(len(bucket.names("index/")) < 9, "indexes are merged")
+    cy = bucket.machine("cy")
+    cy.must("clone", ticket, "d")
+    checks.that(cy.tree("d") == ada.tree("d"), "a whole clone")
+
+
+def resuming(checks, bucket):
+    ada, bob, ticket = pushed(bucket, {"small": "1"})
+    bob.must("clone", ticket, "d")
+    ada.write("d/large", noise(20 * MIB))
+    push = Actor(bucket, ada, "push", "d")
+    assert push.run(until="PUT packs/") and push.run(1)
+    push.kill()
+    ada.must("push", "d")
+    checks.that(bucket.traffic("PUT")[1] < 21 * MIB, "no pack is uploaded twice")
+    name = bucket.names("packs/")[0]
+    hidden = bucket.objects.pop(name)
+    answer = bob.run("pull", "d", "--at", "main")
+    checks.that(answer.code > 0 and "large" in answer.err, "a pack is missing", answer)
+    bucket.objects[name] = hidden
+    bob.must("pull", "d", "--at", "main")
+    checks.that(bucket.traffic("GET")[1] < 21 * MIB, "no pack is downloaded twice")
+    checks.that(bob.tree("d") == ada.tree("d"), "the resumed file")
+
+
+def damage(checks, bucket):
+    ada, bob, ticket = pushed(bucket, {"a": noise(9000), "b": noise(300000)})
+    bob.must("clone", ticket, "d")
+    (pack,), (index,) = bucket.names("packs/"), bucket.names("index/")
+    good, block = bucket.objects[pack], 4136
+    for what, data in {"a changed byte": good[:99999] + bytes([good[99999] ^ 1]) + good[100000:],
+                       "swapped blocks": good[block:2 * block] + good[:block] + good[2 * block:],
+                       "a shortened pack": good[:10 * block],
+                       "another object": bucket.objects[index]}.items():
+        bucket.objects[pack] = data
+        answer = pull_again(bob)
+        checks.that(answer.code > 0 and pack in answer.err and not bob.tree("d"), what, answer)
+    answer = bob.run("get", "d", "files", "a", "--file", "one", "--timeout", "2s")
+    checks.that(answer.code > 0 and not bob.text("one"), "a read of a damaged file", answer)
+    bucket.objects |= {pack: good, index: noise(len(bucket.objects[index])), "packs/notes": b"1"}
+    checks.that(pull_again(bob).code == 0 and bob.tree("d") == ada.tree("d"), "a damaged index")
+    del bucket.objects[pack]
+    ada.must("push", "d")
+    checks.that(pull_again(bob).code == 0 and bob.tree("d") == ada.tree("d"), "a push repairs")
+    ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
+    checks.equal((index in bucket.objects, "packs/notes" in bucket.objects), (False, True),
+                 "a prune removes only the space's own objects")
+
+
+def removing(checks, bucket):
+    files = {"old": noise(400000), "kept": noise(200000), "secret": noise(5000)}
+    ada, bob, ticket = pushed(bucket, files)
+    bob.must("clone", ticket, "d")
+    (ada.home / "d/old").unlink()
+    ada.must("push", "d", "--tag", "v2")
+    (ada.home / "d/kept").unlink()
+    ada.must("push", "d")
+    ada.must("prune", "d", "--keep", "1", "--yes")
+    checks.that(bucket.size() > 605000, "a young pack is spared")
+    pull = Actor(bucket, bucket.machine("cy"), "clone", ticket, "d", "--at", "v2")
+    assert pull.run(until="GET packs/")
+    ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
+    checks.that(205000 < bucket.size() < 209000, "a prune keeps the tagged files", bucket.size())
+    checks.that(not pull.run() and pull.code == 0, "a running clone follows them", pull.errors)
+    before = {name: bucket.objects[name] for name in bucket.names(("packs/", "index/"))}
+    ada.run("erase", "d", "files", "secret")
+    for what in "an erasure", "a late upload":
+        checks.that(200000 < bucket.size() < 204000 and not before.keys() & bucket.objects.keys(),
+                    what, bucket.size())
+        bucket.objects |= before
+        ada.must("storage", "sync", "d")
+    answer = pull_again(bob, "--at", "v2", "--allow-erased")
+    checks.that(bob.tree("d") == {"kept": files["kept"]}, "the neighbour survives", answer)
+
+
+def any_space(checks, bucket):
+    ada, bob, hub = (bucket.machine(name) for name in ("ada", "bob", "hub"))
+    ada.must("space", "create", "lab")
+    ada.must("storage", "add", "lab", URL)
+    files = {"model": noise(3 * MIB), "small": noise(999)}
+    for name, data in files.items():
+        ada.write(name, data)
+        ada.must("put", "lab", "files", name, "--file", name)
+    ada.must("storage", "sync", "lab")
+    ticket = ada.must("invite", "lab").out.split()[0]
+    bob.must("join", ticket)
+    bob.must("storage", "sync", "lab")
+    for member in ada, bob:
+        member.must("storage", "sync", "lab")
+        bucket.requests.clear()
+        member.must("storage", "sync", "lab")
+        checks.that(len(bucket.requests) <= 5, "a visit without news", bucket.requests)
+    bob.must("get", "lab", "files", "model", "--file", "model")
+    checks.that((bob.home / "model").read_bytes() == files["model"] and not bucket.traffic("GET")[0],
+                "a visit fetches what the rules want")
+    hub.must("join", ticket)
+    hub.start("run", "--listen", "127.0.0.1:0")
+    checks.that(until(lambda: sum(size for *_, size in bucket.requests) > 3 * MIB, 60),
+                "so does a running node")
+
+
+def test(checks):
+    for case in costs, resuming, damage, removing, any_space:
+        if case.__name__ in sys.argv or len(sys.argv) == 1:
+            with Place("packs") as place, Bucket(place) as bucket:
+                case(checks, bucket)
+
+
+if __name__ == "__main__":
+    main(test)
