@@ -867,6 +867,8 @@ def beyond_check(make):
                                           MESHSYNC_VERSION_SEEDS="1:16")
               if job.name.endswith(("test_key_histories", "test_versions_model"))),
             *scripts("e2e", ["test_pull_faults"], label="more", arguments=["--all"]),
+            *scripts("e2e", ["test_storage_races"], label="more", timeout_s=1800,
+                     arguments=["--all", "--seeds", str(seed()), str(seed() + 40)]),
             *scripts("e2e", ["test_pull"], label="more", arguments=["model"], PULL_ROUNDS=300,
                      PULL_SEED=seed()),
             *tests("plain", DEEP, label="more", effort=2, **CHECK, MESHSYNC_SEED=seed() + 1000000),

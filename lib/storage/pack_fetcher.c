@@ -47,7 +47,7 @@ struct msy_pack_fetcher {
     struct msy_packs *packs;
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
     struct msy_buf wants;
-    uint64_t wanted_bytes, idle_at_ms;
+    uint64_t wanted_bytes, round_bytes, idle_at_ms;
     meshsync_error error;
 };
 
@@ -116,7 +116,7 @@ static meshsync_status fetcher_want(struct msy_pack_fetcher *fetcher,
         const uint64_t end =
             status == MESHSYNC_OK ? msy_files_min(present.first, range->end) : range->end;
         const uint64_t len =
-            msy_files_min(end - range->first, PACK_ROUND_BYTES - fetcher->wanted_bytes);
+            msy_files_min(end - range->first, fetcher->round_bytes - fetcher->wanted_bytes);
         const struct msy_pack_want want = {.root = asked->root,
                                            .range = {range->first, range->first + len},
                                            .tag = tag,
@@ -210,7 +210,13 @@ static void fetcher_take_queued(struct msy_pack_fetcher *fetcher)
 static uint64_t fetcher_choose(struct msy_pack_fetcher *fetcher)
 {
     struct msy_files *files = fetcher->own->files;
+    struct msy_cstore_totals totals = {.free_bytes = 0};
+    (void)msy_cstore_totals(fetcher->own->store, &totals);
+    /* A little more than fits, so that a caller learns that the store is full. */
+    fetcher->round_bytes =
+        msy_files_min(totals.free_bytes, PACK_ROUND_BYTES) + MSY_CSTORE_PACKED_BYTES_MAX;
     fetcher_take_asked(fetcher);
+    fetcher->round_bytes = PACK_ROUND_BYTES; /* Each queued content is checked for room. */
     if (fetcher->wants.len == 0 && fetcher_follows_queue(fetcher)) {
         if (fetcher->is_drained && fetcher->retry_at_ms != 0 &&
             files->now_ms >= fetcher->retry_at_ms) {
@@ -331,10 +337,17 @@ static void fetcher_conclude(struct msy_pack_fetcher *fetcher, meshsync_status s
         } else if (!has_failed && (want->tag & PACK_WINDOW) != 0) {
             (void)msy_fetch_queue_offer_window(own, &want->root);
         }
+        if (want->tag == (PACK_ASKED | PACK_REFUSED)) { /* Callers ask again for what may fit. */
+            msy_buf_reset(&fetcher->asked);
+        }
         fetcher->retry_ms = has_failed ? fetcher->retry_ms : 0;
         if ((want->tag & PACK_ASKED) == 0 && (has_failed || (want->tag & PACK_WINDOW) != 0)) {
             fetcher_retry_later(fetcher);
         }
+    }
+    if (msy_packs_is_outage(status)) { /* The rest of the queue would fail too. */
+        memset(fetcher->positions, INT8_MAX, sizeof fetcher->positions);
+        fetcher_retry_later(fetcher);
     }
     fetcher->round_ms = 0;
     fetcher->idle_at_ms = own->files->now_ms + PACK_IDLE_MS;

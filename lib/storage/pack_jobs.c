@@ -2,11 +2,14 @@
 /* A ring of jobs. Starting a thread costs far less than a request, so none is kept. */
 #include "storage/pack_jobs.h"
 
+#include <meshsync/interrupt.h>
+
 #include "files/common.h"
 #include "secure/crypto.h"
 
 /* A node with a memory limit runs one job for this much of it. */
 enum { PACK_JOB_LIMIT_BYTES = 128 << 20 };
+enum { PACK_JOB_SLOW_MS = 30000 };
 
 meshsync_status msy_pack_jobs_init(struct msy_pack_jobs *jobs, struct msy_alloc *alloc)
 {
@@ -15,6 +18,7 @@ meshsync_status msy_pack_jobs_init(struct msy_pack_jobs *jobs, struct msy_alloc 
         return status;
     }
     (void)pthread_mutex_init(&jobs->lock, NULL);
+    jobs->window = MSY_PACK_JOBS_MAX;
     jobs->width = alloc->bytes_max == 0 ? MSY_PACK_JOBS_MAX
                                         : msy_files_min(1 + alloc->bytes_max / PACK_JOB_LIMIT_BYTES,
                                                         MSY_PACK_JOBS_MAX);
@@ -49,10 +53,18 @@ void msy_pack_jobs_fini(struct msy_pack_jobs *jobs)
     }
 }
 
+static int32_t pack_jobs_are_cancelled(void *user)
+{
+    return atomic_load(&((struct msy_pack_jobs *)user)->is_cancelled);
+}
+
 static void *pack_job_run(void *user)
 {
     struct msy_pack_job *job = user;
+    const uint64_t began_ms = msy_clock_mono_ms();
+    meshsync_set_interrupt(pack_jobs_are_cancelled, job->jobs);
     job->status = job->run(job);
+    job->was_slow = msy_clock_mono_ms() - began_ms > PACK_JOB_SLOW_MS;
     (void)pthread_mutex_lock(&job->jobs->lock);
     job->is_done = true;
     (void)pthread_cond_signal(&job->jobs->done);
@@ -72,15 +84,18 @@ static meshsync_status pack_jobs_end_oldest(struct msy_pack_jobs *jobs, meshsync
         is_done = job->is_done;
         (void)pthread_mutex_unlock(&jobs->lock);
     }
+    atomic_store(&jobs->is_cancelled, status != MESHSYNC_OK);
     (void)pthread_join(job->thread, NULL);
+    jobs->window = job->was_slow ? MSY_PACK_JOBS_MIN : jobs->window + 2;
     return status == MESHSYNC_OK ? job->end(job) : status;
 }
 
 meshsync_status msy_pack_jobs_next(struct msy_pack_jobs *jobs, struct msy_pack_job **job)
 {
-    const meshsync_status status = jobs->started - jobs->ended == jobs->width
-                                       ? pack_jobs_end_oldest(jobs, MESHSYNC_OK)
-                                       : MESHSYNC_OK;
+    meshsync_status status = MESHSYNC_OK;
+    while (jobs->started - jobs->ended >= msy_files_min(jobs->window, jobs->width)) {
+        status = pack_jobs_end_oldest(jobs, status);
+    }
     *job = &jobs->slots[jobs->started % jobs->width];
     msy_buf_reset(&(*job)->data);
     msy_buf_reset(&(*job)->catalog);
@@ -105,5 +120,6 @@ meshsync_status msy_pack_jobs_finish(struct msy_pack_jobs *jobs, meshsync_status
         status = pack_jobs_end_oldest(jobs, status);
     }
     jobs->started = jobs->ended = 0;
+    atomic_store(&jobs->is_cancelled, false);
     return status;
 }

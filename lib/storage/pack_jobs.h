@@ -6,6 +6,7 @@
 #include "storage/pack_format.h"
 
 enum { MSY_PACK_JOBS_MAX = 8 }; /* Each may hold a whole pack in memory. */
+enum { MSY_PACK_JOBS_MIN = 3 };
 
 struct msy_pack_job {
     /* Runs on the job's thread, so it may use only the job. */
@@ -24,7 +25,7 @@ struct msy_pack_job {
 
     struct msy_pack_jobs *jobs;
     pthread_t thread;
-    bool is_done;
+    bool is_done, was_slow;
 };
 
 struct msy_pack_jobs {
@@ -32,6 +33,9 @@ struct msy_pack_jobs {
     void *user;
     struct msy_pack_job slots[MSY_PACK_JOBS_MAX];
     uint64_t started, ended, width;
+    /* Jobs that may exist now. On a slow link, many unfinished ones would be lost together. */
+    uint64_t window;
+    atomic_bool is_cancelled;
     pthread_mutex_t lock;
     pthread_cond_t done;
 };

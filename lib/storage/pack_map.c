@@ -39,6 +39,7 @@ meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **pa
     }
     meshsync_status status = msy_pack_jobs_init(&made->requests, made->alloc);
     status = status == MESHSYNC_OK ? msy_pack_jobs_init(&made->uploads, made->alloc) : status;
+    made->uploads.window = MSY_PACK_JOBS_MIN;
     if (status != MESHSYNC_OK) {
         msy_packs_free(made);
         *packs = NULL;
