@@ -36,7 +36,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             code, headers, data = bucket.execute(verb, name, body, self.headers.get("Range"))
             bucket.requests.append((verb, name, len(body) + len(data)))
         self.send_response(code)
-        for header in {**headers, "Content-Length": str(len(data))}.items():
+        for header in {**headers, "ETag": '"0"', "Content-Length": str(len(data))}.items():
             self.send_header(*header)
         self.end_headers()
         self.wfile.write(data)
@@ -72,7 +72,7 @@ class Bucket(http.server.ThreadingHTTPServer):
             return 200, {}, f"<{root}><IsTruncated>false</IsTruncated>{items}</{root}>".encode()
         if verb == "PUT":
             self.objects[name] = body
-            return 200, {"ETag": '"0"'}, b""
+            return 200, {}, b""
         if verb == "DELETE":
             self.objects.pop(name, None)
             return 204, {}, b""

@@ -127,17 +127,36 @@ def removing(checks, bucket):
     checks.that(bob.tree("d") == {"kept": files["kept"]}, "the neighbour survives", answer)
 
 
+def reinstating(checks, bucket):
+    ada, bob, ticket = pushed(bucket, {"a": noise(999)})
+    bob.must("clone", ticket, "d")
+    ada.must("storage", "sync", "d")
+    bob.write("d/b", noise(9999))
+    bob.must("push", "d", "--tag", "late")
+    cy, device = bucket.machine("cy"), bob.must("id", "--json").one()["id"]
+    cy.must("clone", ticket, "d")
+    ada.must("access", "revoke", "d", device, "--stolen")
+    cy.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
+    ada.must("prune", "d", "--keep", "1", "--grace", "0s", "--yes")
+    ada.must("access", "grant", "d", device, "admin")
+    for member in ada, cy:
+        member.must("storage", "sync", "d")
+    answer = pull_again(ada, "--at", "late")
+    checks.that(ada.tree("d") == bob.tree("d"), "an excluded push keeps its files", answer)
+
+
 def any_space(checks, bucket):
     ada, bob, hub = (bucket.machine(name) for name in ("ada", "bob", "hub"))
     ada.must("space", "create", "lab")
+    ada.must("collection", "lab", "files", "--type", "register")
     ada.must("storage", "add", "lab", URL)
     files = {"model": noise(3 * MIB), "small": noise(999)}
     for name, data in files.items():
         ada.write(name, data)
         ada.must("put", "lab", "files", name, "--file", name)
     ada.must("storage", "sync", "lab")
-    ticket = ada.must("invite", "lab").out.split()[0]
-    bob.must("join", ticket)
+    ticket = ada.must("space", "invite", "lab").out.split()[0]
+    bob.must("space", "join", ticket)
     bob.must("storage", "sync", "lab")
     for member in ada, bob:
         member.must("storage", "sync", "lab")
@@ -147,14 +166,14 @@ def any_space(checks, bucket):
     bob.must("get", "lab", "files", "model", "--file", "model")
     checks.that((bob.home / "model").read_bytes() == files["model"] and not bucket.traffic("GET")[0],
                 "a visit fetches what the rules want")
-    hub.must("join", ticket)
+    hub.must("space", "join", ticket)
     hub.start("run", "--listen", "127.0.0.1:0")
     checks.that(until(lambda: sum(size for *_, size in bucket.requests) > 3 * MIB, 60),
                 "so does a running node")
 
 
 def test(checks):
-    for case in costs, resuming, damage, removing, any_space:
+    for case in costs, resuming, damage, removing, reinstating, any_space:
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)
