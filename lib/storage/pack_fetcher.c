@@ -575,8 +575,13 @@ static meshsync_status fetcher_wait(struct msy_pack_fetcher *fetcher, struct msy
 {
     meshsync_status status = MESHSYNC_OK;
     msy_error_clear(&fetcher->problem);
+    packs->call.progress.total_bytes = packs->reported_bytes;
     fetcher->visits += 1;
     while (status == MESHSYNC_OK && fetcher_has_work(fetcher, own)) {
+        struct msy_cstore_totals totals = {.queued_bytes = 0};
+        (void)msy_cstore_totals(own->store, &totals);
+        msy_content_advance(&packs->reported_bytes, &packs->call.progress.total_bytes,
+                            totals.queued_bytes);
         fetcher_wake(fetcher);
         status = msy_files_await(own, own->files->now_ms + MSY_FILES_SLICE_MS);
         msy_files_end_turn(own->files);

@@ -8,11 +8,18 @@
 
 meshsync_status msy_packs_tick(void *user)
 {
-    const struct msy_packs *packs = user;
-    const meshsync_status status = msy_storage_poll(packs->storage, packs->error);
-    return status == MESHSYNC_OK
-               ? msy_files_report(&packs->progress, packs->reported_bytes, packs->reported_bytes)
-               : status;
+    struct msy_packs *packs = user;
+    meshsync_status status = msy_storage_poll(packs->storage, packs->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (packs->progress.report != NULL) {
+        return msy_files_report(&packs->progress, packs->reported_bytes, packs->reported_bytes);
+    }
+    packs->call.progress.done_bytes = packs->reported_bytes;
+    status = msy_content_call_tick_at(&packs->call, msy_clock_mono_ms());
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(packs->error, status, "%s", packs->call.error.message);
 }
 
 meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **packs,
@@ -26,6 +33,8 @@ meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **pa
     made->storage = storage;
     made->alloc = storage->alloc;
     made->error = error != NULL ? error : &made->unread_error;
+    made->call.options = storage->options;
+    made->call.progress.size = sizeof made->call.progress;
     made->packs.prefix = MSY_PACK_PACKS;
     made->indexes.prefix = MSY_PACK_INDEXES;
     made->packs.end = made->indexes.end = made->extents_end = 1;

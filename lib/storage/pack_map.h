@@ -4,6 +4,7 @@
 #ifndef MSY_STORAGE_PACK_MAP_H
 #define MSY_STORAGE_PACK_MAP_H
 
+#include "files/api_call.h"
 #include "files/pack_hooks.h"
 #include "storage/pack_jobs.h"
 
@@ -57,7 +58,8 @@ struct msy_packs {
     struct msy_storage *storage;
     struct msy_alloc *alloc;
     meshsync_error *error, unread_error; /* The second stands in for NULL. */
-    struct msy_cstore_progress progress; /* Optional. Called while waiting. */
+    struct msy_content_call call;        /* Reports to the session's caller. */
+    struct msy_cstore_progress progress; /* If set, it is called instead. */
     uint64_t reported_bytes;             /* Its argument. */
 
     struct msy_pack_table packs, indexes;

@@ -7,7 +7,6 @@
 
 #include "access/relay_record.h"
 #include "base/internal_collections.h"
-#include "files/api_call.h"
 #include "files/policy.h"
 #include "files/spaces.h"
 #include "files/worker.h"
@@ -65,7 +64,6 @@ struct pack_unsent {
 };
 
 struct pack_sender {
-    struct msy_content_call call; /* For its progress. */
     struct msy_packs *packs;
     struct msy_files_space *own;
     struct msy_files_space rows; /* Reads the worker's rows without the turn. */
@@ -100,8 +98,8 @@ static meshsync_status pack_list_unsent(struct pack_sender *sender,
         memcpy(unsent.order + 4, use->place.path.data,
                (size_t)msy_files_min(use->place.path.len, sizeof unsent.order - 4));
     }
-    sender->call.progress.total_count += 1;
-    sender->call.progress.total_bytes += root->size;
+    sender->packs->call.progress.total_count += 1;
+    sender->packs->call.progress.total_bytes += root->size;
     return msy_buf_append(&sender->unsent, &unsent, sizeof unsent);
 }
 
@@ -134,17 +132,6 @@ static int pack_unsent_order(const void *a, const void *b)
     return memcmp(a, b, PACK_ORDER_BYTES + MSY_CONTENT_ID_BYTES);
 }
 
-static meshsync_status pack_report_sent(void *user, uint64_t done_bytes, uint64_t total_bytes)
-{
-    struct pack_sender *sender = user;
-    (void)total_bytes;
-    sender->call.progress.done_bytes = done_bytes;
-    const meshsync_status status = msy_content_call_tick_at(&sender->call, msy_clock_mono_ms());
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(sender->packs->error, status, "%s", sender->call.error.message);
-}
-
 static meshsync_status pack_send_missing(struct pack_sender *sender)
 {
     struct msy_packs *packs = sender->packs;
@@ -156,11 +143,7 @@ static meshsync_status pack_send_missing(struct pack_sender *sender)
         return status;
     }
     qsort(unsent, count, sizeof *unsent, pack_unsent_order);
-    sender->call.options = packs->storage->options;
-    sender->call.progress.size = sizeof sender->call.progress;
-    packs->progress = (struct msy_cstore_progress){.report = pack_report_sent, .user = sender};
-    packs->reported_bytes = 0;
-    for (size_t i = 0; i < count && status == MESHSYNC_OK; sender->call.progress.done_count = ++i) {
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++, packs->call.progress.done_count++) {
         status = msy_packs_add_stored(packs, &unsent[i].root);
         if (status == MESHSYNC_E_NOT_FOUND) { /* It was evicted, or a folder's file was edited. */
             msy_error_clear(packs->error);
@@ -169,9 +152,7 @@ static meshsync_status pack_send_missing(struct pack_sender *sender)
             status = MESHSYNC_OK;
         }
     }
-    status = status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
-    packs->progress.report = NULL;
-    return status;
+    return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
 }
 
 bool msy_packs_is_pushed(const struct msy_packs *packs)

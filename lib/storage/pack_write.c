@@ -268,6 +268,7 @@ meshsync_status msy_packs_add_file(struct msy_packs *packs, int fd,
         msy_tree_cursor_fini(&tree);
     }
     packs->progress = outer;
+    packs->reported_bytes = 0;
     msy_buf_fini(&nodes.bytes);
     msy_buf_fini(&nodes.sorted);
     return status;
