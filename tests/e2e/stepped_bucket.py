@@ -134,7 +134,7 @@ class Actor:
         return self.code is None
 
     def run(self, count=10 ** 6, until="never"):
-        """Passes requests, and stops before one that starts with `until`. False once it has ended."""
+        """Passes requests up to one that starts with `until`. False once it has ended."""
         with self.changed:
             for left in range(count, -1, -1):
                 assert self.changed.wait_for(

@@ -164,8 +164,8 @@ def any_space(checks, bucket):
         member.must("storage", "sync", "lab")
         checks.that(len(bucket.requests) <= 5, "a visit without news", bucket.requests)
     bob.must("get", "lab", "files", "model", "--file", "model")
-    checks.that((bob.home / "model").read_bytes() == files["model"] and not bucket.traffic("GET")[0],
-                "a visit fetches what the rules want")
+    checks.that((bob.home / "model").read_bytes() == files["model"]
+                and not bucket.traffic("GET")[0], "a visit fetches what the rules want")
     hub.must("space", "join", ticket)
     hub.start("run", "--listen", "127.0.0.1:0")
     checks.that(until(lambda: sum(size for *_, size in bucket.requests) > 3 * MIB, 60),

@@ -41,7 +41,8 @@ class Team:
 
     def push(self, member=None):
         member = member or self.bob
-        tag, files = f"{member.home.name}{self.round}", self.fill(member, "reused", member.home.name)
+        tag = f"{member.home.name}{self.round}"
+        files = self.fill(member, "reused", member.home.name)
         self.due[tag] = Actor(self.bucket, member, "push", "d", "--detach", "--tag", tag), files
         return self.due[tag][0]
 
@@ -64,7 +65,8 @@ class Team:
         for tag, files in versions.items():
             shutil.rmtree(member.home / "d", ignore_errors=True)
             answer = member.run("pull", "d", "--at", tag, "--force")
-            self.checks.that(answer.code == 0 and member.tree("d") == files, f"{what}: {tag}", answer)
+            self.checks.that(answer.code == 0 and member.tree("d") == files, f"{what}: {tag}",
+                             answer)
 
     def finish(self):
         self.ada.must(*PRUNE)
