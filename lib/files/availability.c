@@ -2,6 +2,7 @@
 /* Finds references without bytes in writes, undos and tags. */
 #include "files/availability.h"
 
+#include "base/internal_collections.h"
 #include "files/api_call.h"
 #include "files/commit_gate.h"
 #include "files/ignored.h"
@@ -69,6 +70,11 @@ meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync
          i++) {
         is_foreign = other != space && availability_find(other, &reference.root) == MESHSYNC_OK;
     }
+    /* The bytes of a push may have gone straight to the path's storage. */
+    meshsync_collection_info versions = {.size = sizeof versions};
+    is_foreign = is_foreign &&
+                 meshsync_collection_find((meshsync_space *)space->handle, MSY_VERSIONS_COLLECTION,
+                                          &versions, NULL) != MESHSYNC_OK;
     /* Both spaces may have the content, and this one's index may be behind. */
     for (uint32_t i = 0; is_foreign && !state.is_done && i < AVAILABILITY_INDEX_SLICES; i++) {
         is_foreign = msy_requests_have_owner(space->node) &&

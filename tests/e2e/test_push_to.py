@@ -209,7 +209,7 @@ def run_guide(checks, team):
         program, *words = (values.get(word, word) for word in shlex.split(line))
         if program == "rm":
             (getattr(team, who).home / words[0]).unlink()
-        elif secret := re.search(r"\b\w{100,}", getattr(team, who).must(*words).out):
+        elif secret := re.search(r"\bms[tk]\d\S+", getattr(team, who).must(*words).out):
             values["KEY" if "--read-key" in words else "TICKET"] = secret[0]
     del team.first["val/0.jpg"]
     checks.that(team.ada.tree("images") == team.first, "the guide's update")
