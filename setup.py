@@ -16,8 +16,8 @@ STRIP = os.environ.get("STRIP", "strip")
 NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
           "libzstd-dev libjansson-dev libpcre2-dev libinih-dev libmicrohttpd-dev libsqlite3-dev")
 
-# A portable wheel has only the drivers that link no client library. meshnode finds others in PATH.
-PORTABLE_DRIVERS = ("exec", "schedule", "pulsar")
+# A portable wheel has the S3 client and the drivers that link no library. Others are found in PATH.
+PORTABLE_DRIVERS = ("exec", "schedule", "pulsar", "s3")
 
 
 class Make(build_ext):

@@ -46,6 +46,9 @@ $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
 S3_SHARED := $(call objects,$(addprefix lib/bucket/,protocol.c url.c))
 $(O)/meshnode-s3: $(S3_SHARED)
 
+$(O)/obj/examples/drivers/s3/exchange.o: private DEP_CFLAGS += \
+    $(if $(filter nettle,$(CLIENT_s3)),-DS3_NETTLE)
+
 define driver_rules
 $(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(call client_flags,CFLAGS,$(1))
 $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
@@ -69,7 +72,7 @@ $(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.p
 # The tests' way to the client for buckets. It finds meshnode-s3 beside itself.
 $(O)/s3-client: $(O)/obj/tests/s3/client.o $(S3_SHARED) \
     $(call objects,lib/bucket/bucket.c $(addprefix lib/base/,alloc.c callback_wrappers.c \
-        close_on_fork.c)) \
+        close_on_fork.c interrupt.c)) \
     $(addprefix $(O)/obj/examples/,meshnode/bucket/unity.o \
         drivers/s3/profile.o drivers/s3/settings.o drivers/s3/sign.o) \
     $(O)/libdriver-common.a | $(O)/meshnode-s3

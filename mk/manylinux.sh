@@ -27,14 +27,15 @@ esac
 rm -rf conda sources
 platform=linux-${machine#x86_}
 CONDA_OVERRIDE_GLIBC=2.28 micromamba create -qy -p "$folder/conda" --platform "$platform" \
-    --override-channels -c conda-forge "sysroot_$platform=2.28" libuv libsodium zstd
-for package in libuv libsodium zstd; do
+    --override-channels -c conda-forge "sysroot_$platform=2.28" libuv libsodium zstd expat
+for package in libuv libsodium zstd libexpat; do
     name=${package#lib}
     rm -r "$root$libdir/lib$name".* "$root/usr/include/$name"*
     cp -P "conda/lib/lib$name".so* "$root$libdir"
     cp -R "conda/include/$name"* "$root/usr/include"
     unpacked=$(jq -r .extracted_package_dir "conda/conda-meta/$package"-[0-9]*.json)
-    install -D -m 644 "$unpacked/info/licenses/LICENSE" "$root/usr/share/licenses/lib$name"
+    install -D -m 644 "$(find "$unpacked/info/licenses" -name LICENSE -o -name COPYING)" \
+        "$root/usr/share/licenses/lib$name"
 done
 
 glibc=$folder/conda/$machine-conda-linux-gnu/sysroot
@@ -78,6 +79,15 @@ build_libmicrohttpd() {
     configure --enable-https --disable-curl --disable-doc --disable-examples &&
         make -C src/microhttpd libmicrohttpd.la
 }
+# meshnode-s3 needs only HTTP/1.1, and shares GnuTLS with the HTTP server.
+build_curl() {
+    configure --with-gnutls --with-ca-bundle=/etc/ssl/certs/ca-certificates.crt --without-ca-path \
+        --without-brotli --without-libgsasl --without-libidn2 --without-libpsl --without-librtmp \
+        --without-nghttp2 --without-zlib --without-zstd --disable-dict --disable-file \
+        --disable-ftp --disable-gopher --disable-imap --disable-ldap --disable-manual \
+        --disable-mqtt --disable-ntlm --disable-pop3 --disable-rtsp --disable-smb --disable-smtp \
+        --disable-telnet --disable-tftp --enable-ipv6 --with-random=/dev/urandom && make -C lib
+}
 
 # usage: rebuild SOURCE_PACKAGE LIBRARY
 rebuild() {
@@ -95,4 +105,5 @@ rebuild() {
 rebuild sqlite3 libsqlite3
 rebuild gnutls28 libgnutls
 rebuild libmicrohttpd libmicrohttpd
+rebuild curl libcurl
 rm -r "$folder/sources"

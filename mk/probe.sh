@@ -161,7 +161,7 @@ if exists 'cmocka >= 2'; then
 fi
 # The drivers' client libraries are optional: see mk/drivers.mk.
 echo "SODIUM_LIBS := $(libs_of libsodium)"
-for name in libcurl libpq rdkafka libnats libmosquitto avro-c expat libcrypto; do
+for name in libcurl libpq rdkafka libnats libmosquitto avro-c expat libcrypto nettle; do
     if exists "$name"; then
         echo "FOUND += $name"
         echo "CLIENT_CFLAGS_$name := $(cflags_of "$name")"

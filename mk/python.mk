@@ -62,7 +62,7 @@ $(O)/venv-bench/packages: bench/ml/requirements.txt
 
 # A wheel that has the libraries inside, for machines without a compiler.
 .PHONY: wheel
-wheel: python meshnode drivers $(O)/linked/meshnode $(PYTHON_TOOLS)/packages
+wheel: python meshnode drivers $(O)/meshnode-s3 $(O)/linked/meshnode $(PYTHON_TOOLS)/packages
 	@rm -rf $(O)/wheel build/lib.*
 	@MESHSYNC_BUILD="$(abspath $(O))" STRIP=$(STRIP) $(WHEEL_HOST) $(PYTHON_TOOLS)/bin/pip wheel \
 	    -q --no-build-isolation --no-deps -w $(O)/wheel/plain .
@@ -71,7 +71,7 @@ wheel: python meshnode drivers $(O)/linked/meshnode $(PYTHON_TOOLS)/packages
 	@ls $(O)/wheel/bundled | grep -q '$(CROSS)' || { cat $(O)/wheel.log; \
 	    echo 'a library needs a newer glibc than $(CROSS): rebuild it in mk/manylinux.sh'; exit 1; }
 	@MESHSYNC_SYSROOT=$(SYSROOT) $(PYTHON_TOOLS)/bin/python mk/wheel_licenses.py \
-	    $(O)/wheel/bundled/*.whl $(O)/wheel $(PYTHON_CORE) $(O)/linked/meshnode
+	    $(O)/wheel/bundled/*.whl $(O)/wheel $(PYTHON_CORE) $(O)/linked/meshnode $(O)/meshnode-s3
 	@rm -rf $(O)/wheel/plain $(O)/wheel/bundled && ls $(O)/wheel/*.whl
 
 # Checks that the source distribution builds. It is not optimized, which saves a minute.

@@ -7,9 +7,11 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/interrupt.h"
 #include "bucket/worker.h"
 
 struct msy_bucket {
@@ -27,6 +29,11 @@ struct msy_bucket {
 bool msy_bucket_is_url(const char *text)
 {
     return strncmp(text, BUCKET_SCHEME, strlen(BUCKET_SCHEME)) == 0;
+}
+
+bool msy_bucket_is_no_path(const char *text)
+{
+    return text != NULL && (strncmp(text, "s3:/", 4) == 0 || strncmp(text, "S3:/", 4) == 0);
 }
 
 static void bucket_free(struct msy_bucket *bucket)
@@ -101,6 +108,22 @@ struct bucket_counters msy_bucket_counters(struct msy_bucket *bucket)
     return counters;
 }
 
+/* Needs the lock. Returns false if the thread is interrupted. */
+static bool bucket_wait(struct msy_bucket *bucket)
+{
+    struct timespec until = {.tv_sec = 0};
+    (void)clock_gettime(CLOCK_REALTIME, &until);
+    const long ns = until.tv_nsec + BUCKET_INTERRUPT_MS * 1000000L;
+    until = (struct timespec){.tv_sec = until.tv_sec + ns / 1000000000, .tv_nsec = ns % 1000000000};
+    if (pthread_cond_timedwait(&bucket->released, &bucket->lock, &until) == 0) {
+        return true;
+    }
+    (void)pthread_mutex_unlock(&bucket->lock);
+    const meshsync_status status = msy_interrupt_poll(NULL);
+    (void)pthread_mutex_lock(&bucket->lock);
+    return status == MESHSYNC_OK;
+}
+
 /* Takes the first free worker, so that no more processes start than calls overlap. Returns NULL
  * once the bucket is cancelled. */
 static struct worker *bucket_take(struct msy_bucket *bucket)
@@ -112,8 +135,8 @@ static struct worker *bucket_take(struct msy_bucket *bucket)
             worker = bucket->taken[i] ? NULL : &bucket->workers[i];
             bucket->taken[i] = true;
         }
-        if (worker == NULL) {
-            (void)pthread_cond_wait(&bucket->released, &bucket->lock);
+        if (worker == NULL && !bucket_wait(bucket)) {
+            break;
         }
     }
     (void)pthread_mutex_unlock(&bucket->lock);
@@ -186,7 +209,8 @@ static meshsync_status bucket_call(struct msy_bucket *bucket, struct bucket_call
 {
     struct worker *worker = bucket_take(bucket);
     if (worker == NULL) {
-        return msy_fail(error, MESHSYNC_E_CANCELLED, "the bucket is being closed");
+        return msy_fail(error, MESHSYNC_E_CANCELLED,
+                        "the call was interrupted, or the bucket is being closed");
     }
     const meshsync_status status = bucket_call_on(bucket, worker, call, error);
     bucket_release(bucket, worker);
@@ -269,11 +293,16 @@ static meshsync_status bucket_list(void *bucket, const char *prefix, meshsync_co
     return bucket_pages(bucket, BUCKET_LIST, prefix, visit, user, error);
 }
 
+bool msy_bucket_is_backend(const meshsync_cold_tier *backend)
+{
+    return backend->list == bucket_list;
+}
+
 meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const char *prefix,
                                         meshsync_cold_listed_fn visit, void *user,
                                         meshsync_error *error)
 {
-    return backend->list != bucket_list
+    return !msy_bucket_is_backend(backend)
                ? MESHSYNC_OK
                : bucket_pages(backend->user, BUCKET_LIST_DELETED, prefix, visit, user, error);
 }

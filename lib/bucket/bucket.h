@@ -17,7 +17,7 @@
  *   E_CONFLICT        the object was replaced during a read
  *   E_INVALID         a name or a setting is wrong
  *   E_RESOURCE        meshnode-s3 is not installed, or memory or descriptors ran out
- *   E_CANCELLED       msy_bucket_cancel() was called
+ *   E_CANCELLED       msy_bucket_cancel() was called, or the thread was interrupted
  *
  * A put or a removal that failed may still have taken effect. `error` may be NULL.
  */
@@ -44,6 +44,8 @@ struct bucket_counters {
 
 /* Returns true if the text starts with s3://. */
 bool msy_bucket_is_url(const char *text);
+/* Also accepts capitals, and the s3:/ that path libraries make of a URL. `text` may be NULL. */
+bool msy_bucket_is_no_path(const char *text);
 
 /* Checks the URL, but starts no process and sends no request. A URL that passes has no secret.
  * A NULL `alloc` selects the C library's allocator. */
@@ -57,6 +59,8 @@ void msy_bucket_close(struct msy_bucket *bucket);
 /* Returns the calls. The server verifies the MD5 of a put. The callback of a listing may use the
  * bucket. */
 meshsync_cold_tier msy_bucket_backend(struct msy_bucket *bucket);
+/* Returns false for other functions, whose statuses have no fixed meaning. */
+bool msy_bucket_is_backend(const meshsync_cold_tier *backend);
 /* Lists the deleted objects of which versions remain, so that an erasure can remove those. A name
  * may repeat, and its size is 0. Lists nothing unless the backend is a bucket. */
 meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const char *prefix,

@@ -47,7 +47,8 @@ struct bucket_request {
 struct bucket_reply {
     uint32_t protocol;
     uint32_t requests, retries, throttled;
-    uint32_t outage; /* 1 if a failure with E_IO would have met any other request too. */
+    uint32_t outage;      /* 1 if a failure with E_IO would have met any other request too. */
+    uint32_t equal_parts; /* 1 if BUCKET_BEGIN found that the parts must have one size. */
     uint64_t len;
     uint64_t object_bytes; /* The size of the whole object, if BUCKET_GET read any of it. */
     meshsync_error error;  /* Its status is the result. */

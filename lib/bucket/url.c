@@ -2,6 +2,7 @@
 /* Parses and validates s3:// URLs and their settings. */
 #include "bucket/url.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/duration.h"
@@ -89,10 +90,17 @@ static const char *url_timeout_problem(const char *text, uint64_t *ms)
                : "must be between 1s and 1h";
 }
 
+static const char *url_part_problem(const char *text)
+{
+    const unsigned long mib = url_consists_of(text, "0123456789") ? strtoul(text, NULL, 10) : 0;
+    return mib >= 5 && mib <= 4096 ? NULL : "must be a number from 5 to 4096";
+}
+
 static meshsync_status url_parse_query(const char *query, struct bucket_url *url,
                                        meshsync_error *error)
 {
     char timeout[BUCKET_SETTING_BYTES] = "";
+    char part_mib[BUCKET_SETTING_BYTES] = "";
     const struct {
         const char *name;
         char *value;
@@ -101,6 +109,7 @@ static meshsync_status url_parse_query(const char *query, struct bucket_url *url
                     {"region", url->region, msy_bucket_region_problem},
                     {"profile", url->profile, url_profile_problem},
                     {"addressing", url->addressing, msy_bucket_addressing_problem},
+                    {"part_mib", part_mib, url_part_problem},
                     {"timeout", timeout, NULL}};
     const size_t count = sizeof settings / sizeof settings[0];
     for (const char *at = query; *at != '\0';) {
@@ -113,8 +122,8 @@ static meshsync_status url_parse_query(const char *query, struct bucket_url *url
         }
         if (i == count || name_len == len) {
             return msy_fail(error, MESHSYNC_E_INVALID,
-                            "an s3:// URL takes only endpoint=, region=, profile=, addressing= and "
-                            "timeout=; put credentials in variables or in a profile");
+                            "an s3:// URL takes only endpoint=, region=, profile=, addressing=, "
+                            "part_mib= and timeout=; put credentials in variables or in a profile");
         }
         char *value = settings[i].value;
         const char *problem = value[0] != '\0' ? "must be given only once"
@@ -130,6 +139,7 @@ static meshsync_status url_parse_query(const char *query, struct bucket_url *url
         }
         at += len + 1;
     }
+    url->part_bytes = (uint64_t)strtoul(part_mib, NULL, 10) << 20;
     return MESHSYNC_OK;
 }
 

@@ -24,6 +24,7 @@ struct bucket_url {
     char profile[BUCKET_SETTING_BYTES];
     char addressing[BUCKET_SETTING_BYTES];
     uint64_t timeout_ms;
+    uint64_t part_bytes; /* Of every part of a stream. */
 };
 
 /* No message quotes the text, which may hold a secret by mistake. */

@@ -15,6 +15,7 @@
 
 #include "base/close_on_fork.h"
 #include "base/error.h"
+#include "base/interrupt.h"
 #include "bucket/program.h"
 
 enum {
@@ -178,10 +179,17 @@ void msy_bucket_worker_submit(struct worker *worker)
 /* Returns E_END if the process has ended. */
 static meshsync_status worker_receive(struct worker *worker, int cancel_fd, meshsync_error *error)
 {
-    for (;;) {
+    for (int silent_ms = 0;;) {
         char *message = worker->scratch.message;
         struct pollfd fds[] = {{worker->socket, POLLIN, 0}, {cancel_fd, POLLIN, 0}};
-        const int ready = poll(fds, 2, WORKER_SILENCE_MS_MAX);
+        const int ready = poll(fds, 2, BUCKET_INTERRUPT_MS);
+        if (ready == 0 && cancel_fd >= 0 && msy_interrupt_poll(error) != MESHSYNC_OK) {
+            return MESHSYNC_E_CANCELLED;
+        }
+        silent_ms = ready == 0 ? silent_ms + BUCKET_INTERRUPT_MS : 0;
+        if (ready == 0 && silent_ms < WORKER_SILENCE_MS_MAX) {
+            continue;
+        }
         if (ready == 0) {
             return msy_fail(error, MESHSYNC_E_TIMEOUT,
                             "meshnode-s3 did not respond for two minutes; try again");

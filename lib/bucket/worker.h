@@ -9,6 +9,8 @@
 #include "bucket/bucket.h"
 #include "bucket/protocol.h"
 
+enum { BUCKET_INTERRUPT_MS = 100 }; /* How often a waiting call polls the interrupt handler. */
+
 struct worker {
     pid_t pid; /* 0 until a request needs the process. */
     int socket, memory_fd;
@@ -32,7 +34,8 @@ meshsync_status msy_bucket_worker_reserve(struct worker *worker, uint64_t bytes,
 /* Starts the request in the background. msy_bucket_worker_finish() reports a failure. */
 void msy_bucket_worker_submit(struct worker *worker);
 /* Submits the request unless it is pending, and returns the status of its reply. It gives up when
- * cancel_fd becomes readable; -1 means never. The reply's counters are valid in any case. */
+ * cancel_fd becomes readable or the thread is interrupted;
+ * -1 means never. The reply's counters are valid in any case. */
 meshsync_status msy_bucket_worker_finish(struct worker *worker, int cancel_fd,
                                          meshsync_error *error);
 /* Kills the process, which abandons a pending request. Returns its wait status. */

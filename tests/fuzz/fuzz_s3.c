@@ -38,6 +38,9 @@ static void fuzz_response(struct text *input)
     for (size_t next = 0; next < response->entries.len;) {
         require(!s3_response_entry(response, &next, &entry) || entry.key[0] != '\0');
     }
+    require(s3_credentials_take(&client.credentials, &response->fields[S3_KEY_ID], "s", 1, NULL) !=
+                MESHSYNC_OK ||
+            s3_is_word(text_span(&client.credentials.id)));
     client.fixed = 0;
     client.skew_ms = 0;
     client.credentials.source = "s";

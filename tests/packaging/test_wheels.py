@@ -22,7 +22,8 @@ def check_contents(checks: support.Checks, wheel: Path, platform: str) -> None:
         files = [Path(name) for name in archive.namelist() if not name.endswith("/")]
         bill, = (json.loads(archive.read(str(one))) for one in files if one.parent.name == "sboms")
     checks.equal({one.name for one in files if one.name.startswith("meshnode")},
-                 {"meshnode", "meshnode-exec", "meshnode-pulsar", "meshnode-schedule"}, "programs")
+                 {"meshnode", "meshnode-exec", "meshnode-pulsar", "meshnode-s3",
+                  "meshnode-schedule"}, "programs")
     libraries = sorted(one.name.rpartition("-")[0] for one in files if one.parent.suffix == ".libs")
     checks.equal(sorted(one.stem for one in files if one.parent.name == "bundled"), libraries,
                  "each library has a licence")

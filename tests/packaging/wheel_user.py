@@ -74,6 +74,9 @@ def main() -> None:
             hub.terminate()
     assert hub.returncode == 0
     meshnode("verify", "lab")
+    client, = glob.glob(f"{sys.prefix}/lib/python3.{sys.version_info[1]}/*/meshsync/meshnode-s3")
+    assert b'"region":"r"' in subprocess.check_output([client, "--resolve", "s3://b?region=r"],
+                                                      env={})
     assert meshnode("sql", "lab", 'SELECT sum(length(label)) AS n FROM "rows"',
                     "--format", "csv").split() == ["n", "30003"]
     print(f"the wheel works on {os.uname().machine} with Python {sys.version.split()[0]}")

@@ -136,7 +136,7 @@ static meshsync_status sign(struct job *job)
                                         .secret = {job->words[2], strlen(job->words[2]), 0}};
     const struct s3_signed request = {job->words[3], text_str(&path), text_str(&query),
                                       headers,       counts[0],       job->words[5],
-                                      job->words[6], "us-east-1"};
+                                      job->words[6], "us-east-1",     "s3"};
     s3_sign(&job->data, &request, &keys);
     add_result(job, job->data.data);
     text_fini(&path);

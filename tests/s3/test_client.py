@@ -12,6 +12,7 @@ import signal
 import s3_kit
 from s3_kit import CLIENT, MIB, WAIT_SECONDS, children, ended, noise, support
 from s3_proxy import Response, error
+from service_cases import CASES as SERVICE_CASES
 from settings_cases import CASES as SETTINGS_CASES
 
 ODD_NAMES = ("a b", "a+b", "a%2Bb", "100%", "q?x=1&y#z", "é/名前", "<&>\"'", "~*(),;:@$=", "tab\t")
@@ -286,7 +287,8 @@ def streams(case):
 
 def test(checks):
     s3_kit.run(checks, [pages, streams, outages, objects, absence, damaged_upload,
-                        damaged_download, versions, processes, *SETTINGS_CASES], [broken_program])
+                        damaged_download, versions, processes, *SETTINGS_CASES, *SERVICE_CASES],
+               [broken_program])
 
 
 if __name__ == "__main__":

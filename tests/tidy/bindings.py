@@ -23,7 +23,7 @@ PACKAGE_LAYERS = (
     ("_errors", "_log"),
     ("_optional", "_path_report", "_s3_settings", "_values"),
     ("_cells", "_outlook", "_s3_errors", "_times"),
-    ("_arguments",),
+    ("_arguments", "_user_paths"),
     ("_deadline", "_secrets", "_temporary", "_directories"),
     ("_encryption", "_rotation"),
     ("_archives",),

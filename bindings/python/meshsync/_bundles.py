@@ -8,6 +8,7 @@ import os
 from . import _archives, _arguments, _core
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
+from ._user_paths import expanded
 
 
 class BundlesMixin(SpaceBase):
@@ -31,13 +32,13 @@ class BundlesMixin(SpaceBase):
         if encrypt is not None:
             encrypts = _arguments.flag("encrypt", encrypt)
             flags |= _archives.ENCRYPT if encrypts else _archives.PLAINTEXT
-        base = None if since is None else os.path.expanduser(since)
+        base = None if since is None else expanded(since)
         with Meter(progress=progress) as meter:
             report = _archives.BundleReport(
-                *_core.bundle_create(self, os.path.expanduser(file), base, meter.options(flags)))
+                *_core.bundle_create(self, expanded(file), base, meter.options(flags)))
         _archives.warn_left_out(report)
         return report
 
     def request_bundle(self, file: str | os.PathLike[str]) -> None:
         """Write which changes this node has and which files it lacks, for create_bundle(since=)."""
-        _core.bundle_request(self, os.path.expanduser(file))
+        _core.bundle_request(self, expanded(file))

@@ -17,6 +17,7 @@ from ._errors import Busy, Invalid, ReadOnly, Refused
 from ._file_io import DROP_CACHE, DROP_OLD, DROP_REPLACED, HOLDERS, Reader
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
+from ._user_paths import expanded
 from ._values import Content
 
 Want = Literal["all", "ask", "none"]
@@ -120,7 +121,7 @@ class ContentReport(NamedTuple):
 def local_path(path: LocalPath) -> str:
     if not os.fspath(path):
         raise Invalid('the local path is empty: pass "." for the working directory')
-    return os.path.abspath(os.path.expanduser(os.fsdecode(path)))
+    return os.path.abspath(expanded(os.fsdecode(path)))
 
 
 def checked(name: str, content: Content) -> Content:

@@ -10,6 +10,7 @@ from . import _core, _log
 from ._arguments import warn
 from ._errors import Error, Invalid, Locked, NotFound, WrongState
 from ._secrets import Secret, SecretCommand, SecretFile, Source
+from ._user_paths import expanded
 
 Cost = Literal["default", "low", "minimal"]
 _COSTS: tuple[Cost, ...] = ("default", "low", "minimal")
@@ -29,7 +30,7 @@ class Protection(NamedTuple):
 
 def protection(folder: str | os.PathLike[str]) -> Protection:
     """Return how the node in a folder is protected. This needs no secret."""
-    protected, encrypted, cost, converting = _core.key_info(os.path.expanduser(folder))
+    protected, encrypted, cost, converting = _core.key_info(expanded(folder))
     return Protection(bool(protected), bool(encrypted), _COSTS[cost] if protected else None,
                       bool(converting))
 
@@ -72,7 +73,7 @@ def protect(folder: str | os.PathLike[str], *, secret: Secret = None,
 
     The arguments give the existing secret, if there is one, and the new secret, as in open().
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     old = Source(path, secret, secret_file, secret_command)
     new = Source(path, new_secret, new_secret_file, new_secret_command, "new_secret")
     found = protection(path)
@@ -88,7 +89,7 @@ def protect(folder: str | os.PathLike[str], *, secret: Secret = None,
 def unprotect(folder: str | os.PathLike[str], *, secret: Secret = None,
               secret_file: SecretFile = None, secret_command: SecretCommand = None) -> None:
     """Remove the secret of a node that is not encrypted."""
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     _core.maintain("unprotect", path, Source(path, secret, secret_file, secret_command))
     _log.drain()
 
@@ -103,7 +104,7 @@ def encrypt(folder: str | os.PathLike[str], *, secret: Secret = None,
     Raises:
         Locked: The node is open in this or another process.
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     found = protection(path)
     if found.protected and cost not in (None, found.cost):
         raise Invalid("cost applies only to a new secret: call meshsync.protect()")

@@ -22,6 +22,7 @@ from ._frozen import TEXTS, Frozen
 from ._frozen_folders import FORMAT, _evict, prefix_of, staging, sweep
 from ._space_base import SnapshotBase
 from ._table import TableBase
+from ._user_paths import expanded
 
 if TYPE_CHECKING:
     import numpy as np
@@ -322,7 +323,7 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
     if not isinstance(table, TableBase):
         raise _no_columns(table)
     check_destination(snapshot.space.node.path, folder, "freeze()")
-    base = os.path.abspath(os.path.expanduser(folder)) if folder else _default_folder(snapshot)
+    base = os.path.abspath(expanded(folder)) if folder else _default_folder(snapshot)
     source, old = _source(snapshot, table), _old_digests(snapshot, table)
     try:
         frozen = _known(base, table.name, source) or _write(snapshot, table, base)

@@ -18,6 +18,7 @@ from ._columns import _fits
 from ._errors import Error, Invalid
 from ._frozen_folders import Folder
 from ._messages import counted
+from ._user_paths import expanded
 
 if TYPE_CHECKING:
     import numpy as np
@@ -55,7 +56,7 @@ class Frozen(Mapping[str, Any]):
     """
 
     def __init__(self, path: str | os.PathLike[str]) -> None:
-        self.path = os.path.abspath(os.path.expanduser(os.fspath(path)))
+        self.path = os.path.abspath(expanded(os.fspath(path)))
         self._folder = Folder(self.path)
         meta = self._folder.meta
         self.table: str = meta["table"]

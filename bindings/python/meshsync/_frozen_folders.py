@@ -23,6 +23,7 @@ from urllib.parse import quote
 
 from ._arguments import integer
 from ._errors import Invalid, NotFound
+from ._user_paths import expanded
 
 FORMAT = 2
 _PREFIX_CHARS_MAX = 200  # Leaves room for the digest in a file name of 255 bytes.
@@ -208,7 +209,7 @@ def clean(folder: str | os.PathLike[str], keep: int = 3) -> int:
     Batches or to a worker. Returns the number of tables deleted.
     """
     keep = integer("keep", keep, 0)
-    base = os.path.expanduser(os.fspath(folder))
+    base = expanded(os.fspath(folder))
     sweep(base)
     found = []
     for entry in list(os.scandir(base)):

@@ -60,6 +60,7 @@ from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
 from ._text import Lists, TextConflict, Texts
 from ._txn import TxnMixin
 from ._undo import UndoMixin
+from ._user_paths import expanded
 from ._values import from_us
 from ._watch import Watch
 
@@ -212,7 +213,7 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         flags = _archives.TRUSTED if flag("trust", trust) else 0
         with Meter(progress=progress) as meter:
             report = _archives.BundleReport(
-                *_core.bundle_adopt(self, os.path.expanduser(file), name, meter.options(flags)))
+                *_core.bundle_adopt(self, expanded(file), name, meter.options(flags)))
         _archives.warn(report.files_missing, "not in the bundle; create it with content=True")
         return self.space(name, create=False)
 

@@ -16,6 +16,7 @@ from ._errors import Invalid, WrongState
 from ._outlook import Outlook, SyncReport, outlook_of
 from ._progress import Meter, Reporter
 from ._secrets import Location
+from ._user_paths import expanded
 
 Merge = Callable[[list[Any]], Any]
 _F = TypeVar("_F", bound=Merge)
@@ -26,7 +27,7 @@ VIEWS = {"last": 1, "all": 2, "max": 3, "min": 4}
 def _expanded(address: str) -> str:
     """Expand "~" in the path of a Unix socket."""
     if isinstance(address, str) and address.startswith("unix:~"):
-        return "unix:" + os.path.expanduser(address.removeprefix("unix:"))
+        return "unix:" + expanded(address.removeprefix("unix:"))
     return address
 
 
@@ -256,7 +257,7 @@ class NodeBase(_core.Node):
         flags = _archives.TRUSTED if _arguments.flag("trust", trust) else 0
         with Meter(progress=progress) as meter:
             report = _archives.BundleReport(
-                *_core.bundle_apply(self, os.path.expanduser(file), meter.options(flags)))
+                *_core.bundle_apply(self, expanded(file), meter.options(flags)))
         _archives.warn(report.files_omitted, "skipped, which this node does not reference or want")
         _archives.warn(report.files_missing, "still missing; call request_bundle() here, and "
                        "answer it with create_bundle(since=..., content=True)")

@@ -33,6 +33,7 @@ from ._node_base import NodeBase
 from ._progress import Meter, Reporter
 from ._pushed_files import is_pushed
 from ._secrets import Location, Secret, SecretCommand, SecretFile, Source
+from ._user_paths import expanded
 
 _open_lock = threading.Lock()
 # The key is the folder and the mode: "owner", "reader", "client" or "auto".
@@ -137,7 +138,7 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
         WrongState: A setting conflicts with the folder's owner, or with the node that this process
             already has open.
     """
-    folder = os.path.realpath(os.path.expanduser(os.fspath(path)))
+    folder = os.path.realpath(expanded(os.fspath(path)))
     if not os.fspath(path):
         warn('path="" is treated as the working directory: pass "." for that')
     wanted = _Settings(folder, _options.checked(options), _arguments.texts("listen", listen),
@@ -335,11 +336,11 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
         content_path: A new directory for the node's files, if they belong on another disk.
         progress: True to print the progress, or a function that receives it.
     """
-    source = Source(os.path.expanduser(folder), secret, secret_file, secret_command)
+    source = Source(expanded(folder), secret, secret_file, secret_command)
     with Meter(progress=progress) as meter:
         report = _archives.BackupReport(*_core.restore(
-            _archives.backup_path(file, "restore"), os.path.expanduser(folder),
-            None if content_path is None else os.path.expanduser(content_path), meter.options(),
+            _archives.backup_path(file, "restore"), expanded(folder),
+            None if content_path is None else expanded(content_path), meter.options(),
             source))
     _encryption.check(source, {}, False)
     _archives.warn(report.files_omitted + report.files_missing,
@@ -363,7 +364,7 @@ def migrate(folder: str | os.PathLike[str], release: str, *, secret: Secret = No
         WrongState: A feature in use, such as a cold tier, has no way back. Nothing was changed.
         Locked: The node is open in this or another process.
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     _maintain("migrate", path, Source(path, secret, secret_file, secret_command), release)
 
 
@@ -377,7 +378,7 @@ def shrink(folder: str | os.PathLike[str], *, secret: Secret = None, secret_file
     Raises:
         Locked: The node is open in this or another process.
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     return _maintain("shrink", path, Source(path, secret, secret_file, secret_command))
 
 
@@ -392,7 +393,7 @@ def salvage(folder: str | os.PathLike[str], *, secret: Secret = None,
         Locked: The node is open for writing in this or another process.
         Corrupt: The store cannot be salvaged. `meshnode repair` moves it aside.
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     try:
         return _maintain("salvage", path, Source(path, secret, secret_file, secret_command))
     except Corrupt as error:

@@ -10,6 +10,7 @@ from datetime import timedelta
 
 from . import _arguments, _core
 from ._errors import Invalid, NotFound, ReadOnly, WrongState
+from ._user_paths import expanded
 
 _NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "journal.encrypted",
                "lock.mdb", ".gitignore", "writer.lock")
@@ -56,7 +57,7 @@ def _text(name: str, value: object) -> str:
     if name == "content_path":
         if not isinstance(value, (str, os.PathLike)) or not os.fspath(value):
             raise TypeError(f"content_path must be the path of a directory, not {value!r}")
-        return os.path.realpath(os.path.expanduser(_arguments.text(name, os.fspath(value))))
+        return os.path.realpath(expanded(_arguments.text(name, os.fspath(value))))
     if name in _TEXTS:
         parts = [value]
         if name in ("advertise", "no_proxy") and isinstance(value, (list, tuple)):

@@ -23,7 +23,7 @@ from ._errors import Busy, Invalid
 from ._local_files import open_local
 from ._optional import require
 from ._s3_errors import explained, is_denied, no_bucket
-from ._s3_settings import s3_settings
+from ._s3_settings import URL_SETTINGS, s3_settings
 
 Url = str | os.PathLike[str]
 
@@ -183,22 +183,34 @@ class Bucket(Place):
     """The objects below a prefix. As in the AWS command line, the prefix is not percent-encoded."""
 
     def __init__(self, root: str, options: Mapping[str, str] | None) -> None:
+        root, mark, query = root.partition("?")
+        pairs = [pair.partition("=") for pair in query.split("&") if mark]
+        self._query = {name: unquote(text) for name, _, text in pairs
+                       if text and name in URL_SETTINGS}
         self._root = root.rstrip("/")
         bucket, *folders = self._root.split("/")
-        if not re.fullmatch(r"[\w.-]+", bucket) or "?" in root or {"", ".", ".."} & set(folders):
+        if (not re.fullmatch(r"[\w.-]+", bucket) or len(self._query) != len(pairs)
+                or {"", ".", ".."} & set(folders)):
             # The message omits the URL, which may hold a key or a signature.
-            raise Invalid("an S3 URL has the form s3://bucket/prefix, without a query or an empty "
-                          "folder: pass credentials as AWS variables or in storage_options")
+            raise Invalid("an S3 URL has the form s3://bucket/prefix, with no empty folder, and no "
+                          "query but endpoint=, region= and profile=: pass credentials as AWS "
+                          "variables or in storage_options")
         self.url = f"s3://{self._root}"
-        self._settings = s3_settings(options)
+        self._options = options
+        self._connect()
+        self._may_complete = False  # Whether the server may still complete an upload.
+
+    def _connect(self) -> None:
+        self._settings = s3_settings(self._options, self._query)
         self._module = require("pyarrow.fs", "an s3:// URL")
         self._system = self._module.S3FileSystem(**self._settings.for_pyarrow())
-        self._may_complete = False  # Whether the server may still complete an upload.
 
     def _path(self, name: str) -> str:
         return f"{self._root}/{name}" if name else self._root
 
     def explained(self) -> AbstractContextManager[None]:
+        if time.time() >= self._settings.renew_at:  # Every request is made in this context.
+            self._connect()
         return explained(self.url, self._settings)
 
     def _exists(self, path: str) -> bool | None:
@@ -309,8 +321,9 @@ class Bucket(Place):
 
 
 def is_url(source: object) -> bool:
-    """Return whether a source is a URL. A path that exists is a path, whatever it looks like."""
-    return isinstance(source, str) and bool(_SCHEME.match(source)) and not os.path.exists(source)
+    """Return whether a source is a URL. A path that exists is a path, unless it has s3://."""
+    return isinstance(source, str) and bool(_SCHEME.match(source)) and (
+        source.lower().startswith("s3://") or not os.path.exists(source))
 
 
 def place_of(url: Url, options: Mapping[str, str] | None) -> Place:

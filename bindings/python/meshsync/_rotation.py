@@ -9,6 +9,7 @@ from . import _core, _log
 from ._arguments import flag
 from ._errors import Locked
 from ._secrets import Secret, SecretCommand, SecretFile, Source
+from ._user_paths import expanded
 
 
 def _change_keys(source: Source, anyway: bool, discard: bool) -> int:
@@ -31,7 +32,7 @@ def rotate_key(folder: str | os.PathLike[str], *, anyway: bool = False, secret: 
         anyway: Proceed although the device is waiting for admission to a space, or founded a space
             that has no recovery key.
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     _change_keys(Source(path, secret, secret_file, secret_command), anyway, False)
 
 
@@ -42,5 +43,5 @@ def discard_keys(folder: str | os.PathLike[str], *, anyway: bool = False, secret
     Args:
         anyway: Proceed although an old key is still valid in a space.
     """
-    path = os.path.expanduser(folder)
+    path = expanded(folder)
     return _change_keys(Source(path, secret, secret_file, secret_command), anyway, True)

@@ -20,6 +20,7 @@ from ._errors import Invalid, Limit, WrongState
 from ._history import converter
 from ._pydantic import schema_of
 from ._space_base import SnapshotBase, SpaceBase
+from ._user_paths import expanded
 from ._values import from_us
 
 _FILE_BYTES_MAX = 1 << 20  # More than the largest rules take in any encoding.
@@ -69,7 +70,7 @@ def _text(rules: object) -> str:
         except (ValueError, RecursionError) as error:
             raise Invalid(f"rules must be JSON, without NaN, infinity or cycles: {error}") from None
     if isinstance(rules, os.PathLike):
-        with open(os.path.expanduser(rules), "rb") as file:
+        with open(expanded(rules), "rb") as file:
             data = file.read(_FILE_BYTES_MAX)
         if len(data) == _FILE_BYTES_MAX:
             raise Limit(f"{os.fspath(rules)!r} is too large: rules are limited to 65536 bytes")

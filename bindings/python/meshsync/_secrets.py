@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from . import _arguments, _core
 from ._errors import SecretError
+from ._user_paths import expanded
 
 
 class Prompt(enum.Enum):
@@ -42,7 +43,7 @@ class Source:
         if count > 1:
             raise ValueError(f"pass only one of {name}, {name}_file and {name}_command")
         self.folder, self.given, self._name = folder, count == 1, name
-        self.file = None if file is None else os.path.abspath(os.path.expanduser(file))
+        self.file = None if file is None else os.path.abspath(expanded(file))
         self.command = (None if command is None else ("/bin/sh", "-c", command)
                         if isinstance(command, str)
                         else tuple(_arguments.texts(f"{name}_command", command)))

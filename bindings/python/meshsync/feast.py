@@ -33,6 +33,7 @@ from . import _core, _feast_search, _open
 from ._arguments import DEFAULT
 from ._errors import Conflict, Invalid, NotFound
 from ._node import Node
+from ._user_paths import expanded
 from ._values import from_us
 
 Row = tuple[EntityKey, dict[str, Value], datetime, datetime | None]
@@ -192,9 +193,9 @@ class MeshOnlineStore(OnlineStore):
 
     def _opened(self, config: RepoConfig) -> Node:
         store = config.online_store
-        folder = os.path.join(config.repo_path or "", os.path.expanduser(store.node))
+        folder = os.path.join(config.repo_path or "", expanded(store.node))
         file = store.secret_file and os.path.join(config.repo_path or "",
-                                                  os.path.expanduser(store.secret_file))
+                                                  expanded(store.secret_file))
         options: dict[str, Any] = {"encrypt": True} if store.encrypt else {}
         self._node = _open.open(folder, read_only=store.read_only, **options,
                                 secret_file=file, secret_command=store.secret_command,

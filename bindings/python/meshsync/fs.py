@@ -35,6 +35,7 @@ from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
 from ._progress import Meter
 from ._pushed_files import MAIN, READ_ONLY, is_pushed
+from ._user_paths import expanded
 
 _NAME_BYTES_MAX = 64
 # A call that reads many files renews its snapshot after this time, before the snapshot expires.
@@ -271,7 +272,7 @@ class MeshFileSystem(PlansReads):
     # Path resolution.
 
     def _real_folder(self) -> str:
-        return os.path.realpath(os.path.expanduser(self._folder))
+        return os.path.realpath(expanded(self._folder))
 
     def _has_node(self) -> bool:
         """Return False if opening the folder would create a node, which only mkdir() may do."""
@@ -630,7 +631,7 @@ class MeshFileSystem(PlansReads):
     def put_file(self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK,
                  mode: str = "overwrite", **options: Any) -> None:
         """Store a local file. With mode="create", raise FileExistsError if it exists."""
-        lpath = os.path.expanduser(lpath)
+        lpath = expanded(lpath)
         if os.path.isdir(lpath):
             self.mkdir(rpath)
             return
@@ -656,7 +657,7 @@ class MeshFileSystem(PlansReads):
                  outfile: Any = None, **options: Any) -> None:
         """Copy a file to a local path, or to an open file."""
         if isinstance(lpath, (str, os.PathLike)):
-            lpath = os.path.expanduser(lpath)
+            lpath = expanded(lpath)
         self._begin_read()
         super().get_file(rpath, lpath, callback=callback, outfile=outfile, **options)
 

@@ -10,6 +10,9 @@
 #include "drivers/s3/settings.h"
 #include "drivers/s3/sign.h"
 
+/* Ends the key of the short-lived object with which versions.c tests for versioning. */
+#define S3_PROBE_NAME ".meshsync-probe"
+
 enum { S3_QUERY_MAX = 5, S3_HEADERS_MAX = 2 };
 
 /* One HTTP request. Each list ends at its first NULL name, and a NULL value omits its pair. */
@@ -38,6 +41,7 @@ struct s3_client {
     struct s3_settings settings;
     struct s3_profile profile;
     struct s3_credentials credentials;
+    bool lacks_source;   /* No supported source of credentials is configured. */
     int64_t skew_ms;     /* The server's clock minus this machine's. */
     bool has_versioning; /* A response has shown that the bucket keeps versions. */
     bool needs_interop;  /* It lists versions in S3's format only on request. */
@@ -53,6 +57,20 @@ struct s3_client {
     uint32_t failures;
     int64_t failing_since_ms;
 };
+
+/* ---- credentials.c ---- */
+/* Brings the credentials up to date with a profile that was just loaded. */
+meshsync_status s3_credentials_update(struct s3_client *client);
+
+/* ---- role.c ---- */
+struct s3_role {
+    struct span arn, session, external_id, seconds;
+    struct span token_file; /* Of a web identity. If it is absent, `caller` signs the request. */
+    struct s3_credentials caller;
+};
+/* Asks the token service for the role's keys. A failure leaves `credentials` unchanged. */
+meshsync_status s3_role_assume(struct s3_client *client, const struct s3_role *role,
+                               struct s3_credentials *credentials);
 
 /* ---- exchange.c ---- */
 /* The time by the server's clock, as far as it is known. */
@@ -71,6 +89,8 @@ meshsync_status s3_unusable(struct s3_client *client, const char *problem);
 /* ---- retry.c ---- */
 /* Restores the full number of retries. */
 void s3_progressed(struct s3_client *client);
+/* Loads the settings and current credentials. */
+meshsync_status s3_prepare(struct s3_client *client);
 meshsync_status s3_attempt(struct s3_client *client, const struct s3_call *call);
 /* After a failed attempt, waits and returns true if there should be another. */
 bool s3_retry(struct s3_client *client);

@@ -6,10 +6,12 @@
 
 #include "base/date.h"
 #include "base/error.h"
+#include "drivers/s3/client.h"
 #include "drivers/s3/command.h"
-#include "drivers/s3/sign.h"
 
+enum { ID, SECRET, TOKEN, EXPIRATION, FIELDS };
 enum {
+    ROLES_MAX = 8, /* In a chain of source_profile settings, which may be a loop. */
     RENEW_AHEAD_MS = 10 * 60 * 1000, /* As in AWS's SDKs. */
     RENEW_RETRY_MS = 30 * 1000       /* After a failure, while the old credentials still work. */
 };
@@ -39,67 +41,78 @@ static meshsync_status credentials_set(struct s3_credentials *credentials, struc
     credentials_copy(&credentials->secret, keys.secret);
     credentials_copy(&credentials->token, keys.token);
     credentials->source = source;
-    credentials->command.len = 0;
+    credentials->origin.len = 0;
     return MESHSYNC_OK;
 }
 
-meshsync_status s3_credentials_parse(struct s3_credentials *credentials, struct span output,
-                                     int64_t now_ms, meshsync_error *error)
+void s3_credentials_fini(struct s3_credentials *credentials)
 {
-    enum { ID, SECRET, TOKEN, EXPIRATION, FIELDS };
-    static const char *const names[FIELDS] = {"AccessKeyId", "SecretAccessKey", "SessionToken",
-                                              "Expiration"};
-    struct text fields[FIELDS] = {{.len = 0}};
-    uint64_t expires_ms = INT64_MAX;
-    bool good = scan_valid(output) && span_is(scan_member(output, "Version"), "1");
-    for (size_t i = 0; good && i < FIELDS; i++) {
-        const struct span value = scan_member(output, names[i]);
-        good = value.data == NULL || span_is(value, "null") || scan_string(value, &fields[i]);
-    }
-    good =
-        good &&
-        (fields[EXPIRATION].len == 0 ||
-         (msy_date_parse(text_str(&fields[EXPIRATION]), &expires_ms) && expires_ms <= INT64_MAX));
+    text_fini(&credentials->id);
+    text_fini(&credentials->secret);
+    text_fini(&credentials->token);
+    text_fini(&credentials->origin);
+}
+
+static bool credentials_expiry(struct text *text, uint64_t *ms)
+{
+    *ms = INT64_MAX;
+    return text->len == 0 || (msy_date_parse(text_str(text), ms) && *ms <= INT64_MAX);
+}
+
+meshsync_status s3_credentials_take(struct s3_credentials *credentials, struct text fields[FIELDS],
+                                    const char *source, int64_t now_ms, meshsync_error *error)
+{
+    uint64_t expires_ms = 0;
     const struct keys keys = {text_span(&fields[ID]), text_span(&fields[SECRET]),
                               text_span(&fields[TOKEN])};
     const meshsync_status status =
-        good ? credentials_set(credentials, keys, "credential_process", error)
-             : msy_fail(error, MESHSYNC_E_REFUSED,
-                        "credential_process must print a JSON object with Version 1, AccessKeyId, "
-                        "SecretAccessKey, and optionally SessionToken and an ISO 8601 Expiration");
+        credentials_expiry(&fields[EXPIRATION], &expires_ms)
+            ? credentials_set(credentials, keys, source, error)
+            : msy_fail(error, MESHSYNC_E_REFUSED, "the Expiration from %s must be in ISO 8601",
+                       source);
     if (status == MESHSYNC_OK) {
         const int64_t half_ms = ((int64_t)expires_ms - now_ms) / 2;
         credentials->expires_ms = (int64_t)expires_ms;
         credentials->renew_ms =
             credentials->expires_ms - (half_ms < RENEW_AHEAD_MS ? half_ms : RENEW_AHEAD_MS);
     }
+    return status;
+}
+
+meshsync_status s3_credentials_parse(struct s3_credentials *credentials, struct span output,
+                                     int64_t now_ms, meshsync_error *error)
+{
+    static const char *const names[FIELDS] = {"AccessKeyId", "SecretAccessKey", "SessionToken",
+                                              "Expiration"};
+    struct text fields[FIELDS] = {{.len = 0}};
+    uint64_t expires_ms = 0;
+    bool good = scan_valid(output) && span_is(scan_member(output, "Version"), "1");
+    for (size_t i = 0; good && i < FIELDS; i++) {
+        const struct span value = scan_member(output, names[i]);
+        good = value.data == NULL || span_is(value, "null") || scan_string(value, &fields[i]);
+    }
+    const meshsync_status status =
+        good && credentials_expiry(&fields[EXPIRATION], &expires_ms)
+            ? s3_credentials_take(credentials, fields, "credential_process", now_ms, error)
+            : msy_fail(error, MESHSYNC_E_REFUSED,
+                       "credential_process must print a JSON object with Version 1, AccessKeyId, "
+                       "SecretAccessKey, and optionally SessionToken and an ISO 8601 Expiration");
     for (size_t i = 0; i < FIELDS; i++) {
         text_fini(&fields[i]);
     }
     return status;
 }
 
-static meshsync_status credentials_run(struct s3_credentials *credentials, struct span command,
-                                       int64_t now_ms, meshsync_error *error)
+static meshsync_status credentials_run(struct s3_client *client, struct span command,
+                                       struct s3_credentials *credentials)
 {
-    const bool usable = credentials->command.len == command.len &&
-                        memcmp(credentials->command.data, command.data, command.len) == 0 &&
-                        now_ms < credentials->expires_ms;
-    if (usable && now_ms < credentials->renew_ms) {
-        return MESHSYNC_OK;
-    }
     struct text line = {.len = 0};
     struct text output = {.len = 0};
     credentials_copy(&line, command);
-    meshsync_status status = s3_command_run(line.data, &output, error);
+    meshsync_status status = s3_command_run(line.data, &output, &client->reply.error);
     if (status == MESHSYNC_OK) {
-        status = s3_credentials_parse(credentials, text_span(&output), now_ms, error);
-    }
-    if (status == MESHSYNC_OK) {
-        credentials_copy(&credentials->command, command);
-    } else if (status == MESHSYNC_E_REFUSED && usable) {
-        credentials->renew_ms = now_ms + RENEW_RETRY_MS;
-        status = MESHSYNC_OK;
+        status = s3_credentials_parse(credentials, text_span(&output), s3_now_ms(client),
+                                      &client->reply.error);
     }
     text_fini(&line);
     text_fini(&output);
@@ -116,38 +129,142 @@ static struct keys credentials_in(struct text *file, const char *kind, const cha
                          s3_ini_get(text, kind, name, "aws_session_token")};
 }
 
-meshsync_status s3_credentials_update(struct s3_credentials *credentials,
-                                      struct s3_profile *profile, const struct bucket_url *url,
-                                      int64_t now_ms, meshsync_error *error)
+/* Keys, a command or a web identity, and the roles that are then assumed, the last one first. */
+struct plan {
+    struct keys keys;
+    const char *source; /* Of the keys; NULL without them. */
+    struct span command;
+    struct s3_role roles[ROLES_MAX];
+    size_t count;
+};
+
+static bool plan_keys(struct plan *plan, struct keys keys, const char *source)
 {
-    struct keys keys = {span_of(s3_variable("AWS_ACCESS_KEY_ID")),
-                        span_of(s3_variable("AWS_SECRET_ACCESS_KEY")),
-                        span_of(s3_variable("AWS_SESSION_TOKEN"))};
-    if (url->profile[0] == '\0' && (keys.id.data != NULL || keys.secret.data != NULL)) {
-        return credentials_set(credentials, keys, "the AWS_* variables", error);
+    plan->keys = keys;
+    plan->source = keys.id.data != NULL || keys.secret.data != NULL ? source : NULL;
+    return plan->source != NULL;
+}
+
+static bool plan_variables(struct plan *plan)
+{
+    const struct keys keys = {span_of(s3_variable("AWS_ACCESS_KEY_ID")),
+                              span_of(s3_variable("AWS_SECRET_ACCESS_KEY")),
+                              span_of(s3_variable("AWS_SESSION_TOKEN"))};
+    return plan_keys(plan, keys, "the AWS_* variables");
+}
+
+static bool plan_own(struct plan *plan, struct s3_profile *profile)
+{
+    return plan_keys(plan, credentials_in(&profile->credentials, NULL, profile->name),
+                     "the credentials file") ||
+           (plan->command = s3_profile_get(profile, "credential_process")).data != NULL ||
+           plan_keys(plan, credentials_in(&profile->config, "profile", profile->name),
+                     "the config file");
+}
+
+static meshsync_status plan_pod(struct s3_client *client, struct plan *plan, const char *profile)
+{
+    const struct s3_role role = {.arn = span_of(s3_variable("AWS_ROLE_ARN")),
+                                 .session = span_of(s3_variable("AWS_ROLE_SESSION_NAME")),
+                                 .token_file = span_of(s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE"))};
+    if (plan->count > 0 || client->request.url.profile[0] != '\0' || role.token_file.data == NULL) {
+        client->lacks_source = true;
+        return msy_fail(&client->reply.error, MESHSYNC_E_REFUSED,
+                        "there are no S3 credentials; set AWS_ACCESS_KEY_ID and "
+                        "AWS_SECRET_ACCESS_KEY, or give the profile '%.40s' keys, a role or a "
+                        "credential_process",
+                        profile);
     }
-    /* The keys of such a profile belong to another identity than the one that it asks for. */
-    if (s3_profile_get(profile, "role_arn").data != NULL ||
-        s3_profile_get(profile, "sso_role_name").data != NULL) {
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "the profile '%.30s' needs a role or SSO; use another profile with "
-                        "'credential_process = aws configure export-credentials --profile %.30s'",
-                        profile->name, profile->name);
+    plan->roles[plan->count++] = role;
+    return role.arn.data != NULL
+               ? MESHSYNC_OK
+               : msy_fail(&client->reply.error, MESHSYNC_E_REFUSED,
+                          "AWS_WEB_IDENTITY_TOKEN_FILE names no role; set AWS_ROLE_ARN too");
+}
+
+/* Follows source_profile, starting at `profile`. `name` holds the names of the further ones. */
+static meshsync_status plan_profiles(struct s3_client *client, struct plan *plan,
+                                     struct s3_profile profile, struct text *name)
+{
+    while (plan->count < ROLES_MAX && s3_profile_get(&profile, "sso_role_name").data == NULL) {
+        const struct s3_role role = {.arn = s3_profile_get(&profile, "role_arn"),
+                                     .session = s3_profile_get(&profile, "role_session_name"),
+                                     .external_id = s3_profile_get(&profile, "external_id"),
+                                     .seconds = s3_profile_get(&profile, "duration_seconds"),
+                                     .token_file =
+                                         s3_profile_get(&profile, "web_identity_token_file")};
+        const struct span source = s3_profile_get(&profile, "source_profile");
+        /* A source profile's keys take precedence over its role, so it can be its own source. */
+        if (role.arn.data == NULL ||
+            (plan->count > 0 && s3_profile_get(&profile, "aws_access_key_id").data != NULL)) {
+            return plan_own(plan, &profile) ? MESHSYNC_OK : plan_pod(client, plan, profile.name);
+        }
+        plan->roles[plan->count++] = role;
+        if (role.token_file.data != NULL ||
+            (span_is(s3_profile_get(&profile, "credential_source"), "Environment") &&
+             plan_variables(plan))) {
+            return MESHSYNC_OK;
+        }
+        if (source.data == NULL || s3_profile_get(&profile, "mfa_serial").data != NULL) {
+            break;
+        }
+        credentials_copy(name, source);
+        profile.name = name->data;
     }
-    keys = credentials_in(&profile->credentials, NULL, profile->name);
-    if (keys.id.data != NULL) {
-        return credentials_set(credentials, keys, "the credentials file", error);
+    client->lacks_source = true;
+    return msy_fail(&client->reply.error, MESHSYNC_E_REFUSED,
+                    "the profile '%.30s' needs SSO or MFA, or its role has no usable source; use "
+                    "another profile with "
+                    "'credential_process = aws configure export-credentials --profile %.30s'",
+                    profile.name, client->profile.name);
+}
+
+/* Only the last step changes the client's credentials. */
+static meshsync_status plan_run(struct s3_client *client, struct plan *plan)
+{
+    struct s3_credentials *first =
+        plan->count > 0 ? &plan->roles[plan->count - 1].caller : &client->credentials;
+    meshsync_status status =
+        plan->source != NULL
+            ? credentials_set(first, plan->keys, plan->source, &client->reply.error)
+        : plan->command.data != NULL ? credentials_run(client, plan->command, first)
+                                     : MESHSYNC_OK;
+    for (size_t i = plan->count; i-- > 0;) {
+        if (status == MESHSYNC_OK) {
+            status = s3_role_assume(client, &plan->roles[i],
+                                    i > 0 ? &plan->roles[i - 1].caller : &client->credentials);
+        }
+        s3_credentials_fini(&plan->roles[i].caller);
     }
-    const struct span command = s3_profile_get(profile, "credential_process");
-    if (command.data != NULL) {
-        return credentials_run(credentials, command, now_ms, error);
+    return status;
+}
+
+meshsync_status s3_credentials_update(struct s3_client *client)
+{
+    struct s3_credentials *credentials = &client->credentials;
+    struct plan plan = {.count = 0};
+    struct text name = {.len = 0};
+    /* With their terminators in place, a copy of the profile cannot move these texts. */
+    (void)text_str(&client->profile.config);
+    (void)text_str(&client->profile.credentials);
+    meshsync_status status = client->request.url.profile[0] == '\0' && plan_variables(&plan)
+                                 ? MESHSYNC_OK
+                                 : plan_profiles(client, &plan, client->profile, &name);
+    text_fini(&name);
+    const int64_t now_ms = s3_now_ms(client);
+    const struct span origin = plan.count > 0 ? plan.roles[0].arn : plan.command;
+    const bool usable = origin.len > 0 && span_is(origin, text_str(&credentials->origin)) &&
+                        now_ms < credentials->expires_ms;
+    if (status != MESHSYNC_OK || (usable && now_ms < credentials->renew_ms)) {
+        return status;
     }
-    keys = credentials_in(&profile->config, "profile", profile->name);
-    return keys.id.data != NULL
-               ? credentials_set(credentials, keys, "the config file", error)
-               : msy_fail(error, MESHSYNC_E_REFUSED,
-                          "there are no S3 credentials; set AWS_ACCESS_KEY_ID and "
-                          "AWS_SECRET_ACCESS_KEY, or give the profile '%.40s' keys or a "
-                          "credential_process",
-                          profile->name);
+    status = plan_run(client, &plan);
+    if (status == MESHSYNC_OK) {
+        credentials_copy(&credentials->origin, origin);
+    } else if (status != MESHSYNC_E_CANCELLED && usable) {
+        credentials->renew_ms = now_ms + RENEW_RETRY_MS;
+        client->next = S3_GIVE_UP;
+        status = MESHSYNC_OK;
+    }
+    return status;
 }

@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Signs one request and sends it with libcurl, which keeps the connection for the next one. */
+#ifdef S3_NETTLE
+#include <nettle/md5.h>
+#else
 #include <openssl/evp.h>
+#endif
 #include <sodium.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/error.h"
 #include "drivers/common/driver.h"
 #include "drivers/s3/client.h"
 #include "drivers/s3/parent.h"
-
-#define EMPTY_SHA256 "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 enum {
     CONNECT_MS_MAX = 10 * 1000,
@@ -115,8 +118,14 @@ static int transfer_progress(void *user, curl_off_t down_total, curl_off_t down,
  * it is also requested where FIPS rules apply. */
 static bool exchange_md5(struct span body, char text[MD5_TEXT_BYTES])
 {
-    uint8_t digest[EVP_MAX_MD_SIZE];
-#if OPENSSL_VERSION_NUMBER >= 0x30000000L
+    uint8_t digest[MD5_BYTES];
+#ifdef S3_NETTLE
+    const int done = 1;
+    struct md5_ctx state;
+    md5_init(&state);
+    md5_update(&state, body.len, (const uint8_t *)body.data);
+    md5_digest(&state, sizeof digest, digest);
+#elif OPENSSL_VERSION_NUMBER >= 0x30000000L
     const int done = EVP_Q_digest(NULL, "MD5", "-fips", body.data, body.len, digest, NULL);
 #else
     const int done = EVP_Digest(body.data, body.len, digest, NULL, EVP_md5(), NULL);
@@ -132,12 +141,18 @@ static struct curl_slist *exchange_append(struct curl_slist *list, const char *l
     return list;
 }
 
-/* The signature covers the body's MD5 instead of a SHA-256, which would cost far more. */
+/* For S3, the signature covers the body's MD5 instead of a SHA-256, which would cost far more. */
 static struct curl_slist *exchange_headers(struct s3_client *client, const struct s3_call *call,
                                            const char *query, const char *md5)
 {
     const struct text *token = &client->credentials.token;
-    const char *payload = call->body.len > 0 ? "UNSIGNED-PAYLOAD" : EMPTY_SHA256;
+    const bool is_sts = client->settings.url.bucket[0] == '\0';
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    char payload[2 * sizeof digest + 1] = "UNSIGNED-PAYLOAD";
+    if (is_sts || call->body.len == 0) {
+        (void)crypto_hash_sha256(digest, (const uint8_t *)call->body.data, call->body.len);
+        (void)sodium_bin2hex(payload, sizeof payload, digest, sizeof digest);
+    }
     char now[S3_TIME_BYTES];
     s3_time(s3_now_ms(client), now);
     struct s3_pair headers[] = {{"host", client->address.host.data},
@@ -167,12 +182,36 @@ static struct curl_slist *exchange_headers(struct s3_client *client, const struc
                                       .headers_count = count,
                                       .payload = payload,
                                       .time = now,
-                                      .region = client->settings.url.region};
-    text_add_str(&line, "authorization: ");
-    s3_sign(&line, &request, &client->credentials);
-    list = exchange_append(list, line.data);
+                                      .region = client->settings.url.region,
+                                      .service = is_sts ? "sts" : "s3"};
+    if (client->credentials.id.len > 0) { /* A web identity has no keys yet. */
+        text_add_str(&line, "authorization: ");
+        s3_sign(&line, &request, &client->credentials);
+        list = exchange_append(list, line.data);
+    }
     text_fini(&line);
     return list;
+}
+
+/* The libcurl of a wheel looks for the certificates where the system that built it has them. */
+static const char *exchange_ca_file(struct s3_client *client)
+{
+    if (client->settings.ca_file.len > 0) {
+        return text_str(&client->settings.ca_file);
+    }
+#if LIBCURL_VERSION_NUM >= 0x074600
+    static const char *const usual[] = {"/etc/pki/tls/certs/ca-bundle.crt",
+                                        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+                                        "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"};
+    const char *own = curl_version_info(CURLVERSION_NOW)->cainfo;
+    const bool is_absent = client->address.tls && own != NULL && access(own, F_OK) != 0;
+    for (size_t i = 0; is_absent && i < sizeof usual / sizeof usual[0]; i++) {
+        if (access(usual[i], R_OK) == 0) {
+            return usual[i];
+        }
+    }
+#endif
+    return NULL;
 }
 
 static void exchange_configure(struct transfer *transfer)
@@ -209,8 +248,9 @@ static void exchange_configure(struct transfer *transfer)
     if (client->address.loopback) { /* A proxy would reach its own machine. */
         exchange_need(curl_easy_setopt(curl, CURLOPT_PROXY, ""));
     }
-    if (client->settings.ca_file.len > 0) {
-        exchange_need(curl_easy_setopt(curl, CURLOPT_CAINFO, text_str(&client->settings.ca_file)));
+    const char *ca_file = exchange_ca_file(client);
+    if (ca_file != NULL) {
+        exchange_need(curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file));
         /* This fails only if the TLS library has no such folder to disable. */
         (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }

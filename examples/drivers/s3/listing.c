@@ -9,6 +9,10 @@ meshsync_status s3_reply_entry(struct s3_client *client, const char *key, int64_
     if (size < 0 || sizeof size + strlen(key) >= client->request.len - client->reply.len) {
         return s3_unusable(client, "sent a malformed listing");
     }
+    const char *suffix = strrchr(key, '.');
+    if (suffix != NULL && strcmp(suffix, S3_PROBE_NAME) == 0) {
+        return MESHSYNC_OK;
+    }
     char *out = client->memory + client->reply.len;
     memcpy(out, &size, sizeof size);
     memcpy(out + sizeof size, key, strlen(key) + 1);

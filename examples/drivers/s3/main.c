@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <sodium.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
@@ -98,14 +99,49 @@ static void abort_orphan(struct s3_client *client)
     (void)s3_abort(client); /* Nobody is left to tell. */
 }
 
-int main(void)
+/* Prints the settings and the keys for a URL, which the Python package gives to other libraries. */
+static int print_settings(struct s3_client *client, const char *url)
+{
+    struct s3_credentials *keys = &client->credentials;
+    struct text out = {.len = 0};
+    meshsync_status status = msy_bucket_url_parse(url, &client->request.url, &client->reply.error);
+    for (bool tries = status == MESHSYNC_OK; tries;
+         tries = status != MESHSYNC_OK && s3_retry(client)) {
+        client->next = S3_GIVE_UP;
+        status = s3_prepare(client);
+    }
+    const struct s3_pair fields[] = {
+        {"problem", status != MESHSYNC_OK ? client->reply.error.message : ""},
+        {"endpoint", client->settings.url.endpoint},
+        {"region", client->settings.url.region},
+        {"source", keys->source != NULL ? keys->source : ""},
+        {"AWS_ACCESS_KEY_ID", text_str(&keys->id)},
+        {"AWS_SECRET_ACCESS_KEY", text_str(&keys->secret)},
+        {"AWS_SESSION_TOKEN", text_str(&keys->token)}};
+    text_printf(&out, "{\"configured\":%d,\"lacks_source\":%d,\"renew_ms\":%jd", client->configured,
+                client->lacks_source, (intmax_t)keys->renew_ms);
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        text_printf(&out, ",\"%s\":", fields[i].name);
+        text_add_quoted(&out, span_of(fields[i].value));
+    }
+    const bool failed = printf("%s}\n", text_str(&out)) < 0 || fflush(stdout) != 0;
+    text_fini(&out);
+    return failed;
+}
+
+int main(int argc, char **argv)
 {
     static struct s3_client client;
     static char message[sizeof client.request + 1];
-    const int memory_fd = prepare_process();
+    const bool resolves = argc == 3 && strcmp(argv[1], "--resolve") == 0;
+    const int memory_fd = resolves ? -1 : prepare_process();
     if (sodium_init() < 0 || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
         (client.curl = curl_easy_init()) == NULL) {
         driver_fail(DRIVER_RETRY, "meshnode-s3: cannot set up libcurl");
+    }
+    if (resolves) {
+        (void)signal(SIGCHLD, SIG_DFL);
+        _exit(print_settings(&client, argv[2]));
     }
     ssize_t len = 0;
     while ((len = recv(STDIN_FILENO, message, sizeof message, 0)) > 0) {

@@ -30,6 +30,10 @@ meshsync_status s3_begin(struct s3_client *client)
     if (status == MESHSYNC_E_NOT_FOUND || client->response.status == 403) {
         status = s3_perform(client, &call);
     }
+    /* Cloudflare R2 would reject growing parts only at the end of the upload. */
+    client->reply.equal_parts =
+        s3_field_is(&client->response, S3_SERVER, "cloudflare") ||
+        strstr(client->settings.url.endpoint, ".r2.cloudflarestorage.com") != NULL;
     return status == MESHSYNC_OK ? s3_reply_token(client, S3_UPLOAD_ID) : status;
 }
 
@@ -66,15 +70,23 @@ meshsync_status s3_complete(struct s3_client *client)
 {
     struct text xml = {.len = 0};
     multipart_list_parts(&xml, client->memory, (size_t)client->request.len);
-    const struct s3_call call = {
-        .method = "POST",
-        .permission = "s3:PutObject",
-        .key = client->request.key,
-        .query = {{"uploadId", client->request.token}},
-        .headers = {{"if-none-match", "*"}, {"content-type", "application/xml"}},
-        .body = text_span(&xml),
-        .root = "CompleteMultipartUploadResult"};
-    const meshsync_status status = s3_perform(client, &call);
+    struct s3_call call = {.method = "POST",
+                           .permission = "s3:PutObject",
+                           .key = client->request.key,
+                           .query = {{"uploadId", client->request.token}},
+                           .headers = {{"if-none-match", "*"}, {"content-type", "application/xml"}},
+                           .body = text_span(&xml),
+                           .root = "CompleteMultipartUploadResult"};
+    meshsync_status status = s3_perform(client, &call);
+    /* Backblaze B2 and Google Cloud Storage reject the condition. A last look replaces it. */
+    if (status == MESHSYNC_E_IO &&
+        (client->response.status == 501 || client->response.status == 400)) {
+        call.headers[0].value = NULL;
+        status = s3_probe(client);
+        status = status == MESHSYNC_E_NOT_FOUND ? s3_perform(client, &call)
+                 : status == MESHSYNC_OK        ? multipart_exists(client)
+                                                : status;
+    }
     text_fini(&xml);
     if (status == MESHSYNC_OK) {
         return status;
@@ -84,7 +96,9 @@ meshsync_status s3_complete(struct s3_client *client)
     const bool taken = client->response.status == 412;
     client->request.patient = 0;
     const meshsync_status found = s3_probe(client);
-    if (found == MESHSYNC_OK && s3_field_is(&client->response, S3_MARK, client->request.mark)) {
+    if (found == MESHSYNC_OK &&
+        (s3_field_is(&client->response, S3_MARK, client->request.mark) ||
+         s3_field_is(&client->response, S3_GOOGLE_MARK, client->request.mark))) {
         return MESHSYNC_OK;
     }
     if (found == MESHSYNC_OK || taken) {

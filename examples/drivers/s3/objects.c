@@ -145,5 +145,6 @@ meshsync_status s3_probe(struct s3_client *client)
 {
     char byte = 0;
     struct download download = {.len = 1, .buffer = &byte};
-    return download_run(client, &download);
+    const meshsync_status status = download_run(client, &download);
+    return status == MESHSYNC_E_STATE ? MESHSYNC_OK : status; /* An archived object exists. */
 }

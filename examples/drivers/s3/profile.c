@@ -112,8 +112,7 @@ const char *s3_variable(const char *name)
     return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
-/* Returns 0 or an errno. */
-static int profile_read(const char *path, struct text *contents)
+int s3_file_read(const char *path, struct text *contents)
 {
     const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     if (fd < 0) {
@@ -139,7 +138,7 @@ static meshsync_status profile_load_file(const char *variable, const char *fallb
     struct text path = {.len = 0};
     text_printf(&path, "%s%s", in_home && home != NULL ? home : "", name + in_home);
     contents->len = 0;
-    const int number = in_home && home == NULL ? ENOENT : profile_read(path.data, contents);
+    const int number = in_home && home == NULL ? ENOENT : s3_file_read(path.data, contents);
     /* A service may be shut out of its home directory, and then has no default file. */
     const bool absent = number == ENOENT || (given == NULL && access(path.data, F_OK) != 0);
     const meshsync_status status =
@@ -163,6 +162,7 @@ meshsync_status s3_profile_load(struct s3_profile *profile, const struct bucket_
                                 meshsync_error *error)
 {
     const char *named = url->profile[0] != '\0' ? url->profile : s3_variable("AWS_PROFILE");
+    named = named != NULL ? named : s3_variable("AWS_DEFAULT_PROFILE");
     profile->name = named != NULL ? named : "default";
     meshsync_status status =
         profile_load_file("AWS_CONFIG_FILE", "~/.aws/config", &profile->config, error);

@@ -13,6 +13,8 @@ struct s3_profile {
 
 /* Returns NULL for a variable that is unset or empty. */
 const char *s3_variable(const char *name);
+/* Appends a file of up to 4 MiB. Returns 0 or an errno. */
+int s3_file_read(const char *path, struct text *contents);
 /* Reads the files again. Fails if one is unreadable, or if neither has a profile that was named. */
 meshsync_status s3_profile_load(struct s3_profile *profile, const struct bucket_url *url,
                                 meshsync_error *error);

@@ -13,6 +13,8 @@ static const char *const field_names[S3_FIELDS] = {[S3_ETAG] = "etag",
                                                    [S3_BUCKET_REGION] = "x-amz-bucket-region",
                                                    [S3_DELETE_MARKER] = "x-amz-delete-marker",
                                                    [S3_MARK] = S3_MARK_HEADER,
+                                                   [S3_GOOGLE_MARK] = "x-goog-meta-meshnode-upload",
+                                                   [S3_SERVER] = "server",
                                                    [S3_CODE] = "Code",
                                                    [S3_MESSAGE] = "Message",
                                                    [S3_REGION] = "Region",
@@ -21,7 +23,10 @@ static const char *const field_names[S3_FIELDS] = {[S3_ETAG] = "etag",
                                                    [S3_NEXT_TOKEN] = "NextContinuationToken",
                                                    [S3_NEXT_KEY] = "NextKeyMarker",
                                                    [S3_NEXT_VERSION] = "NextVersionIdMarker",
-                                                   [S3_STATUS] = "Status",
+                                                   [S3_KEY_ID] = "AccessKeyId",
+                                                   [S3_SECRET] = "SecretAccessKey",
+                                                   [S3_SESSION_TOKEN] = "SessionToken",
+                                                   [S3_EXPIRATION] = "Expiration",
                                                    [S3_ENCODING] = "EncodingType"};
 
 enum { ENTRY_FIELDS = 4, DOCUMENT_DEPTH_MAX = 16 }; /* S3's documents have four levels. */
@@ -135,8 +140,9 @@ static void document_end(void *user, const char *name)
             text_add(&response->entries, text_str(field), field->len + 1);
         }
     }
-    for (size_t i = S3_ROOT + 1; depth == 2 && i < S3_FIELDS; i++) {
-        if (strcmp(name, field_names[i]) == 0) {
+    const int top = s3_field_is(response, S3_ROOT, "ErrorResponse") ? 3 : 2;
+    for (size_t i = S3_ROOT + 1; i < S3_FIELDS; i++) {
+        if (depth == (i < S3_KEY_ID ? top : 4) && strcmp(name, field_names[i]) == 0) {
             response_set(&response->fields[i], document->text.data, document->text.len);
         }
     }

@@ -17,6 +17,8 @@ enum s3_field {
     S3_BUCKET_REGION,
     S3_DELETE_MARKER,
     S3_MARK,
+    S3_GOOGLE_MARK,
+    S3_SERVER,
     /* The name of the document's root, and its children. */
     S3_ROOT,
     S3_CODE,
@@ -27,8 +29,12 @@ enum s3_field {
     S3_NEXT_TOKEN,
     S3_NEXT_KEY,
     S3_NEXT_VERSION,
-    S3_STATUS,
     S3_ENCODING,
+    /* The credentials in an answer of the token service. */
+    S3_KEY_ID,
+    S3_SECRET,
+    S3_SESSION_TOKEN,
+    S3_EXPIRATION,
     S3_FIELDS
 };
 

@@ -19,21 +19,23 @@ void s3_progressed(struct s3_client *client)
     client->failures = client->fixed = 0;
 }
 
-meshsync_status s3_attempt(struct s3_client *client, const struct s3_call *call)
+meshsync_status s3_prepare(struct s3_client *client)
 {
     const struct bucket_url *url = &client->request.url;
     meshsync_error *error = &client->reply.error;
-    client->next = S3_GIVE_UP;
-    s3_response_clear(&client->response);
     meshsync_status status = s3_profile_load(&client->profile, url, error);
     if (status == MESHSYNC_OK && !client->configured) {
         status = s3_settings_resolve(&client->settings, url, &client->profile, error);
         client->configured = status == MESHSYNC_OK;
     }
-    if (status == MESHSYNC_OK) {
-        status = s3_credentials_update(&client->credentials, &client->profile, url,
-                                       s3_now_ms(client), error);
-    }
+    return status == MESHSYNC_OK ? s3_credentials_update(client) : status;
+}
+
+meshsync_status s3_attempt(struct s3_client *client, const struct s3_call *call)
+{
+    client->next = S3_GIVE_UP;
+    s3_response_clear(&client->response);
+    meshsync_status status = s3_prepare(client);
     if (status == MESHSYNC_OK) {
         status = s3_exchange(client, call);
         status = status == MESHSYNC_OK ? s3_verdict(client, call) : status;

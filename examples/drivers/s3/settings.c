@@ -21,12 +21,14 @@ static struct span settings_variables(const char *first, const char *second)
     return settings_either(span_of(s3_variable(first)), span_of(s3_variable(second)));
 }
 
-static struct span settings_endpoint(struct s3_profile *profile)
+static struct span settings_endpoint(struct s3_profile *profile, bool is_sts)
 {
     const struct span services = s3_profile_get(profile, "services");
-    struct span value = settings_variables("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
+    struct span value = settings_variables(is_sts ? "AWS_ENDPOINT_URL_STS" : "AWS_ENDPOINT_URL_S3",
+                                           "AWS_ENDPOINT_URL");
     if (value.data == NULL && services.data != NULL) {
-        value = s3_ini_get(text_span(&profile->config), "services", services, "s3.endpoint_url");
+        value = s3_ini_get(text_span(&profile->config), "services", services,
+                           is_sts ? "sts.endpoint_url" : "s3.endpoint_url");
     }
     return settings_either(value, s3_profile_get(profile, "endpoint_url"));
 }
@@ -46,9 +48,22 @@ static bool settings_ipv4(struct span host, struct in_addr *address)
     return inet_pton(AF_INET, name, address) == 1;
 }
 
+/* An endpoint of Backblaze B2 serves only the region in its name. */
+static void settings_follow_host(struct bucket_url *url)
+{
+    const char *start = strstr(url->endpoint, "://s3.");
+    const char *region = start != NULL ? start + strlen("://s3.") : "";
+    const size_t len = strspn(region, "abcdefghijklmnopqrstuvwxyz0123456789-");
+    if (len > 0 && strncmp(region + len, ".backblazeb2.com", strlen(".backblazeb2.com")) == 0) {
+        memcpy(url->region, region, len);
+        url->region[len] = '\0';
+    }
+}
+
 static meshsync_status settings_fill(struct bucket_url *url, struct s3_profile *profile,
                                      meshsync_error *error)
 {
+    const bool is_sts = url->bucket[0] == '\0';
     const struct span region = settings_either(
         settings_variables("AWS_REGION", "AWS_DEFAULT_REGION"), s3_profile_get(profile, "region"));
     const struct {
@@ -57,8 +72,9 @@ static meshsync_status settings_fill(struct bucket_url *url, struct s3_profile *
         struct span fallback;
         const char *(*problem)(const char *value);
     } settings[] = {
-        {"AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or endpoint_url", url->endpoint,
-         settings_endpoint(profile), msy_bucket_endpoint_problem},
+        {is_sts ? "AWS_ENDPOINT_URL_STS or the endpoint_url of sts"
+                : "AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or endpoint_url",
+         url->endpoint, settings_endpoint(profile, is_sts), msy_bucket_endpoint_problem},
         {"AWS_REGION, AWS_DEFAULT_REGION or region", url->region,
          settings_either(region, span_of("us-east-1")), msy_bucket_region_problem},
         {"addressing_style", url->addressing,
@@ -79,6 +95,7 @@ static meshsync_status settings_fill(struct bucket_url *url, struct s3_profile *
             return msy_fail(error, MESHSYNC_E_INVALID, "%s %s", settings[i].name, problem);
         }
     }
+    settings_follow_host(url);
     return MESHSYNC_OK;
 }
 
@@ -131,7 +148,8 @@ static bool settings_ends_with(struct span text, const char *suffix)
 void s3_address_of(const struct bucket_url *url, const char *key, struct s3_address *address)
 {
     char aws[2 * BUCKET_SETTING_BYTES];
-    (void)snprintf(aws, sizeof aws, "https://s3.%s.amazonaws.com%s", url->region,
+    (void)snprintf(aws, sizeof aws, "https://%s.%s.amazonaws.com%s",
+                   url->bucket[0] != '\0' ? "s3" : "sts", url->region,
                    strncmp(url->region, "cn-", 3) == 0 ? ".cn" : "");
     const char *endpoint = url->endpoint[0] != '\0' ? url->endpoint : aws;
     const bool in_host = strcmp(url->addressing, "auto") == 0

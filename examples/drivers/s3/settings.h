@@ -19,6 +19,7 @@ struct s3_address {
     struct text path; /* Escaped. */
 };
 
+/* A URL without a bucket stands for the token service, STS. */
 meshsync_status s3_settings_resolve(struct s3_settings *settings, const struct bucket_url *url,
                                     struct s3_profile *profile, meshsync_error *error);
 /* `url` is that of resolved settings. A NULL `key` addresses the bucket. */

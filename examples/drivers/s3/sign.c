@@ -91,11 +91,12 @@ void s3_sign(struct text *out, const struct s3_signed *request,
     text_add(&text, credentials->secret.data, credentials->secret.len);
     sign_mac(text.data, text.len, (struct span){request->time, DATE_BYTES}, digest);
     sign_mac(digest, sizeof digest, span_of(request->region), digest);
-    sign_mac(digest, sizeof digest, span_of("s3"), digest);
+    sign_mac(digest, sizeof digest, span_of(request->service), digest);
     sign_mac(digest, sizeof digest, span_of("aws4_request"), digest);
 
     text.len = 0;
-    text_printf(&scope, "%.*s/%s/s3/aws4_request", DATE_BYTES, request->time, request->region);
+    text_printf(&scope, "%.*s/%s/%s/aws4_request", DATE_BYTES, request->time, request->region,
+                request->service);
     text_printf(&text, "AWS4-HMAC-SHA256\n%s\n%s\n%s", request->time, scope.data, hex);
     sign_mac(digest, sizeof digest, text_span(&text), digest);
     text_printf(out, "AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s",

@@ -18,7 +18,7 @@ struct s3_signed {
     size_t headers_count;
     const char *payload; /* The value of x-amz-content-sha256. */
     const char *time;    /* The value of x-amz-date. */
-    const char *region;
+    const char *region, *service;
 };
 
 /* Returns true for visible ASCII characters, at least one, which are safe in a header. */

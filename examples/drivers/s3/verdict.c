@@ -26,6 +26,8 @@ static const struct verdict {
      401, MESHSYNC_E_REFUSED, S3_GIVE_UP, NULL},
     {",InvalidObjectState,", 0, MESHSYNC_E_STATE, S3_GIVE_UP,
      "the object is archived, so restore it to a storage class with direct reads"},
+    {",ObjectLocked,ObjectLockedByBucketPolicy,RetentionPolicyNotMet,ObjectUnderActiveHold,", 0,
+     MESHSYNC_E_REFUSED, S3_GIVE_UP, "the bucket retains the object, so lift its lock or wait"},
     {",RequestTimeTooSkewed,", 0, MESHSYNC_E_REFUSED, S3_GIVE_UP, "set this machine's clock"},
     {",AuthorizationHeaderMalformed,PermanentRedirect,IllegalLocationConstraintException,", 301,
      MESHSYNC_E_IO, S3_GIVE_UP, "set the bucket's own region and endpoint"},
@@ -106,6 +108,7 @@ static void verdict_adapt(struct s3_client *client, meshsync_status status)
     const char *region = s3_field(response, S3_BUCKET_REGION);
     uint64_t server_ms = 0;
     region = region[0] != '\0' ? region : s3_field(response, S3_REGION);
+    region = s3_field_is(response, S3_CODE, "InvalidRegionName") ? "auto" : region; /* R2. */
     if (response->status >= 301 && response->status <= 400 && strcmp(region, own_region) != 0 &&
         msy_bucket_region_problem(region) == NULL && verdict_fix(client, S3_FIX_REGION)) {
         memcpy(own_region, region, strlen(region) + 1);
@@ -122,7 +125,7 @@ static void verdict_adapt(struct s3_client *client, meshsync_status status)
         }
     }
     /* The files are read before each attempt anyway, and the variables cannot change. */
-    if (client->credentials.command.len > 0 && !s3_field_is(response, S3_CODE, "AccessDenied") &&
+    if (client->credentials.origin.len > 0 && !s3_field_is(response, S3_CODE, "AccessDenied") &&
         verdict_fix(client, S3_FIX_CREDENTIALS)) {
         client->credentials.expires_ms = 0;
     }
@@ -173,6 +176,8 @@ static meshsync_status verdict_of_error(struct s3_client *client, const struct s
                        transient ? "try again later" : "check the URL and the endpoint");
     } else if (known->remedy != NULL) {
         (void)snprintf(remedy, sizeof remedy, "%s", known->remedy);
+    } else if (strstr(s3_field(response, S3_MESSAGE), "cap exceeded") != NULL) { /* B2. */
+        (void)snprintf(remedy, sizeof remedy, "raise the account's usage cap, which is exceeded");
     } else if (known->http == 403) {
         (void)snprintf(remedy, sizeof remedy, "the credentials from %s need the permission %s",
                        client->credentials.source, call->permission);

@@ -6,9 +6,10 @@
 #include "base/error.h"
 #include "drivers/s3/client.h"
 
-#define PROBE_NAME "versioning-probe"
-
-enum { PURGE_PAGES_MAX = 100 }; /* Of 1,000 versions each. A repeat continues the work. */
+enum {
+    PURGE_PAGES_MAX = 100, /* Of 1,000 versions each. A repeat continues the work. */
+    PURGE_IDLE_MAX = 3     /* Passes that remove nothing. */
+};
 
 /* Lists one page of versions. The markers may be NULL. Without the header, Google Cloud Storage
  * answers in a format of its own. Other services reject headers that they do not know. */
@@ -37,19 +38,20 @@ static meshsync_status versions_page(struct s3_client *client, const char *prefi
     return status;
 }
 
-/* A service without versioning, such as Cloudflare R2, rejects that listing. */
-static bool versions_are_unsupported(const struct s3_client *client, meshsync_status status)
+/* A bucket without versioning needs neither that listing nor the permission for it. Cloudflare R2
+ * does not implement it. */
+static bool versions_may_be_absent(const struct s3_client *client)
 {
     const long http = client->response.status;
-    return status == MESHSYNC_E_IO &&
-           (http == 405 || http == 501 || (http == 400 && client->next == S3_GIVE_UP));
+    return !client->has_versioning && (http == 400 || http == 403 || http == 405 || http == 501);
 }
 
 struct versions {
     const char *key;
-    struct text ids; /* Each with its terminator. */
-    bool versioned;  /* One is not "null", the id in a bucket without versioning. */
-    bool more;
+    struct text ids;     /* Each with its terminator. */
+    struct text markers; /* These go last, so that a failure brings no deleted object back. */
+    struct text before;  /* The ids of the previous pass. */
+    bool versioned;      /* One is not "null", the id in a bucket without versioning. */
 };
 
 /* Reads the first page. The key sorts before all others that start with it. */
@@ -58,7 +60,7 @@ static meshsync_status versions_find(struct s3_client *client, struct versions *
     struct s3_response *response = &client->response;
     const char *key = versions->key;
     const meshsync_status status = versions_page(client, key, NULL, NULL);
-    versions->ids.len = 0;
+    versions->ids.len = versions->markers.len = 0;
     versions->versioned = false;
     for (size_t at = 0; status == MESHSYNC_OK && at < response->entries.len;) {
         struct s3_entry entry;
@@ -67,21 +69,24 @@ static meshsync_status versions_find(struct s3_client *client, struct versions *
         }
         if (strcmp(entry.key, key) == 0) {
             const char *id = entry.version[0] != '\0' ? entry.version : "null";
-            text_add(&versions->ids, id, strlen(id) + 1);
+            text_add(entry.size > 0 ? &versions->ids : &versions->markers, id, strlen(id) + 1);
             versions->versioned = versions->versioned || strcmp(id, "null") != 0;
         }
     }
-    versions->more = versions->ids.len > 0 && !s3_field_is(response, S3_IS_TRUNCATED, "false");
+    text_add(&versions->ids, versions->markers.data, versions->markers.len);
     return status;
 }
 
-static meshsync_status versions_delete(struct s3_client *client, const char *key, const char *id)
+static meshsync_status versions_delete(struct s3_client *client, const char *key,
+                                       struct s3_pair version)
 {
     const struct s3_call call = {
         .method = "DELETE",
-        .permission = id != NULL ? "s3:DeleteObjectVersion to erase versions" : "s3:DeleteObject",
+        .permission = version.value != NULL
+                          ? "s3:DeleteObjectVersion, and the object must not be locked"
+                          : "s3:DeleteObject",
         .key = key,
-        .query = {{"versionId", id}}};
+        .query = {version}};
     const meshsync_status status = s3_perform(client, &call);
     client->has_versioning =
         client->has_versioning || s3_field_is(&client->response, S3_DELETE_MARKER, "true");
@@ -93,22 +98,31 @@ static meshsync_status versions_delete(struct s3_client *client, const char *key
                : status;
 }
 
+/* Only an empty listing ends this, because a server may confirm a deletion and ignore its version.
+ * Google Cloud Storage documents another name for that parameter. */
 static meshsync_status versions_purge(struct s3_client *client, struct versions *versions)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (int page = 0; status == MESHSYNC_OK && page < PURGE_PAGES_MAX; page++) {
+    int idle = 0;
+    for (int page = 0; status == MESHSYNC_OK && versions->ids.len > 0; page++) {
+        if (page == PURGE_PAGES_MAX || idle == PURGE_IDLE_MAX) {
+            return msy_fail(&client->reply.error, MESHSYNC_E_BUSY,
+                            "the server still lists versions of the object; remove it again");
+        }
+        const char *name = client->needs_interop && page % 2 == 0 ? "generation" : "versionId";
         for (size_t at = 0; status == MESHSYNC_OK && at < versions->ids.len;
              at += strlen(versions->ids.data + at) + 1) {
-            status = versions_delete(client, versions->key, versions->ids.data + at);
+            status = versions_delete(client, versions->key,
+                                     (struct s3_pair){name, versions->ids.data + at});
         }
-        if (status != MESHSYNC_OK || !versions->more) {
-            return status;
-        }
-        status = versions_find(client, versions);
+        versions->before.len = 0;
+        text_add(&versions->before, versions->ids.data, versions->ids.len);
+        status = status == MESHSYNC_OK ? versions_find(client, versions) : status;
+        idle += versions->ids.len >= versions->before.len &&
+                memmem(versions->ids.data, versions->ids.len, versions->before.data,
+                       strlen(versions->before.data) + 1) != NULL;
     }
-    return status != MESHSYNC_OK ? status
-                                 : msy_fail(&client->reply.error, MESHSYNC_E_BUSY,
-                                            "the object has more versions left; remove it again");
+    return status;
 }
 
 /* Versions are listed first, because a delete marker would hide an object whose bytes remain. */
@@ -118,12 +132,10 @@ static meshsync_status versions_remove(struct s3_client *client, struct versions
     if (status == MESHSYNC_OK && versions->versioned) {
         return versions_purge(client, versions);
     }
-    /* A bucket without versioning needs neither this listing nor the permission for it. */
-    if (status != MESHSYNC_OK && client->response.status != 403 &&
-        !versions_are_unsupported(client, status)) {
+    if (status != MESHSYNC_OK && !versions_may_be_absent(client)) {
         return status;
     }
-    status = versions_delete(client, versions->key, NULL);
+    status = versions_delete(client, versions->key, (struct s3_pair){NULL, NULL});
     if (status != MESHSYNC_OK || !s3_field_is(&client->response, S3_DELETE_MARKER, "true")) {
         return status;
     }
@@ -136,6 +148,8 @@ static meshsync_status versions_remove_key(struct s3_client *client, const char 
     struct versions versions = {.key = key};
     const meshsync_status status = versions_remove(client, &versions);
     text_fini(&versions.ids);
+    text_fini(&versions.markers);
+    text_fini(&versions.before);
     return status;
 }
 
@@ -144,15 +158,19 @@ meshsync_status s3_remove(struct s3_client *client)
     return versions_remove_key(client, client->request.key);
 }
 
-/* After a forbidden listing, succeeds only if the bucket keeps no versions. The deletion of an
- * unused name shows that without any further permission. */
+/* After a rejected listing, succeeds only if the bucket keeps no versions. The deletion of an
+ * empty object shows that without any further permission. */
 static meshsync_status versions_rule_out(struct s3_client *client, const char *probe)
 {
     const meshsync_error cause = client->reply.error;
-    const meshsync_status status =
-        client->has_versioning ? MESHSYNC_OK : versions_delete(client, probe, NULL);
+    const struct s3_call put = {
+        .method = "PUT", .permission = "s3:PutObject", .key = probe, .body = span_of("")};
+    meshsync_status status = s3_perform(client, &put);
+    if (status == MESHSYNC_OK) {
+        status = versions_delete(client, probe, (struct s3_pair){NULL, NULL});
+    }
     return client->has_versioning
-               ? msy_fail(&client->reply.error, MESHSYNC_E_REFUSED, "%s", cause.message)
+               ? msy_fail(&client->reply.error, cause.status, "%s", cause.message)
                : status;
 }
 
@@ -202,18 +220,16 @@ static meshsync_status versions_report(struct s3_client *client, const char *key
 meshsync_status s3_list_deleted(struct s3_client *client)
 {
     const struct bucket_request *request = &client->request;
-    char probe[BUCKET_KEY_BYTES + sizeof PROBE_NAME];
+    char probe[BUCKET_KEY_BYTES + sizeof S3_PROBE_NAME];
     char version[BUCKET_TOKEN_BYTES];
     const size_t len = strcspn(request->token, "\n");
     const char *after = request->token[len] != '\0' ? request->token + len + 1 : NULL;
-    (void)snprintf(probe, sizeof probe, "%s" PROBE_NAME, request->key);
+    (void)snprintf(probe, sizeof probe, "%s" S3_PROBE_NAME, request->key);
     (void)snprintf(version, sizeof version, "%.*s", (int)len, request->token);
     meshsync_status status = versions_page(client, request->key, after, len > 0 ? version : NULL);
     if (status != MESHSYNC_OK) {
-        return after != NULL                              ? status
-               : client->response.status == 403           ? versions_rule_out(client, probe)
-               : versions_are_unsupported(client, status) ? MESHSYNC_OK
-                                                          : status;
+        return after == NULL && versions_may_be_absent(client) ? versions_rule_out(client, probe)
+                                                               : status;
     }
     struct text keys = {.len = 0};
     status = versions_suspects(client, &keys);

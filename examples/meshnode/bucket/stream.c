@@ -15,6 +15,7 @@
 enum {
     STREAM_WORKERS = 3,
     STREAM_PART_BYTES = 16 * 1024 * 1024,
+    STREAM_EQUAL_PART_BYTES = 64 * 1024 * 1024, /* Allows 625 GiB where parts cannot grow. */
     /* The length is unknown, so parts must grow to fit 5 TiB into BUCKET_PARTS_MAX. */
     STREAM_PARTS_PER_DOUBLING = 1000,
     STREAM_DOUBLINGS_MAX = 8 /* 4 GiB. S3 allows 5 GiB. */
@@ -22,9 +23,10 @@ enum {
 
 struct bucket_stream {
     struct worker workers[STREAM_WORKERS];
-    uint64_t part;  /* The part that the caller fills or drains. */
-    size_t at;      /* The position in that part. */
-    bool uploading; /* The server has an incomplete upload. */
+    uint64_t part;       /* The part that the caller fills or drains. */
+    size_t at;           /* The position in that part. */
+    bool uploading;      /* The server has an incomplete upload. */
+    uint64_t part_bytes; /* 0 if its parts grow. */
     uint64_t confirmed;
     char *etags; /* Those of the confirmed parts, each with its terminator. */
     size_t etags_len;
@@ -41,6 +43,11 @@ uint64_t bucket_part_bytes(uint64_t index)
 static struct worker *stream_worker(struct bucket_stream *stream, uint64_t part)
 {
     return &stream->workers[part % STREAM_WORKERS];
+}
+
+static uint64_t stream_part_bytes(const struct bucket_stream *stream)
+{
+    return stream->part_bytes != 0 ? stream->part_bytes : bucket_part_bytes(stream->part);
 }
 
 /* Creates a stream with its first request. Later ones carry the token of that request's reply. */
@@ -82,6 +89,9 @@ static meshsync_status stream_start(const char *text, enum bucket_operation oper
                BUCKET_TOKEN_BYTES);
         stream->workers[i].request.patient = 1; /* From now on, a failure wastes work. */
     }
+    stream->part_bytes = url.part_bytes == 0 && stream->workers[0].reply.equal_parts != 0
+                             ? STREAM_EQUAL_PART_BYTES
+                             : url.part_bytes;
     *out = stream;
     return MESHSYNC_OK;
 }
@@ -150,14 +160,13 @@ static meshsync_status stream_begin_part(struct bucket_stream *stream, meshsync_
 {
     if (stream->part == BUCKET_PARTS_MAX) {
         return msy_fail(error, MESHSYNC_E_LIMIT,
-                        "the object exceeds 10,000 parts, or 11 TiB; write it to a file instead");
+                        "the object exceeds 10,000 parts; set a larger part_mib= in the URL");
     }
     const uint64_t needed = stream->part < STREAM_WORKERS ? 0 : stream->part - STREAM_WORKERS + 1;
     const meshsync_status status = stream_confirm(stream, needed, error);
-    return status != MESHSYNC_OK
-               ? status
-               : msy_bucket_worker_reserve(stream_worker(stream, stream->part),
-                                           bucket_part_bytes(stream->part), error);
+    return status != MESHSYNC_OK ? status
+                                 : msy_bucket_worker_reserve(stream_worker(stream, stream->part),
+                                                             stream_part_bytes(stream), error);
 }
 
 static void stream_send_part(struct bucket_stream *stream)
@@ -179,7 +188,7 @@ meshsync_status bucket_stream_write(struct bucket_stream *stream, const void *by
         if (status != MESHSYNC_OK) {
             return status;
         }
-        const size_t space = (size_t)bucket_part_bytes(stream->part) - stream->at;
+        const size_t space = (size_t)stream_part_bytes(stream) - stream->at;
         const size_t n = len - done < space ? len - done : space;
         memcpy(stream_worker(stream, stream->part)->memory + stream->at, (const char *)bytes + done,
                n);
