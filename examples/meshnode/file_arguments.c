@@ -333,10 +333,6 @@ static int files_directory(struct cli_context *ctx, struct files *files)
 static int files_object(struct cli_context *ctx, struct files *files, const char **name)
 {
     const cli_handler handler = ctx->command->handler;
-    if (handler != cmd_backup && handler != cmd_restore) {
-        return cli_usage(ctx,
-                         "only 'backup' and 'restore' take an s3:// URL; name a file or a pipe");
-    }
     const int code = bucket_file_open(ctx, *name, handler == cmd_restore);
     return code == CLI_EXIT_DONE ? files_rename(ctx, files, true, *name, name) : code;
 }

@@ -12,6 +12,7 @@
 
 #include "commands.h"
 #include "compat.h"
+#include "files/local_paths.h"
 #include "first_process.h"
 #include "fs/fs.h"
 #include "init_rollback.h"
@@ -132,7 +133,8 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
         cli_help(ctx->command, &ctx->io);
         return CLI_EXIT_DONE;
     }
-    int code = unlock_check_input(ctx);
+    int code = local_paths_check(ctx);
+    code = code == CLI_EXIT_DONE ? unlock_check_input(ctx) : code;
     code = code == CLI_EXIT_DONE ? versions_route(ctx) : code;
     code = code == CLI_EXIT_DONE ? cli_check(ctx) : code;
     if (code == CLI_EXIT_DONE && ctx->command->handler != cmd_run) { /* 'run' has a file too. */

@@ -10,6 +10,7 @@
 #include "api/check_arguments.h"
 #include "base/byte_size.h"
 #include "base/compat.h"
+#include "bucket/bucket.h"
 #include "net/proxy.h"
 
 #define OPTION_KIB ((uint64_t)1 << 10)
@@ -310,6 +311,10 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
     }
     if (full->path[0] == '\0') {
         return msy_fail(error, MESHSYNC_E_INVALID, "option path is empty");
+    }
+    if (msy_bucket_is_no_path(full->path) || msy_bucket_is_no_path(full->content_path)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "a node needs a local path, not an s3:// URL; give its spaces a storage");
     }
     status = option_check_text("advertise", full->advertise, error);
     status = status == MESHSYNC_OK ? option_check_text("proxy", full->proxy, error) : status;

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "bucket/bucket.h"
 #include "node/git_ignore.h"
 #include "secure/ticket_format.h"
 #include "workcopy/pull.h"
@@ -196,6 +197,10 @@ static meshsync_status clone_run(struct msy_wc_call *call, const void *arguments
         (given->path != NULL && (given->path[0] == '\0' || strlen(given->path) >= PATH_MAX))) {
         return msy_fail(call->error, MESHSYNC_E_INVALID, "%s",
                         given->ticket == NULL ? "ticket is NULL" : "the path is empty or too long");
+    }
+    if (msy_bucket_is_no_path(given->path)) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "a clone needs a local path, not an s3:// URL");
     }
     struct clone *clone = msy_new(call->alloc, sizeof *clone);
     if (clone == NULL) {

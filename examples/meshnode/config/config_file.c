@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "bucket/bucket.h"
 #include "home_paths.h"
 #include "reader/encoding.h"
 
@@ -63,6 +64,12 @@ const char *config_path(struct config_file *file, const char *path)
 {
     struct home_buffer expanded;
     const char *slash = file->stream ? NULL : strrchr(file->path, '/');
+    for (size_t i = 0; msy_bucket_is_no_path(path) && i < file->entries_count; i++) {
+        if (file->entries[i].value == path) {
+            config_problem(file, file->entries[i].line,
+                           "this setting takes a local path, not an s3:// URL");
+        }
+    }
     path = home_path(path, &expanded);
     const int dir_len = path[0] != '/' && slash != NULL ? (int)(slash + 1 - file->path) : 0;
     return config_format(file, "%.*s%s", dir_len, file->path, path);
