@@ -449,7 +449,8 @@ def s3(server, label=None):
             scripts("s3", [name], flavour, label, MESHSYNC_S3_SERVER=server)[0],
             targets=targets(flavour, "meshnode", "drivers", *goals))
 
-    return [job("test_client", "asan", f"{BUILD}/asan/s3-client"), job("test_backup", "plain")]
+    return [job("test_client", "asan", f"{BUILD}/asan/s3-client"), job("test_backup", "plain"),
+            *([job("test_objects", "plain")] if server == "Minio" else [])]
 
 
 def arm():

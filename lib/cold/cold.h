@@ -80,7 +80,8 @@ void msy_cold_hurry(struct msy_cold_space *space);
 void msy_cold_rescan(struct msy_cold_space *space);
 
 struct msy_cold_state {
-    meshsync_error error; /* Of an operation that is failing, or OK. */
+    meshsync_error error;    /* Of an operation that is failing, or OK. */
+    meshsync_error withheld; /* Of one object that cannot be read while others can, or OK. */
     uint64_t failing_ms, failures;
     uint64_t uploaded_bytes, downloaded_bytes;
     uint64_t jobs;       /* Counts the steps that have succeeded. */

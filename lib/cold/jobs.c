@@ -10,6 +10,7 @@ enum {
     JOBS_UNSENT_MS = 5000, /* The longest that a content waits for others. */
     JOBS_SWEEP_MS = 1000,
     JOBS_PROBE_MS = 300000, /* An idle node thus notices an outage or an expired credential. */
+    JOBS_WITHHELD_MS = 15000,
     JOBS_SCAN_MS = 24 * 3600 * 1000,
     JOBS_DISCARD_POLL_MS = 1000
 };
@@ -25,6 +26,11 @@ static bool jobs_may_try(const struct msy_cold_space *space, enum msy_cold_work 
 static bool jobs_is_failing(const struct msy_cold_space *space, enum msy_cold_work work)
 {
     return space->failures[work].error.status != MESHSYNC_OK;
+}
+
+static uint64_t jobs_next_probe(const struct msy_cold_space *space)
+{
+    return msy_clock_mono_ms() + (space->withheld_number != 0 ? JOBS_WITHHELD_MS : JOBS_PROBE_MS);
 }
 
 /* ---- The jobs ---- */
@@ -51,7 +57,7 @@ static void jobs_end_scanning(struct msy_cold_space *space, meshsync_status stat
         msy_cold_note(space, MSY_COLD_SCAN, MESHSYNC_OK, error);
         space->state.is_scanned = space->news.has_uploads = space->news.has_recovered = true;
         space->scan_at_ms = msy_clock_mono_ms() + JOBS_SCAN_MS;
-        space->probe_at_ms = msy_clock_mono_ms() + JOBS_PROBE_MS;
+        space->probe_at_ms = jobs_next_probe(space);
     }
 }
 
@@ -63,6 +69,7 @@ static void jobs_scan(struct msy_cold_space *space)
     space->wants_scan = space->has_scan_failed = space->writes_off = false;
     space->is_scanning = true;
     space->state.unreadable = 0;
+    msy_error_clear(&space->skipped);
     space->scanners++;
     msy_cold_unlock(space->cold);
     const meshsync_status status = msy_cold_scan(space, writes_off, &items, &error);
@@ -81,7 +88,8 @@ static void jobs_scan_item(struct msy_cold_space *space)
     msy_cold_unlock(space->cold);
     const meshsync_status status = msy_cold_scan_item(space, &item, &error);
     msy_cold_lock(space->cold);
-    jobs_end_scanning(space, status, &error);
+    space->skipped = status == MSY_COLD_E_WITHHELD ? error : space->skipped;
+    jobs_end_scanning(space, status == MSY_COLD_E_WITHHELD ? MESHSYNC_OK : status, &error);
 }
 
 /* A success ends the failure of loads, but keeps their delay: one object may still fail. */
@@ -92,10 +100,11 @@ static void jobs_probe(struct msy_cold_space *space)
     space->is_probing = true;
     msy_cold_unlock(space->cold);
     const meshsync_status status = msy_cold_keys_probe(space, &error);
+    msy_cold_probe_withheld(space);
     msy_cold_lock(space->cold);
     const uint64_t delay_ms = failure->delay_ms;
     space->is_probing = false;
-    space->probe_at_ms = msy_clock_mono_ms() + JOBS_PROBE_MS;
+    space->probe_at_ms = jobs_next_probe(space);
     space->wants_scan = space->wants_scan || status == MESHSYNC_E_NOT_FOUND;
     msy_cold_note(space, MSY_COLD_LOAD, status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status,
                   &error);

@@ -179,7 +179,7 @@ static meshsync_status load_ensure(const struct load_want *want)
         const uint64_t end = msy_cold_min(want->end, slot->blocks.first + slot->count);
         const uint64_t bits = (UINT64_MAX >> (64 - (end - block))) << (block - slot->blocks.first);
         if (slot->state == MSY_COLD_FAILED) {
-            return MESHSYNC_E_UNREACHABLE;
+            return slot->is_withheld ? MSY_COLD_E_WITHHELD : MESHSYNC_E_UNREACHABLE;
         }
         if (slot->state == MSY_COLD_READY && (slot->invalid & bits) != 0 && !want->is_ahead) {
             slot->state = MSY_COLD_QUEUED;
@@ -299,6 +299,7 @@ meshsync_status msy_cold_read(struct msy_cold_space *space, const struct msy_con
     for (bool tries = true; tries;) {
         const uint64_t loads = cold->loads;
         status = load_range(space, root, range, buffer);
+        status = status == MSY_COLD_E_WITHHELD && !waits ? MESHSYNC_E_UNREACHABLE : status;
         if (!waits || (status != MESHSYNC_E_TIMEOUT && status != MESHSYNC_E_UNREACHABLE)) {
             break;
         }
@@ -397,6 +398,7 @@ static void load_slot(struct msy_cold *cold, struct msy_cold_slot *slot)
     } else if (status != MESHSYNC_OK) {
         load_slot_release(cold, slot);
         slot->state = MSY_COLD_FAILED;
+        slot->is_withheld = status == MSY_COLD_E_WITHHELD;
     } else {
         slot->state = MSY_COLD_READY;
     }

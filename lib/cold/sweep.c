@@ -9,8 +9,9 @@
 
 struct sweep {
     struct msy_cold_space *space;
-    bool purges;
+    bool purges, erases;
     uint64_t synced_changes;
+    struct msy_cold_setbacks setbacks;
     meshsync_error *error;
 };
 
@@ -63,6 +64,12 @@ static meshsync_status sweep_object(struct sweep *sweep, uint64_t number,
         (must_go || object.flags != 0 || 2 * object.garbage_bytes >= object.bytes)) {
         status = msy_cold_rewrite(sweep->space, number, sweep->error);
     }
+    if (status == MSY_COLD_E_WITHHELD) { /* Only an erasure must wait for it. */
+        msy_cold_lock(sweep->space->cold);
+        *sweep->error = sweep->space->state.withheld;
+        msy_cold_unlock(sweep->space->cold);
+        return must_go && sweep->erases ? status : MESHSYNC_OK;
+    }
     status = status == MESHSYNC_OK ? msy_cstore_object_get(store, number, &object) : status;
     if (status != MESHSYNC_OK || object.extents == 0) {
         return status == MESHSYNC_OK ? sweep_delete(sweep, number) : status;
@@ -71,6 +78,31 @@ static meshsync_status sweep_object(struct sweep *sweep, uint64_t number,
                ? msy_fail(sweep->error, MESHSYNC_E_STORE_CORRUPT,
                           "cannot rewrite a damaged object of the cold tier: verify the files")
                : MESHSYNC_OK;
+}
+
+/* Somebody else may have deleted an object, and left its versions. Those without any unused bytes
+ * stay, because the operator can recover files from them. */
+static meshsync_status sweep_versions(struct sweep *sweep)
+{
+    struct msy_cold_space *space = sweep->space;
+    char name[MSY_COLD_NAME_BYTES];
+    struct msy_buf listing;
+    msy_buf_init(&listing, space->alloc, SIZE_MAX / 2);
+    meshsync_status status =
+        msy_cold_list_deleted(space->cold, space->keys->names, &listing, sweep->error);
+    const struct msy_cold_item *items = (const struct msy_cold_item *)(void *)listing.data;
+    for (size_t i = 0; status == MESHSYNC_OK && i < listing.len / sizeof *items; i++) {
+        struct msy_cstore_object object;
+        status = space->is_stopped ? MESHSYNC_E_CANCELLED
+                                   : msy_cstore_object_get(space->store, items[i].number, &object);
+        if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && object.garbage_bytes > 0)) {
+            msy_cold_name(space->keys->names, items[i].number, name);
+            status = msy_cold_go_on(&sweep->setbacks,
+                                    msy_cold_remove(space->cold, name, sweep->error), sweep->error);
+        }
+    }
+    msy_buf_fini(&listing);
+    return status;
 }
 
 meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsync_error *error)
@@ -83,6 +115,10 @@ meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsy
     msy_cold_lock(space->cold);
     /* An upload that began before the request may still bring erased bytes. */
     sweep.purges = status == MESHSYNC_OK && purges && space->uploads == 0;
+    sweep.erases = sweep.purges && totals.cold.erasing_purge > totals.cold.purged;
+    /* An object whose catalog is unknown may hold erased bytes. */
+    (void)msy_cold_go_on(&sweep.setbacks, sweep.erases ? space->skipped.status : MESHSYNC_OK,
+                         &space->skipped);
     space->wants_purge = false;
     const uint64_t requested = space->purges;
     space->swept_changes = status == MESHSYNC_OK ? totals.cold.waste_changes : 0;
@@ -90,9 +126,14 @@ meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsy
     while (status == MESHSYNC_OK &&
            (status = msy_cstore_object_next(space->store, true, &number, &object)) == MESHSYNC_OK) {
         status = space->is_stopped ? MESHSYNC_E_CANCELLED : sweep_object(&sweep, number, object);
+        status = msy_cold_go_on(&sweep.setbacks, status, error);
     }
-    if (status != MESHSYNC_E_END || !sweep.purges) {
-        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    status = status != MESHSYNC_E_END ? status
+             : sweep.erases           ? sweep_versions(&sweep)
+                                      : MESHSYNC_OK;
+    status = msy_cold_conclude(&sweep.setbacks, status, error);
+    if (status != MESHSYNC_OK || !sweep.purges) {
+        return status;
     }
     return msy_cstore_purge_finish(space->store, requested);
 }
@@ -109,6 +150,7 @@ static meshsync_status discard_check_location(struct msy_cold *cold, const char 
          at += MSY_COLD_ID_BYTES) {
         msy_cold_key_name(ids.data + at, name);
         status = msy_cold_has_byte(cold, name, 0, error);
+        status = status == MSY_COLD_E_WITHHELD ? MESHSYNC_OK : status;
     }
     return status != MESHSYNC_E_NOT_FOUND
                ? status
@@ -125,6 +167,9 @@ static meshsync_status discard_objects(struct msy_cold *cold, struct msy_cold_di
     struct msy_buf listing;
     msy_buf_init(&listing, cold->alloc, SIZE_MAX / 2);
     meshsync_status status = msy_cold_list(cold, name_key, &listing, error);
+    struct msy_cold_setbacks setbacks = {.count = 0};
+    status =
+        status == MESHSYNC_OK ? msy_cold_list_deleted(cold, name_key, &listing, error) : status;
     if (status == MESHSYNC_OK && listing.len == 0) {
         status = discard_check_location(cold, discard->path, ids, error);
     }
@@ -133,9 +178,10 @@ static meshsync_status discard_objects(struct msy_cold *cold, struct msy_cold_di
         msy_cold_name(name_key, items[i].number, name);
         status = discard->is_cancelled || cold->is_stopped ? MESHSYNC_E_CANCELLED
                                                            : msy_cold_remove(cold, name, error);
+        status = msy_cold_go_on(&setbacks, status, error);
     }
     msy_buf_fini(&listing);
-    return status;
+    return msy_cold_conclude(&setbacks, status, error);
 }
 
 meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_discard *discard,

@@ -260,6 +260,7 @@ void msy_cold_hurry(struct msy_cold_space *space)
 {
     msy_cold_lock(space->cold);
     space->is_flushing = true;
+    space->wants_scan = space->wants_scan || space->skipped.status != MESHSYNC_OK;
     for (size_t i = 0; i < MSY_COLD_WORKS; i++) {
         space->failures[i].retry_ms = 0;
     }

@@ -23,6 +23,9 @@ enum {
     MSY_COLD_PATH_BYTES = 2048
 };
 
+/* The bucket works, but withholds one object, such as an archived one. Other work goes on. */
+#define MSY_COLD_E_WITHHELD MESHSYNC_E_REFUSED
+
 /* The kinds of work that fail, and are retried, independently. */
 enum msy_cold_work {
     MSY_COLD_SCAN,
@@ -90,6 +93,8 @@ struct msy_cold_space {
     /* A scan runs alone, so that its listing agrees with the index. */
     struct msy_buf items; /* struct msy_cold_item. */
     uint32_t scanners;
+    meshsync_error skipped;   /* Of a withheld object that the last scan left out, or OK. */
+    uint64_t withheld_number; /* The object of state.withheld. */
     bool wants_scan, is_scanning, has_scan_failed, writes_off, is_probing;
     uint64_t scan_at_ms, probe_at_ms;
     uint64_t late_at_ms; /* When to scan for the objects of uploads that were cut off. */
@@ -127,6 +132,7 @@ struct msy_cold_slot {
     uint64_t used_bytes, order;
     uint64_t until_ms; /* It is not evicted before, or if it has failed, not tried again. */
     bool is_ahead;     /* No reader waits for it yet. */
+    bool is_withheld;  /* The reason why it has failed. */
     bool is_suspect;   /* Its object is checked instead of being loaded. */
 };
 /* A large content that is being read. */
@@ -197,6 +203,22 @@ meshsync_status msy_cold_get_blocks(struct msy_cold_space *space,
 meshsync_status msy_cold_has_byte(struct msy_cold *cold, const char *name, uint64_t offset,
                                   meshsync_error *error);
 meshsync_status msy_cold_remove(struct msy_cold *cold, const char *name, meshsync_error *error);
+/* Lets a series of steps go on after the failures of single objects. */
+struct msy_cold_setbacks {
+    meshsync_error first;
+    uint32_t count;
+};
+/* Records MSY_COLD_E_WITHHELD, and returns OK instead, unless there were very many. */
+meshsync_status msy_cold_go_on(struct msy_cold_setbacks *setbacks, meshsync_status status,
+                               meshsync_error *error);
+/* Returns `status`, or in place of OK the first recorded failure. */
+meshsync_status msy_cold_conclude(const struct msy_cold_setbacks *setbacks, meshsync_status status,
+                                  meshsync_error *error);
+/* Tries the withheld object again, so that its report ends once it is readable or gone. */
+void msy_cold_probe_withheld(struct msy_cold_space *space);
+/* Appends the deleted objects of which the storage keeps versions, as items. */
+meshsync_status msy_cold_list_deleted(struct msy_cold *cold, const uint8_t *name_key,
+                                      struct msy_buf *items, meshsync_error *error);
 /* Gets the objects that were named with this key, as items that are sorted by number. */
 meshsync_status msy_cold_list(struct msy_cold *cold, const uint8_t *name_key, struct msy_buf *items,
                               meshsync_error *error);

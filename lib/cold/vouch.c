@@ -92,6 +92,10 @@ void msy_cold_vouch_job(struct msy_cold_space *space)
         /* A late result awaits the peer's next attempt, or a large content would never pass. */
         const uint64_t now_ms = msy_clock_mono_ms();
         question->until_ms = now_ms < question->until_ms ? now_ms + VOUCH_FRESH_MS : UINT64_MAX;
+        if (status == MSY_COLD_E_WITHHELD) { /* This question times out at once. */
+            *question = (struct msy_cold_question){root, 0, MSY_COLD_ASKED};
+            status = MESHSYNC_OK;
+        }
     }
     if (status != MESHSYNC_OK) {
         msy_cold_note(space, MSY_COLD_LOAD, status, &error);

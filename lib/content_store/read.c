@@ -347,6 +347,9 @@ static meshsync_status read_stall(const struct msy_cstore_reader *reader, meshsy
     if (progress->stalled != NULL) {
         return progress->stalled(progress->user, cause);
     }
+    if (cause == MESHSYNC_E_REFUSED) { /* The tier withholds this object. */
+        return cause;
+    }
     if (cause == MESHSYNC_E_UNREACHABLE || msy_clock_mono_ms() - since_ms >= READ_COLD_MS) {
         return MESHSYNC_E_UNREACHABLE;
     }
@@ -365,7 +368,8 @@ static meshsync_status read_planned(struct msy_cstore_reader *reader)
     const uint64_t since_ms = msy_clock_mono_ms();
     do {
         status = read_cold(reader->store, &reader->root, &reader->span, true);
-    } while ((status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE) &&
+    } while ((status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE ||
+              status == MESHSYNC_E_REFUSED) &&
              (status = read_stall(reader, status, since_ms)) == MESHSYNC_OK);
     return status;
 }

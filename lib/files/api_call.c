@@ -221,6 +221,11 @@ static meshsync_status call_await_cold(void *user, meshsync_status cause)
     const struct msy_files_state state = {.stall = MESHSYNC_STALL_COLD_TIER};
     struct msy_content_call *call = (struct msy_content_call *)user;
     meshsync_cold_status cold;
+    if (cause == MESHSYNC_E_REFUSED &&
+        msy_content_cold_status(call->space, &cold, NULL) == MESHSYNC_OK &&
+        cold.error.status != MESHSYNC_OK) {
+        return msy_fail(&call->error, MESHSYNC_E_STATE, "%s", cold.error.message);
+    }
     if (cause == MESHSYNC_E_UNREACHABLE &&
         msy_content_cold_status(call->space, &cold, NULL) == MESHSYNC_OK &&
         cold.state == MESHSYNC_COLD_DETACHED) {

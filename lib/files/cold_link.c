@@ -134,6 +134,7 @@ meshsync_status msy_cold_link_status(meshsync_space *space, struct msy_files_spa
                    ? cold_describe_unknown(space, status, error)
                    : MESHSYNC_OK;
     }
+    state.error = state.error.status != MESHSYNC_OK ? state.error : state.withheld;
     *status = (meshsync_cold_status){
         .count = totals.cold.count,
         .bytes = totals.cold.bytes,
@@ -269,6 +270,11 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
     status = msy_cstore_object_next(own->store, false, &state->resume, &object);
     status =
         status == MESHSYNC_OK ? msy_cold_check(own->cold, state->resume, &checked, error) : status;
+    /* A withheld object is no damage. It fails the verification once the others are checked. */
+    if (status == MESHSYNC_E_END && cold.withheld.status != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_STATE, "%s", cold.withheld.message);
+    }
+    status = status == MESHSYNC_E_REFUSED ? MESHSYNC_OK : status;
     state->is_done = status == MESHSYNC_E_END;
     state->done_bytes = checked.bytes;
     state->damaged = state->is_done ? cold.unreadable : checked.damaged;
