@@ -198,13 +198,34 @@ static meshsync_status storage_hand_over(struct msy_wc_call *call)
                                  : status;
 }
 
+/* Once the storage is removed, the machine that first pushed the path keeps its versions again. */
+static meshsync_status storage_resume_keeping(struct msy_wc_call *call)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    meshsync_space_info about = {.size = sizeof about};
+    meshsync_content_rule rule = {.size = sizeof rule};
+    meshsync_node *node = NULL;
+    const bool resumes = call->pin.storage[0] != '\0' &&
+                         meshsync_storage_get(call->space, &info, NULL) == MESHSYNC_E_NOT_FOUND &&
+                         meshsync_space_get_info(call->space, &about, NULL) == MESHSYNC_OK &&
+                         msy_check_node(call->node, &node, NULL) == MESHSYNC_OK &&
+                         memcmp(about.founder, node->id, sizeof about.founder) == 0 &&
+                         meshsync_content_rule_at(call->space, 1, &rule, NULL) == MESHSYNC_E_END &&
+                         !msy_wc_is_keeper(call);
+    if (!resumes) {
+        return MESHSYNC_OK;
+    }
+    msy_wc_note(call, "%s has no storage now, so this machine keeps its new versions", call->shown);
+    return meshsync_content_set_rules(call->space, NULL, 0, call->error);
+}
+
 meshsync_status msy_wc_storage_attach(struct msy_wc_call *call)
 {
     const meshsync_content_options options = storage_options(call);
     meshsync_storage_info info = {.size = sizeof info};
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
     if (call->options.to == NULL) {
-        return MESHSYNC_OK;
+        return storage_resume_keeping(call);
     }
     meshsync_status status = msy_storage_url(call->options.to, url, call->error);
     const bool is_current = status == MESHSYNC_OK &&

@@ -21,7 +21,7 @@ void msy_wc_storage_pin(struct msy_wc_call *call);
 
 /* Checks options.to against call->place. */
 meshsync_status msy_wc_storage_check_target(struct msy_wc_call *call);
-/* Makes options.to the storage, if it is given, and reads it. */
+/* Makes options.to the storage, if it is given, and settles whether this node keeps versions. */
 meshsync_status msy_wc_storage_attach(struct msy_wc_call *call);
 
 /* ---- These need call->storage.packs ---- */

@@ -203,6 +203,19 @@ def removal(checks, team):
     checks.equal(size(team.disk) // SIZE, 3, "the erased file has left the storage")
 
 
+def replaced(checks, team):
+    ada, ben = team.publish()
+    ada.must("pull")
+    shutil.rmtree(team.disk)
+    ada.must("storage", "remove", "images")
+    second = edit(ada, "new")
+    fails(checks, ada.run("push", "images", "--tag", "second"), 0, "only on this machine")
+    shutil.rmtree(ada.home / "images")
+    edit(ada, "other")
+    ada.must("push", "images", "--to", "new disk")
+    team.pulls(ben, second, "--at", "second", "--storage", ada.home / "new disk")
+
+
 def run_guide(checks, team):
     text, values = Path(ROOT, "docs/guides/no-server.md").read_text(encoding="utf-8"), {}
     for who, line in re.findall(r"^(\w+)\$ (.*)", text, re.MULTILINE):
@@ -253,7 +266,7 @@ def bucket(checks, team):
 
 
 def test(checks):
-    for case in (streaming, mistakes, outage, pins, served_before, losses, removal, bucket):
+    for case in (streaming, mistakes, outage, pins, served_before, losses, removal, replaced, bucket):
         if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
             with Place("push-to") as place:
                 case(checks, Team(checks, place))

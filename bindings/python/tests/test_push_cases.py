@@ -293,7 +293,7 @@ def test_a_directory_holds_the_versions():
     assert ms.prune("d", keep=1).bytes < 100_000 <= ms.prune("d", keep=1, grace=0).bytes
     with ms.open("meshnode-data", network=False) as node:
         ticket, key = node.space("d").invite(), node.space("d").create_read_key("ci")
-        assert node.space("d").files("files")["a"].read() == tree("d")["a"]
+        assert node.space("d").files("files").read("a") == tree("d")["a"]
     os.rename("disk", "moved")
     ms.clone(ticket, "copy", node="other", storage="moved")
     ms.clone(key, "job", storage="moved")
