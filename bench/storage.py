@@ -144,7 +144,7 @@ class Bench:
         self.run("ada", dvc, "add", "-q", "images")
         shutil.copy(self.folder / "ada/images.dvc", self.folder / "dvc")
         for who, word, ours in (("ada", "push", push), ("dvc", "pull", pull)):
-            theirs, what = self.run(who, dvc, word, "-q"), f"{word.title()} {count:,} images"
+            theirs, what = self.run(who, dvc, word), f"{word.title()} {count:,} images"
             self.row(f"{what}: requests, beside DVC", ours.requests, theirs.requests, 0.05)
             self.row(f"{what}: seconds, beside DVC", ours.seconds, theirs.seconds, 0.5)
         self.verify("dvc", "images", wanted)

@@ -266,17 +266,14 @@ static meshsync_status storage_stamp_add(void *stamp, const char *name, uint64_t
     return MESHSYNC_OK;
 }
 
-/* Hashes the id of a version, and the listings of markers and packs in any order. */
+/* Hashes the id of a version, and the listing of the packs in any order. Later markers do not
+ * matter, because their prune sees the version. */
 static meshsync_status storage_stamp(struct msy_wc_call *call, const char *id, uint8_t *stamp)
 {
     const meshsync_cold_tier *backend = &call->storage.session->backend;
     memset(stamp, 0, STORAGE_STAMP_BYTES);
     (void)storage_stamp_add(stamp, id, 0);
-    const meshsync_status status =
-        backend->list(backend->user, MSY_PACK_MARKERS, storage_stamp_add, stamp, call->error);
-    return status == MESHSYNC_OK
-               ? backend->list(backend->user, MSY_PACK_PACKS, storage_stamp_add, stamp, call->error)
-               : status;
+    return backend->list(backend->user, MSY_PACK_PACKS, storage_stamp_add, stamp, call->error);
 }
 
 meshsync_status msy_wc_storage_begin_push(struct msy_wc_call *call, const char *base)
