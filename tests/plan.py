@@ -46,7 +46,8 @@ TRIES = {
     "conform/test_store_encrypted": 3, "sim/test_relays": 6,
 }
 # Programs that choose their faults by the seed, and have no entry in TRIES.
-STRIDED = ("sim/test_contents", "unit/folder/test_folder_model", "fault/test_key_changes",
+STRIDED = ("unit/storage/test_log_model",
+           "sim/test_contents", "unit/folder/test_folder_model", "fault/test_key_changes",
            "fault/test_alloc_api", "fault/test_kill_syscalls", "fault/test_mesh_fails",
            "fault/test_power_loss", "fault/test_syscalls", "fault/test_content_crash")
 # Revocation and compaction can lose data, so a campaign gives these programs many more tries.
@@ -176,6 +177,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "python/test_transact", "e2e/test_metered_files",
         "e2e/test_relayed_files", "e2e/test_outlook", "e2e/test_repair_state", "e2e/test_rotation",
         "python/test_push_pull", "e2e/test_stored_spaces",
+        "e2e/test_storage_devices", "unit/storage/test_log", "unit/storage/test_log_model",
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",

@@ -36,6 +36,24 @@ static meshsync_status audience_add(struct msy_audience *audience, const struct 
     return msy_buf_append(&audience->parties, party, sizeof *party);
 }
 
+static void audience_set_guest(struct msy_party *party, const struct msy_perms *perms, uint32_t key,
+                               uint64_t now_ms)
+{
+    const struct perms_ticket *ticket = &perms->tickets[key];
+    if (ticket->made == 0) {
+        return;
+    }
+    const uint32_t issuer = msy_perms_author(perms, ticket->made - 1);
+    const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
+    memcpy(party->sponsor, perms->devices[issuer], sizeof party->sponsor);
+    party->is_guest = true;
+    party->is_late = (expires_ms != 0 && expires_ms <= now_ms) ||
+                     !perms->answers[issuer].now.member ||
+                     !msy_guests_authorized(perms, perms->keys[key]) ||
+                     msy_guests_has(perms, MSY_GUESTS_LATE, party->key) ||
+                     (party->is_excluded && ticket->withdrawn != 0);
+}
+
 static meshsync_status audience_add_device(struct msy_audience *audience, struct msy_perms *perms,
                                            uint32_t index, uint64_t now_ms)
 {
@@ -49,18 +67,16 @@ static meshsync_status audience_add_device(struct msy_audience *audience, struct
     if (party.is_excluded && !msy_recipient_is_former(perms, party.key)) {
         return MESHSYNC_OK;
     }
-    if (why.decided == MSY_RULES_NONE && why.admitted_by != MSY_RULES_NONE &&
-        device->now.level >= MSY_RULES_LEVELS) {
-        const bool is_guest = why.invitation != MSY_RULES_NONE;
-        const uint32_t record = (uint32_t)(is_guest ? why.invitation : why.admitted_by);
-        memcpy(party.sponsor, perms->devices[msy_perms_author(perms, record)], 32);
-        if (is_guest) {
-            const struct perms_ticket *ticket = &perms->tickets[perms->records[record].subject];
-            const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
-            party.needs_witness = expires_ms != 0;
-            party.is_late = (expires_ms != 0 && expires_ms <= now_ms) ||
-                            msy_guests_has(perms, MSY_GUESTS_LATE, party.key);
-        }
+    const bool is_undecided =
+        why.decided == MSY_RULES_NONE && device->now.level >= MSY_RULES_LEVELS;
+    if (is_undecided && why.invitation != MSY_RULES_NONE) {
+        audience_set_guest(&party, perms, perms->records[why.invitation].subject, now_ms);
+    } else if (is_undecided && why.admitted_by != MSY_RULES_NONE) {
+        memcpy(party.sponsor, perms->devices[msy_perms_author(perms, (uint32_t)why.admitted_by)],
+               32);
+    } else if (party.is_excluded && device->joined != 0) {
+        /* Revoking a late guest must not confirm the devices that it has admitted. */
+        audience_set_guest(&party, perms, perms->records[device->joined - 1].subject, now_ms);
     }
     return audience_add(audience, &party, device->about_count);
 }

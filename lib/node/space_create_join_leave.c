@@ -156,8 +156,7 @@ __attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
            msy_network_peer_at(node->network, 0, &peer) == MESHSYNC_E_END;
 }
 
-__attribute__((noinline)) static void admin_dial_ticket(meshsync_node *node,
-                                                        const struct msy_ticket *ticket)
+static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
 {
     if (ticket->addresses_count == 0 && !ticket->has_mailbox && ticket->storage[0] == '\0' &&
         admin_is_isolated(node)) {
@@ -223,7 +222,6 @@ meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char
                                meshsync_space **space, meshsync_error *error)
 {
     struct msy_answer answer = {.space = 0};
-    struct msy_ticket ticket;
     if (node->client != NULL) {
         struct msy_client_call call = {.request = {.code = MSY_SHARE_JOIN,
                                                    .a = asks ? 1 : 0,
@@ -231,15 +229,20 @@ meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char
                                                    .data = msy_key_name(text)}};
         return admin_in_owner(node, &call, space, error);
     }
-    meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
+    struct msy_ticket *ticket = msy_new(&node->alloc, sizeof *ticket);
+    if (ticket == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    meshsync_status status = msy_ticket_decode(text, strlen(text), ticket, error);
     if (status == MESHSYNC_OK) {
-        status = admin_join_ticket(node, &ticket, name, asks, &answer, error);
+        status = admin_join_ticket(node, ticket, name, asks, &answer, error);
     }
     if (status == MESHSYNC_OK) {
-        admin_dial_ticket(node, &ticket);
+        admin_dial_ticket(node, ticket);
         status = msy_spaces_by_number(node, answer.space, space, error);
     }
-    msy_ticket_wipe(&ticket);
+    msy_ticket_wipe(ticket);
+    msy_free(&node->alloc, ticket, sizeof *ticket);
     return status;
 }
 

@@ -7,6 +7,7 @@
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/key_rules.h"
+#include "storage/marker.h"
 #include "storage/session.h"
 
 _Static_assert(MESHSYNC_STORAGE_URL_BYTES_MAX == MSY_TICKET_ADDRESS_BYTES_MAX, "a ticket holds it");
@@ -107,7 +108,7 @@ static meshsync_status api_set_location(const struct msy_storage *storage, const
         msy_bytes(&place, strcmp(shared, storage->url) != 0 ? sizeof place : 0), error);
 }
 
-/* Tells the members at the previous URL. That storage may be gone, which is a reason to leave it. */
+/* Tells the members at the previous URL. A failure is ignored, since it may be gone. */
 static void api_announce(const struct msy_storage *storage)
 {
     const meshsync_content_options options = {.size = sizeof options,

@@ -286,6 +286,10 @@ static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_erra
             (errand == MSY_STORAGE_AFTER_REVOKING && storage->may_delete ? MESHSYNC_STORAGE_COMPACT
                                                                          : 0);
         status = msy_storage_visit(storage, &error);
+        if (status == MESHSYNC_OK && errand == MSY_STORAGE_BEFORE_REVOKING) {
+            /* This confirms the device's guests so far. The next visit reports a failure. */
+            (void)msy_storage_prepare(storage, NULL);
+        }
         msy_storage_close(storage);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND

@@ -29,8 +29,8 @@ static bool supply_lacks_witness(const struct msy_storage_state *state,
 {
     const struct msy_party *witness = msy_audience_find(&state->audience, signer);
     const struct msy_party *self = msy_audience_find(&state->audience, state->view.self);
-    return (party->needs_witness || party->is_late) &&
-           (witness == party || (witness->needs_witness && self != NULL && !self->needs_witness));
+    return party->is_guest &&
+           (witness == party || (witness->is_guest && self != NULL && !self->is_guest));
 }
 
 static meshsync_status supply_count(struct supply *supply, const struct msy_key_manifest *manifest)
@@ -80,6 +80,11 @@ static meshsync_status supply_choose(struct supply *supply)
             }
         }
         status = lacks ? msy_buf_append(&supply->recipients, party->key, 32) : status;
+        if (status == MESHSYNC_OK && party->is_guest && msy_party_gets_keys(party) &&
+            !supply_is_self(supply->storage, party->key)) {
+            /* The objects that confirm it may be lost, or their signers revoked. */
+            status = msy_keys_confirm(supply->storage->state, party->key);
+        }
     }
     for (size_t k = 0; k < supply->keys_count && status == MESHSYNC_OK; k++) {
         status = msy_buf_append(&supply->key_ids, supply->keys[k].public_key,

@@ -8,9 +8,11 @@
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"
 #include "storage/log_envelope.h"
+#include "storage/marker.h"
 
 enum {
     SCAN_ROUNDS_MAX = 32, /* Each further round needs another member's compaction. */
+    SCAN_ROUNDS_SURE = 2,
     SCAN_OBJECTS_MAX = 150000
 };
 
@@ -20,7 +22,8 @@ struct log_scan {
     struct msy_known_envelope *known; /* The ledger's. */
     struct msy_log_reading *readings; /* One for each of them. */
     size_t count;
-    bool has_grown, has_lost, has_other_keys; /* Since the previous listing. */
+    bool has_marker;
+    bool has_grown, has_lost; /* Since the previous listing. */
 };
 
 void msy_storage_log_rewind(struct msy_storage_ledger *ledger)
@@ -97,9 +100,9 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     struct msy_storage *storage = scan->storage;
     struct msy_storage_ledger *ledger = &storage->state->ledger;
     struct msy_buf listed;
-    scan->has_lost = scan->has_other_keys = false;
+    scan->has_lost = false;
     msy_buf_init(&listed, storage->alloc, SCAN_OBJECTS_MAX * sizeof *scan->known);
-    const meshsync_status status =
+    meshsync_status status =
         storage->backend.list(storage->backend.user, "log/", scan_listed, &listed, error);
     if (status != MESHSYNC_OK) {
         msy_buf_fini(&listed);
@@ -109,15 +112,25 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     scan->count = scan_group(scan->known, listed.len / sizeof *scan->known);
     listed.len = scan->count * sizeof *scan->known;
     scan_compare(scan, &ledger->envelopes);
+    /* An unchanged log identifies the storage too, which saves an idle visit one request. */
+    if (!scan->has_marker &&
+        (scan->has_grown || scan->has_lost || scan->count == 0 || storage->state->uploads > 0)) {
+        status = msy_storage_check_id(storage, NULL, error);
+        scan->has_marker = true;
+    }
+    if (status != MESHSYNC_OK) {
+        msy_buf_fini(&listed);
+        return status;
+    }
     msy_buf_fini(&ledger->envelopes);
     ledger->envelopes = listed;
     /* The word of a revoked device no longer counts. */
     if (scan->has_lost || memcmp(ledger->at.revoked, storage->state->view.revoked, 32) != 0) {
+        scan->has_lost = true;
         msy_storage_log_rewind(ledger);
         memcpy(ledger->at.revoked, storage->state->view.revoked, 32);
     }
-    /* A key is written before its envelopes, so it is listed after them. */
-    return msy_keys_read(storage, &scan->has_other_keys, error);
+    return status;
 }
 
 /* ---- Counting ---- */
@@ -255,8 +268,7 @@ static void scan_judge(const struct log_scan *scan, size_t index)
     } else if ((*flags & MSY_KNOWN_APPLIED) != 0) {
         *flags |= MSY_KNOWN_DAMAGED;
     } else if (!state->view.member ||
-               (sender != NULL ? !sender->is_excluded || reading->result == MSY_TAKE_BASELESS
-                               : reading->result != MSY_TAKE_REFUSED)) {
+               (sender != NULL ? !sender->is_excluded : reading->result != MSY_TAKE_REFUSED)) {
         scan_complain(scan, index); /* Only a device without access may be ignored. */
     }
 }
@@ -306,24 +318,36 @@ static meshsync_status scan_round(struct log_scan *scan, meshsync_error *error)
     return status == MESHSYNC_OK ? applied : status;
 }
 
+/* A listing is no snapshot. During a compaction, it can miss both an envelope and its replacement.
+ * The next listing then shows that older envelopes have vanished, so there are always two. */
 static meshsync_status scan_run(struct log_scan *scan, meshsync_error *error)
 {
     struct msy_storage_state *state = scan->storage->state;
+    bool has_other_keys = false, was_whole = false;
     for (int round = 0; round < SCAN_ROUNDS_MAX; round++) {
         meshsync_status status = scan_list(scan, error);
         const bool is_fresh = state->ledger.held.news.count == 0;
+        const bool is_steady = round > 0 && !scan->has_lost;
+        if (status != MESHSYNC_OK ||
+            (is_steady && was_whole && !scan->has_grown && !has_other_keys)) {
+            return status;
+        }
+        /* A key is written before its envelopes, so it is listed after them. */
+        has_other_keys = false;
+        status = msy_keys_read(scan->storage, &has_other_keys, error);
         status = status == MESHSYNC_OK ? scan_round(scan, error) : status;
         if (is_fresh) { /* All senders were judged by the latest revocations. */
             memcpy(state->ledger.at.revoked, state->view.revoked, 32);
         }
-        const bool is_same = !scan->has_grown && !scan->has_other_keys;
         const bool is_whole = state->unusable.status == MESHSYNC_OK && scan->count > 0;
-        /* Members that keep writing must not hold up a reader. */
+        const bool is_same = !scan->has_grown && !has_other_keys;
+        /* Members that keep writing must not hold up a reader. A complaint needs more evidence. */
         if (status != MESHSYNC_OK ||
-            (!scan->has_lost &&
-             (round == 0 ? is_same && is_whole : is_same || (is_whole && round > 1)))) {
+            (is_steady && (is_whole ? was_whole && (is_same || round > SCAN_ROUNDS_SURE)
+                                    : is_same && round > SCAN_ROUNDS_SURE))) {
             return status;
         }
+        was_whole = is_whole;
     }
     return msy_fail(error, MESHSYNC_E_BUSY, "the storage's log keeps changing; try again");
 }

@@ -7,17 +7,14 @@
 #include "access/last_change.h"
 #include "node/catch_up.h"
 #include "storage/backend.h"
-#include "storage/key_objects.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
 #include "storage/log_write.h"
 
 enum {
-    SESSION_ID_BYTES = 64,
     SESSION_OUTCOME_MS = 60000, /* An idle node writes to its disk no more often than this. */
     SESSION_PASSES_MAX = 4      /* The first pass has uploaded all that the caller asked for. */
 };
-#define SESSION_ID_WORDS "meshsync storage "
 
 meshsync_status msy_storage_open_at(meshsync_space *space, const char *url,
                                     const meshsync_content_options *options,
@@ -50,77 +47,6 @@ meshsync_status msy_storage_open(meshsync_space *space, const meshsync_content_o
                                  struct msy_storage **storage, meshsync_error *error)
 {
     return msy_storage_open_at(space, NULL, options, storage, error);
-}
-
-/* ---- The object "id" ---- */
-
-static meshsync_bytes session_id(const struct msy_storage *storage, char text[SESSION_ID_BYTES])
-{
-    const meshsync_bytes parts[] = {msy_key_name("meshsync storage id 1"),
-                                    msy_bytes(storage->space->id, sizeof storage->space->id)};
-    uint8_t hash[16];
-    char hex[2 * sizeof hash + 1] = "";
-    msy_hash(hash, sizeof hash, parts, 2);
-    msy_hex_encode(hex, hash, sizeof hash);
-    (void)snprintf(text, SESSION_ID_BYTES, SESSION_ID_WORDS "1 %s\n", hex);
-    return msy_key_name(text);
-}
-
-meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
-                                     meshsync_error *error)
-{
-    const size_t words = strlen(SESSION_ID_WORDS);
-    char text[SESSION_ID_BYTES];
-    struct msy_buf found;
-    msy_buf_init(&found, storage->alloc, sizeof text);
-    meshsync_status status = msy_storage_get(storage, "id", 0, sizeof text, &found, error);
-    if (status == MESHSYNC_E_NOT_FOUND && is_absent != NULL) {
-        *is_absent = true;
-        status = MESHSYNC_OK;
-    } else if (status == MESHSYNC_E_NOT_FOUND) {
-        status = msy_fail(
-            error, MESHSYNC_E_UNREACHABLE,
-            "there is no storage at '%.120s'; check the %s, or have an administrator add it again",
-            storage->url, storage->url[0] == '/' ? "mount" : "endpoint");
-    } else if (status == MESHSYNC_OK &&
-               !msy_bytes_equal(msy_buf_bytes(&found), session_id(storage, text))) {
-        status = found.len > words + 2 && memcmp(found.data, text, words) == 0 &&
-                         memcmp(found.data, text, words + 2) != 0
-                     ? msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                                "the storage has the format of a later release; update meshsync")
-                     : msy_fail(error, MESHSYNC_E_EXISTS,
-                                "'%.120s' is the storage of other data; give each space or path "
-                                "its own prefix or directory",
-                                storage->url);
-    }
-    msy_buf_fini(&found);
-    return status;
-}
-
-static meshsync_status session_find_foreign(void *listing, const char *name, uint64_t bytes)
-{
-    /* Web consoles create an empty object for a folder. */
-    *(bool *)listing = bytes > 0 || (name[0] != '\0' && name[strlen(name) - 1] != '/');
-    return *(bool *)listing ? MESHSYNC_E_EXISTS : MESHSYNC_OK;
-}
-
-meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error)
-{
-    char text[SESSION_ID_BYTES];
-    bool is_used = false, changed = false;
-    meshsync_status status =
-        storage->backend.list(storage->backend.user, "", session_find_foreign, &is_used, error);
-    if (is_used) { /* A key object of this space shows that only the marker was lost. */
-        status = msy_keys_read(storage, &changed, error);
-        if (status != MESHSYNC_OK || storage->state->ledger.grants.len == 0) {
-            return msy_fail(
-                error, MESHSYNC_E_EXISTS,
-                "'%.150s' is not empty; choose a new prefix or directory for the storage",
-                storage->url);
-        }
-    }
-    return status == MESHSYNC_OK ? msy_storage_put(storage, "id", session_id(storage, text), error)
-                                 : status;
 }
 
 /* ---- The outcome ---- */
@@ -208,13 +134,11 @@ static meshsync_status session_read(struct msy_storage *storage, const void *unu
     const uint64_t received = storage->received;
     (void)unused;
     state->has_read = false;
-    meshsync_status status = msy_storage_check_id(storage, NULL, error);
-    if (status == MESHSYNC_OK && msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) &&
-        !state->has_compacted) {
+    if (msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) && !state->has_compacted) {
         msy_buf_reset(&state->ledger.grants);
         msy_storage_log_rewind(&state->ledger);
     }
-    status = status == MESHSYNC_OK ? msy_storage_log_read(storage, error) : status;
+    meshsync_status status = msy_storage_log_read(storage, error);
     if (status == MESHSYNC_OK && (storage->received > received || state->view.erasing)) {
         status = msy_relay_hurry(&state->view, true, error);
         status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
@@ -298,8 +222,8 @@ static meshsync_status session_write(struct msy_storage *storage, const void *un
         if (status != MESHSYNC_OK || state->uploads == 0) {
             break;
         }
-        state->uploads = 0;
         status = msy_storage_log_read(storage, error);
+        state->uploads = 0;
     }
     if (status == MESHSYNC_OK && storage->write_key == NULL) {
         status = session_prepare(storage, unused, error);

@@ -19,11 +19,6 @@ void msy_storage_set_outcome(const struct msy_storage *storage, const meshsync_e
 meshsync_status msy_storage_open_at(meshsync_space *space, const char *url,
                                     const meshsync_content_options *options,
                                     struct msy_storage **storage, meshsync_error *error);
-/* Checks the object `id`. `is_absent` may be NULL, which makes its absence an error. */
-meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
-                                     meshsync_error *error);
-/* Writes that object, if the storage is empty. */
-meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error);
 /* Sets *pending if erased data may remain, and `device` to a writer that has not acknowledged. */
 meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
                                           uint8_t device[32], meshsync_error *error);

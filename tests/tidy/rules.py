@@ -227,6 +227,7 @@ FILE_CALL_EXCEPTIONS = {
     "lib/files/cold_link.c": (("rename",), "moves an existing file, and syncs its directory"),
     "lib/files/bulk_fetch.c": (("renameat",), "names a staged file, which is synced later"),
     "lib/files/api_read.c": (("rename",), "saves a user's file, with its own mode and owner"),
+    "lib/storage/directory.c": (("renameat",), "writes shared files, with the mode of the root"),
     "lib/workcopy/project.c": (("renameat",), "a record follows its path, again after a crash"),
     "lib/workcopy/confined.c": (("renameat", "renameat2", "syncfs"),
                                 "the path-safe operations of a pull"),

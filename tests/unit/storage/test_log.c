@@ -62,6 +62,7 @@ static void members_never_meet(void **state)
     team_join(3, ticket);
     API_FAILS(MESHSYNC_E_REFUSED, team_sync(3, 0, &error));
     assert_non_null(strstr(team_info(3).problem, "limit"));
+    API_OK(meshsync_node_meter(team.at[1].node, MESHSYNC_METERED_CRITICAL, &error));
     API_OK(meshsync_node_start(team.at[1].node, &error));
     API_OK(meshsync_node_sync(team.at[1].node, 0, API_WAIT_MS, &report, &error));
     assert_true(has(1, "reply") && report.peers == 1 && report.more == 0);
@@ -122,6 +123,43 @@ static void a_withdrawn_ticket_opens_nothing_new(void **state)
         SYNC(1);
     }
     assert_true(!has(2, "after") && team_info(0).open_tickets == 0);
+}
+
+static void a_revoked_device_cannot_return_by_its_own_ticket(void **state)
+{
+    (void)state;
+    JOIN(1, team.ticket);
+    invite(1, (meshsync_invite){.uses = 0});
+    JOIN(2, ticket);
+    team_join(3, ticket);
+    API_OK(team_sync(3, MESHSYNC_STORAGE_RECEIVE, &error));
+    api_put(SPACE(0), "after", "v");
+    revoke_device(1, MESHSYNC_REVOKE_DEVICE);
+    for (int i = 0; i < 2; i++) {
+        API_FAILS(MESHSYNC_E_REFUSED, team_sync(3, 0, &error));
+        SYNC(0);
+        SYNC(2);
+    }
+    assert_true(has(2, "after") && !has(3, "after"));
+}
+
+static void compact_within_the_listing(void)
+{
+    if (team.requests == 1) {
+        team.meanwhile = NULL;
+        API_OK(team_sync(0, MESHSYNC_STORAGE_COMPACT, &error));
+    }
+}
+
+static void a_listing_can_miss_an_envelope_and_its_replacement(void **state)
+{
+    (void)state;
+    JOIN(1, team.ticket);
+    PUBLISH(0, "k");
+    team.requests = 0;
+    team.meanwhile = compact_within_the_listing;
+    SYNC(1);
+    assert_true(team.meanwhile == NULL && has(1, "k"));
 }
 
 /* Moves the clock of every node. */
@@ -342,6 +380,8 @@ int main(void)
         TEAM_TEST(each_revocation_replaces_the_key),
         TEAM_TEST(a_hidden_revocation_discloses_no_key),
         TEAM_TEST(a_withdrawn_ticket_opens_nothing_new),
+        TEAM_TEST(a_revoked_device_cannot_return_by_its_own_ticket),
+        TEAM_TEST(a_listing_can_miss_an_envelope_and_its_replacement),
         TEAM_TEST(late_guests_need_confirmation),
         TEAM_TEST(erasure_waits_for_every_writer),
         TEAM_TEST(tags_outlast_compaction),

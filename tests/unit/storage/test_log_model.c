@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that overlapping visits and compactions, which fail at any request, lose no confirmed write,
- * and that changed, missing and replayed objects give an error or an older consistent state. The
- * oracle replays a journal of the writes. MESHSYNC_SEED and MESHSYNC_STORAGE_SEEDS select the runs. */
+/* Shows that overlapping visits and compactions, which fail at any request, lose no confirmed
+ * write, and that changed, missing and replayed objects give an error or an older consistent state.
+ * The oracle replays a journal of the writes. MESHSYNC_SEED and MESHSYNC_STORAGE_SEEDS select the
+ * schedules. Keys and names stay random. */
 #include "unit/storage/log_kit.h"
 
 #include <stdio.h>
@@ -87,6 +88,11 @@ static void visit(int member, uint64_t flags, bool is_cut)
     } else {
         API_OK(status);
     }
+    if (member == NEWCOMER && status != MESHSYNC_OK) { /* It may lack even the collection. */
+        assert_int_not_equal(meshsync_space_wait_synced(team.at[member].space, 0, &error),
+                             MESHSYNC_OK);
+        return;
+    }
     observe(member);
     for (int i = 0; i < WRITERS && status == MESHSYNC_OK && !model.is_damaged; i++) {
         assert_in_range(model.seen[member][i], before[i], STEPS);
@@ -120,7 +126,8 @@ static void check_newcomer(void)
 
 static void damage(void)
 {
-    struct shelf_object *object = &team.objects[1 + draw(team.count - 1)];
+    struct shelf_object *object = draw(2) == 0 ? shelf_last("log/") : NULL;
+    object = object != NULL ? object : &team.objects[1 + draw(team.count - 1)];
     const struct shelf_object *other = &team.objects[draw(team.count)];
     while (!object->is_present && object < &team.objects[team.count - 1]) {
         object++;
@@ -195,6 +202,7 @@ static void step(bool is_hostile)
         model.is_damaged = model.is_damaged || object->is_changed;
     } else if (kind < 47) {
         damage();
+        check_newcomer();
     } else {
         repair();
     }

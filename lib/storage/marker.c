@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes and checks the object "id". */
+#include "storage/marker.h"
+
+#include <stdio.h>
+
+#include "storage/key_objects.h"
+
+enum { MARKER_BYTES = 64 };
+#define MARKER_WORDS "meshsync storage "
+
+static meshsync_bytes marker_id(const struct msy_storage *storage, char text[MARKER_BYTES])
+{
+    const meshsync_bytes parts[] = {msy_key_name("meshsync storage id 1"),
+                                    msy_bytes(storage->space->id, sizeof storage->space->id)};
+    uint8_t hash[16];
+    char hex[2 * sizeof hash + 1] = "";
+    msy_hash(hash, sizeof hash, parts, 2);
+    msy_hex_encode(hex, hash, sizeof hash);
+    (void)snprintf(text, MARKER_BYTES, MARKER_WORDS "1 %s\n", hex);
+    return msy_key_name(text);
+}
+
+meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
+                                     meshsync_error *error)
+{
+    const size_t words = strlen(MARKER_WORDS);
+    char text[MARKER_BYTES];
+    struct msy_buf found;
+    msy_buf_init(&found, storage->alloc, sizeof text);
+    meshsync_status status = msy_storage_get(storage, "id", 0, sizeof text, &found, error);
+    if (status == MESHSYNC_E_NOT_FOUND && is_absent != NULL) {
+        *is_absent = true;
+        status = MESHSYNC_OK;
+    } else if (status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_fail(
+            error, MESHSYNC_E_UNREACHABLE,
+            "there is no storage at '%.120s'; check the %s, or have an administrator add it again",
+            storage->url, storage->url[0] == '/' ? "mount" : "endpoint");
+    } else if (status == MESHSYNC_OK &&
+               !msy_bytes_equal(msy_buf_bytes(&found), marker_id(storage, text))) {
+        status = found.len > words + 2 && memcmp(found.data, text, words) == 0 &&
+                         memcmp(found.data, text, words + 2) != 0
+                     ? msy_fail(error, MESHSYNC_E_STORE_VERSION,
+                                "the storage has the format of a later release; update meshsync")
+                     : msy_fail(error, MESHSYNC_E_EXISTS,
+                                "'%.120s' is the storage of other data; give each space or path "
+                                "its own prefix or directory",
+                                storage->url);
+    }
+    msy_buf_fini(&found);
+    return status;
+}
+
+static meshsync_status marker_find_foreign(void *listing, const char *name, uint64_t bytes)
+{
+    /* Web consoles create an empty object for a folder. */
+    *(bool *)listing = bytes > 0 || (name[0] != '\0' && name[strlen(name) - 1] != '/');
+    return *(bool *)listing ? MESHSYNC_E_EXISTS : MESHSYNC_OK;
+}
+
+meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error)
+{
+    char text[MARKER_BYTES];
+    bool is_used = false, changed = false;
+    meshsync_status status =
+        storage->backend.list(storage->backend.user, "", marker_find_foreign, &is_used, error);
+    if (is_used) { /* A key object of this space shows that only the marker was lost. */
+        status = msy_keys_read(storage, &changed, error);
+        if (status != MESHSYNC_OK || storage->state->ledger.grants.len == 0) {
+            return msy_fail(
+                error, MESHSYNC_E_EXISTS,
+                "'%.150s' is not empty; choose a new prefix or directory for the storage",
+                storage->url);
+        }
+    }
+    return status == MESHSYNC_OK ? msy_storage_put(storage, "id", marker_id(storage, text), error)
+                                 : status;
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The marker of a storage, which makes a wrong URL or an unmounted disk an error. */
+#ifndef MSY_STORAGE_MARKER_H
+#define MSY_STORAGE_MARKER_H
+
+#include "storage/state.h"
+
+/* Checks the object `id`. `is_absent` may be NULL, which makes its absence an error. */
+meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absent,
+                                     meshsync_error *error);
+/* Writes that object, if the storage is empty. */
+meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error);
+
+#endif

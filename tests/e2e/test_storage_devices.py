@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A kept storage opens with its kept node, ticket and read key. Devices keep syncing through a
+storage after a key rotation or a restore. With --keep, this build first writes the kept files."""
+
+import os
+import shutil
+import sys
+import tarfile
+from pathlib import Path
+
+from read_keys import Owner, files
+from support import Place, main
+
+KEPT = Path(__file__).resolve().parents[1] / "vectors/storage-1.tar.xz"
+
+
+def tree(machine):
+    return {name: (machine.home / "d" / name).read_bytes() for name in files(0)}
+
+
+def keep():
+    with Place("storage") as place, tarfile.open(KEPT, "w:xz") as archive:
+        owner = Owner(place)
+        # The URL is relative to each command's directory, so the files work anywhere.
+        owner.push("d", files(1), "--tag", "v1", "--to", "/proc/self/cwd/disk")
+        owner.write("revoked", owner.key("d", "old"))
+        owner.write("key", owner.key("d"))
+        owner.must("share", "d", "--revoke-key", "old")
+        owner.write("ticket", owner.must("share", "d", "--write", "--json").one()["ticket"])
+        owner.push("d", files(2))
+        for name in ("key", "revoked", "ticket", "disk", "d.mesh", *(
+                f"meshnode-data/{part}" for part in ("data.mdb", "identity.key", "writer.lock"))):
+            archive.add(owner.home / name, name)
+
+
+def kept(checks, place):
+    owner, guest, job = (Owner(place) for _ in range(3))
+    os.mkdir(owner.node.folder, 0o700)
+    with tarfile.open(KEPT) as archive:
+        archive.extractall(owner.home)
+    for machine in guest, job:
+        (machine.home / "disk").symlink_to(owner.home / "disk")
+    ticket, key, revoked = ((owner.home / name).read_text()
+                            for name in ("ticket", "key", "revoked"))
+    checks.equal("revoked" in job.run("clone", revoked).err, True, "the revoked key is refused")
+    job.must("clone", key, "--at", "v1")
+    checks.equal(tree(job), files(1), "the read key gets a version under the first storage key")
+    guest.must("clone", ticket)
+    checks.equal(tree(guest), files(2), "the ticket gets the last version")
+    guest.push("d", files(3))
+    owner.must("pull", "d", "--at", "main")
+    checks.equal(tree(owner), files(3), "the kept node continues")
+
+
+def rotated_and_restored(checks, place):
+    owner, guest, late = (Owner(place) for _ in range(3))
+    owner.push("d", files(1), "--to", place.path("disk"))
+    guest.must("clone", owner.must("share", "d", "--write", "--json").one()["ticket"])
+    for seed, (one, other) in enumerate([(owner, guest), (guest, owner)], 2):
+        one.must("key", "rotate", "--anyway")
+        one.push("d", files(seed))
+        other.must("pull", "d", "--at", "main")
+        checks.equal(tree(other), files(seed), "a push under a rotated key arrives")
+    owner.must("backup", "saved")
+    owner.push("d", files(4))
+    shutil.rmtree(owner.node.folder)
+    owner.must("restore", "saved", "-d", owner.node.folder)
+    owner.push("d", files(5))
+    late.must("clone", owner.must("share", "d", "--json").one()["ticket"])
+    guest.must("pull", "d", "--at", "main")
+    checks.equal([tree(late), tree(guest)], [files(5)] * 2, "a restored node catches up and pushes")
+
+
+def test(checks):
+    if "--keep" in sys.argv:
+        keep()
+    for scenario in kept, rotated_and_restored:
+        with Place("storage") as place:
+            scenario(checks, place)
+
+
+if __name__ == "__main__":
+    main(test)
