@@ -148,10 +148,12 @@ meshsync_status msy_pack_record_next(struct msy_cursor *index, struct msy_pack_r
                : MESHSYNC_E_STORE_CORRUPT;
 }
 
-meshsync_status msy_pack_catalog_finish(struct msy_buf *catalog, uint64_t created_ms)
+meshsync_status msy_pack_catalog_finish(struct msy_buf *catalog, uint64_t created_ms,
+                                        uint64_t erasures)
 {
-    meshsync_token tail = {.len = sizeof created_ms};
+    meshsync_token tail = {.len = sizeof created_ms + sizeof erasures};
     msy_put_be64(tail.bytes, created_ms);
+    msy_put_be64(tail.bytes + sizeof created_ms, erasures);
     return msy_cold_catalog_finish(catalog, &tail);
 }
 

@@ -52,7 +52,8 @@ struct msy_pack_record {
 meshsync_status msy_pack_record_add(struct msy_buf *index, const struct msy_pack_record *record);
 /* Returns E_END after the last record, and E_STORE_CORRUPT for a malformed one. */
 meshsync_status msy_pack_record_next(struct msy_cursor *index, struct msy_pack_record *record);
-meshsync_status msy_pack_catalog_finish(struct msy_buf *catalog, uint64_t created_ms);
+meshsync_status msy_pack_catalog_finish(struct msy_buf *catalog, uint64_t created_ms,
+                                        uint64_t erasures);
 
 /* A cursor over the list nodes of one catalog entry. It must not move. */
 struct msy_pack_tree {

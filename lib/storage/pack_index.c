@@ -94,7 +94,10 @@ static meshsync_status pack_learn(struct msy_packs *packs, uint32_t number,
         catalog.version.len < sizeof pack->created_ms) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_STORE_CORRUPT;
     }
-    pack->created_ms = msy_get_be64(catalog.version.data);
+    struct msy_cursor tail;
+    msy_cursor_init(&tail, catalog.version);
+    (void)msy_cursor_be64(&tail, &pack->created_ms);
+    (void)msy_cursor_be64(&tail, &pack->erasures);
     pack->count = pack->data_bytes = 0;
     for (uint32_t i = 0; i < catalog.count && status == MESHSYNC_OK; i++) {
         status = msy_packs_add_extent(packs, number, &catalog.entries[i].extent);
@@ -350,8 +353,9 @@ static meshsync_status pack_describe(struct msy_packs *packs, struct msy_pack *p
         const struct msy_cstore_entry entry = msy_packs_entry(&packs->extents[pack->first + i]);
         status = msy_cold_catalog_add(&job->catalog, &entry);
     }
-    status =
-        status == MESHSYNC_OK ? msy_pack_catalog_finish(&job->catalog, pack->created_ms) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_pack_catalog_finish(&job->catalog, pack->created_ms, pack->erasures)
+                 : status;
     memcpy(record.id, pack->id, sizeof record.id);
     record.catalog = msy_buf_bytes(&job->catalog);
     status = status == MESHSYNC_OK ? msy_pack_record_add(&job->data, &record) : status;

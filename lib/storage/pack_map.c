@@ -33,6 +33,7 @@ meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **pa
     made->storage = storage;
     made->alloc = storage->alloc;
     made->error = error != NULL ? error : &made->unread_error;
+    made->erasures = storage->erasures;
     made->call.options = storage->options;
     made->call.progress.size = sizeof made->call.progress;
     made->packs.prefix = MSY_PACK_PACKS;
@@ -123,8 +124,8 @@ meshsync_status msy_packs_create(struct msy_packs *packs, struct msy_pack_table 
     struct msy_storage *storage = packs->storage;
     const struct msy_entropy *entropy = &storage->space->node->entropy;
     uint8_t id[MSY_PACK_ID_BYTES];
-    const meshsync_status status =
-        storage->write_key == NULL ? msy_storage_prepare(storage, packs->error) : MESHSYNC_OK;
+    /* The node may have learned of a revocation since the last object. */
+    const meshsync_status status = msy_storage_prepare(storage, packs->error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -356,7 +357,8 @@ meshsync_status msy_packs_submit(struct msy_packs *packs)
         return packs->failed;
     }
     struct msy_pack *pack = &packs->packs.items[job->number];
-    const meshsync_status status = msy_pack_catalog_finish(&job->catalog, pack->created_ms);
+    const meshsync_status status =
+        msy_pack_catalog_finish(&job->catalog, pack->created_ms, pack->erasures);
     pack->bytes = (uint32_t)(job->data.len + job->catalog.len + MSY_COLD_TRAILER_BYTES);
     return packs->failed = status == MESHSYNC_OK ? msy_pack_jobs_start(job, packs->error) : status;
 }

@@ -19,7 +19,8 @@ enum { MSY_PACKS_BUCKETS = 4096, MSY_PACKS_CATALOGS = 512 };
 struct msy_pack {
     uint8_t id[MSY_PACK_ID_BYTES];
     uint64_t created_ms;
-    uint32_t next; /* In its bucket. */
+    uint64_t erasures; /* Those against which a push has checked all its files, or 0. */
+    uint32_t next;     /* In its bucket. */
     uint32_t bytes, data_bytes;
     uint32_t first,
         count;          /* The extents of a pack. For an index, `count` is that of its records. */
@@ -81,7 +82,8 @@ struct msy_packs {
     struct msy_pack_job *filling; /* The next upload, or NULL. */
     meshsync_status failed;       /* Of an upload. Nothing can be flushed afterwards. */
     uint64_t uploaded_bytes, indexed_bytes;
-    uint64_t sent; /* The fingerprint of the contents before the envelope. */
+    uint64_t erasures; /* Of the session, before the push chose its files. */
+    uint64_t sent;     /* The fingerprint of the contents before the envelope. */
     bool is_pruning, must_confirm;
 };
 

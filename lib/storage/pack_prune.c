@@ -63,7 +63,9 @@ static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *
         }
     }
     if (pruner->is_erasure || !has_garbage) {
-        return has_garbage;
+        /* A later push has no erased files, and may still be running. */
+        return has_garbage &&
+               (pack->erasures == 0 || pack->erasures != pruner->packs->storage->erasures);
     }
     if (bytes < pack->data_bytes / PACK_GARBAGE_SHARE) {
         return false;

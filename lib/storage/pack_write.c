@@ -72,6 +72,7 @@ static meshsync_status pack_begin(struct msy_packs *packs)
     if (status == MESHSYNC_OK) {
         struct msy_pack *pack = &packs->packs.items[number];
         pack->is_known = pack->is_pending = true;
+        pack->erasures = packs->erasures;
         /* A copy awaits no envelope, so it needs no grace period. */
         pack->created_ms = packs->is_pruning ? 0 : msy_node_unix_ms(packs->storage->space->node);
         msy_packs_aim(packs, &packs->packs, number, job);
@@ -160,6 +161,9 @@ static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack
     }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (source->reader != NULL || source->chunks != NULL) { /* It may be about to be erased. */
+        packs->packs.items[job->number].erasures = 0;
     }
     entry.nodes = msy_buf_bytes(&job->entries);
     packs->reported_bytes += entry.extent.range.end - range->first;

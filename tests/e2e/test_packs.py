@@ -125,6 +125,11 @@ def removing(checks, bucket):
         ada.must("storage", "sync", "d")
     answer = pull_again(bob, "--at", "v2", "--allow-erased")
     checks.that(bob.tree("d") == {"kept": files["kept"]}, "the neighbour survives", answer)
+    bob.write("d/later", noise(9000))
+    push = Actor(bucket, bob, "push", "d", "--detach")
+    assert push.run(until="PUT packs/") and push.run(1)
+    ada.must("storage", "sync", "d")
+    checks.that(bucket.size() > 209000, "a pending erasure spares a later push")
 
 
 def reinstating(checks, bucket):
