@@ -79,6 +79,8 @@ class Bench:
                "DVC_SITE_CACHE_DIR": str(home / "site"), "RCLONE_S3_PROVIDER": "Minio",
                "RCLONE_S3_ENV_AUTH": "true", "RCLONE_S3_ENDPOINT": self.endpoint,
                **self.server.environment(self.endpoint)}
+        (home / "aws").touch()  # DVC needs a regular file.
+        env["AWS_CONFIG_FILE"] = env["AWS_SHARED_CREDENTIALS_FILE"] = str(home / "aws")
         self.link.requests = self.link.received = 0
         begin = time.monotonic()
         done = subprocess.run(words, cwd=home, env=env, capture_output=True, text=True)
@@ -131,6 +133,8 @@ class Bench:
                      self.run("ada", MESHNODE, word, "images").requests, 5, 1)
         pull = self.run("clone", MESHNODE, "clone", ticket)
         self.verify("clone", "images", wanted)
+        print(f"push: {push.requests} requests, {push.seconds:.1f} s; "
+              f"clone: {pull.requests} requests, {pull.seconds:.1f} s", file=sys.stderr)
         part = self.run("part", MESHNODE, "clone", ticket, "--only", "3/**")
         self.verify("part", "images/3", digests(source / "3"))
         self.row("`--only` a tenth: MB with all metadata, beside the selection",
