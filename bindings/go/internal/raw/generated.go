@@ -1047,9 +1047,12 @@ type WorkcopyOptions struct {
 	TimeoutMs   uint64
 	Progress    unsafe.Pointer
 	User        *byte
+	To          *byte
+	Storage     *byte
+	GraceMs     uint64
 }
 
-var _ [128]int = [unsafe.Sizeof(WorkcopyOptions{})]int{}
+var _ [152]int = [unsafe.Sizeof(WorkcopyOptions{})]int{}
 var _ [8]int = [unsafe.Offsetof(WorkcopyOptions{}.Node)]int{}
 var _ [16]int = [unsafe.Offsetof(WorkcopyOptions{}.NodeOptions)]int{}
 var _ [24]int = [unsafe.Offsetof(WorkcopyOptions{}.Directory)]int{}
@@ -1065,6 +1068,9 @@ var _ [96]int = [unsafe.Offsetof(WorkcopyOptions{}.Flags)]int{}
 var _ [104]int = [unsafe.Offsetof(WorkcopyOptions{}.TimeoutMs)]int{}
 var _ [112]int = [unsafe.Offsetof(WorkcopyOptions{}.Progress)]int{}
 var _ [120]int = [unsafe.Offsetof(WorkcopyOptions{}.User)]int{}
+var _ [128]int = [unsafe.Offsetof(WorkcopyOptions{}.To)]int{}
+var _ [136]int = [unsafe.Offsetof(WorkcopyOptions{}.Storage)]int{}
+var _ [144]int = [unsafe.Offsetof(WorkcopyOptions{}.GraceMs)]int{}
 
 type WorkcopyProgress struct {
 	Size       int
@@ -1639,49 +1645,49 @@ func (c *Call) TagNext(space_ Space, after_ *byte, tag_ *Tag) bool {
 
 func (c *Call) WorkcopyPush(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_push((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyPull(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_pull((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyClone(ticket_ *byte, path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_clone((*C.char)(unsafe.Pointer(ticket_)), (*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyStatus(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_status((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyLog(path_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_log((*C.char)(unsafe.Pointer(path_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyDiff(path_ *byte, before_ *byte, after_ *byte, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_diff((*C.char)(unsafe.Pointer(path_)), (*C.char)(unsafe.Pointer(before_)), (*C.char)(unsafe.Pointer(after_)), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WorkcopyPrune(path_ *byte, keep_ uint64, options_ *WorkcopyOptions, report_ **WorkcopyReport) bool {
 	if options_ != nil {
-		options_.Size = 128
+		options_.Size = 152
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_workcopy_prune((*C.char)(unsafe.Pointer(path_)), C.uint64_t(keep_), unsafe.Pointer(options_), unsafe.Pointer(report_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

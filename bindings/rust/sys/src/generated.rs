@@ -23,6 +23,7 @@ pub const MESHSYNC_FIELDS_MAX: usize = 4096;
 pub const MESHSYNC_FIELD_TYPE_BYTES_MAX: usize = 30;
 pub const MESHSYNC_FILE_KEY_BYTES_MAX: usize = 478;
 pub const MESHSYNC_FILE_PATH_BYTES_MAX: usize = 4096;
+pub const MESHSYNC_HELD_BY_STORAGE: usize = 100;
 pub const MESHSYNC_KEY_COLUMNS_MAX: usize = 8;
 pub const MESHSYNC_LEVEL_MAX: usize = 15;
 pub const MESHSYNC_LINEAGE_BYTES_MAX: usize = 4096;
@@ -66,6 +67,7 @@ pub const MESHSYNC_SECRET_BYTES_MAX: usize = 4096;
 pub const MESHSYNC_SERIES_COUNT: usize = 7;
 pub const MESHSYNC_SPACE_ID_BYTES: usize = 16;
 pub const MESHSYNC_SPOOL_KEY_BYTES: usize = 32;
+pub const MESHSYNC_STORAGE_URL_BYTES_MAX: usize = 300;
 pub const MESHSYNC_TAG_NOTE_BYTES_MAX: usize = 1024;
 pub const MESHSYNC_TASK_AGGREGATORS_MAX: usize = 8;
 pub const MESHSYNC_TASK_CONTRIBUTORS_MAX: usize = 1000;
@@ -484,6 +486,35 @@ pub const MESHSYNC_SPACE_RELAY_FAILED: meshsync_space_relay_state = 7;
 pub type meshsync_row_mode = i32;
 pub const MESHSYNC_ROW_REPLACE: meshsync_row_mode = 0;
 pub const MESHSYNC_ROW_UPDATE: meshsync_row_mode = 1;
+pub type meshsync_workcopy_phase = i32;
+pub const MESHSYNC_WORKCOPY_CONNECTING: meshsync_workcopy_phase = 1;
+pub const MESHSYNC_WORKCOPY_READING: meshsync_workcopy_phase = 2;
+pub const MESHSYNC_WORKCOPY_RECORDING: meshsync_workcopy_phase = 3;
+pub const MESHSYNC_WORKCOPY_SENDING: meshsync_workcopy_phase = 4;
+pub const MESHSYNC_WORKCOPY_FETCHING: meshsync_workcopy_phase = 5;
+pub const MESHSYNC_WORKCOPY_INSTALLING: meshsync_workcopy_phase = 6;
+pub type meshsync_workcopy_flag = i32;
+pub const MESHSYNC_WORKCOPY_FORCE: meshsync_workcopy_flag = 1;
+pub const MESHSYNC_WORKCOPY_DETACH: meshsync_workcopy_flag = 2;
+pub const MESHSYNC_WORKCOPY_COPY_LINKS: meshsync_workcopy_flag = 4;
+pub const MESHSYNC_WORKCOPY_MERGE: meshsync_workcopy_flag = 8;
+pub const MESHSYNC_WORKCOPY_ALLOW_ERASED: meshsync_workcopy_flag = 16;
+pub const MESHSYNC_WORKCOPY_DRY_RUN: meshsync_workcopy_flag = 32;
+pub const MESHSYNC_WORKCOPY_OFFLINE: meshsync_workcopy_flag = 64;
+pub const MESHSYNC_WORKCOPY_APPROVE: meshsync_workcopy_flag = 128;
+pub type meshsync_workcopy_change = i32;
+pub const MESHSYNC_WORKCOPY_ADDED: meshsync_workcopy_change = 1;
+pub const MESHSYNC_WORKCOPY_MODIFIED: meshsync_workcopy_change = 2;
+pub const MESHSYNC_WORKCOPY_REMOVED: meshsync_workcopy_change = 3;
+pub const MESHSYNC_WORKCOPY_CONFLICT: meshsync_workcopy_change = 4;
+pub const MESHSYNC_WORKCOPY_ERASED: meshsync_workcopy_change = 5;
+pub const MESHSYNC_WORKCOPY_OUTSIDE: meshsync_workcopy_change = 6;
+pub const MESHSYNC_WORKCOPY_WITHHELD: meshsync_workcopy_change = 7;
+pub type meshsync_workcopy_mark = i32;
+pub const MESHSYNC_WORKCOPY_IS_MAIN: meshsync_workcopy_mark = 1;
+pub const MESHSYNC_WORKCOPY_IS_HEAD: meshsync_workcopy_mark = 2;
+pub const MESHSYNC_WORKCOPY_IS_DETACHED: meshsync_workcopy_mark = 4;
+pub const MESHSYNC_WORKCOPY_IS_PRUNED: meshsync_workcopy_mark = 8;
 pub type meshsync_duplicates = i32;
 pub const MESHSYNC_DUPLICATES_REFUSE: meshsync_duplicates = 0;
 pub const MESHSYNC_DUPLICATES_FIRST: meshsync_duplicates = 1;
@@ -541,35 +572,11 @@ pub const MESHSYNC_CANDIDATE_COLUMNS: meshsync_candidate_form = 2;
 pub type meshsync_rules_use = i32;
 pub const MESHSYNC_RULES_APPLY: meshsync_rules_use = 0;
 pub const MESHSYNC_RULES_IGNORE: meshsync_rules_use = 1;
-pub type meshsync_workcopy_phase = i32;
-pub const MESHSYNC_WORKCOPY_CONNECTING: meshsync_workcopy_phase = 1;
-pub const MESHSYNC_WORKCOPY_READING: meshsync_workcopy_phase = 2;
-pub const MESHSYNC_WORKCOPY_RECORDING: meshsync_workcopy_phase = 3;
-pub const MESHSYNC_WORKCOPY_SENDING: meshsync_workcopy_phase = 4;
-pub const MESHSYNC_WORKCOPY_FETCHING: meshsync_workcopy_phase = 5;
-pub const MESHSYNC_WORKCOPY_INSTALLING: meshsync_workcopy_phase = 6;
-pub type meshsync_workcopy_flag = i32;
-pub const MESHSYNC_WORKCOPY_FORCE: meshsync_workcopy_flag = 1;
-pub const MESHSYNC_WORKCOPY_DETACH: meshsync_workcopy_flag = 2;
-pub const MESHSYNC_WORKCOPY_COPY_LINKS: meshsync_workcopy_flag = 4;
-pub const MESHSYNC_WORKCOPY_MERGE: meshsync_workcopy_flag = 8;
-pub const MESHSYNC_WORKCOPY_ALLOW_ERASED: meshsync_workcopy_flag = 16;
-pub const MESHSYNC_WORKCOPY_DRY_RUN: meshsync_workcopy_flag = 32;
-pub const MESHSYNC_WORKCOPY_OFFLINE: meshsync_workcopy_flag = 64;
-pub const MESHSYNC_WORKCOPY_APPROVE: meshsync_workcopy_flag = 128;
-pub type meshsync_workcopy_change = i32;
-pub const MESHSYNC_WORKCOPY_ADDED: meshsync_workcopy_change = 1;
-pub const MESHSYNC_WORKCOPY_MODIFIED: meshsync_workcopy_change = 2;
-pub const MESHSYNC_WORKCOPY_REMOVED: meshsync_workcopy_change = 3;
-pub const MESHSYNC_WORKCOPY_CONFLICT: meshsync_workcopy_change = 4;
-pub const MESHSYNC_WORKCOPY_ERASED: meshsync_workcopy_change = 5;
-pub const MESHSYNC_WORKCOPY_OUTSIDE: meshsync_workcopy_change = 6;
-pub const MESHSYNC_WORKCOPY_WITHHELD: meshsync_workcopy_change = 7;
-pub type meshsync_workcopy_mark = i32;
-pub const MESHSYNC_WORKCOPY_IS_MAIN: meshsync_workcopy_mark = 1;
-pub const MESHSYNC_WORKCOPY_IS_HEAD: meshsync_workcopy_mark = 2;
-pub const MESHSYNC_WORKCOPY_IS_DETACHED: meshsync_workcopy_mark = 4;
-pub const MESHSYNC_WORKCOPY_IS_PRUNED: meshsync_workcopy_mark = 8;
+pub type meshsync_storage_flag = i32;
+pub const MESHSYNC_STORAGE_RECEIVE: meshsync_storage_flag = 16777216;
+pub const MESHSYNC_STORAGE_NO_FILES: meshsync_storage_flag = 33554432;
+pub const MESHSYNC_STORAGE_COMPACT: meshsync_storage_flag = 67108864;
+pub const MESHSYNC_STORAGE_REPAIR: meshsync_storage_flag = 134217728;
 handle!(meshsync_content);
 handle!(meshsync_content_writer);
 handle!(meshsync_diff);
@@ -627,6 +634,8 @@ pub type meshsync_merge_fn = Option<unsafe extern "C" fn(*mut c_void, *const mes
 pub type meshsync_close_fn = Option<unsafe extern "C" fn(*mut c_void)>;
 /// Receives each event of a watch, in feed order, on the network thread.
 pub type meshsync_event_fn = Option<unsafe extern "C" fn(*mut c_void, *mut meshsync_node, *const meshsync_event)>;
+/// Receives progress on the calling thread, about ten times a second. It returns 0 to continue, or any other value to end the call with MESHSYNC_E_CANCELLED, as the interrupt handler also can.
+pub type meshsync_workcopy_progress_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_workcopy_progress) -> i32>;
 /// Receives the number of rows that a long call has processed. The function runs on the calling thread. It returns 0 to continue, or any other value to cancel the call.
 pub type meshsync_rows_fn = Option<unsafe extern "C" fn(*mut c_void, u64) -> i32>;
 /// Receives a row that has several siblings. The function may replace row-\>cells by other cells, in any order, which must stay valid until its next call. It runs on the calling thread, and may read from the snapshot, for example through another handle of the table. An error ends the read.
@@ -653,8 +662,6 @@ pub type meshsync_checker_check_fn = Option<unsafe extern "C" fn(*mut c_void, *c
 pub type meshsync_checker_compare_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_candidate, *const meshsync_candidate) -> i32>;
 /// Returns 1 if the rules rank devices but do not list this id, and otherwise 0. If they list an id from which the writer inherits (see meshsync_access_inherited_at()), `compare` receives that id.
 pub type meshsync_checker_unlisted_fn = Option<unsafe extern "C" fn(*mut c_void, *const u8) -> i32>;
-/// Receives progress on the calling thread, about ten times a second. It returns 0 to continue, or any other value to end the call with MESHSYNC_E_CANCELLED, as the interrupt handler also can.
-pub type meshsync_workcopy_progress_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_workcopy_progress) -> i32>;
 /// Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2792,6 +2799,173 @@ pub struct meshsync_version_bound {
 }
 default!(meshsync_version_bound);
 layout!(meshsync_version_bound 40: device 0, lsn 32);
+/// The progress of one phase.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_progress {
+    /// The sizeof of the struct, set by the library.
+    pub size: usize,
+    /// The path that the call is working on, or "".
+    pub path: *const c_char,
+    /// Files completed.
+    pub done_files: u64,
+    /// Files in all, or 0 if unknown.
+    pub total_files: u64,
+    /// Bytes completed.
+    pub done_bytes: u64,
+    /// Bytes in all, or 0 if unknown.
+    pub total_bytes: u64,
+    /// enum meshsync_workcopy_phase.
+    pub phase: u64,
+}
+default!(meshsync_workcopy_progress, size);
+layout!(meshsync_workcopy_progress 56: size 0, path 8, done_files 16, total_files 24, done_bytes 32, total_bytes 40, phase 48);
+/// The options of a call. Zeros select the defaults. An option that does not apply is refused.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_options {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// An open node to use. It reaches peers only if it is started.
+    pub node: *mut meshsync_node,
+    /// Options for opening the node, such as its secret.
+    pub node_options: *const meshsync_options,
+    /// The node's folder. The default is $MESHNODE_DIR, the node that the path last used, an existing ./meshnode-data, or ~/meshnode-data.
+    pub directory: *const c_char,
+    /// Read keys, for use with a temporary node. The default is $MESHNODE_KEY.
+    pub key: *const c_char,
+    /// Addresses to dial besides the known ones.
+    pub peers: *const *const c_char,
+    /// Number of addresses.
+    pub peers_count: usize,
+    /// pull, clone: the version to get and to pin.
+    pub at: *const c_char,
+    /// pull, clone, push, diff: patterns that select files or their directories. A pull remembers them, and "**" selects all.
+    pub only: *const *const c_char,
+    /// Number of patterns.
+    pub only_count: usize,
+    /// push: a permanent name for the version.
+    pub tag: *const c_char,
+    /// push: at most MESHSYNC_TAG_NOTE_BYTES_MAX bytes of UTF-8.
+    pub message: *const c_char,
+    /// Bits of enum meshsync_workcopy_flag.
+    pub flags: u64,
+    /// The longest wait without progress. 0 selects 30 seconds.
+    pub timeout_ms: u64,
+    /// The progress callback, or NULL.
+    pub progress: meshsync_workcopy_progress_fn,
+    /// Passed to `progress`.
+    pub user: *mut c_void,
+    /// push: the s3:// URL or directory that keeps versions from now on.
+    pub to: *const c_char,
+    /// Where this machine finds that storage, if it has moved.
+    pub storage: *const c_char,
+    /// prune: spare newer uploads. 0 selects seven days, and 1 spares none.
+    pub grace_ms: u64,
+}
+default!(meshsync_workcopy_options, size);
+layout!(meshsync_workcopy_options 152: size 0, node 8, node_options 16, directory 24, key 32, peers 40, peers_count 48, at 56, only 64, only_count 72, tag 80, message 88, flags 96, timeout_ms 104, progress 112, user 120, to 128, storage 136, grace_ms 144);
+/// A file in a report. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_file {
+    /// Relative to the pushed path. It need not be UTF-8.
+    pub path: *const c_char,
+    /// Its earlier length, or 0.
+    pub bytes_before: u64,
+    /// Its length, or 0.
+    pub bytes: u64,
+    /// enum meshsync_workcopy_change.
+    pub change: i32,
+    /// enum meshsync_content_kind.
+    pub kind: i32,
+}
+default!(meshsync_workcopy_file);
+layout!(meshsync_workcopy_file 32: path 0, bytes_before 8, bytes 16, change 24, kind 28);
+/// A version in a report. No string is NULL.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_version {
+    /// The sizeof of the struct, set by the library.
+    pub size: usize,
+    /// The id.
+    pub id: *const c_char,
+    /// The message, or "".
+    pub message: *const c_char,
+    /// The name of the device that pushed, or the start of its id.
+    pub author: *const c_char,
+    /// Its tags. A log also lists later tags and other aliases.
+    pub tags: *const *const c_char,
+    /// Number of tags.
+    pub tags_count: usize,
+    /// The ids of the versions from which it derives.
+    pub parents: *const *const c_char,
+    /// Number of parents.
+    pub parents_count: usize,
+    /// When it was pushed, in Unix milliseconds.
+    pub time_ms: u64,
+    /// Number of files, links and empty directories.
+    pub files: u64,
+    /// Their total length.
+    pub bytes: u64,
+    /// Bits of enum meshsync_workcopy_mark.
+    pub marks: u64,
+}
+default!(meshsync_workcopy_version, size);
+layout!(meshsync_workcopy_version 96: size 0, id 8, message 16, author 24, tags 32, tags_count 40, parents 48, parents_count 56, time_ms 64, files 72, bytes 80, marks 88);
+/// The result of a call. The library allocates it. No string is NULL; an unknown one is "".
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_workcopy_report {
+    /// The sizeof of the struct, set by the library.
+    pub size: usize,
+    /// The path, without ".mesh".
+    pub path: *const c_char,
+    /// The folder of the node, unless that was temporary.
+    pub directory: *const c_char,
+    /// The local name of the space that holds the versions.
+    pub space: *const c_char,
+    /// The id of the version on which the path is now based.
+    pub version: *const c_char,
+    /// The id in the pin.
+    pub pinned: *const c_char,
+    /// The id of "main", or "" if there are several heads.
+    pub latest: *const c_char,
+    /// See each function.
+    pub versions: *const *const meshsync_workcopy_version,
+    /// Number of versions.
+    pub versions_count: usize,
+    /// status, diff: all differences, in order of path. Otherwise up to 1,000 files that need attention.
+    pub files: *const meshsync_workcopy_file,
+    /// Number of files.
+    pub files_count: usize,
+    /// Sentences for the user, such as that a newer version exists.
+    pub notes: *const *const c_char,
+    /// Number of notes.
+    pub notes_count: usize,
+    /// Number of added files.
+    pub added: u64,
+    /// Number of modified files.
+    pub modified: u64,
+    /// Number of removed files.
+    pub removed: u64,
+    /// The length of the added and modified files. prune: the bytes freed.
+    pub bytes: u64,
+    /// Number of heads. More than 1 needs a merge.
+    pub heads: u64,
+    /// push: 1 if it made a version, or 0 if nothing had changed.
+    pub created: u64,
+    /// push: 1 if the storage or another machine holds the version, or 0.
+    pub copies: u64,
+    /// status: 1 if a pull has not finished.
+    pub interrupted: u64,
+    /// The outcome for this path.
+    pub error: meshsync_error,
+    /// A pull of all pins: the next one, or NULL.
+    pub next: *const meshsync_workcopy_report,
+}
+default!(meshsync_workcopy_report, size);
+layout!(meshsync_workcopy_report 432: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424);
 /// Selects the rows and columns that meshsync_table_to_arrow() reads.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3581,6 +3755,39 @@ pub struct meshsync_rules_status {
 }
 default!(meshsync_rules_status, size);
 layout!(meshsync_rules_status 2096: size 0, quarantined 8, basis 16, warnings 48);
+/// The storage of a space, as this node last saw it.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_storage_info {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Number of changes on this node that the storage lacks.
+    pub unsent_changes: u64,
+    /// Number of envelopes in the log.
+    pub envelopes: u64,
+    /// Their total size.
+    pub log_bytes: u64,
+    /// Unix time at which the whole log was last read, to within a minute, or 0 for never.
+    pub synced_ms: u64,
+    /// Number of tickets that get new keys.
+    pub open_tickets: u32,
+    /// Number of guests that await meshsync_storage_confirm().
+    pub unconfirmed: u32,
+    /// 1 if the storage may hold erased data.
+    pub erasure_pending: i32,
+    /// The meshsync_status of the last visit.
+    pub status: i32,
+    /// A writer that has not acknowledged an erasure, or zeros.
+    pub erasure_awaits: [u8; 32],
+    /// The URL in tickets.
+    pub url: [c_char; 300],
+    /// The URL that this node uses.
+    pub local_url: [c_char; 300],
+    /// Why the last visit failed, or "".
+    pub problem: [c_char; 248],
+}
+default!(meshsync_storage_info, size);
+layout!(meshsync_storage_info 936: size 0, unsent_changes 8, envelopes 16, log_bytes 24, synced_ms 32, open_tickets 40, unconfirmed 44, erasure_pending 48, status 52, erasure_awaits 56, url 88, local_url 388, problem 688);
 /// Consecutive items of a list. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3630,167 +3837,6 @@ pub struct meshsync_text {
 }
 default!(meshsync_text);
 layout!(meshsync_text 88: text 0, len 8, version 16, items 24, conflicts 32, conflicts_count 40, alternatives 48, alternatives_count 56, partial 64, key 72);
-/// The progress of one phase.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_workcopy_progress {
-    /// The sizeof of the struct, set by the library.
-    pub size: usize,
-    /// The path that the call is working on, or "".
-    pub path: *const c_char,
-    /// Files completed.
-    pub done_files: u64,
-    /// Files in all, or 0 if unknown.
-    pub total_files: u64,
-    /// Bytes completed.
-    pub done_bytes: u64,
-    /// Bytes in all, or 0 if unknown.
-    pub total_bytes: u64,
-    /// enum meshsync_workcopy_phase.
-    pub phase: u64,
-}
-default!(meshsync_workcopy_progress, size);
-layout!(meshsync_workcopy_progress 56: size 0, path 8, done_files 16, total_files 24, done_bytes 32, total_bytes 40, phase 48);
-/// The options of a call. Zeros select the defaults. An option that does not apply is refused.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_workcopy_options {
-    /// Set this to the sizeof of the struct.
-    pub size: usize,
-    /// An open node to use. It reaches peers only if it is started.
-    pub node: *mut meshsync_node,
-    /// Options for opening the node, such as its secret.
-    pub node_options: *const meshsync_options,
-    /// The node's folder. The default is $MESHNODE_DIR, the node that the path last used, an existing ./meshnode-data, or ~/meshnode-data.
-    pub directory: *const c_char,
-    /// Read keys, for use with a temporary node. The default is $MESHNODE_KEY.
-    pub key: *const c_char,
-    /// Addresses to dial besides the known ones.
-    pub peers: *const *const c_char,
-    /// Number of addresses.
-    pub peers_count: usize,
-    /// pull, clone: the version to get and to pin.
-    pub at: *const c_char,
-    /// pull, clone, push, diff: patterns that select files or their directories. A pull remembers them, and "**" selects all.
-    pub only: *const *const c_char,
-    /// Number of patterns.
-    pub only_count: usize,
-    /// push: a permanent name for the version.
-    pub tag: *const c_char,
-    /// push: at most MESHSYNC_TAG_NOTE_BYTES_MAX bytes of UTF-8.
-    pub message: *const c_char,
-    /// Bits of enum meshsync_workcopy_flag.
-    pub flags: u64,
-    /// The longest wait without progress. 0 selects 30 seconds.
-    pub timeout_ms: u64,
-    /// The progress callback, or NULL.
-    pub progress: meshsync_workcopy_progress_fn,
-    /// Passed to `progress`.
-    pub user: *mut c_void,
-}
-default!(meshsync_workcopy_options, size);
-layout!(meshsync_workcopy_options 128: size 0, node 8, node_options 16, directory 24, key 32, peers 40, peers_count 48, at 56, only 64, only_count 72, tag 80, message 88, flags 96, timeout_ms 104, progress 112, user 120);
-/// A file in a report. This struct will never get more members.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_workcopy_file {
-    /// Relative to the pushed path. It need not be UTF-8.
-    pub path: *const c_char,
-    /// Its earlier length, or 0.
-    pub bytes_before: u64,
-    /// Its length, or 0.
-    pub bytes: u64,
-    /// enum meshsync_workcopy_change.
-    pub change: i32,
-    /// enum meshsync_content_kind.
-    pub kind: i32,
-}
-default!(meshsync_workcopy_file);
-layout!(meshsync_workcopy_file 32: path 0, bytes_before 8, bytes 16, change 24, kind 28);
-/// A version in a report. No string is NULL.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_workcopy_version {
-    /// The sizeof of the struct, set by the library.
-    pub size: usize,
-    /// The id.
-    pub id: *const c_char,
-    /// The message, or "".
-    pub message: *const c_char,
-    /// The name of the device that pushed, or the start of its id.
-    pub author: *const c_char,
-    /// Its tags. A log also lists later tags and other aliases.
-    pub tags: *const *const c_char,
-    /// Number of tags.
-    pub tags_count: usize,
-    /// The ids of the versions from which it derives.
-    pub parents: *const *const c_char,
-    /// Number of parents.
-    pub parents_count: usize,
-    /// When it was pushed, in Unix milliseconds.
-    pub time_ms: u64,
-    /// Number of files, links and empty directories.
-    pub files: u64,
-    /// Their total length.
-    pub bytes: u64,
-    /// Bits of enum meshsync_workcopy_mark.
-    pub marks: u64,
-}
-default!(meshsync_workcopy_version, size);
-layout!(meshsync_workcopy_version 96: size 0, id 8, message 16, author 24, tags 32, tags_count 40, parents 48, parents_count 56, time_ms 64, files 72, bytes 80, marks 88);
-/// The result of a call. The library allocates it. No string is NULL; an unknown one is "".
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_workcopy_report {
-    /// The sizeof of the struct, set by the library.
-    pub size: usize,
-    /// The path, without ".mesh".
-    pub path: *const c_char,
-    /// The folder of the node, unless that was temporary.
-    pub directory: *const c_char,
-    /// The local name of the space that holds the versions.
-    pub space: *const c_char,
-    /// The id of the version on which the path is now based.
-    pub version: *const c_char,
-    /// The id in the pin.
-    pub pinned: *const c_char,
-    /// The id of "main", or "" if there are several heads.
-    pub latest: *const c_char,
-    /// See each function.
-    pub versions: *const *const meshsync_workcopy_version,
-    /// Number of versions.
-    pub versions_count: usize,
-    /// status, diff: all differences, in order of path. Otherwise up to 1,000 files that need attention.
-    pub files: *const meshsync_workcopy_file,
-    /// Number of files.
-    pub files_count: usize,
-    /// Sentences for the user, such as that a newer version exists.
-    pub notes: *const *const c_char,
-    /// Number of notes.
-    pub notes_count: usize,
-    /// Number of added files.
-    pub added: u64,
-    /// Number of modified files.
-    pub modified: u64,
-    /// Number of removed files.
-    pub removed: u64,
-    /// The length of the added and modified files. prune: the bytes freed.
-    pub bytes: u64,
-    /// Number of heads. More than 1 needs a merge.
-    pub heads: u64,
-    /// push: 1 if it made a version, or 0 if nothing had changed.
-    pub created: u64,
-    /// push: 1 if another machine is known to hold the version, or else 0.
-    pub copies: u64,
-    /// status: 1 if a pull has not finished.
-    pub interrupted: u64,
-    /// The outcome for this path.
-    pub error: meshsync_error,
-    /// A pull of all pins: the next one, or NULL.
-    pub next: *const meshsync_workcopy_report,
-}
-default!(meshsync_workcopy_report, size);
-layout!(meshsync_workcopy_report 432: size 0, path 8, directory 16, space 24, version 32, pinned 40, latest 48, versions 56, versions_count 64, files 72, files_count 80, notes 88, notes_count 96, added 104, modified 112, removed 120, bytes 128, heads 136, created 144, copies 152, interrupted 160, error 168, next 424);
 unsafe extern "C" {
     /// Return a short English description of a status. The result is a static string, never NULL.
     pub fn meshsync_strerror(status: meshsync_status) -> *const c_char;
@@ -4428,6 +4474,28 @@ unsafe extern "C" {
     pub fn meshsync_history_open_kept(space: *mut meshsync_space, history: *mut *mut meshsync_history, error: *mut meshsync_error) -> meshsync_status;
     /// Find a version like meshsync_version_locate(), but give all positions as HLC timestamps, which discarded changes have too. If is 0, position-\>kept is 1 for a tag whose whole lineage is kept.
     pub fn meshsync_history_locate(history: *mut meshsync_history, version: *const c_char, bounds: *mut meshsync_version_bound, count: usize, position: *mut meshsync_version_position, error: *mut meshsync_error) -> meshsync_status;
+    /// Record exactly what is in a directory or file, and write its pin. If nothing has changed, no version is made. The report lists the version, or all heads if they are the cause of a failure.
+    pub fn meshsync_workcopy_push(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Make a path equal to its pinned version, or to options-\>at. The report lists that version.
+    pub fn meshsync_workcopy_pull(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Join a pushed path with a ticket, and pull it as meshsync_workcopy_pull() does.
+    pub fn meshsync_workcopy_clone(ticket: *const c_char, path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the files that were changed since the last push or pull. The report's versions are that base, and then the other heads that this node knows. No peer is contacted.
+    pub fn meshsync_workcopy_status(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the versions of a path that are not pruned, newest first.
+    pub fn meshsync_workcopy_log(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the files that differ between two versions. The report lists those versions.
+    pub fn meshsync_workcopy_diff(path: *const c_char, before: *const c_char, after: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Delete old versions for all members, and free their bytes. Their pins stop working. The report lists them. These versions stay: the newest the path's base and pin, the heads and their common ancestor, and those that are detached or have a tag or alias.
+    pub fn meshsync_workcopy_prune(path: *const c_char, keep: u64, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Find the node and the space of a pushed path, for example to invite somebody. The report has `directory`, `space`, `version` and `pinned`.
+    pub fn meshsync_workcopy_locate(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_log(), but for a node that has the space and no working copy.
+    pub fn meshsync_workcopy_space_log(space: *mut meshsync_space, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_workcopy_diff(), but for a space. Neither version may be NULL.
+    pub fn meshsync_workcopy_space_diff(space: *mut meshsync_space, before: *const c_char, after: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Free a report and those that follow it. NULL is a no-op. Any.
+    pub fn meshsync_workcopy_report_free(report: *mut meshsync_workcopy_report);
     /// Copy rows to an Arrow struct array. Its first child is the key, named "key", or the columns of a typed key come first. Each child's metadata has its type under the name "meshsync.type". All buffers are aligned, and all offsets have 64 bits. A missing float is stored as NaN and any other missing number as 0, with its validity bit cleared.
     pub fn meshsync_table_to_arrow(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, options: *const meshsync_arrow_options, schema: *mut c_void, array: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Open a stream of the rows that meshsync_table_to_arrow() would return, with the same schema. Its memory does not grow with the number of rows.
@@ -4614,6 +4682,22 @@ unsafe extern "C" {
     pub fn meshsync_rules_review(space: *mut meshsync_space, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Find the rules that fit no column, and count the rows in quarantine.
     pub fn meshsync_rules_get_status(space: *mut meshsync_space, collection: *const c_char, count: i32, result: *mut meshsync_rules_status, error: *mut meshsync_error) -> meshsync_status;
+    /// Give a space a storage, and upload its changes. The next visit uploads its files. Adding the current storage again writes no change.
+    pub fn meshsync_storage_add(space: *mut meshsync_space, url: *const c_char, label: *const c_char, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Stop using the storage of a space. If it can be reached, a last envelope tells the other members. Its objects stay, and later erasures do not reach them.
+    pub fn meshsync_storage_remove(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
+    /// Tell this node alone where it finds the space's storage, such as a disk with another mount point. The node remembers the URL until the space gets another storage.
+    pub fn meshsync_storage_locate(space: *mut meshsync_space, url: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Visit the storage: apply the other members' changes, and upload the changes, files and keys that it lacks. After a success, the device can go offline.
+    pub fn meshsync_storage_sync(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Describe the storage of a space, without contacting it.
+    pub fn meshsync_storage_get(space: *mut meshsync_space, info: *mut meshsync_storage_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Get a guest that was first seen after its ticket had closed. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
+    pub fn meshsync_storage_unconfirmed_at(space: *mut meshsync_space, index: u32, device: *mut u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Confirm such a guest, and upload the keys for it.
+    pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Serve a URL with the application's own functions, until this handle of the node closes. The URL may have any scheme. A listing must show every object whose put has returned.
+    pub fn meshsync_storage_register(node: *mut meshsync_node, url: *const c_char, backend: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
     /// Replace a range of a list with other values. A key that does not exist is an empty list. The time grows with the distance of the range from the end that its index counts from.
     pub fn meshsync_txn_list_splice(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, remove: meshsync_list_range, insert: meshsync_list, error: *mut meshsync_error) -> meshsync_status;
     /// Copy the items of a list that lie in a range. The range may extend beyond either end. Like meshsync_snapshot_release(), this ends the validity of values borrowed from the snapshot.
@@ -4632,26 +4716,4 @@ unsafe extern "C" {
     pub fn meshsync_text_free(text: *mut meshsync_text);
     /// Get the id of a ticket's invitation, for meshsync_invite_withdraw(). The id is not secret.
     pub fn meshsync_ticket_id(ticket: *const c_char, id: *mut u8, error: *mut meshsync_error) -> meshsync_status;
-    /// Record exactly what is in a directory or file, and write its pin. If nothing has changed, no version is made. The report lists the version, or all heads if they are the cause of a failure.
-    pub fn meshsync_workcopy_push(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Make a path equal to its pinned version, or to options-\>at. The report lists that version.
-    pub fn meshsync_workcopy_pull(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Join a pushed path with a ticket, and pull it as meshsync_workcopy_pull() does.
-    pub fn meshsync_workcopy_clone(ticket: *const c_char, path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// List the files that were changed since the last push or pull. The report's versions are that base, and then the other heads that this node knows. No peer is contacted.
-    pub fn meshsync_workcopy_status(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// List the versions of a path that are not pruned, newest first.
-    pub fn meshsync_workcopy_log(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// List the files that differ between two versions. The report lists those versions.
-    pub fn meshsync_workcopy_diff(path: *const c_char, before: *const c_char, after: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Delete old versions for all members, and free their bytes. Their pins stop working. The report lists them. These versions stay: the newest the path's base and pin, the heads and their common ancestor, and those that are detached or have a tag or alias.
-    pub fn meshsync_workcopy_prune(path: *const c_char, keep: u64, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Find the node and the space of a pushed path, for example to invite somebody. The report has `directory`, `space`, `version` and `pinned`.
-    pub fn meshsync_workcopy_locate(path: *const c_char, options: *const meshsync_workcopy_options, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Like meshsync_workcopy_log(), but for a node that has the space and no working copy.
-    pub fn meshsync_workcopy_space_log(space: *mut meshsync_space, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Like meshsync_workcopy_diff(), but for a space. Neither version may be NULL.
-    pub fn meshsync_workcopy_space_diff(space: *mut meshsync_space, before: *const c_char, after: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Free a report and those that follow it. NULL is a no-op. Any.
-    pub fn meshsync_workcopy_report_free(report: *mut meshsync_workcopy_report);
 }
