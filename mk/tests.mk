@@ -188,6 +188,7 @@ TESTS := \
     tests/unit/files/test_peers.c \
     tests/unit/files/test_reinstated.c \
     tests/unit/files/test_tag_cost.c \
+    tests/unit/storage/test_key_rules.c \
     tests/unit/storage/test_log.c \
     tests/unit/storage/test_log_model.c \
     tests/unit/folder/test_folder_guard.c \

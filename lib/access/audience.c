@@ -6,6 +6,7 @@
 
 #include "access/permissions_data.h"
 #include "access/recipients.h"
+#include "access/rules_invitation.h"
 
 static int audience_order(const void *a, const void *b)
 {
@@ -22,8 +23,8 @@ struct msy_party *msy_audience_find(const struct msy_audience *audience, const u
 
 /* The number of decisions tells a second revocation from the first, whose key the party has got
  * when it was reinstated. */
-static meshsync_status audience_add(struct msy_audience *audience, const struct msy_party *party,
-                                    uint32_t decisions)
+static void audience_digest(struct msy_audience *audience, const struct msy_party *party,
+                            uint32_t decisions)
 {
     uint8_t count[4], next[sizeof audience->exclusions];
     if (party->is_excluded) {
@@ -33,17 +34,15 @@ static meshsync_status audience_add(struct msy_audience *audience, const struct 
         msy_hash(next, sizeof next, parts, 3);
         memcpy(audience->exclusions, next, sizeof next);
     }
-    return msy_buf_append(&audience->parties, party, sizeof *party);
 }
 
-static void audience_set_guest(struct msy_party *party, const struct msy_perms *perms, uint32_t key,
-                               uint64_t now_ms)
+/* Anyone can sign another invitation for a ticket's key, so the admitting one names the sponsor. */
+static void audience_set_guest(struct msy_party *party, const struct msy_perms *perms,
+                               uint32_t invitation, uint64_t now_ms)
 {
+    const uint32_t key = perms->records[invitation].subject;
     const struct perms_ticket *ticket = &perms->tickets[key];
-    if (ticket->made == 0) {
-        return;
-    }
-    const uint32_t issuer = msy_perms_author(perms, ticket->made - 1);
+    const uint32_t issuer = msy_perms_author(perms, invitation);
     const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
     memcpy(party->sponsor, perms->devices[issuer], sizeof party->sponsor);
     party->is_guest = true;
@@ -67,18 +66,19 @@ static meshsync_status audience_add_device(struct msy_audience *audience, struct
     if (party.is_excluded && !msy_recipient_is_former(perms, party.key)) {
         return MESHSYNC_OK;
     }
-    const bool is_undecided =
-        why.decided == MSY_RULES_NONE && device->now.level >= MSY_RULES_LEVELS;
-    if (is_undecided && why.invitation != MSY_RULES_NONE) {
-        audience_set_guest(&party, perms, perms->records[why.invitation].subject, now_ms);
-    } else if (is_undecided && why.admitted_by != MSY_RULES_NONE) {
-        memcpy(party.sponsor, perms->devices[msy_perms_author(perms, (uint32_t)why.admitted_by)],
-               32);
-    } else if (party.is_excluded && device->joined != 0) {
-        /* Revoking a late guest must not confirm the devices that it has admitted. */
-        audience_set_guest(&party, perms, perms->records[device->joined - 1].subject, now_ms);
+    /* Revoking a late guest must not confirm the devices that it has admitted. */
+    const bool needs_sponsor = party.is_excluded || (why.decided == MSY_RULES_NONE &&
+                                                     device->now.level >= MSY_RULES_LEVELS);
+    const struct msy_rules_why admission = msy_rules_admission(perms->rules, index);
+    if (needs_sponsor && admission.invitation != MSY_RULES_NONE) {
+        audience_set_guest(&party, perms, (uint32_t)admission.invitation, now_ms);
+    } else if (needs_sponsor && admission.admitted_by != MSY_RULES_NONE) {
+        memcpy(party.sponsor,
+               perms->devices[msy_perms_author(perms, (uint32_t)admission.admitted_by)], 32);
     }
-    return audience_add(audience, &party, device->about_count);
+    party.has_ticket_key = msy_perms_ticket(perms, party.key) != NULL;
+    audience_digest(audience, &party, device->about_count);
+    return msy_buf_append(&audience->parties, &party, sizeof party);
 }
 
 static meshsync_status audience_add_ticket(struct msy_audience *audience,
@@ -87,9 +87,8 @@ static meshsync_status audience_add_ticket(struct msy_audience *audience,
 {
     const struct perms_ticket *ticket = &perms->tickets[index];
     uint32_t at = 0;
-    /* An invitation whose key is a device's must not stand in for that device. */
     if (ticket->made == 0 || perms->source.records[ticket->made - 1].uses != 0 ||
-        perms->input.needs_label || msy_perms_find(perms, perms->keys[index], &at) != NULL) {
+        perms->input.needs_label) {
         return MESHSYNC_OK;
     }
     const uint32_t issuer = msy_perms_author(perms, ticket->made - 1);
@@ -104,8 +103,11 @@ static meshsync_status audience_add_ticket(struct msy_audience *audience,
     if (has_expired && expires_ms > audience->expired_ms) {
         audience->expired_ms = expires_ms;
     }
-    return audience_add(audience, &party,
-                        has_ended ? UINT32_MAX : perms->answers[issuer].about_count);
+    audience_digest(audience, &party, has_ended ? UINT32_MAX : perms->answers[issuer].about_count);
+    /* An invitation whose key is a device's must not stand in for that device. */
+    return msy_perms_find(perms, party.key, &at) == NULL
+               ? msy_buf_append(&audience->parties, &party, sizeof party)
+               : MESHSYNC_OK;
 }
 
 meshsync_status msy_audience_list(struct msy_store_txn *txn, uint32_t space,

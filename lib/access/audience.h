@@ -11,10 +11,11 @@ struct msy_party {
     uint8_t key[32];
     uint8_t sponsor[32]; /* The device that issued the ticket or admitted this one, or zeros. */
     bool is_ticket, is_read_key, may_write;
-    bool is_excluded;  /* A former member or a closed ticket. */
-    bool is_guest;     /* Only an unlimited ticket has admitted it. */
-    bool is_late;      /* A guest that may have joined after its ticket closed. */
-    bool is_confirmed; /* Left for the caller. */
+    bool is_excluded;    /* A former member or a closed ticket. */
+    bool is_guest;       /* Only an unlimited ticket has admitted it. */
+    bool is_late;        /* A guest that may have joined after its ticket closed. */
+    bool has_ticket_key; /* A device whose key is also that of a ticket. */
+    bool is_confirmed;   /* Left for the caller. */
 };
 
 struct msy_audience {

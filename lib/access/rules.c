@@ -27,11 +27,7 @@ struct msy_rules_why msy_rules_why(struct msy_rules *rules, uint32_t device)
         why.decided =
             counts && (why.decided == MSY_RULES_NONE || i < why.decided) ? i : why.decided;
     }
-    if (!view.decided && rules->devices[device].admitted) {
-        why.admitted_by = rules->devices[device].admitted_by;
-        why.invitation = rules->devices[device].under;
-    }
-    return why;
+    return view.decided ? why : msy_rules_admission(rules, device);
 }
 
 bool msy_rules_admits(const struct msy_rules *rules, uint32_t invitation)

@@ -130,3 +130,11 @@ void msy_rules_admissions(struct msy_rules *rules)
         rules_records_by(rules, device);
     }
 }
+
+struct msy_rules_why msy_rules_admission(const struct msy_rules *rules, uint32_t device)
+{
+    const struct rules_device *state = &rules->devices[device];
+    return (struct msy_rules_why){MSY_RULES_NONE,
+                                  state->admitted ? state->admitted_by : MSY_RULES_NONE,
+                                  state->admitted ? state->under : MSY_RULES_NONE};
+}

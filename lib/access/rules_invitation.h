@@ -7,5 +7,7 @@
 
 /* Finds all admitted devices. Call after msy_rules_find_effective(). */
 void msy_rules_admissions(struct msy_rules *rules);
+/* Like msy_rules_why(), but ignores the decisions about the device. */
+struct msy_rules_why msy_rules_admission(const struct msy_rules *rules, uint32_t device);
 
 #endif

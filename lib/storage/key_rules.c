@@ -94,13 +94,13 @@ meshsync_status msy_keys_confirm(struct msy_storage_state *state, const uint8_t 
                : msy_buf_append(&state->ledger.confirmed, device, 32);
 }
 
-/* Returns true if that is news. */
+/* Returns true if that is news. A mention of a ticket confirms no device that has taken its key. */
 static bool rules_confirm_each(const struct msy_audience *audience, meshsync_bytes keys)
 {
     bool is_news = false;
     for (size_t at = 0; at < keys.len; at += 32) {
         struct msy_party *party = msy_audience_find(audience, keys.data + at);
-        if (party != NULL && !party->is_confirmed) {
+        if (party != NULL && !party->is_confirmed && !party->has_ticket_key) {
             is_news = party->is_confirmed = true;
         }
     }
