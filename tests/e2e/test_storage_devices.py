@@ -4,6 +4,7 @@
 storage after a key rotation or a restore. With --keep, this build first writes the kept files."""
 
 import os
+import random
 import shutil
 import sys
 import tarfile
@@ -13,6 +14,7 @@ from read_keys import Owner, files
 from support import Place, main
 
 KEPT = Path(__file__).resolve().parents[1] / "vectors/storage-1.tar.xz"
+LARGE = random.Random(0).randbytes(210_000)  # Several chunks.
 
 
 def tree(machine):
@@ -22,6 +24,7 @@ def tree(machine):
 def keep():
     with Place("storage") as place, tarfile.open(KEPT, "w:xz") as archive:
         owner = Owner(place)
+        owner.write("d/large", LARGE)
         # The URL is relative to each command's directory, so the files work anywhere.
         owner.push("d", files(1), "--tag", "v1", "--to", "/proc/self/cwd/disk")
         owner.write("revoked", owner.key("d", "old"))
@@ -48,6 +51,7 @@ def kept(checks, place):
     checks.equal(tree(job), files(1), "the read key gets a version under the first storage key")
     guest.must("clone", ticket)
     checks.equal(tree(guest), files(2), "the ticket gets the last version")
+    checks.equal((guest.home / "d/large").read_bytes() == LARGE, True, "and its large file")
     guest.push("d", files(3))
     owner.must("pull", "d", "--at", "main")
     checks.equal(tree(owner), files(3), "the kept node continues")

@@ -188,9 +188,11 @@ static void step(bool is_hostile)
     model.overlaps_left = 3;
     if (kind < 16) {
         write_one(member);
-    } else if (kind < 34) {
+    } else if (kind < 27) {
         visit_at_random(member);
-    } else if (kind < 37) {
+    } else if (kind < 37) { /* Look before another member can make up for a loss. */
+        visit(member, MESHSYNC_STORAGE_COMPACT, draw(2) == 0);
+        model.overlaps_left = draw(2);
         check_newcomer();
     } else if (kind < 39) {
         administer();
