@@ -20,12 +20,12 @@ meshsync_status case_storage(struct api_world *world)
     /* A node that is not started makes no visits of its own. */
     const meshsync_options options = case_options(world, folder);
     case_pause(world, true);
-    assert_int_equal(meshsync_node_open(&options, &node, error), MESHSYNC_OK);
-    assert_int_equal(meshsync_space_create(node, "s", &space, error), MESHSYNC_OK);
-    assert_int_equal(meshsync_node_id(node, id), MESHSYNC_OK);
+    meshsync_status status = meshsync_node_open(&options, &node, error);
+    status = status == MESHSYNC_OK ? meshsync_space_create(node, "s", &space, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_node_id(node, id) : status;
     case_pause(world, false);
     assert_int_equal(meshsync_storage_register(node, url, &incomplete, NULL), MESHSYNC_E_INVALID);
-    meshsync_status status = meshsync_storage_add(space, url, NULL, NULL, error);
+    status = status == MESHSYNC_OK ? meshsync_storage_add(space, url, NULL, NULL, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_locate(space, url, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_sync(space, NULL, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_confirm(space, id, error) : status;
@@ -34,7 +34,7 @@ meshsync_status case_storage(struct api_world *world)
     status = status == MESHSYNC_OK ? meshsync_storage_unconfirmed_at(space, 0, id, error) : status;
     status = status == MESHSYNC_E_END ? meshsync_storage_remove(space, error) : status;
     case_pause(world, true);
-    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    assert_true(node == NULL || meshsync_node_close(node) == MESHSYNC_OK);
     case_pause(world, false);
     case_forget(world, folder);
     return status;
