@@ -102,6 +102,7 @@ def unreadable(hub):
     assert hub.node.start()
     hub.fails("get s c a", name, "archived")
     hub.reads("b")
+    hub.fails("content verify s", name, "archived")
     hub.add("d")
     hub.does("erase s c b")
     hub.checks.that(name in hub.run("doctor").out, "doctor names the object", hub.run("doctor"))
@@ -121,6 +122,19 @@ def archived_after_restore(hub):
     hub.keeps("acd")
 
 
+def archived_key(hub):
+    def archived(request):
+        is_old = request.method == "GET" and hub.bucket.current(key) is old
+        return error(403, "InvalidObjectState") if is_old and key in request.target else None
+
+    key = max(hub.bucket.kept() - {*hub.objects.values()},
+              key=lambda name: len(hub.bucket.current(name) or b""))
+    old, hub.fault = hub.bucket.current(key), archived
+    hub.reads("a")
+    hub.add("d")
+    hub.checks.that(hub.bucket.current(key) is not old, "the key is written again")
+
+
 def urls(hub):
     os.makedirs(hub.place.path("s3:/lake/x"))
     hub.place.write("conf", b"[node]\ncontent_path = s3://lake/x\n")
@@ -133,7 +147,8 @@ def urls(hub):
 
 
 def test(checks):
-    for case in (delete_markers, unknown_versions, unreadable, archived_after_restore, urls):
+    for case in (delete_markers, unknown_versions, unreadable, archived_after_restore, archived_key,
+                 urls):
         if any(word in case.__name__ for word in sys.argv[1:] or [""]):
             with Hub(checks) as hub:
                 case(hub)
