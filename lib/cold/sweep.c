@@ -51,6 +51,19 @@ static meshsync_status sweep_give_up(struct sweep *sweep, uint64_t number)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* The store's reader reports such an object as an outage. If true, this sets the error. */
+static bool sweep_is_withheld(struct sweep *sweep, uint64_t number)
+{
+    struct msy_cold_space *space = sweep->space;
+    msy_cold_lock(space->cold);
+    const bool is_withheld = space->withheld_number == number;
+    if (is_withheld) {
+        *sweep->error = space->state.withheld;
+    }
+    msy_cold_unlock(space->cold);
+    return is_withheld;
+}
+
 static meshsync_status sweep_object(struct sweep *sweep, uint64_t number,
                                     struct msy_cstore_object object)
 {
@@ -64,11 +77,9 @@ static meshsync_status sweep_object(struct sweep *sweep, uint64_t number,
         (must_go || object.flags != 0 || 2 * object.garbage_bytes >= object.bytes)) {
         status = msy_cold_rewrite(sweep->space, number, sweep->error);
     }
-    if (status == MSY_COLD_E_WITHHELD) { /* Only an erasure must wait for it. */
-        msy_cold_lock(sweep->space->cold);
-        *sweep->error = sweep->space->state.withheld;
-        msy_cold_unlock(sweep->space->cold);
-        return must_go && sweep->erases ? status : MESHSYNC_OK;
+    if (status == MSY_COLD_E_WITHHELD ||
+        (status == MESHSYNC_E_UNREACHABLE && sweep_is_withheld(sweep, number))) {
+        return must_go && sweep->erases ? MSY_COLD_E_WITHHELD : MESHSYNC_OK; /* Garbage can wait. */
     }
     status = status == MESHSYNC_OK ? msy_cstore_object_get(store, number, &object) : status;
     if (status != MESHSYNC_OK || object.extents == 0) {

@@ -76,8 +76,6 @@ meshsync_status msy_cs_explain(const struct msy_cstore *store, meshsync_status s
         text = "reading or writing failed; check the disk, and restart the node if this persists";
     } else if (status == MESHSYNC_E_UNREACHABLE) {
         text = MSY_CSTORE_COLD_FAILURE;
-    } else if (status == MESHSYNC_E_REFUSED) {
-        text = "an object of the cold tier is archived or unreadable; its status names the object";
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         text = "this node has no complete, intact copy of the content; fetch it from a peer";
     }

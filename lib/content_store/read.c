@@ -339,7 +339,8 @@ void msy_cstore_reader_await(struct msy_cstore_reader *reader,
     reader->progress = progress != NULL ? *progress : (struct msy_cstore_progress){.user = NULL};
 }
 
-/* Returns OK if the reader should ask the cold tier again. */
+/* Returns OK if the reader should ask the cold tier again. The cause E_REFUSED means that the tier
+ * withholds only this object. */
 static meshsync_status read_stall(const struct msy_cstore_reader *reader, meshsync_status cause,
                                   uint64_t since_ms)
 {
@@ -347,10 +348,7 @@ static meshsync_status read_stall(const struct msy_cstore_reader *reader, meshsy
     if (progress->stalled != NULL) {
         return progress->stalled(progress->user, cause);
     }
-    if (cause == MESHSYNC_E_REFUSED) { /* The tier withholds this object. */
-        return cause;
-    }
-    if (cause == MESHSYNC_E_UNREACHABLE || msy_clock_mono_ms() - since_ms >= READ_COLD_MS) {
+    if (cause != MESHSYNC_E_TIMEOUT || msy_clock_mono_ms() - since_ms >= READ_COLD_MS) {
         return MESHSYNC_E_UNREACHABLE;
     }
     return progress->report != NULL

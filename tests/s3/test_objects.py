@@ -122,6 +122,28 @@ def archived_after_restore(hub):
     hub.keeps("acd")
 
 
+def shared_object(hub):
+    before = hub.bucket.kept()
+    hub.fault = lambda r: error(503, "Down") if r.method == "PUT" and r.body[1000:] else None
+    for key in "xy":
+        hub.place.write("in", noise(100_000, key))
+        hub.does(f"put s c {key} --content --file in")
+    hub.fault = lambda _: None
+    hub.does("content flush s")
+    hub.does("content clean s --cache")
+    hub.objects["x"], = (name for name in hub.bucket.kept() - before
+                         if len(hub.bucket.current(name)) > 200_000)
+    name = hub.rejects("GET", "x", error(403, "InvalidObjectState"))
+    hub.fails("backup whole --content", name, "archived")
+    hub.fails("erase s c x", name, "archived")
+    hub.fails("erase s c a", name, "archived")  # The earlier erasure is still pending.
+    hub.keeps("bcx")
+    hub.fault = lambda _: None
+    hub.does("content flush s")
+    hub.keeps("bc")
+    hub.reads("y")
+
+
 def archived_key(hub):
     def archived(request):
         is_old = request.method == "GET" and hub.bucket.current(key) is old
@@ -148,7 +170,7 @@ def urls(hub):
 
 def test(checks):
     for case in (delete_markers, unknown_versions, unreadable, archived_after_restore, archived_key,
-                 urls):
+                 shared_object, urls):
         if any(word in case.__name__ for word in sys.argv[1:] or [""]):
             with Hub(checks) as hub:
                 case(hub)

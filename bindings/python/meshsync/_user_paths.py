@@ -4,12 +4,11 @@
 from __future__ import annotations
 
 import os
-from typing import AnyStr
 
 from ._errors import Invalid
 
 
-def expanded(path: AnyStr | os.PathLike[AnyStr]) -> AnyStr:
+def expanded(path: str | os.PathLike[str]) -> str:
     """Expand ~, and refuse an S3 URL. pathlib shortens s3:// to s3:/."""
     if os.fsdecode(path)[:4].lower() == "s3:/":
         raise Invalid("this argument takes a local path, not an s3:// URL: to keep data in a "

@@ -15,6 +15,7 @@ from ._escape import escaped
 from ._node import Node
 from ._path_report import PathReport, error_of, report_of
 from ._progress import Meter, Reporter
+from ._user_paths import expanded
 
 # In the order of their bits and numbers in workcopy.h.
 _FLAGS = ("force", "detach", "copy_links", "merge", "allow_erased", "dry_run", "offline", "approve")
@@ -87,8 +88,9 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
           to: LocalPath | None = None, storage: LocalPath | None = None, grace: float | None = None,
           progress: Reporter = False, **flags: bool) -> list[PathReport]:
     if node is not None and not isinstance(node, Node):
-        folder = os.path.realpath(os.path.expanduser(node))
+        folder = os.path.realpath(expanded(node))
         node = _open._find(folder, "owner", "auto", "client") or node
+    path = None if path is None else expanded(os.fsdecode(path))
     texts = (_path(path), first, second, None if isinstance(node, Node) else _path(node),
              _text("key", key), _text("at", at), _text("tag", tag), _text("message", message),
              _path(to), _path(storage))
