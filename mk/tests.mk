@@ -181,6 +181,7 @@ TESTS := \
     tests/unit/files/test_bulk.c \
     tests/unit/files/test_clients.c \
     tests/unit/files/test_cold.c \
+    tests/unit/files/test_cold_reads.c \
     tests/unit/files/test_cold_recovery.c \
     tests/unit/files/test_collect.c \
     tests/unit/files/test_erasure.c \

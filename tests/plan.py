@@ -179,6 +179,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "python/test_push_pull", "e2e/test_stored_spaces",
         "e2e/test_storage_devices", "unit/storage/test_log", "unit/storage/test_key_rules",
         "unit/storage/test_log_model",
+        "unit/files/test_cold_reads",
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",

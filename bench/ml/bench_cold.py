@@ -48,6 +48,8 @@ def large_file(server, name, mib):
         do(tier.hub, "init", "--cold-tier", server.url(name))
         upload = seconds(*meshnode, "content", "flush", "s"), seconds(*rclone, source, remote)
         tier.evict()
+        tier.start()  # The node remembers this small budget, so no download comes from its disk.
+        tier.hub.stop()
         times = {"upload": [upload],
                  "download": [(download(*meshnode, "get", "s", "c", "large", "--file", copy),
                                download(*rclone, remote, copy)) for _ in range(DOWNLOADS)]}

@@ -20,9 +20,13 @@
 struct msy_cold;
 struct msy_cold_space;
 
-/* `wake` asks for msy_cold_step(), and is called without a lock. */
+struct msy_cold_owner {
+    const char *folder;       /* Of the node. */
+    void (*wake)(void *user); /* Asks for msy_cold_step(), and is called without a lock. */
+    void *user;
+};
 meshsync_status msy_cold_new(struct msy_alloc *alloc, const meshsync_cold_tier *tier,
-                             void (*wake)(void *user), void *user, struct msy_cold **cold,
+                             const struct msy_cold_owner *owner, struct msy_cold **cold,
                              meshsync_error *error);
 /* Cancels all calls of the storage, and joins the threads. Both accept NULL. */
 void msy_cold_stop(struct msy_cold *cold);
@@ -35,6 +39,8 @@ struct msy_cold_options {
     const struct msy_tier_secrets *secrets;
     /* Gets the current version of the space, on a thread of this module. */
     meshsync_status (*version)(void *user, meshsync_token *version);
+    /* False for a single command, whose reads are rarely repeated. */
+    bool (*is_started)(void *user);
     /* True while a restored node has yet to find its tier. `found` ends that. Neither locks. */
     bool (*is_expected)(void *user);
     meshsync_status (*found)(void *user, meshsync_error *error);

@@ -61,6 +61,14 @@ static void jobs_end_scanning(struct msy_cold_space *space, meshsync_status stat
     }
 }
 
+static void jobs_announce(struct msy_cold_space *space)
+{
+    space->announce_at_ms = UINT64_MAX;
+    msy_cold_unlock(space->cold);
+    msy_cold_announce(space);
+    msy_cold_lock(space->cold);
+}
+
 static void jobs_scan(struct msy_cold_space *space)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -75,6 +83,9 @@ static void jobs_scan(struct msy_cold_space *space)
     const meshsync_status status = msy_cold_scan(space, writes_off, &items, &error);
     msy_cold_lock(space->cold);
     space->items = items;
+    if (status == MESHSYNC_OK && space->announce_at_ms == 0) { /* Before the first upload. */
+        jobs_announce(space);
+    }
     jobs_end_scanning(space, status, &error);
 }
 
@@ -182,6 +193,9 @@ static jobs_fn jobs_choose(struct msy_cold_space *space, uint64_t now_ms)
     const bool may_sweep = !space->is_sweeping && jobs_may_try(space, MSY_COLD_SWEEP, now_ms);
     if (space->is_stopped) {
         return NULL;
+    }
+    if (space->announce_at_ms != 0 && now_ms >= space->announce_at_ms) {
+        return jobs_announce;
     }
     if (space->items.len > 0) {
         return jobs_scan_item;
@@ -367,9 +381,13 @@ uint64_t msy_cold_step(struct msy_cold_space *space, const struct msy_cstore_tot
     if (jobs_choose(space, now_ms) != NULL) {
         (void)pthread_cond_signal(&cold->has_job);
     }
-    const uint64_t times[] = {
-        flush_ms,           space->scan_at_ms,   space->late_at_ms,
-        space->probe_at_ms, space->resume_at_ms, has_waste ? space->sweep_at_ms : 0};
+    const uint64_t times[] = {flush_ms,
+                              space->scan_at_ms,
+                              space->late_at_ms,
+                              space->probe_at_ms,
+                              space->resume_at_ms,
+                              space->announce_at_ms,
+                              has_waste ? space->sweep_at_ms : 0};
     for (size_t i = 0; i < sizeof times / sizeof *times + MSY_COLD_WORKS; i++) {
         const uint64_t at_ms =
             i < MSY_COLD_WORKS ? space->failures[i].retry_ms : times[i - MSY_COLD_WORKS];

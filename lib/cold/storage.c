@@ -176,6 +176,15 @@ meshsync_status msy_cold_remove(struct msy_cold *cold, const char *name, meshsyn
                                              : storage_result(status, "delete from", false, error);
 }
 
+meshsync_status msy_cold_list_names(struct msy_cold *cold, const char *prefix,
+                                    meshsync_cold_listed_fn listed, void *user,
+                                    meshsync_error *error)
+{
+    msy_error_clear(error);
+    return storage_result(msy_call_cold_list(&cold->tier, prefix, listed, user, error), "list",
+                          false, error);
+}
+
 struct storage_listing {
     const uint8_t *name_key;
     struct msy_buf *items;

@@ -13,7 +13,14 @@ struct sweep {
     uint64_t synced_changes;
     struct msy_cold_setbacks setbacks;
     meshsync_error *error;
+    uint64_t alone_until_ms;
 };
+
+static meshsync_status sweep_check_alone(struct sweep *sweep)
+{
+    return msy_cold_check_alone(sweep->space->cold, sweep->space->keys->names,
+                                &sweep->alone_until_ms, sweep->error);
+}
 
 /* After a crash, the index must not name a deleted object. */
 static meshsync_status sweep_delete(struct sweep *sweep, uint64_t number)
@@ -27,6 +34,7 @@ static meshsync_status sweep_delete(struct sweep *sweep, uint64_t number)
         status = msy_cstore_sync(space->store, sweep->error);
     }
     msy_cold_name(space->keys->names, number, name);
+    status = status == MESHSYNC_OK ? sweep_check_alone(sweep) : status;
     status = status == MESHSYNC_OK ? msy_cold_remove(space->cold, name, sweep->error) : status;
     msy_cold_lock(space->cold);
     msy_cold_slots_drop(space, number);
@@ -69,12 +77,12 @@ static meshsync_status sweep_object(struct sweep *sweep, uint64_t number,
 {
     struct msy_cstore *store = sweep->space->store;
     const bool must_go = sweep->purges && object.garbage_bytes > 0;
-    meshsync_status status = MESHSYNC_OK;
-    if (object.extents > 0 && must_go && object.flags != 0) {
+    const bool is_due = must_go || object.flags != 0 || 2 * object.garbage_bytes >= object.bytes;
+    meshsync_status status = is_due ? sweep_check_alone(sweep) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && object.extents > 0 && must_go && object.flags != 0) {
         status = sweep_give_up(sweep, number);
     }
-    if (status == MESHSYNC_OK && object.extents > 0 &&
-        (must_go || object.flags != 0 || 2 * object.garbage_bytes >= object.bytes)) {
+    if (status == MESHSYNC_OK && object.extents > 0 && is_due) {
         status = msy_cold_rewrite(sweep->space, number, sweep->error);
     }
     if (status == MSY_COLD_E_WITHHELD ||
@@ -108,8 +116,10 @@ static meshsync_status sweep_versions(struct sweep *sweep)
                                    : msy_cstore_object_get(space->store, items[i].number, &object);
         if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && object.garbage_bytes > 0)) {
             msy_cold_name(space->keys->names, items[i].number, name);
-            status = msy_cold_go_on(&sweep->setbacks,
-                                    msy_cold_remove(space->cold, name, sweep->error), sweep->error);
+            status = sweep_check_alone(sweep);
+            status =
+                status == MESHSYNC_OK ? msy_cold_remove(space->cold, name, sweep->error) : status;
+            status = msy_cold_go_on(&sweep->setbacks, status, sweep->error);
         }
     }
     msy_buf_fini(&listing);
@@ -211,9 +221,12 @@ meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_disc
                                               "cannot read the file", error);
     }
     const meshsync_bytes ids = {bytes + MSY_AEAD_KEY_BYTES, len - MSY_AEAD_KEY_BYTES};
-    meshsync_status status = memcmp(bytes, no_data, sizeof no_data) != 0
-                                 ? discard_objects(cold, discard, bytes, ids, error)
-                                 : MESHSYNC_OK;
+    meshsync_status status = MESHSYNC_OK;
+    if (memcmp(bytes, no_data, sizeof no_data) != 0) {
+        status = msy_cold_check_alone(cold, bytes, &(uint64_t){0}, error);
+        status = status == MESHSYNC_OK ? discard_objects(cold, discard, bytes, ids, error) : status;
+        status = status == MESHSYNC_OK ? msy_cold_remove_markers(cold, bytes, error) : status;
+    }
     if (status == MESHSYNC_OK) { /* Otherwise a repeat might take the location for a wrong one. */
         (void)msy_fs_write_at(fd, msy_bytes(no_data, sizeof no_data), 0);
     }

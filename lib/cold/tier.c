@@ -12,6 +12,7 @@
 enum {
     TIER_CACHE_BYTES = 48 << 20,    /* Holds what is loaded ahead of three readers. */
     TIER_CACHE_BYTES_MIN = 8 << 20, /* Holds the longest read twice. */
+    TIER_CREDIT_BYTES = 2 << 20,
     TIER_OBJECT_BYTES = 16 << 20,
     TIER_OBJECT_BYTES_MIN = 256 << 10,
     TIER_FETCHES_MAX = 256,
@@ -59,7 +60,7 @@ static void tier_mark_stopped(struct msy_cold *cold)
 }
 
 meshsync_status msy_cold_new(struct msy_alloc *alloc, const meshsync_cold_tier *tier,
-                             void (*wake)(void *user), void *user, struct msy_cold **out,
+                             const struct msy_cold_owner *owner, struct msy_cold **out,
                              meshsync_error *error)
 {
     struct msy_cold *cold = msy_new(alloc, sizeof *cold);
@@ -75,11 +76,12 @@ meshsync_status msy_cold_new(struct msy_alloc *alloc, const meshsync_cold_tier *
     }
     cold->alloc = alloc;
     cold->tier = *tier;
-    cold->wake = wake;
-    cold->user = user;
+    cold->credit_bytes = TIER_CREDIT_BYTES;
+    cold->wake = owner->wake;
+    cold->user = owner->user;
     cold->cache_bytes_max =
         msy_cold_max(tier_share(alloc, TIER_CACHE_BYTES, 8), TIER_CACHE_BYTES_MIN);
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_cold_presence_open(&cold->presence, owner->folder, error);
     while (status == MESHSYNC_OK &&
            cold->threads_count < MSY_COLD_JOB_THREADS + MSY_COLD_LOAD_THREADS) {
         const bool loads = cold->threads_count >= MSY_COLD_JOB_THREADS;
@@ -121,6 +123,8 @@ void msy_cold_free(struct msy_cold *cold)
     (void)pthread_cond_destroy(&cold->has_load);
     (void)pthread_cond_destroy(&cold->has_ended);
     (void)pthread_mutex_destroy(&cold->lock);
+    msy_cold_presence_close(&cold->presence);
+    msy_free(cold->alloc, cold->nonces, cold->nonces_count * sizeof *cold->nonces);
     msy_free(cold->alloc, cold, sizeof *cold);
 }
 
@@ -155,6 +159,7 @@ meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_
     space->store = options->store;
     space->alloc = alloc;
     space->version = options->version;
+    space->is_started = options->is_started;
     space->is_expected = options->is_expected;
     space->found = options->found;
     space->user = options->user;

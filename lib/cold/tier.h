@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "cold/cold.h"
 #include "cold/object.h"
+#include "cold/presence.h"
 #include "system/clock.h"
 #include "system/thread.h"
 
@@ -76,6 +77,7 @@ struct msy_cold_space {
     struct msy_cstore *store;
     struct msy_alloc *alloc;
     meshsync_status (*version)(void *user, meshsync_token *version);
+    bool (*is_started)(void *user);
     bool (*is_expected)(void *user);
     meshsync_status (*found)(void *user, meshsync_error *error);
     void *user;
@@ -98,6 +100,8 @@ struct msy_cold_space {
     bool wants_scan, is_scanning, has_scan_failed, writes_off, is_probing;
     uint64_t scan_at_ms, probe_at_ms;
     uint64_t late_at_ms; /* When to scan for the objects of uploads that were cut off. */
+
+    uint64_t announce_at_ms; /* When to renew the marker, or 0 before the first. */
 
     struct msy_cold_cursor cursor;
     uint32_t uploads;
@@ -127,6 +131,11 @@ struct msy_cold_slot {
     struct msy_cold_space *space; /* NULL if unused. */
     struct msy_cold_blocks blocks;
     enum { MSY_COLD_QUEUED, MSY_COLD_LOADING, MSY_COLD_READY, MSY_COLD_FAILED } state;
+    /* The small content for which it was requested, or zeros, and its offset in the object. */
+    struct msy_content_root root;
+    uint64_t offset;
+    bool is_exact;    /* It holds only that content. */
+    uint64_t guessed; /* A bit for each block that was charged to the credit, and is unread. */
     uint32_t count;
     uint64_t invalid; /* A bit for each block that is not authentic. */
     uint64_t used_bytes, order;
@@ -137,7 +146,11 @@ struct msy_cold_slot {
 };
 /* A large content that is being read. */
 struct msy_cold_stream {
-    uint64_t id, offset, run_bytes, ahead_end;
+    uint64_t id, start, offset, run_bytes, ahead_end;
+};
+struct msy_cold_nonce {
+    uint64_t id;
+    uint8_t bytes[MSY_AEAD_NONCE_BYTES];
 };
 
 struct msy_cold_discard {
@@ -151,6 +164,7 @@ struct msy_cold_discard {
 struct msy_cold {
     struct msy_alloc *alloc;
     meshsync_cold_tier tier;
+    struct msy_cold_presence presence;
     void (*wake)(void *user);
     void *user;
     uint8_t zeros_id[MSY_CONTENT_ID_BYTES]; /* Of the chunks that a run of zeros consists of. */
@@ -166,6 +180,9 @@ struct msy_cold {
     struct msy_cold_slot slots[MSY_COLD_SLOTS];
     struct msy_cold_stream streams[MSY_COLD_STREAMS];
     uint64_t cached_bytes, cache_bytes_max, order;
+    uint64_t credit_bytes;         /* What may be loaded on a guess. */
+    struct msy_cold_nonce *nonces; /* Of evicted blocks, or NULL. */
+    size_t nonces_count;
     /* The buffer of an evicted slot, or NULL. A new one would cost a fault for each page. */
     uint8_t *spare;
     size_t spare_bytes;
@@ -219,6 +236,9 @@ void msy_cold_probe_withheld(struct msy_cold_space *space);
 /* Appends the deleted objects of which the storage keeps versions, as items. */
 meshsync_status msy_cold_list_deleted(struct msy_cold *cold, const uint8_t *name_key,
                                       struct msy_buf *items, meshsync_error *error);
+meshsync_status msy_cold_list_names(struct msy_cold *cold, const char *prefix,
+                                    meshsync_cold_listed_fn listed, void *user,
+                                    meshsync_error *error);
 /* Gets the objects that were named with this key, as items that are sorted by number. */
 meshsync_status msy_cold_list(struct msy_cold *cold, const uint8_t *name_key, struct msy_buf *items,
                               meshsync_error *error);
@@ -274,6 +294,14 @@ void msy_cold_vouch_job(struct msy_cold_space *space);
 meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsync_error *error);
 meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_discard *discard,
                                      meshsync_error *error);
+
+/* exact.c. The first two need the lock. */
+void msy_cold_exact_learn(struct msy_cold *cold, const struct msy_cold_slot *slot);
+/* Returns NULL if it is unknown. */
+const struct msy_cold_nonce *msy_cold_exact_nonce(const struct msy_cold *cold, uint64_t number,
+                                                  uint64_t block);
+/* Returns false after any failure, which a load of the whole blocks then explains. */
+bool msy_cold_exact_load(const struct msy_cold_slot *slot);
 
 /* load.c */
 void *msy_cold_load_main(void *user);

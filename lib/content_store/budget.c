@@ -287,8 +287,23 @@ static uint32_t budget_rank(struct msy_cstore *store, const struct msy_content_r
     return rank;
 }
 
+/* What a pass of eviction spares. A reader of a cold content can continue from the tier. */
+enum budget_spared { BUDGET_RECENT, BUDGET_HELD, BUDGET_HELD_UNLESS_COLD };
+
+static bool budget_spares(const struct msy_cstore *store, const struct msy_cs_record *record,
+                          enum budget_spared spared)
+{
+    if (spared == BUDGET_HELD_UNLESS_COLD && msy_cs_is_uploaded(&record->is) &&
+        (record->is.flags & MSY_CS_WAS_READ) != 0) {
+        return false;
+    }
+    return (spared == BUDGET_RECENT &&
+            record->is.recency + BUDGET_RECENT_TICKS > store->meta.counter) ||
+           msy_cs_is_held(store, &record->root);
+}
+
 /* Evicts about one pack's worth of a tier, oldest first. Returns false if it found nothing. */
-static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t spared_ticks,
+static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, enum budget_spared spared,
                               uint32_t rank)
 {
     struct msy_cs_key prefix;
@@ -316,8 +331,7 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t s
             if (advances) {
                 store->spared_recency[rank] = record.is.recency;
             }
-        } else if (record.is.recency + spared_ticks <= store->meta.counter &&
-                   !msy_cs_is_held(store, &root)) {
+        } else if (!budget_spares(store, &record, spared)) {
             bytes += msy_cs_is_split(&record.is) ? root.size : record.is.disk_bytes;
             count++;
             budget_drop(store, &record);
@@ -332,15 +346,19 @@ static bool budget_evict(struct msy_cstore *store)
 {
     store->meta.admissions += store->meta.admissions == 0;
     const uint32_t any = MSY_CS_RANK_MAX;
-    bool found = budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT_TICKS, any) ||
-                 budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT_TICKS, any) ||
-                 budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, 0, any) ||
-                 budget_evict_tier(store, MSY_CS_TIER_CACHE, 0, any) ||
-                 budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_TRANSIENT, 0, any) ||
-                 budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_CACHE, 0, any);
+    bool found =
+        budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_HELD, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_HELD, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_TRANSIENT, BUDGET_HELD, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_CACHE, BUDGET_HELD, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_HELD_UNLESS_COLD, any) ||
+        budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_HELD_UNLESS_COLD, any);
     for (uint32_t rank = 0; rank <= any && !found; rank++) {
-        found = budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0, rank) ||
-                budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, 0, rank);
+        found =
+            budget_evict_tier(store, MSY_CS_TIER_REPLACED, BUDGET_HELD, rank) ||
+            budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, BUDGET_HELD, rank);
     }
     return found;
 }

@@ -107,6 +107,14 @@ meshsync_status msy_cstore_purge_finish(struct msy_cstore *store, uint64_t numbe
 /* A cold content that is written again is unsent until this call says that its objects exist. */
 meshsync_status msy_cstore_cold_confirm(struct msy_cstore *store,
                                         const struct msy_content_root *root);
+/* Takes note of a read from the tier. Returns true if the disk should cache the chunks that end
+ * within the range, and gets their range. Unless `at_once`, a first read is not cached. */
+bool msy_cstore_cache_admits(struct msy_cstore *store, const struct msy_content_root *root,
+                             struct msy_cstore_range range, bool at_once,
+                             struct msy_cstore_range *chunks);
+/* Stores such chunks, unless the content has ceased to be cold. It may evict other cache. */
+meshsync_status msy_cstore_cache_put(struct msy_cstore *store, const struct msy_content_root *root,
+                                     uint64_t offset, meshsync_bytes chunks);
 /* Drops the local bytes of a cold content, unless it is pinned or held. */
 meshsync_status msy_cstore_cold_evict(struct msy_cstore *store,
                                       const struct msy_content_root *root);

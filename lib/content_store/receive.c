@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the list nodes and chunks that a transfer has verified, and its remnants. */
+/* Stores the list nodes and chunks that a transfer has verified, its remnants, and the chunks
+ * that were read from a cold tier. */
 #include <sys/stat.h>
 
 #include "content_store/budget.h"
+#include "content_store/cold_index.h"
 #include "content_store/pieces.h"
 #include "system/thread.h"
 
@@ -10,6 +12,8 @@
 enum { RECEIVE_WRITE_BACK_BYTES = 4 << 20 };
 /* Smaller contents share one sync, because the disk would flush its cache for each file. */
 enum { RECEIVE_FLUSHED_BYTES_MIN = 16 << 20 };
+/* A cached cold content leaves this much, and an eighth of the cache, to arriving files. */
+enum { RECEIVE_SPARED_BYTES = 4 << 20, RECEIVE_SPARED_ONE_IN = 8 };
 
 meshsync_status msy_cstore_list_get(struct msy_cstore *store, const struct msy_content_root *root,
                                     const uint8_t hash[MSY_CONTENT_ID_BYTES], struct msy_buf *node)
@@ -309,4 +313,73 @@ meshsync_status msy_cstore_remnant_get(struct msy_cstore *store,
     }
     msy_cs_file_close(&file);
     return msy_cs_end(store);
+}
+
+/* ---- Caching the reads of a cold tier ---- */
+
+static bool receive_is_cacheable(const struct msy_cs_record *record)
+{
+    return msy_cs_is_uploaded(&record->is) && !msy_cs_is_local(record) &&
+           !msy_cs_is_split(&record->is) && record->is.position == 0;
+}
+
+/* Moves an offset back to the start of its chunk. */
+static bool receive_align(struct msy_tree_cursor *cursor, uint64_t *offset)
+{
+    struct msy_tree_item chunk = {.offset = *offset};
+    const bool is_found = *offset == 0 || *offset == cursor->root.size ||
+                          msy_tree_find(cursor, *offset, 0, &chunk) == MESHSYNC_OK;
+    *offset = chunk.offset;
+    return is_found;
+}
+
+bool msy_cstore_cache_admits(struct msy_cstore *store, const struct msy_content_root *root,
+                             struct msy_cstore_range range, bool at_once,
+                             struct msy_cstore_range *chunks)
+{
+    struct msy_cstore_totals totals = {.free_bytes = 0};
+    struct msy_cs_record record;
+    struct msy_cstore_tree tree;
+    (void)msy_cstore_totals(store, &totals);
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    bool admits = receive_is_cacheable(&record) &&
+                  record.is.disk_bytes + (range.end - range.first) + RECEIVE_SPARED_BYTES <=
+                      totals.free_bytes - totals.free_bytes / RECEIVE_SPARED_ONE_IN;
+    if (admits && !at_once && (record.is.flags & MSY_CS_WAS_READ) == 0) {
+        admits = false;
+        record.is.flags |= range.end == root->size ? MSY_CS_WAS_READ : 0u;
+        msy_cs_save(store, &record);
+    }
+    admits = msy_cs_end(store) == MESHSYNC_OK && admits;
+    *chunks = range;
+    msy_cstore_tree_init(&tree, store, root);
+    admits = admits && receive_align(&tree.cursor, &chunks->first) &&
+             receive_align(&tree.cursor, &chunks->end);
+    msy_tree_cursor_fini(&tree.cursor);
+    return admits && chunks->first < chunks->end;
+}
+
+meshsync_status msy_cstore_cache_put(struct msy_cstore *store, const struct msy_content_root *root,
+                                     uint64_t offset, meshsync_bytes chunks)
+{
+    const struct msy_cstore_range range = {offset, offset + chunks.len};
+    struct msy_cs_record record;
+    struct msy_thread_guard guard;
+    chunks.len =
+        root->size > MSY_CSTORE_PACKED_BYTES_MAX && msy_cs_is_zero(chunks) ? 0 : chunks.len;
+    msy_thread_guard_files(&guard);
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    const uint64_t refused_bytes = store->refused_bytes;
+    receive_make_room(store, &record, receive_room(store, &record, chunks.len));
+    if (!msy_cs_ok(store)) {
+        store->refused_bytes = refused_bytes; /* Nobody waits for this room. */
+    } else if (receive_is_cacheable(&record)) {
+        record.is.flags |= MSY_CS_WAS_READ;
+        receive_fill(store, &record, range, chunks);
+    }
+    const meshsync_status status = msy_cs_end(store);
+    msy_thread_unguard(&guard);
+    return status;
 }

@@ -509,7 +509,9 @@ meshsync_status msy_cstore_touch(struct msy_cstore *store, const struct msy_cont
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     /* Reading what cannot be evicted must not cost writes. */
-    if (msy_cs_has_bytes(&record.is) && (record.is.flags & MSY_CSTORE_KEEP) == 0) {
+    if (msy_cs_is_uploaded(&record.is)
+            ? record.is.pins == 0 && record.is.copies == 0
+            : msy_cs_has_bytes(&record.is) && (record.is.flags & MSY_CSTORE_KEEP) == 0) {
         if ((record.is.flags & MSY_CS_WAS_READ) != 0 &&
             msy_cs_now(store) > record.is.touched_ms + RECORD_REREAD_MS) {
             record.is.flags &= ~(uint64_t)MSY_CS_TRANSIENT;

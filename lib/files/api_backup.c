@@ -12,7 +12,7 @@
 
 #include "api/options.h"
 #include "archive/backup_restore.h"
-#include "files/archive.h"
+#include "files/archive_order.h"
 #include "files/settings.h"
 #include "files/spaces.h"
 #include "fs/fs.h"
@@ -48,12 +48,14 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
 {
     static const struct msy_content_root no_base;
     struct msy_cstore_info info = {.flags = 0};
+    struct msy_archive_order order;
     meshsync_status status = MESHSYNC_OK;
+    msy_archive_order_begin(&order, archive, store);
     while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &info)) == MESHSYNC_OK) {
         if (!info.is_complete || ((info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned)) {
             archive->counts.missing += info.is_live || info.is_queued ? 1 : 0;
         } else if (writes) {
-            status = msy_files_archive_put(archive, store, &info, &no_base);
+            status = msy_archive_order_put(&order, &info, &no_base);
         } else if (archive->has_contents) {
             archive->call.progress.total_count += 1;
             archive->call.progress.total_bytes += info.root.size;
@@ -61,7 +63,8 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
             archive->counts.omitted += 1;
         }
     }
-    return status == MESHSYNC_E_END ? msy_files_archive_flush(archive) : status;
+    status = msy_archive_order_end(&order, msy_files_ended(status));
+    return status == MESHSYNC_OK ? msy_files_archive_flush(archive) : status;
 }
 
 static meshsync_status backup_put_folders(struct msy_files_space *own, struct msy_frames *frames)

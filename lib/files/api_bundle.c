@@ -4,6 +4,7 @@
 #include <meshsync/cold.h>
 
 #include "archive/bundle_crypt.h"
+#include "files/archive_order.h"
 #include "files/archive_select.h"
 #include "files/spaces.h"
 #include "node/files_hooks.h"
@@ -106,6 +107,8 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
     struct msy_content_root root;
     struct msy_content_root base;
     meshsync_status status = MESHSYNC_OK;
+    struct msy_archive_order order;
+    msy_archive_order_begin(&order, archive, store);
     archive->counts.missing = 0;
     for (size_t i = 0; status == MESHSYNC_OK && msy_selection_at(&call->selection, i, &root, &base);
          i++) {
@@ -114,7 +117,7 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
         if (status != MESHSYNC_OK || !info.is_complete) {
             archive->counts.missing += 1;
         } else if (writes) {
-            status = msy_files_archive_put(archive, store, &info, &base);
+            status = msy_archive_order_put(&order, &info, &base);
         } else if (archive->has_contents) {
             archive->call.progress.total_count += 1;
             archive->call.progress.total_bytes += root.size;
@@ -122,7 +125,7 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
             archive->counts.omitted += 1;
         }
     }
-    return status;
+    return msy_archive_order_end(&order, status);
 }
 
 /* The contents are selected after the changes, so that none falls between this bundle and one that

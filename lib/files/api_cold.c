@@ -55,8 +55,11 @@ static meshsync_status attach_tier(struct msy_files *files, const meshsync_cold_
     if (files->cold != NULL) {
         return msy_fail(error, MESHSYNC_E_EXISTS, "the node has a cold tier already");
     }
-    meshsync_status status =
-        msy_cold_new(&files->node->alloc, tier, attach_wake, files, &cold, error);
+    char folder[MSY_FILES_PATH_BYTES_MAX];
+    const char *content = (const char *)files->path.data; /* Unlike the node's, it is absolute. */
+    (void)snprintf(folder, sizeof folder, "%.*s", (int)(strrchr(content, '/') - content), content);
+    const struct msy_cold_owner owner = {folder, attach_wake, files};
+    meshsync_status status = msy_cold_new(&files->node->alloc, tier, &owner, &cold, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -105,7 +105,9 @@ static void read_touch(struct msy_content_call *call, const meshsync_content *co
     const bool is_cached =
         content->was_read &&
         msy_cstore_info(content->common.own->store, &content->root, &info) == MESHSYNC_OK &&
-        (info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned;
+        !info.is_pinned &&
+        ((info.flags & MSY_CSTORE_KEEP) == 0 ||
+         (info.is_cold && (info.disk_bytes > 0 || info.root.size > MSY_CSTORE_PACKED_BYTES_MAX)));
     if ((is_cached || content->has_lease) && msy_requests_have_owner(call->space->node)) {
         (void)msy_requests_call(call->space, &request, NULL, 0, NULL);
     }

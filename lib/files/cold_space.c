@@ -58,6 +58,12 @@ static meshsync_status cold_version(void *user, meshsync_token *version)
     return meshsync_space_version((meshsync_space *)own->space->handle, version, NULL);
 }
 
+static bool cold_is_started(void *user)
+{
+    const struct msy_files_space *own = user;
+    return msy_network_started(own->files->node->network);
+}
+
 static bool cold_expects(void *user)
 {
     const struct msy_files_space *own = user;
@@ -85,6 +91,7 @@ meshsync_status msy_cold_space_open(struct msy_files_space *own)
                                              .id = {own->space->id, sizeof own->space->id},
                                              .secrets = &secrets,
                                              .version = cold_version,
+                                             .is_started = cold_is_started,
                                              .is_expected = cold_expects,
                                              .found = cold_found,
                                              .user = own};

@@ -280,6 +280,75 @@ def lost_disk(tier):
     tier.reads(hub, "after the disk was lost")
 
 
+def rehearsal(tier):
+    """A restored node and a copied folder use the URL of a hub that is still running."""
+    checks, hub, place, server = tier.checks, tier.hub, tier.place, tier.server
+    restored, copied = place.node("restored"), place.node("copied")
+    do(hub, "init", "--cold-tier", tier.url)
+    tier.put(hub, "older", 100_000)
+    tier.evict()
+    do(hub, "backup", place.path("backup"))
+    shutil.copytree(hub.folder, copied.folder, dirs_exist_ok=True)
+    tier.start()
+    tier.put(hub, "newer", 100_000)
+    tier.evict()
+    before = tier.objects()
+    markers = [key for key in server.list(tier.prefix + "keys/") if len(Path(key).name) > 32]
+    do(restored, "restore", place.path("backup"))
+    do(restored, "init", "--cold-tier", tier.url)
+    for copy in (restored, copied):
+        do(copy, "content", "verify", "s")
+        tier.reads(copy, "in a rehearsal", ["older"])
+        for line in ("content clean s --replaced", "erase s c older"):
+            tier.fails(copy.run(*line.split()), "another copy of this node", line)
+    tier.fails(copied.run("space", "leave", "s", "--erase"), "another copy of this node", "leaving")
+    checks.equal(tier.objects(), before, "the copies change no object")
+    tier.reads(hub, "after the rehearsal")
+    do(hub, "erase", "s", "c", "newer")
+
+    # An unreadable marker is like one from another machine: only its age counts.
+    hub.kill()
+    for key in markers:
+        server.put(key, b"elsewhere")
+    tier.fails(restored.run("erase", "s"), "another copy of this node", "a recent marker")
+    for key in markers:
+        server.put(f"{key[:-12]}{int(key[-12:], 16) - 20 * 60:012x}", b"elsewhere")
+        server.delete(key)
+    do(restored, "space", "leave", "s", "--erase")
+    checks.equal(server.list(tier.prefix), {}, "the copy takes over once the marker has expired")
+
+
+def disk_cache(tier):
+    meshsync = importlib.import_module("meshsync")
+    hub = tier.hub
+    do(hub, "init", "--cold-tier", tier.url)
+    for key in ("stopped", "client"):
+        tier.put(hub, key, 2 * MIB)
+    tier.evict()
+    for _ in range(2):
+        tier.reads(hub, "on a stopped node", ["stopped"])
+    assert hub.start()
+    with meshsync.open(hub.folder, client=True) as node:
+        node.space("s").files("c").read("client")
+    hub.stop()
+    tier.proxy.rule = lambda _: error(403, "AccessDenied")
+    tier.reads(hub, "that the disk has cached")
+
+
+def beyond_the_budget(tier):
+    meshsync = importlib.import_module("meshsync")
+    os.mkdir(tier.place.path("files"))
+    files = {str(n): tier.random.randbytes(3 * MIB if n % 20 == 9 else 150_000) for n in range(40)}
+    for name, data in files.items():
+        tier.place.write(f"files/{name}", data)
+    tier.start()
+    with meshsync.open(tier.hub.folder, client=True) as node:
+        table = node.space("s").files("data")
+        table.add(tier.place.path("files"))
+        tier.checks.equal([name for name in files if table.read(name) != files[name]], [],
+                          "one call adds three times the budget")
+
+
 def old_backup(tier):
     """The backup is older than the peer, and than two of the hub's epochs."""
     hub = tier.hub
@@ -346,6 +415,9 @@ def python(tier):
 
 
 SCENARIOS = {
+    "rehearsal": rehearsal,
+    "disk_cache": disk_cache,
+    "beyond_the_budget": beyond_the_budget,
     "outage": functools.partial(fault, Response(0), "127.0.0.1"),
     "throttling": functools.partial(fault, error(503, "SlowDown"), "SlowDown"),
     "expiry": functools.partial(fault, error(400, "ExpiredToken"), "ExpiredToken"),

@@ -568,6 +568,8 @@ class Files:
         room = limit = Contents(self._space).status().bytes_max
         if not 0 < limit < (total := sum(sizes.values())):
             return
+        if Contents(self._space).cold_status().state not in ("none", "detached"):
+            return  # Uploads make room.
         seen = set()  # Equal files are stored once.
         for local, size in sizes.items():
             with open_local(local) as file:

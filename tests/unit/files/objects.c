@@ -78,6 +78,7 @@ static meshsync_status get(void *user, const char *name, uint64_t offset, void *
     const ssize_t got = pread(fd, buffer, *len, (off_t)offset);
     (void)close(fd);
     *len = got > 0 ? (size_t)got : 0;
+    objects.got_bytes += *len;
     if (got > 100 && atomic_compare_exchange_strong(&objects.fault, &garbles, OBJECTS_WORK)) {
         ((uint8_t *)buffer)[100] ^= 1;
     }

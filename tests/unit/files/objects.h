@@ -18,6 +18,7 @@ extern struct objects {
     char path[API_PATH_BYTES_MAX];
     _Atomic enum objects_fault fault;
     atomic_uint puts, gets, removes;
+    atomic_size_t got_bytes;
     atomic_bool is_cancelled;
 } objects;
 extern const meshsync_cold_tier objects_tier;
