@@ -150,6 +150,19 @@ def reinstating(checks, bucket):
     checks.that(ada.tree("d") == bob.tree("d"), "an excluded push keeps its files", answer)
 
 
+def revoking(checks, bucket):
+    ada, bob, ticket = pushed(bucket, {"a": noise(9999)})
+    bob.must("clone", ticket, "d")
+    (old,) = bucket.names("packs/")
+    ada.serve("d")  # Otherwise the revocation would wait for the push.
+    ada.write("d/b", noise(9999))
+    push = Actor(bucket, ada, "push", "d")
+    assert push.run(until="LIST index/")  # It has chosen its key.
+    ada.must("access", "revoke", "d", bob.must("id", "--json").one()["id"])
+    checks.that(not push.run() and push.code == 0, "a push outlasts a revocation", push.errors)
+    checks.equal(bucket.names(old[:-32]), [old], "its pack has a new key")
+
+
 def any_space(checks, bucket):
     ada, bob, hub = (bucket.machine(name) for name in ("ada", "bob", "hub"))
     ada.must("space", "create", "lab")
@@ -178,7 +191,7 @@ def any_space(checks, bucket):
 
 
 def test(checks):
-    for case in costs, resuming, damage, removing, reinstating, any_space:
+    for case in costs, resuming, damage, removing, reinstating, revoking, any_space:
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("packs") as place, Bucket(place) as bucket:
                 case(checks, bucket)
