@@ -73,7 +73,7 @@ def never_together(scene, checks):
                         paths=[str(disk)]), {}, "what the storage sees")
     checks.equal(do(a, "storage", "compact", "s")["envelopes"], 1, "compaction")
     checks.equal(do(a, "status")["spaces"][0]["storage"]["url"], str(disk), "status")
-    scene.healthy(a, reader)
+    checks.equal(scene.codes(a), ["conflicts"], "such a node need not run")
     checks.equal(b.run("storage", "remove", "s").code, 5, "only administrators remove it")
     assert not SHAPES.wrong("storage-remove", do(a, "storage", "remove", "s"))
     checks.that("removed" in b.run("storage", "sync", "s").err, "a visit reports the removal")
@@ -173,6 +173,23 @@ def configured(scene, checks):
     checks.equal(a.run("storage", "status", "s").code, 1, "the file never undoes a removal")
 
 
+def live_share(scene, checks):
+    a, b, folder = scene.place.node("a"), scene.place.node("b"), Path(scene.place.folder)
+    (folder / "s").mkdir()
+    (folder / "s/x").write_text("x" * 999)
+    assert a.start()
+    do(a, "share", folder / "s", "--write")
+    do(a, "storage", "add", "s", folder / "disk")
+    clone = "clone", do(a, "share", folder / "s", "--write")["ticket"], folder / "copy"
+    a.stop()
+    (folder / "mount").symlink_to("disk")
+    do(b, *clone, "--storage", folder / "mount", seconds=SECONDS)
+    (folder / "copy/y").write_text((folder / "copy/x").read_text() + "y")
+    do(b, *clone, seconds=SECONDS)
+    sync(a)
+    checks.equal((folder / "s/y").read_text(), "x" * 999 + "y", "a clone and its edit")
+
+
 def labelled(scene, checks):
     a, disk = scene.founder("--require-label", "eu"), scene.place.path("disk")
     checks.that(a.run("storage", "add", "s", disk).code and not os.path.exists(disk), "no label")
@@ -181,7 +198,7 @@ def labelled(scene, checks):
 
 def test(checks):
     run_scenes(checks, guide, never_together, setbacks, erasure, revocation, late_guest, configured,
-               labelled)
+               live_share, labelled)
 
 
 if __name__ == "__main__":

@@ -117,7 +117,8 @@ class Storage(Route):
 
     def set_up(self) -> None:
         seed = self.world.seed
-        url = "storage" if seed % 2 else f"s3://bucket/storage-{seed}"
+        self.world.shell.mkdir("shared-disk")
+        url = "shared-disk/lab" if seed % 2 else f"s3://bucket/storage-{seed}"
         self.world.founder.cli(f"storage add lab {url}")
 
     def send(self, sender: Device, receiver: Device, files: bool = True) -> None:

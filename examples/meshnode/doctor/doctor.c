@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'doctor' command, which explains why a node or a whole mesh is not in sync. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "commands.h"
 #include "commands/compact_blocker.h"
+#include "commands/space_storage.h"
 #include "doctor/checks.h"
 #include "doctor/survey.h"
 #include "health/expiries.h"
@@ -22,8 +24,23 @@ struct doctor {
     size_t count;
 };
 
-/* Push and pull start the node themselves. It has to run only for others, whom neither a clone
- * serves nor a node that has never been online. */
+static bool doctor_has_listened(const char *dir)
+{
+    char line[PATH_MAX];
+    (void)snprintf(line, sizeof line, "%s/addresses.txt", dir);
+    FILE *file = fopen(line, "re");
+    bool has = false;
+    while (file != NULL && !has && fgets(line, sizeof line, file) != NULL) {
+        has = strncmp(line, "listen ", 7) == 0;
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return has;
+}
+
+/* Push, pull and visits start the node themselves. It has to run only for others, whom neither a
+ * clone serves nor a node that has never been online. */
 static bool doctor_runs_on_demand(const struct cli_context *ctx)
 {
     meshsync_collection_info versions = {.size = sizeof versions};
@@ -31,6 +48,9 @@ static bool doctor_runs_on_demand(const struct cli_context *ctx)
     meshsync_space *space = NULL;
     uint32_t count = 0;
     for (; meshsync_space_at(ctx->node, count, &space) == MESHSYNC_OK; count++) {
+        if (space_storage_exists(space) && !doctor_has_listened(ctx->dir)) {
+            continue;
+        }
         if (meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &versions, NULL) !=
                 MESHSYNC_OK ||
             (sharing_has(ctx->dir, "addresses.txt") &&

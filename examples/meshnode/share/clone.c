@@ -14,6 +14,7 @@
 #include "commit.h"
 #include "files/folder.h"
 #include "files/want.h"
+#include "home_paths.h"
 #include "input.h"
 #include "secret/unlock.h"
 #include "secure/ticket_flags.h"
@@ -118,6 +119,12 @@ static int clone_join(struct clone *clone)
             cli_warn(ctx, "this device stays a reader; the sharer can change that with 'meshnode "
                           "access grant'");
         }
+    }
+    if (status == MESHSYNC_OK && cli_given(&ctx->args, CLI_OPT_STORAGE)) {
+        struct home_buffer expanded;
+        status = meshsync_storage_locate(
+            ctx->space, home_path(cli_text(&ctx->args, CLI_OPT_STORAGE), &expanded),
+            &sharing->error);
     }
     return status == MESHSYNC_OK && cli_given(&ctx->args, CLI_OPT_CURRENT)
                ? want_only_current(ctx)
@@ -255,7 +262,7 @@ static int clone_await_manifest(struct clone *clone)
 {
     struct sharing *sharing = &clone->sharing;
     meshsync_space_info info = {.size = sizeof info};
-    meshsync_content_options visit = sharing->progress.options;
+    meshsync_content_options visit = *progress_options(&sharing->progress);
     visit.flags = MESHSYNC_STORAGE_NO_FILES;
     clone->storage.status = meshsync_storage_sync(sharing->ctx->space, &visit, &clone->storage);
     for (;;) {
@@ -567,7 +574,7 @@ static int clone_read_ticket(struct clone *clone, const char *given)
 static int clone_live(struct clone *clone, const char *path)
 {
     struct cli_context *ctx = clone->sharing.ctx;
-    int code = pushed_refuse(ctx, CLI_OPTIONS(CLI_OPT_ONLY, CLI_OPT_ALLOW_ERASED, CLI_OPT_STORAGE),
+    int code = pushed_refuse(ctx, CLI_OPTIONS(CLI_OPT_ONLY, CLI_OPT_ALLOW_ERASED),
                              "needs a version, but this ticket is for a live share; add --at TAG");
     if (path == NULL && marker_read(".", clone->ticket + TICKET_SPACE_AT, NULL)) {
         path = ".";
