@@ -128,6 +128,12 @@ def full_disk(world: World) -> None:
     if witness.writes:
         witness.cli(f"put lab scratch incoming {word}")
     world.start(device)
+    if isinstance(world.route, Storage):
+        # A node uploads only after it has stored the log, which may hold a revocation.
+        visit = device.cli("storage sync lab", check=False)
+        if "E_DISK_FULL" in visit.text:
+            expect("a read after it", device.cli(f"get lab scratch {word}")["value"], "sent")
+            shell.remove(f"{device.disk}/ballast")
     if can_send_when_full(world, device, witness):
         # A bundle with files would first have to commit the edits in the synced folder.
         shell.until(lambda: witness.http(f"collections/scratch/keys/{word}"),

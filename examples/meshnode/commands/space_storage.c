@@ -140,11 +140,6 @@ static int storage_exchange(struct progress *progress, meshsync_space *space)
     const bool is_synced = sync_space_folders(progress, space, true);
     (void)sync_space_warn_of_differences(ctx, space);
     status = meshsync_storage_get(space, &info, &error);
-    if (status == MESHSYNC_E_NOT_FOUND) {
-        return cli_fail(
-            ctx, status,
-            "an administrator has removed the storage; sync with a peer or through a relay");
-    }
     if (status == MESHSYNC_OK && info.unsent_changes > 0) { /* Such as conflict copies. */
         progress->options.flags = 0;
         status = meshsync_storage_sync(space, progress_options(progress), &error);
