@@ -160,7 +160,7 @@ def lasting_faults(place):
     start(hub)
     stranded, = mesh(place, "stranded")
     must(stranded, "storage", "add", "s", place.path("storage"))
-    os.rename(place.path("storage"), place.path("unmounted"))
+    os.rename(place.path("storage"), place.path("storage.moved"))
     must(stranded, "relay", "add", "s", ticket)
     endpoint = url_of(hub)  # It is no S3 server.
     os.environ.update(AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="secret")
