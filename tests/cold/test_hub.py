@@ -296,6 +296,9 @@ def rehearsal(tier):
     markers = [key for key in server.list(tier.prefix + "keys/") if len(Path(key).name) > 32]
     do(restored, "restore", place.path("backup"))
     do(restored, "init", "--cold-tier", tier.url)
+    tier.proxy.rule = lambda request: None if request.method == "GET" else error(403, "ReadOnly")
+    do(restored, "content", "verify", "s")
+    tier.proxy.rule = lambda _: None
     for copy in (restored, copied):
         do(copy, "content", "verify", "s")
         tier.reads(copy, "in a rehearsal", ["older"])

@@ -41,10 +41,17 @@ class Hub(contextlib.ExitStack):
         answer = self.run(line)
         self.checks.that(answer.code > 0 and all(one in answer.err for one in texts), line, answer)
 
+    def put(self, key):
+        """Without the URL, the command begins no upload that its exit would cut off."""
+        url = f"{self.node.folder}/cold.url"
+        self.place.write("in", noise(100_000, key))
+        os.rename(url, url + ".hidden")
+        self.does(f"put s c {key} --content --file in")
+        os.rename(url + ".hidden", url)
+
     def add(self, key):
         before = self.bucket.kept()
-        self.place.write("in", noise(100_000, key))
-        self.does(f"put s c {key} --content --file in")
+        self.put(key)
         self.does("content flush s")
         self.objects[key], = (name for name in self.bucket.kept() - before
                               if len(self.bucket.current(name)) > 100_000)
@@ -124,11 +131,8 @@ def archived_after_restore(hub):
 
 def shared_object(hub):
     before = hub.bucket.kept()
-    hub.fault = lambda r: error(503, "Down") if r.method == "PUT" and r.body[1000:] else None
     for key in "xy":
-        hub.place.write("in", noise(100_000, key))
-        hub.does(f"put s c {key} --content --file in")
-    hub.fault = lambda _: None
+        hub.put(key)
     hub.does("content flush s")
     hub.does("content clean s --cache")
     hub.objects["x"], = (name for name in hub.bucket.kept() - before
@@ -149,8 +153,7 @@ def archived_key(hub):
         is_old = request.method == "GET" and hub.bucket.current(key) is old
         return error(403, "InvalidObjectState") if is_old and key in request.target else None
 
-    key = max(hub.bucket.kept() - {*hub.objects.values()},
-              key=lambda name: len(hub.bucket.current(name) or b""))
+    key = min(hub.bucket.kept(), key=len)  # Markers and data have longer names.
     old, hub.fault = hub.bucket.current(key), archived
     hub.reads("a")
     hub.add("d")
