@@ -266,7 +266,8 @@ def bucket(checks, team):
 
 
 def test(checks):
-    for case in (streaming, mistakes, outage, pins, served_before, losses, removal, replaced, bucket):
+    for case in (streaming, mistakes, outage, pins, served_before, losses, removal, replaced,
+                 bucket):
         if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
             with Place("push-to") as place:
                 case(checks, Team(checks, place))
