@@ -29,6 +29,7 @@ from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._erasure import ErasureMixin, dependents, log_notes
 from ._errors import (
+    Error,
     Exists,
     Invalid,
     MergeMissing,
@@ -55,7 +56,7 @@ from ._progress import Meter, Reporter
 from ._pushed_files import MAIN, PushedFiles, is_pushed, main_of
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
-from ._space_storage import StorageMixin
+from ._space_storage import StorageMixin, await_uploads
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
 from ._text import Lists, TextConflict, Texts
 from ._txn import TxnMixin
@@ -171,6 +172,11 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
             warn(f"version={version} has no effect: space {name!r} exists and has version {found}. "
                  + ("Call space.upgrade()" if found == 1 else "Use another name"))
         return space
+
+    def _await_storages(self) -> None:
+        with contextlib.suppress(Error):  # A failed or inherited node must still close.
+            if self._network and not self.closed and not self.client and not self.read_only:
+                await_uploads({name: self.space(name, create=False) for name in self.spaces()})
 
     def create_administered(self, name: str, *, compactable: bool = DEFAULT, strict: bool = True,
                             require_label: str | None = None) -> tuple[Space, _access.RecoveryKey]:

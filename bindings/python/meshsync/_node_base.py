@@ -78,12 +78,22 @@ class NodeBase(_core.Node):
         self._check_health()
 
     def close(self) -> None:
-        """Close the node. If it owns the folder, its clients wait for the next owner."""
+        """Close the node. If it owns the folder, its clients wait for the next owner.
+
+        An owner with its network on first gives uploads to a storage up to 30 seconds, and logs a
+        warning if changes remain.
+        """
         with self._closing:
-            super().close()
-            self._location = os.fspath(self._location)  # Wipes the key.
-            if self._inner is not None and self.closed:
-                self._inner.close()
+            try:
+                self._await_storages()
+            finally:
+                super().close()
+                self._location = os.fspath(self._location)  # Wipes the key.
+                if self._inner is not None and self.closed:
+                    self._inner.close()
+
+    def _await_storages(self) -> None:
+        """Node overrides this, because it needs spaces."""
 
     def _follow_owner(self, network: bool | None) -> None:
         """Adopt the owner's network setting, which decides where a client's writes go."""

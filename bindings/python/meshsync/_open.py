@@ -323,6 +323,13 @@ def _reopen_files(path: str | Location, name: str | tuple[str, str], table: str,
     return Files(space, table, None if version is None else space.at(version))._inheritable()
 
 
+def _has_storage(source: Source) -> bool:
+    options = {"mode": "1", "log_level": "1"}
+    with contextlib.suppress(Error), _new_node(source, options, True) as node:
+        return any(node.space(name).storage() for name in node.spaces())
+    return False
+
+
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
             content_path: str | os.PathLike[str] | None = None,
             progress: Reporter = False, secret: Secret = None, secret_file: SecretFile = None,
@@ -345,7 +352,7 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
     _encryption.check(source, {}, False)
     _archives.warn(report.files_omitted + report.files_missing,
                    "not in the backup; the node fetches those that it wants from its peers")
-    if _core.maintain("known_peers", source.folder, source) == 0:
+    if _core.maintain("known_peers", source.folder, source) == 0 and not _has_storage(source):
         logging.getLogger("meshsync").warning(
             "the restored node knows no peer; unless peers dial it, open it with peers= or "
             "lan=True")

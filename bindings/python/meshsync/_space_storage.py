@@ -3,7 +3,10 @@
 
 from __future__ import annotations
 
+import logging
 import os
+import time
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, NamedTuple, cast
 
@@ -16,6 +19,7 @@ from ._space_base import SpaceBase
 from ._values import from_us
 
 _RECEIVE, _NO_FILES, _COMPACT, _REPAIR = (1 << bit for bit in range(24, 28))
+_CLOSE_WAIT_S = 30
 
 
 class Storage(NamedTuple):
@@ -129,3 +133,16 @@ class StorageMixin(SpaceBase):
     def confirm_guest(self, device: str | Access) -> None:
         """Accept a device in storage().unconfirmed, as its inviter or an administrator."""
         _core.storage_confirm(self, device_of(cast(Any, self), device))
+
+
+def await_uploads(spaces: Mapping[str, StorageMixin]) -> None:
+    """Wait for the node's own visits. Unlike sync_storage(), this waits for no download."""
+    until = time.monotonic() + _CLOSE_WAIT_S
+    for name, space in spaces.items():
+        while (state := space.storage()) is not None and state.unsent:
+            if state.problem or time.monotonic() >= until:
+                logging.getLogger("meshsync").warning(
+                    "the storage of %r lacks changes until this node syncs again: %s", name,
+                    state.problem or "call space.sync_storage() before closing")
+                break
+            time.sleep(0.05)
