@@ -29,6 +29,7 @@
 #include "secret/unlock.h"
 #include "streams.h"
 #include "tier/setup.h"
+#include "versions/versions.h"
 #include "workcopy/lookup.h"
 #include "workcopy/session.h"
 
@@ -229,10 +230,44 @@ meshsync_status cli_close_node(struct cli_context *ctx)
     return status;
 }
 
+/* Nobody runs or syncs the node of a pushed path, so its tags and members would be stale. */
+static int dispatch_read_storage(struct cli_context *ctx)
+{
+    const meshsync_content_options options = {
+        .size = sizeof options, .flags = MESHSYNC_STORAGE_RECEIVE | MESHSYNC_STORAGE_NO_FILES};
+    const char *name = ctx->args.argv[0];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    if ((ctx->command->handler != cmd_tag && ctx->command->handler != cmd_erase &&
+         strncmp(ctx->command->name, "access", 6) != 0) ||
+        meshsync_space_find(ctx->node, name, &space, NULL) != MESHSYNC_OK ||
+        !versions_are_in(space) || !space_storage_exists(space)) {
+        return CLI_EXIT_DONE;
+    }
+    if (dispatch_reads(ctx) && !ctx->beside) {
+        meshsync_error again = {.status = MESHSYNC_OK};
+        (void)cli_close_node(ctx); /* Nothing was written. */
+        status = dispatch_attach(ctx, &error);
+        status = status == MESHSYNC_OK ? status : dispatch_try_open(ctx, false, 0, &error);
+        if (status != MESHSYNC_OK && dispatch_open(ctx, &again) != MESHSYNC_OK) {
+            return cli_error_open(ctx, again.status, &again);
+        }
+    }
+    status = status == MESHSYNC_OK ? meshsync_space_find(ctx->node, name, &space, &error) : status;
+    status = status == MESHSYNC_OK ? meshsync_storage_sync(space, &options, &error) : status;
+    if (status != MESHSYNC_OK) {
+        cli_warn(ctx, "the storage was not read, so newer versions and devices may exist: %s",
+                 error.message);
+    }
+    return CLI_EXIT_DONE;
+}
+
 static int dispatch_on_store(struct cli_context *ctx)
 {
     dispatch_warn_of_loss(ctx);
     int code = !ctx->beside && cold_tier_is_needed(ctx) ? cold_tier_attach(ctx) : CLI_EXIT_DONE;
+    code = code == CLI_EXIT_DONE ? dispatch_read_storage(ctx) : code;
     code = code == CLI_EXIT_DONE ? cli_run(ctx) : code;
     meshsync_error cause = {.status = MESHSYNC_OK};
     if (code != CLI_EXIT_DONE && cold_tier_is_unready(ctx, &cause) && cause.status != MESHSYNC_OK) {

@@ -372,10 +372,11 @@ void msy_git_hide_secret(const char *file)
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     char *path = msy_new(&alloc, PATH_MAX);
-    char *slash = path != NULL && msy_fs_realpath(file, path) != NULL &&
-                          git_type_of(AT_FDCWD, path) == S_IFREG
-                      ? strrchr(path, '/')
-                      : NULL;
+    char *slash =
+        path != NULL && msy_fs_realpath(file, path) != NULL &&
+                (git_type_of(AT_FDCWD, path) == S_IFREG || git_type_of(AT_FDCWD, path) == S_IFDIR)
+            ? strrchr(path, '/')
+            : NULL;
     if (slash != NULL && strpbrk(slash, "\r\n") == NULL) {
         *slash = '\0';
         git_hide_name(path, slash + 1, GIT_HEADING, false);

@@ -28,7 +28,7 @@ bool msy_git_is_around(char *path);
 bool msy_git_tracks_path(const char *directory, const char *name);
 /* Hides a path that has versions: in info/exclude, and if `is_new` in a .gitignore to commit. */
 void msy_git_hide_path(const char *directory, const char *name, bool is_new);
-/* Adds an existing regular file that holds a key to info/exclude. Follows links. */
+/* Adds an existing file that holds a key, or a storage, to info/exclude. Follows links. */
 void msy_git_hide_secret(const char *file);
 
 #endif

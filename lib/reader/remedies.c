@@ -92,6 +92,9 @@ static const struct remedy {
     {NULL, "with MESHSYNC_MODE_READ", REMEDY_UNREACHED, "with read_only=True"},
     {NULL, "since it was read: read it again", REMEDY_KEEP,
      "since table.entry() read it: read it again"},
+    {"clone", "its path on this machine", "its path here with --storage", REMEDY_KEEP},
+    {"pull", "its path on this machine", "its path here with --storage", REMEDY_KEEP},
+    {"push", "its path on this machine", "its path here with --storage", REMEDY_KEEP},
     {NULL, "reopen it for writing", REMEDY_UNREACHED, "to write, open it without read_only=True"},
     {NULL, "there is no collection ", REMEDY_KEEP, "there is no table "},
 };

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "api/check_arguments.h"
+#include "node/git_ignore.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/key_rules.h"
@@ -103,6 +104,9 @@ static meshsync_status api_set_location(const struct msy_storage *storage, const
     struct msy_storage_place place = {.url = ""};
     (void)snprintf(place.url, sizeof place.url, "%s", shared);
     memcpy(place.local_url, storage->url, sizeof place.local_url);
+    if (msy_backend_is_directory(storage)) { /* No erasure would reach committed objects. */
+        msy_git_hide_secret(storage->url);
+    }
     return msy_storage_put_row(
         storage->space, MSY_STORAGE_ROW_LOCATION,
         msy_bytes(&place, strcmp(shared, storage->url) != 0 ? sizeof place : 0), error);
@@ -158,6 +162,7 @@ static meshsync_status api_add(struct msy_storage *storage, const struct storage
     if (status == MESHSYNC_OK && msy_backend_is_directory(storage)) {
         is_absent = moves && access(storage->url, F_OK) != 0;
         status = moves ? status : msy_directory_create(storage->url, error);
+        status = status == MESHSYNC_OK ? msy_storage_check_folders(storage, error) : status;
     }
     status = status == MESHSYNC_OK && !is_absent ? msy_storage_check_id(storage, &is_absent, error)
                                                  : status;

@@ -240,6 +240,10 @@ static void scan_complain(const struct log_scan *scan, size_t index)
             : scan->storage->state->view.joining
                 ? "the storage has no key for this ticket: ask for a new one without a limit on "
                   "its uses, or join through a peer or relay"
+            : msy_storage_needs_ticket(scan->storage)
+                ? "the storage has no current key for this device, whose ticket closed before it "
+                  "could write there; use a read key, which needs no writes, or join with a new "
+                  "ticket on a new node"
                 : "the storage has no current key for this device: it was revoked, or another "
                   "member must sync first, and confirm it if its ticket has closed");
     } else if (out->status == MESHSYNC_OK) {

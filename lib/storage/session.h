@@ -22,5 +22,7 @@ meshsync_status msy_storage_open_at(meshsync_space *space, const char *url,
 /* Sets *pending if erased data may remain, and `device` to a writer that has not acknowledged. */
 meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
                                           uint8_t device[32], meshsync_error *error);
+/* Fails if a synced folder of the space contains the storage, which would grow without end. */
+meshsync_status msy_storage_check_folders(const struct msy_storage *storage, meshsync_error *error);
 
 #endif

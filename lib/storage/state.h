@@ -64,6 +64,13 @@ meshsync_status msy_storage_put(struct msy_storage *storage, const char *name, m
 meshsync_status msy_storage_delete(struct msy_storage *storage, const char *name,
                                    meshsync_error *error);
 
+/* True until this device has announced itself in the storage. */
+static inline bool msy_storage_needs_ticket(const struct msy_storage *storage)
+{
+    static const uint8_t none[32];
+    return !msy_secret_equal(storage->state->ticket_seed, none, sizeof none);
+}
+
 static inline bool msy_storage_has_flag(const struct msy_storage *storage, uint64_t flags)
 {
     return (storage->options.flags & flags) != 0;

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Puts the steps for the log, the files and erasures in order. */
+#include <meshsync/folder.h>
+
 #include "bucket/bucket.h"
+#include "fs/kernel.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/packs.h"
@@ -87,6 +90,38 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
                : status;
 }
 
+meshsync_status msy_storage_check_folders(const struct msy_storage *storage, meshsync_error *error)
+{
+    if (!msy_backend_is_directory(storage)) {
+        return MESHSYNC_OK;
+    }
+    struct {
+        meshsync_folder_info info;
+        char real[PATH_MAX];
+    } *at = msy_new(storage->alloc, sizeof *at);
+    if (at == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    meshsync_status status = MESHSYNC_OK;
+    at->info.size = sizeof at->info;
+    const bool exists = msy_fs_realpath(storage->url, at->real) != NULL;
+    for (uint32_t i = 0;
+         exists && status == MESHSYNC_OK &&
+         meshsync_folder_at(storage->space->handle, i, &at->info, NULL) == MESHSYNC_OK;
+         i++) {
+        const size_t len = strlen(at->info.directory);
+        if (strncmp(at->real, at->info.directory, len) == 0 &&
+            (at->real[len] == '/' || at->real[len] == '\0')) {
+            status = msy_fail(error, MESHSYNC_E_INVALID,
+                              "the storage is in the synced folder '%.120s', and would store "
+                              "itself; keep the two apart",
+                              at->info.directory);
+        }
+    }
+    msy_free(storage->alloc, at, sizeof *at);
+    return status;
+}
+
 /* `packs` is NULL for a visit without files. */
 static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *packs,
                                  meshsync_error *error)
@@ -102,7 +137,8 @@ static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *
         return status;
     }
     if (writes) {
-        status = msy_storage_prepare(storage, error);
+        status = msy_storage_check_folders(storage, error);
+        status = status == MESHSYNC_OK ? msy_storage_prepare(storage, error) : status;
         status =
             status == MESHSYNC_OK
                 ? msy_packs_send(packs, msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) ||

@@ -12,6 +12,7 @@
 #include "secure/crypto.h"
 #include "storage/pack_format.h"
 #include "storage/packs.h"
+#include "storage/state.h"
 #include "workcopy/report.h"
 #include "workcopy/scan.h"
 
@@ -122,6 +123,11 @@ meshsync_status msy_wc_storage_announce(struct msy_wc_call *call)
     }
     msy_wc_note(call, "this machine could read the storage, but not update it: %s",
                 call->error->message);
+    if (msy_storage_needs_ticket(call->storage.session)) {
+        msy_wc_note(call,
+                    "unless it can write there once, this clone stops getting versions when its "
+                    "ticket closes; a read key ('meshnode share --read-key') needs no writes");
+    }
     return MESHSYNC_OK;
 }
 

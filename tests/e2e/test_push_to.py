@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import subprocess
 import sys
 from pathlib import Path
 
@@ -216,6 +217,85 @@ def replaced(checks, team):
     team.pulls(ben, second, "--at", "second", "--storage", ada.home / "new disk")
 
 
+def names(checks, team):
+    ada, ben = team.publish()
+    ben.must("access", "name", "images", "benjamin")
+    checks.that("benjamin" in ada.must("access", "images").out, "the list has a new clone")
+    second = edit(ben, "new")
+    ben.must("push", "images")
+    fails(checks, ada.run("tag", "images", "second"), 2, "--at main")
+    ada.must("tag", "images", "second", "--at", "main")
+    ben.must("tag", "images", "prod", "--as", "second")
+    team.pulls(ada, second, "--at", "prod")
+    team.disk.rename(team.disk.with_name("away"))
+    fails(checks, ada.run("tag", "images", "prod", "--delete"), 3, "recorded here")
+    fails(checks, ada.run("access", "images"), 0, "not read")
+    fails(checks, ada.run("push", "images"), 3, "--storage")
+
+
+def restored(checks, team):
+    git = ["git", "-C", team.ada.home]
+    subprocess.run([*git, "init", "-q"], check=True, env=team.ada.env)
+    team.disk = team.ada.home / "store"
+    ada, _ = team.publish()
+    listed = subprocess.check_output([*git, "status", "--short"], env=ada.env)
+    checks.that(b"images.mesh" in listed and b"store" not in listed, "Git ignores it", listed)
+    fails(checks, ada.run("backup", "saved"), 0, "back up the storage")
+    answer = team.job.must("restore", ada.home / "saved")
+    checks.that("no peer" not in answer.err, "a storage needs no peer", answer)
+    team.pulls(team.job, team.first, pin_of=ada)
+
+
+def fallback(checks, team):
+    """A peer that kept the versions supplies what the storage cannot."""
+    ada, ben = team.ada, team.ben
+    versions = {}
+    for name in ("damaged", "lost", "away", "last"):
+        versions[name] = edit(ada, "new")
+        ada.must("push", "images", "--tag", name)
+    ada.must("storage", "add", "images", team.disk)
+    copy = team.disk.with_name("copy")  # Ada cannot repair this one.
+    ticket = ada.serve("images")[1]
+    ben.must("clone", ticket)
+    ben.must("pull", "images", "--storage", shutil.copytree(team.disk, copy))
+    checks.that(size(copy / "packs") > 8 * SIZE, "the storage had all versions")
+    for pack in (copy / "packs").iterdir():
+        pack.write_bytes(bytes(pack.stat().st_size))
+    team.pulls(ben, versions["damaged"], "--at", "damaged")
+    shutil.rmtree(copy / "packs")
+    team.pulls(ben, versions["lost"], "--at", "lost")
+    shutil.rmtree(copy)
+    team.pulls(ben, versions["away"], "--at", "away")
+
+
+def hidden_versions(checks, team, server):
+    """Another tool has hidden the packs behind delete markers, and a push has replaced them."""
+    ada = team.ada
+    server.enable_versioning()
+    for name in ("secret", "kept"):
+        ada.write(f"scans/{name}", os.urandom(SIZE))
+    ada.must("push", "scans", "--to", "s3://team/scans")
+    for name in (*server.list("scans/packs/"), *server.list("scans/index/")):
+        server.delete(name)
+    ada.must("push", "scans")
+    old = {name for kind in ("packs", "index", "log") for name in server.versions(f"scans/{kind}/")}
+    checks.that(old - set(server.list("scans/")), "some versions are hidden")
+    ada.must("erase", "scans", "files", "secret")
+    checks.equal(old & set(server.versions("scans/")), set(), "no old version remains")
+    kept = ada.tree("scans")["kept"]
+    shutil.rmtree(ada.home / "scans")
+    ada.must("pull", "scans", "--allow-erased")
+    checks.that(ada.tree("scans") == {"kept": kept}, "the other file stays")
+
+
+def read_only_clone(checks, team, proxy):
+    ticket, cy = team.ada.share("images"), Machine(team.ada.place, "cy")
+    cy.env = {**team.ada.env, "HOME": str(cy.home)}
+    proxy.rule = lambda request: None if request.method == "GET" else error(403, "AccessDenied")
+    fails(checks, cy.run("clone", ticket), 0, "--read-key")
+    proxy.inject()
+
+
 def run_guide(checks, team):
     text, values = Path(ROOT, "docs/guides/no-server.md").read_text(encoding="utf-8"), {}
     for who, line in re.findall(r"^(\w+)\$ (.*)", text, re.MULTILINE):
@@ -263,11 +343,13 @@ def bucket(checks, team):
         ben.must("push", "images")
         checks.that(any("/retired/" in r.target for r in proxy.requests), "the prune has run")
         team.pulls(job, wanted, pin_of=ben)
+        read_only_clone(checks, team, proxy)
+        hidden_versions(checks, team, server)
 
 
 def test(checks):
     for case in (streaming, mistakes, outage, pins, served_before, losses, removal, replaced,
-                 bucket):
+                 names, restored, fallback, bucket):
         if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
             with Place("push-to") as place:
                 case(checks, Team(checks, place))

@@ -63,3 +63,41 @@ def test_erasure_awaits_each_writer(spaces, caplog):
     here.revoke(there.node.id, withdraw_tickets=True)
     assert here.erase().waits_for is None and not here.storage().erasure_pending
     assert "credentials" in caplog.text and "backups" in caplog.text
+
+
+def test_closing_uploads_or_warns(spaces, tmp_path, caplog):
+    here, there = spaces
+    data = os.urandom(300_000)
+    here.node.start()
+    for name in "xy":
+        here.files("f").write(name, data)
+    here.node.close()
+    there.sync_storage()
+    assert there.files("f").read("y") == data
+    assert "lacks changes" not in caplog.text
+    (tmp_path / "disk").rename(tmp_path / "away")
+    there.table("t")["k"] = "stranded"
+    there.node.start()
+    there.node.close()
+    assert "lacks changes" in caplog.text
+
+
+def test_restored_node_needs_no_peer(spaces, tmp_path, caplog):
+    spaces[0].node.backup(tmp_path / "backup")
+    ms.restore(tmp_path / "backup", tmp_path / "new")
+    assert "knows no peer" not in caplog.text
+
+
+def test_storage_does_not_store_itself(tmp_path):
+    (tmp_path / "in").mkdir()
+    (tmp_path / "link").symlink_to("in")
+    (tmp_path / "inner").mkdir()
+    with ms.open(tmp_path / "a", network=False) as node:
+        space = node.space("lab")
+        space.add_folder(tmp_path / "in", "f")
+        with pytest.raises(ms.Invalid, match="store itself"):
+            space.add_storage(tmp_path / "link/disk")
+        space.add_storage(tmp_path / "inner/disk")
+        space.add_folder(tmp_path / "inner", "g")
+        with pytest.raises(ms.Invalid, match="store itself"):
+            space.sync_storage()

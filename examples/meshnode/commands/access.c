@@ -7,6 +7,7 @@
 
 #include "commands.h"
 #include "commands/access.h"
+#include "commands/space_storage.h"
 #include "lookup.h"
 #include "print.h"
 #include "tables/tables.h"
@@ -239,6 +240,9 @@ int cmd_access_name(struct cli_context *ctx, int argc, char **argv)
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    if ((code = space_storage_publish(ctx, space)) != CLI_EXIT_DONE) {
+        return code;
     }
     if (!ctx->json) {
         print_hex(ctx, own, 8);

@@ -5,6 +5,7 @@
 
 #include "audit/tokens.h"
 #include "commands.h"
+#include "commands/space_storage.h"
 #include "files/archive_report.h"
 #include "print.h"
 #include "secret/unlock.h"
@@ -53,9 +54,11 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     backup_warn_of_rules(ctx);
     cold_tier_after_backup(ctx);
     archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
-    archive_warn(
-        ctx, info.files_missing,
-        "left out, of which this node keeps no intact copy; back up a node that keeps all files");
+    archive_warn(ctx, info.files_missing,
+                 space_storage_any(ctx->node)
+                     ? "left out, which only a storage or other nodes keep; back up the storage too"
+                     : "left out, of which this node keeps no intact copy; back up a node that "
+                       "keeps all files");
     if (!ctx->json) {
         meshsync_key_info key = {.size = sizeof key};
         const bool known = meshsync_node_key_info(ctx->node, &key, NULL) == MESHSYNC_OK;
@@ -77,7 +80,7 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
 
 /* Warns of the local state that has returned, such as a token that was revoked after the backup.
  * Returns true if the node had a cold tier. */
-static bool restore_warn_of_state(struct cli_context *ctx)
+static bool restore_warn_of_state(struct cli_context *ctx, bool *has_storage)
 {
     meshsync_options options;
     meshsync_node *node = NULL;
@@ -91,6 +94,7 @@ static bool restore_warn_of_state(struct cli_context *ctx)
                       "since; check them with 'meshnode token list'");
     }
     free(tokens);
+    *has_storage = node != NULL && space_storage_any(node);
     const bool had_tier = node != NULL && cold_tier_after_restore(ctx, node);
     (void)meshsync_node_close(node); /* Nothing was written. */
     return had_tier;
@@ -115,9 +119,11 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const bool had_tier = restore_warn_of_state(ctx);
+    bool has_storage = false;
+    const bool had_tier = restore_warn_of_state(ctx, &has_storage);
     (void)unlock_check(ctx); /* Warns if a secret was given for a plain backup. */
-    if (meshsync_known_peers_with(&target, &peers, NULL) == MESHSYNC_OK && peers == 0) {
+    if (!has_storage && meshsync_known_peers_with(&target, &peers, NULL) == MESHSYNC_OK &&
+        peers == 0) {
         cli_warn(ctx,
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
@@ -133,7 +139,9 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     archive_warn(
         ctx, info.files_omitted + info.files_missing,
         had_tier ? "not in the backup; they return from the cold tier or from peers"
-                 : "not in the backup; run the node to fetch those that it wants from its peers");
+        : has_storage
+            ? "not in the backup; they return from the storage or from peers"
+            : "not in the backup; run the node to fetch those that it wants from its peers");
     if (ctx->json) {
         return archive_print_json(
             ctx, &info, json_pack("{s:o}", "path", json_of_bytes(meshsync_bytes_of(ctx->dir))));

@@ -12,11 +12,23 @@
 #include "print.h"
 #include "share/source.h"
 #include "values/values.h"
+#include "versions/versions.h"
 
 bool space_storage_exists(meshsync_space *space)
 {
     meshsync_storage_info info = {.size = sizeof info};
     return meshsync_storage_get(space, &info, NULL) == MESHSYNC_OK;
+}
+
+bool space_storage_any(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
+        if (space_storage_exists(space)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* ---- The state ---- */
@@ -117,6 +129,19 @@ int cmd_storage_status(struct cli_context *ctx, int argc, char **argv)
 }
 
 /* ---- Visits ---- */
+
+int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = versions_are_in(space) && space_storage_exists(space)
+                                       ? meshsync_storage_sync(space, NULL, &error)
+                                       : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE
+                                 : cli_fail(ctx, status,
+                                            "the change is recorded here, but others get it only "
+                                            "after your next push or pull: %s",
+                                            error.message);
+}
 
 /* Folders commit their changes before the visit, and install what arrived after it. */
 static int storage_exchange(struct progress *progress, meshsync_space *space)

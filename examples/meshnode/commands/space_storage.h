@@ -20,6 +20,10 @@ int cmd_storage_repair(struct cli_context *ctx, int argc, char **argv);
 int cmd_storage_confirm(struct cli_context *ctx, int argc, char **argv);
 
 bool space_storage_exists(meshsync_space *space);
+/* Returns true if any space of the node has a storage. */
+bool space_storage_any(meshsync_node *node);
+/* Uploads a change to a pushed path's storage, if it has one. Returns an exit code. */
+int space_storage_publish(struct cli_context *ctx, meshsync_space *space);
 /* Adds the storage, if there is one, to the output of 'status'. Returns false if out of memory. */
 bool space_storage_report(struct cli_context *ctx, meshsync_space *space, struct json_t *item);
 /* Says what the owner of the storage must do after a revocation. */

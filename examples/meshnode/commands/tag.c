@@ -3,11 +3,13 @@
 #include <string.h>
 
 #include "commands.h"
+#include "commands/space_storage.h"
 #include "files/archive_report.h"
 #include "lookup.h"
 #include "ml/rollout.h"
 #include "print.h"
 #include "values/values.h"
+#include "versions/versions.h"
 
 static bool tag_set_text(json_t *line, const char *name, const char *text)
 {
@@ -131,8 +133,9 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
         rollout_warn_of_failure(ctx, space, name, &failure);
     }
     const char *warning = result.files_at_risk > 0 ? result.warning : failure.text;
-    if (!ctx->json) {
-        return CLI_EXIT_DONE;
+    const int code = space_storage_publish(ctx, space);
+    if (code != CLI_EXIT_DONE || !ctx->json) {
+        return code;
     }
     json_t *line = json_object();
     if (!json_put(line, "version", json_of_token(&result.token)) ||
@@ -169,6 +172,11 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv)
     }
     if (argc < 2) {
         return tag_list(ctx, space);
+    }
+    /* The current state of such a space is no version that anybody could pull. */
+    if ((made || kinds == 0) && !cli_given(args, CLI_OPT_AT) && versions_are_in(space)) {
+        return cli_usage(ctx, "a pushed path needs the version to tag: add --at main, or --at with "
+                              "a version from 'meshnode log'");
     }
     return cli_given(args, CLI_OPT_CHECK) ? tag_check(ctx, space, argv[1])
                                           : tag_write(ctx, space, argv[1]);

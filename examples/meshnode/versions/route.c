@@ -104,11 +104,16 @@ bool versions_have_storage(struct cli_context *ctx, const struct msy_wc_lookup *
     return has;
 }
 
+bool versions_are_in(meshsync_space *space)
+{
+    meshsync_collection_info versions = {.size = sizeof versions};
+    return meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &versions, NULL) == MESHSYNC_OK;
+}
+
 /* The name of an ordinary space keeps its meaning. That of a pushed path's space does not, because
  * it may belong to a path of the same name in another project. */
 static bool route_is_path(struct cli_context *ctx, const char *name)
 {
-    meshsync_collection_info versions = {.size = sizeof versions};
     struct msy_wc_lookup found;
     meshsync_node *node = NULL;
     meshsync_space *space = NULL;
@@ -118,8 +123,7 @@ static bool route_is_path(struct cli_context *ctx, const char *name)
     }
     const bool is_path =
         (dot != NULL && strcmp(dot, ".mesh") == 0) || route_open(ctx, &node, NULL) != MESHSYNC_OK ||
-        meshsync_space_find(node, name, &space, NULL) != MESHSYNC_OK ||
-        meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &versions, NULL) == MESHSYNC_OK;
+        meshsync_space_find(node, name, &space, NULL) != MESHSYNC_OK || versions_are_in(space);
     (void)meshsync_node_close(node); /* Nothing was written. */
     return is_path;
 }
