@@ -163,15 +163,12 @@ void msy_wc_storage_pin(struct msy_wc_call *call)
 
 /* ---- Attaching ---- */
 
-meshsync_status msy_wc_storage_check_target(struct msy_wc_call *call)
+static meshsync_status storage_check_outside(struct msy_wc_call *call, const char *given)
 {
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
     char *real = call->scratch;
     struct stat pushed, above;
-    if (call->options.to == NULL) {
-        return MESHSYNC_OK;
-    }
-    const meshsync_status status = msy_storage_url(call->options.to, url, call->error);
+    const meshsync_status status = msy_storage_url(given, url, call->error);
     if (status != MESHSYNC_OK || url[0] != '/' || stat(call->place.path, &pushed) != 0) {
         return status;
     }
@@ -187,6 +184,11 @@ meshsync_status msy_wc_storage_check_target(struct msy_wc_call *call)
         }
     }
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_wc_storage_check_target(struct msy_wc_call *call)
+{
+    return call->options.to != NULL ? storage_check_outside(call, call->options.to) : MESHSYNC_OK;
 }
 
 /* The storage replaces this node as the holder of all versions, unless the user has set rules. */
@@ -231,7 +233,9 @@ meshsync_status msy_wc_storage_attach(struct msy_wc_call *call)
     meshsync_storage_info info = {.size = sizeof info};
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];
     if (call->options.to == NULL) {
-        return storage_resume_keeping(call);
+        const struct msy_storage *session = call->storage.session;
+        return session != NULL && call->storage.is_read ? storage_check_outside(call, session->url)
+                                                        : storage_resume_keeping(call);
     }
     meshsync_status status = msy_storage_url(call->options.to, url, call->error);
     const bool is_current = status == MESHSYNC_OK &&

@@ -152,7 +152,7 @@ def forged(ada):
     ada.must("put", "d", "files", "a", "--file", "d.mesh", "--content")
     ada.must("tag", "d", "main", "--delete")
     ada.must("tag", "d", version, "--delete")
-    ada.must("tag", "d", version)
+    ada.must("tag", "d", version, "--at", ada.must("space", "info", "d", "--json").one()["version"])
     ada.refuses("not those", "--allow-erased", "--force")
 
     eve = User(ada.checks, ada.place, "eve")

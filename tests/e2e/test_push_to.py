@@ -95,6 +95,8 @@ def mistakes(checks, team):
     for machine in (ada, ben):
         checks.that(machine.run("push", "images", "--to", "other").code > 0, "a second storage")
     checks.that(ada.run("push", "full", "--to", team.disk).code > 0, "another path's storage")
+    inside = shutil.copytree(team.disk, ada.home / "images/store")
+    fails(checks, ada.run("push", "images", "--storage", inside), 2, "inside")
     team.pulls(ben, team.first, "--at", "main")
 
 
