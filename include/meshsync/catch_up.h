@@ -28,12 +28,13 @@ typedef enum meshsync_gap {
 
 /** How a node has caught up. */
 typedef enum meshsync_route {
-    MESHSYNC_ROUTE_NONE = 0,   /**< No gap has closed. */
-    MESHSYNC_ROUTE_PEER = 1,   /**< In a session, also with a hub. */
-    MESHSYNC_ROUTE_RELAY = 2,  /**< By reading the space's mailbox. */
-    MESHSYNC_ROUTE_BUNDLE = 3, /**< By applying a bundle. */
-    MESHSYNC_ROUTE_ALONE = 4,  /**< The node knows of no member or relay that could have more. */
-    MESHSYNC_ROUTE_ASSUMED = 5 /**< By meshsync_space_assume_caught_up(). */
+    MESHSYNC_ROUTE_NONE = 0,    /**< No gap has closed. */
+    MESHSYNC_ROUTE_PEER = 1,    /**< In a session, also with a hub. */
+    MESHSYNC_ROUTE_RELAY = 2,   /**< By reading the space's mailbox. */
+    MESHSYNC_ROUTE_BUNDLE = 3,  /**< By applying a bundle. */
+    MESHSYNC_ROUTE_ALONE = 4,   /**< The node knows of no member or relay that could have more. */
+    MESHSYNC_ROUTE_ASSUMED = 5, /**< By meshsync_space_assume_caught_up(). */
+    MESHSYNC_ROUTE_STORAGE = 6  /**< By reading the space's storage. Since 0.5. */
 } meshsync_route;
 
 /** The result of meshsync_space_catch_up_get(). */

@@ -236,7 +236,7 @@ meshsync_status msy_gap_open_all(struct msy_alloc *alloc, struct msy_store_txn *
 /* Accounts for a source whose data has arrived. */
 static void gap_count(struct msy_history_gap *gap, const struct msy_gap_report *report)
 {
-    const bool relayed = report->route == MESHSYNC_ROUTE_RELAY;
+    const bool relayed = msy_gap_is_relayed(report);
     const bool needs_no_date =
         gap->cause == MESHSYNC_GAP_JOINED || (relayed && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0);
     gap->flags |= MSY_GAP_HAS_DATA;
@@ -274,7 +274,7 @@ meshsync_status msy_gap_apply(const struct msy_gap_space *space,
         return status;
     }
     const struct msy_history_gap before = *gap;
-    if (msy_gap_is_open(gap) && report->route == MESHSYNC_ROUTE_RELAY &&
+    if (msy_gap_is_open(gap) && msy_gap_is_relayed(report) &&
         report->source == MSY_SOURCE_INCOMPLETE) {
         gap->flags |= MSY_GAP_MAILBOX_LOST;
     }

@@ -40,6 +40,10 @@ meshsync_status msy_gap_read(struct msy_store_txn *txn, const uint8_t id[MESHSYN
         gap->route > MESHSYNC_ROUTE_ASSUMED || gap_bytes(gap) != value.len) {
         *gap = (struct msy_history_gap){.cause = MESHSYNC_GAP_REPAIRED, .flags = MSY_GAP_HAS_DATA};
     }
+    if (gap->route == MESHSYNC_ROUTE_RELAY && (gap->flags & MSY_GAP_BY_STORAGE) != 0) {
+        gap->route = MESHSYNC_ROUTE_STORAGE;
+    }
+    gap->flags &= (uint8_t)~MSY_GAP_BY_STORAGE;
     return MESHSYNC_OK;
 }
 
@@ -47,8 +51,13 @@ meshsync_status msy_gap_write(struct msy_store_txn *txn, const uint8_t id[MESHSY
                               const struct msy_history_gap *gap)
 {
     uint8_t key[GAP_KEY_BYTES];
+    struct msy_history_gap row = *gap;
+    if (row.route == MESHSYNC_ROUTE_STORAGE) {
+        row.route = MESHSYNC_ROUTE_RELAY;
+        row.flags |= MSY_GAP_BY_STORAGE;
+    }
     return msy_store_put(txn, MSY_TABLE_META, gap_key(key, "gap", id),
-                         msy_bytes(gap, gap_bytes(gap)), MSY_PUT_ANY);
+                         msy_bytes(&row, gap_bytes(gap)), MSY_PUT_ANY);
 }
 
 meshsync_status msy_unproven_read(struct msy_store_txn *txn,

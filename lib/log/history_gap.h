@@ -17,7 +17,8 @@ enum msy_gap_flag {
     MSY_GAP_HAS_DATA = 1,
     MSY_GAP_MAILBOX_LOST = 2, /* The mailbox was empty, so this node may have filled it itself. */
     MSY_GAP_BEHIND = 4,       /* Changes were lost, so the known members may not be all. */
-    MSY_GAP_MAILBOX_READ = 8
+    MSY_GAP_MAILBOX_READ = 8,
+    MSY_GAP_BY_STORAGE = 16 /* Qualifies the route "relay", as release 0.4 rejects a new one. */
 };
 
 /* The stored bytes. The row ends after the used part of `heard`. */
@@ -82,5 +83,11 @@ meshsync_status msy_unproven_write(struct msy_store_txn *txn,
 /* Returns E_BUSY if the redacted change at `lsn` must not leave this node yet. */
 meshsync_status msy_unproven_check(struct msy_store_txn *txn,
                                    const uint8_t id[MESHSYNC_SPACE_ID_BYTES], uint64_t lsn);
+
+/* A storage counts like a mailbox. */
+static inline bool msy_gap_is_relayed(const struct msy_gap_report *report)
+{
+    return report->route == MESHSYNC_ROUTE_RELAY || report->route == MESHSYNC_ROUTE_STORAGE;
+}
 
 #endif

@@ -122,7 +122,7 @@ meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_
     struct catch_up_query query = {.report = report};
     meshsync_status status = catch_up_read(space, &query, &gap, &unproven, error);
     if (status == MESHSYNC_OK &&
-        (query.changes || (unproven.first != 0 && report->route != MESHSYNC_ROUTE_RELAY))) {
+        (query.changes || (unproven.first != 0 && !msy_gap_is_relayed(report)))) {
         status = catch_up_store(space, msy_bytes(report, sizeof *report), error);
         /* A node with a full disk must still send, and loses only the note that it has heard. */
         if (!query.was_open && unproven.first == 0 && report->source != MSY_SOURCE_AHEAD &&

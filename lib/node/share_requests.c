@@ -348,7 +348,8 @@ static meshsync_status call_caught_up(struct call *call)
     if (data.len == sizeof report) {
         memcpy(&report, data.data, sizeof report);
     }
-    if (report.route != MESHSYNC_ROUTE_BUNDLE && report.route != MESHSYNC_ROUTE_ASSUMED) {
+    if (report.route != MESHSYNC_ROUTE_BUNDLE && report.route != MESHSYNC_ROUTE_ASSUMED &&
+        report.route != MESHSYNC_ROUTE_STORAGE) {
         return call_malformed(call);
     }
     const meshsync_status status = call_space(call, &space);

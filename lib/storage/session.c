@@ -115,7 +115,7 @@ static meshsync_status session_caught_up(struct msy_storage *storage, meshsync_e
     const struct msy_storage_state *state = storage->state;
     meshsync_space *space = storage->space;
     const bool was_heard = atomic_load(&space->heard);
-    const struct msy_gap_report report = {.route = MESHSYNC_ROUTE_RELAY,
+    const struct msy_gap_report report = {.route = MESHSYNC_ROUTE_STORAGE,
                                           .source = state->ledger.envelopes.len == 0
                                                         ? MSY_SOURCE_INCOMPLETE
                                                     : state->heard_other ? MSY_SOURCE_COMPLETE

@@ -18,7 +18,7 @@ from ._space_relay import RelayMixin
 _SLICE_S = 0.1
 _RELAY_READY = ("live", "paused")
 _CAUSES = (None, "joined", "rejoined", "restored", "repaired")
-_ROUTES = (None, "peer", "relay", "bundle", "alone", "assumed")
+_ROUTES = (None, "peer", "relay", "bundle", "alone", "assumed", "storage")
 
 
 class CatchUp(NamedTuple):
@@ -28,7 +28,7 @@ class CatchUp(NamedTuple):
         caught_up: False while other members may have changes that this node has lost or never got.
         has_data: True after the first sync, even with an outdated source.
         cause: "joined", "rejoined", "restored" or "repaired", even after catching up.
-        route: How the node caught up: "peer", "relay", "bundle", "alone" or "assumed".
+        route: How the node caught up: "peer", "relay", "storage", "bundle", "alone" or "assumed".
         since: The time of the cause.
         message: The cause and the remedy, unless the node has caught up.
     """

@@ -70,3 +70,14 @@ def test_a_client_reads_through_the_owner(tmp_path, stored, run):
             with ms.open(sys.argv[1], client=True) as node:
                 print(node.space("lab").files("f").read("large")[-9:].hex())
             """, tmp_path / "node").strip() == FILES["large"][-9:].hex()
+
+
+def test_a_client_catches_up(tmp_path, stored, run):
+    with ms.open(tmp_path / "node", network=False) as node:
+        node.join(stored[0])
+        assert run("""
+            import sys, meshsync as ms
+            with ms.open(sys.argv[1], client=True) as node:
+                node.space("lab").sync_storage()
+                print(node.space("lab").catch_up.route)
+            """, tmp_path / "node").strip() == "storage"

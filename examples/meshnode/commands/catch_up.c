@@ -14,7 +14,8 @@ enum { CATCH_UP_POLL_MS = 50 };
 static json_t *catch_up_json(const meshsync_catch_up *state)
 {
     static const char *const causes[] = {"none", "joined", "rejoined", "restored", "repaired"};
-    static const char *const routes[] = {"none", "peer", "relay", "bundle", "alone", "assumed"};
+    static const char *const routes[] = {"none",  "peer",    "relay",  "bundle",
+                                         "alone", "assumed", "storage"};
     return json_pack("{s:b,s:b,s:s,s:s,s:I,s:s}", "caught_up", state->caught_up, "has_data",
                      state->has_data, "cause", causes[state->cause], "route", routes[state->route],
                      "since_ms", (json_int_t)state->since_ms, "message", state->message);

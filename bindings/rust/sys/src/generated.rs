@@ -282,6 +282,7 @@ pub const MESHSYNC_ROUTE_RELAY: meshsync_route = 2;
 pub const MESHSYNC_ROUTE_BUNDLE: meshsync_route = 3;
 pub const MESHSYNC_ROUTE_ALONE: meshsync_route = 4;
 pub const MESHSYNC_ROUTE_ASSUMED: meshsync_route = 5;
+pub const MESHSYNC_ROUTE_STORAGE: meshsync_route = 6;
 pub type meshsync_kind = i32;
 pub const MESHSYNC_KIND_NULL: meshsync_kind = 0;
 pub const MESHSYNC_KIND_BOOL: meshsync_kind = 1;
