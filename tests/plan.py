@@ -532,6 +532,7 @@ def compatibility(make):
     jobs = [with_release("files_with_release", "0.2"), released_tests("0.2", "python"),
             released_integrations(make, "0.2"), with_release("branches_with_release", "0.3"),
             with_release("fragments_with_release", "0.4"),
+            with_release("storage_rollback", "0.4"),
             with_release("shares_with_release", "0.4"),
             with_release("members_with_release", "0.4"),
             *(with_release("versions_with_release", release) for release in ("0.3", "0.4")),

@@ -96,9 +96,12 @@ meshsync_status msy_relay_row_put(struct msy_store_txn *txn, uint32_t first, enu
 {
     uint8_t bytes[RELAY_KEY_BYTES];
     const meshsync_bytes key = relay_key(bytes, first, row);
-    const meshsync_status status = value.len > 0
-                                       ? msy_store_put(txn, MSY_TABLE_META, key, value, MSY_PUT_ANY)
-                                       : msy_store_del(txn, MSY_TABLE_META, key);
+    meshsync_status status = value.len > 0
+                                 ? msy_store_put(txn, MSY_TABLE_META, key, value, MSY_PUT_ANY)
+                                 : msy_store_del(txn, MSY_TABLE_META, key);
+    if (status == MESHSYNC_OK && value.len > 0 && row >= MSY_STORAGE_ROW_TICKET) {
+        status = msy_log_need(txn, MSY_NEED_STORAGE);
+    }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the mailboxes in which an earlier release would drop envelopes that it cannot read. */
+/* Finds the mailboxes in which an earlier release would drop envelopes that it cannot read, and
+ * the storages that it would ignore. */
+#include "access/storage_record.h"
 #include "courier/ledger.h"
 #include "node/migration.h"
 
@@ -29,6 +31,27 @@ static meshsync_status rollback_survey_space(struct msy_migration *migration,
     return status;
 }
 
+static meshsync_status rollback_survey_storage(struct msy_migration *migration,
+                                               struct msy_store_txn *txn, uint32_t space,
+                                               const char *name)
+{
+    struct msy_storage_place place = {.url = ""};
+    struct msy_perms_cache cache;
+    struct msy_perms *perms = NULL;
+    uint32_t first = 0;
+    meshsync_status status = msy_space_first(txn, space, &first);
+    if (status != MESHSYNC_OK || !msy_storage_mentioned(migration->alloc, txn, first)) {
+        return status;
+    }
+    msy_perms_cache_init(&cache, migration->alloc, NULL);
+    status = msy_perms_cache_get(&cache, txn, space, &perms);
+    status = status == MESHSYNC_OK ? msy_storage_url_of(txn, first, perms, &place) : status;
+    msy_perms_cache_fini(&cache);
+    return status == MESHSYNC_OK && place.url[0] != '\0'
+               ? msy_migration_found(migration, MSY_USES_STORAGE, name)
+               : status;
+}
+
 static meshsync_status rollback_survey(struct msy_migration *migration)
 {
     struct msy_space_row_descriptor row;
@@ -38,7 +61,9 @@ static meshsync_status rollback_survey(struct msy_migration *migration)
     while (status == MESHSYNC_OK &&
            (status = msy_history_next_space(txn, &space, &row)) == MESHSYNC_OK) {
         if (!row.left && !row.detached) {
-            status = rollback_survey_space(migration, txn, space, row.name);
+            status = rollback_survey_storage(migration, txn, space, row.name);
+            status = status == MESHSYNC_OK ? rollback_survey_space(migration, txn, space, row.name)
+                                           : status;
         }
     }
     msy_wipe(&row, sizeof row);

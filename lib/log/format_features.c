@@ -72,6 +72,12 @@ static const struct msy_format_row feature_rows[MSY_FORMAT_FEATURES] = {
         {"compressed envelopes", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
          .remedy = "run 'meshnode migrate' while the space's relay is reachable, or remove the "
                    "relay and sync"},
+    /* Earlier releases would neither sync with it nor erase from it. MSY_NEED_STORAGE keeps them
+     * out, but is not listed here, because it outlasts the storage until a rollback. */
+    [MSY_USES_STORAGE] =
+        {"syncing through a storage", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
+         .remedy =
+             "fetch the files that you need, and run 'meshnode storage remove' or leave the space"},
 };
 
 const struct msy_format_row *msy_format_row(enum msy_format_feature feature)

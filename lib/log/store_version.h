@@ -20,8 +20,10 @@ enum msy_need {
     MSY_NEED_SNAPSHOTS = 128,                      /* Some space holds a signed snapshot. */
     MSY_NEED_LABELS = 512,                         /* Some space requires a label. */
     MSY_NEED_BULK_ROWS = 1024,                     /* Leaves refer to short rows in the log. */
+    MSY_NEED_STORAGE = 2048,                       /* Some space has the local rows of a storage. */
     MSY_NEED_ALL = MSY_NEED_COMPACTED | MSY_NEED_EXCLUDED | MSY_NEED_TRIMMED | MSY_NEED_WATERMARKS |
-                   MSY_NEED_TOTALS | MSY_NEED_SNAPSHOTS | MSY_NEED_LABELS | MSY_NEED_BULK_ROWS
+                   MSY_NEED_TOTALS | MSY_NEED_SNAPSHOTS | MSY_NEED_LABELS | MSY_NEED_BULK_ROWS |
+                   MSY_NEED_STORAGE
 };
 
 /* Records that, from this commit on, only a library with the given feature can read the store. txn

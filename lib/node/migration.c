@@ -8,6 +8,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "access/relay_record.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
@@ -154,8 +155,9 @@ static meshsync_status migration_survey(struct msy_migration *migration, bool to
                                                            : status;
 }
 
-/* Earlier releases would keep partly received messages forever, even after an erasure. */
-static meshsync_status migration_drop_partials(struct msy_store_txn *txn)
+/* Earlier releases would keep partly received messages and the keys of former storages forever,
+ * even after an erasure. */
+static meshsync_status migration_drop_rows(struct msy_store_txn *txn, bool is_rollback)
 {
     meshsync_bytes next = {NULL, 0};
     meshsync_status status =
@@ -163,6 +165,13 @@ static meshsync_status migration_drop_partials(struct msy_store_txn *txn)
     const uint64_t end = status == MESHSYNC_OK && next.len == 8 ? msy_get_be64(next.data) : 0;
     for (uint32_t space = 1; space < end && status == MESHSYNC_OK; space++) {
         status = msy_partial_clear(txn, space);
+        for (enum msy_relay_row row = MSY_STORAGE_ROW_TICKET;
+             is_rollback && row <= MSY_STORAGE_ROW_FILES && status == MESHSYNC_OK; row++) {
+            status = msy_relay_row_put(txn, space, row, msy_bytes(NULL, 0));
+        }
+    }
+    if (status == MESHSYNC_OK && is_rollback) {
+        status = msy_log_drop_need(txn, MSY_NEED_STORAGE);
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -180,7 +189,7 @@ static meshsync_status migration_record(struct msy_migration *migration, enum ms
     msy_store_use_reserve(txn);
     msy_store_expect_many(txn); /* This needs no space for a journal. */
     status = msy_format_set(txn, format);
-    status = status == MESHSYNC_OK ? migration_drop_partials(txn) : status;
+    status = status == MESHSYNC_OK ? migration_drop_rows(txn, migration->is_rollback) : status;
     msy_store_fail(txn, status == MESHSYNC_OK && change != NULL ? change(txn, MSY_NEED_BULK_ROWS)
                                                                 : status);
     status = msy_store_commit(txn);

@@ -81,6 +81,12 @@ int cmd_migrate(struct cli_context *ctx, int argc, char **argv)
     const bool is_ambiguous = strcmp(argv[0], "0.4") == 0; /* An upgrade, or a rollback. */
     meshsync_status status =
         meshsync_migrate(&options, is_ambiguous ? "0.4-rollback" : argv[0], &error);
+    if (status == MESHSYNC_E_STATE && is_ambiguous &&
+        strstr(error.message, "through a storage") != NULL) {
+        cli_warn(ctx, "release 0.4 refuses a node that uses a storage; before you return to it, "
+                      "run 'meshnode migrate 0.4-rollback'");
+        status = meshsync_migrate(&options, argv[0], &error);
+    }
     if (status == MESHSYNC_E_STATE &&
         strstr(error.message, "support compressed envelopes") != NULL) {
         if (is_ambiguous) {
