@@ -2,6 +2,7 @@
 /* Scans the state, each tag where it differs from the one before, and the excluded changes. */
 #include "files/all_references.h"
 
+#include "api/feed.h"
 #include "base/interrupt.h"
 #include "files/excluded_uses.h"
 
@@ -121,5 +122,50 @@ meshsync_status msy_references_visit_all(meshsync_space *space, msy_root_visit_f
         msy_snapshot_free(snapshot);
     }
     msy_free(&space->node->alloc, all, sizeof *all);
+    return status;
+}
+
+static meshsync_status all_read_feed(const struct all_references *all, struct msy_feed_reader *feed,
+                                     bool *has_gaps)
+{
+    const uint32_t mark = msy_store_mark(all->txn);
+    struct msy_reference reference;
+    meshsync_event event;
+    uint64_t moves = 0;
+    meshsync_status status = msy_watermarks_progress(all->txn, feed->space, &moves);
+    *has_gaps = moves > 0;
+    while (status == MESHSYNC_OK && (status = msy_interrupt_poll(all->error)) == MESHSYNC_OK) {
+        msy_store_release(all->txn, mark);
+        status = msy_feed_read(feed, all->txn, &event, NULL);
+        *has_gaps |= status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_OVERFLOW;
+        if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
+            msy_references_decode(&event.value, &reference)) {
+            status = all->visit(all->user, &reference.root);
+        }
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_references_visit_past(meshsync_space *space, msy_root_visit_fn visit,
+                                          void *user, bool *has_gaps, meshsync_error *error)
+{
+    static const meshsync_feed_options from_start = {.size = sizeof from_start};
+    struct {
+        struct all_references all;
+        struct msy_feed_reader feed;
+    } *own = msy_new(&space->node->alloc, sizeof *own);
+    meshsync_status status =
+        own != NULL ? msy_feed_start(&own->feed, space, &from_start, error) : MESHSYNC_E_NO_MEMORY;
+    if (status == MESHSYNC_OK) {
+        own->all.visit = visit;
+        own->all.user = user;
+        own->all.error = error;
+        if ((status = msy_node_begin_read(space->node, &own->all.txn, error)) == MESHSYNC_OK) {
+            status = all_read_feed(&own->all, &own->feed, has_gaps);
+            msy_node_end_read(own->all.txn);
+        }
+        msy_feed_fini(&own->feed);
+    }
+    msy_free(&space->node->alloc, own, sizeof *own);
     return status;
 }

@@ -11,5 +11,9 @@ typedef meshsync_status (*msy_root_visit_fn)(void *user, const struct msy_conten
  * changes with their dormant tags. It fails if one of the tags cannot be read. */
 meshsync_status msy_references_visit_all(meshsync_space *space, msy_root_visit_fn visit, void *user,
                                          meshsync_error *error);
+/* Visits the contents of the retained history, except those of erased values. Sets *has_gaps if
+ * compaction has discarded some. */
+meshsync_status msy_references_visit_past(meshsync_space *space, msy_root_visit_fn visit,
+                                          void *user, bool *has_gaps, meshsync_error *error);
 
 #endif

@@ -6,14 +6,18 @@
 #include "storage/packs.h"
 
 enum {
+    /* More than twice the time for which a mount caches a listing: a minute by default with NFS,
+     * and five with rclone. */
+    PACK_SETTLE_MS = 15 * 60 * 1000,
     PACK_GARBAGE_SHARE = 10, /* Pruning rewrites a pack to free at least this part of it. */
     PACK_ATTEMPTS_MAX = 4    /* While other members keep deleting or adding packs. */
 };
 
 struct pack_pruner {
     struct msy_packs *packs;
-    uint64_t grace_ms;
+    uint64_t grace_ms, wait_ms;
     bool is_erasure;
+    bool needs_history, lacks_history; /* Without it, replaced files look like erased ones. */
     struct msy_packs_pruned result;
     struct msy_buf parts, wants;
 };
@@ -44,10 +48,17 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
     for (uint32_t i = 1; i < packs->extents_end; i++) {
         packs->extents[i].is_referenced = packs->extents[i].is_needed = false;
     }
-    return packs->extents_end > 1
-               ? msy_references_visit_all(packs->storage->space, pack_note_reference, pruner,
-                                          packs->error)
-               : MESHSYNC_OK;
+    if (packs->extents_end <= 1) {
+        return MESHSYNC_OK;
+    }
+    meshsync_space *space = packs->storage->space;
+    const meshsync_status status =
+        msy_references_visit_all(space, pack_note_reference, pruner, packs->error);
+    /* An offline member can still rename or tag a replaced file, without having its bytes. */
+    return status == MESHSYNC_OK && pruner->is_erasure
+               ? msy_references_visit_past(space, pack_note_reference, pruner,
+                                           &pruner->lacks_history, packs->error)
+               : status;
 }
 
 static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *pack)
@@ -104,7 +115,8 @@ static meshsync_status pack_rescue(struct pack_pruner *pruner)
         const struct msy_pack *pack = &packs->packs.items[extent->pack];
         const struct msy_pack_want want = {
             .root = extent->root, .range = extent->range, .resumed_fd = -1};
-        if (extent->is_referenced && pack->is_chosen && pack->is_listed) {
+        if (extent->is_referenced && pack->is_chosen && pack->is_listed &&
+            (pruner->wait_ms == 0 || !msy_packs_have(packs, &extent->root))) {
             status = msy_buf_append(&pruner->wants, &want, sizeof want);
         }
     }
@@ -115,12 +127,38 @@ static meshsync_status pack_rescue(struct pack_pruner *pruner)
     return status == MESHSYNC_OK ? msy_packs_drain(packs) : status;
 }
 
+/* With cached listings, a pusher can miss the markers while this node misses its envelope. Sets
+ * wait_ms until the markers are too old for that. */
+static meshsync_status pack_settle(struct pack_pruner *pruner)
+{
+    struct msy_packs *packs = pruner->packs;
+    const uint64_t now_ms = msy_node_unix_ms(packs->storage->space->node);
+    uint64_t chosen = 0, retired = 0, since_ms = 0;
+    for (uint32_t i = 1; i < packs->packs.end; i++) {
+        const struct msy_pack *pack = &packs->packs.items[i];
+        chosen += pack->is_chosen ? msy_get_be64(pack->id + MSY_STORAGE_KEY_ID_BYTES) : 0;
+    }
+    meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_RETIRED, &retired);
+    status =
+        status == MESHSYNC_OK ? msy_packs_mark_get(packs, MSY_PACKS_RETIRED_MS, &since_ms) : status;
+    if (status == MESHSYNC_OK && (retired != chosen || since_ms > now_ms)) {
+        since_ms = now_ms;
+        status = msy_packs_mark_put(packs, MSY_PACKS_RETIRED_MS, since_ms);
+        status =
+            status == MESHSYNC_OK ? msy_packs_mark_put(packs, MSY_PACKS_RETIRED, chosen) : status;
+    }
+    pruner->wait_ms = PACK_SETTLE_MS - msy_files_min(PACK_SETTLE_MS, now_ms - since_ms);
+    return status;
+}
+
 static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
 {
     struct msy_packs *packs = pruner->packs;
     const struct msy_pack_table *table = &packs->packs;
     uint32_t attempts = 0;
     meshsync_status status = msy_packs_apply_chosen(packs, table, MSY_PACK_MARKERS, false);
+    status =
+        status == MESHSYNC_OK && packs->storage->has_weak_listings ? pack_settle(pruner) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -131,6 +169,9 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
         status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
         status = status == MESHSYNC_OK ? pack_rescue(pruner) : status;
     } while (status == MESHSYNC_E_NOT_FOUND && ++attempts < PACK_ATTEMPTS_MAX);
+    if (pruner->wait_ms > 0) { /* Meanwhile, pushes rely on the copies. */
+        return status;
+    }
     for (uint32_t i = 1; i < table->end; i++) {
         struct msy_pack *pack = &table->items[i];
         pack->is_chosen = pack->is_chosen && (pack->is_known || !pack->is_listed);
@@ -161,7 +202,9 @@ static meshsync_status pack_prune_once(struct pack_pruner *pruner)
     pruner->wants = pruner->parts;
     meshsync_status status = msy_packs_refresh(packs);
     status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
-    const bool has_chosen = status == MESHSYNC_OK && pack_choose(pruner);
+    const bool has_chosen = status == MESHSYNC_OK &&
+                            !(pruner->needs_history && pruner->lacks_history) &&
+                            pack_choose(pruner);
     packs->is_pruning = true;
     status = has_chosen ? pack_delete_chosen(pruner) : status;
     packs->is_pruning = false;
@@ -210,12 +253,15 @@ static meshsync_status pack_vouch(const struct msy_packs *packs, const struct ms
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_packs_erase(struct msy_packs *packs)
+meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, uint64_t *wait_ms)
 {
-    struct pack_pruner pruner = {.packs = packs, .is_erasure = true};
+    struct pack_pruner pruner = {.packs = packs,
+                                 .is_erasure = true,
+                                 .needs_history = !is_acknowledged && !msy_packs_is_pushed(packs)};
     uint64_t examined = packs->storage->erasures;
     uint64_t listed = 0;
     uint64_t mark = 0;
+    *wait_ms = 0;
     meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_ERASED, &mark);
     status = status == MESHSYNC_OK ? msy_packs_fingerprint(packs, &listed) : status;
     if (status != MESHSYNC_OK || mark == examined + listed) {
@@ -223,6 +269,9 @@ meshsync_status msy_packs_erase(struct msy_packs *packs)
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < PACK_ATTEMPTS_MAX; i++) {
         status = pack_prune_once(&pruner);
+        if ((*wait_ms = pruner.wait_ms) > 0 || (pruner.needs_history && pruner.lacks_history)) {
+            return msy_files_ended(status);
+        }
     }
     if (status == MESHSYNC_OK) {
         return msy_fail(

@@ -15,7 +15,13 @@ meshsync_status msy_packs_confirm(struct msy_packs *packs);
 meshsync_status msy_packs_await_uses(struct msy_packs *packs);
 bool msy_packs_is_pushed(const struct msy_packs *packs);
 /* Fingerprints that the node stores. They become 0 when the storage gets another URL. */
-enum msy_packs_mark { MSY_PACKS_SENT, MSY_PACKS_ERASED, MSY_PACKS_MARKS };
+enum msy_packs_mark {
+    MSY_PACKS_SENT,
+    MSY_PACKS_ERASED,
+    MSY_PACKS_RETIRED, /* The packs whose deletion waits, and since when. */
+    MSY_PACKS_RETIRED_MS,
+    MSY_PACKS_MARKS
+};
 meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,
                                    uint64_t *value);
 meshsync_status msy_packs_mark_put(struct msy_packs *packs, enum msy_packs_mark mark,

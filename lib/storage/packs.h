@@ -24,8 +24,10 @@ struct msy_packs_pruned {
 /* Frees the contents that no value, tag or excluded change references. Only for pushed paths. */
 meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
                                 struct msy_packs_pruned *pruned);
-/* Removes every trace of such contents, in any space. A repeat for the same erasures, packs and
- * indexes makes two requests. */
-meshsync_status msy_packs_erase(struct msy_packs *packs);
+/* Removes every trace of such contents, in any space, unless the history references them. A repeat
+ * for the same erasures, packs and indexes makes two requests. Sets *wait_ms, or else clears it,
+ * if a later call must finish the work. If compaction has discarded history outside a pushed path,
+ * it does nothing until `is_acknowledged` by all writers. */
+meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, uint64_t *wait_ms);
 
 #endif

@@ -34,6 +34,9 @@ struct msy_storage_state {
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why that read could not use an envelope, or has the status OK. */
+
+    const uint8_t *recovery_seed; /* If set, it opens key objects in place of a ticket. */
+    uint64_t erasure_wait_ms;     /* See msy_packs_erase(). */
 };
 
 /* Like msy_storage_open(), but without a backend. `url`, unless NULL, replaces the space's own. */

@@ -74,8 +74,12 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     meshsync_status status = MESHSYNC_OK;
     uint8_t device[32];
     bool pending = false;
+    uint64_t *wait_ms = &storage->state->erasure_wait_ms;
     if (msy_get_be64(ledger->at.erased) < erasures) {
-        status = storage->may_delete ? msy_packs_erase(packs) : status;
+        status = storage->may_delete ? msy_packs_erase(packs, false, wait_ms) : status;
+        if (*wait_ms > 0) {
+            return status;
+        }
         status = status == MESHSYNC_OK ? msy_storage_note_erased(storage, erasures, error) : status;
         status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
     }
@@ -84,8 +88,9 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
         return status;
     }
     status = msy_storage_erasure_state(storage, &pending, device, error);
-    status = status == MESHSYNC_OK ? msy_packs_erase(packs) : status;
-    return status == MESHSYNC_OK && memcmp(device, nobody, sizeof device) == 0
+    const bool is_acknowledged = memcmp(device, nobody, sizeof device) == 0;
+    status = status == MESHSYNC_OK ? msy_packs_erase(packs, is_acknowledged, wait_ms) : status;
+    return status == MESHSYNC_OK && *wait_ms == 0 && is_acknowledged
                ? msy_storage_step(storage, visit_note_swept, &erasures, error)
                : status;
 }
