@@ -376,6 +376,11 @@ static const struct cli_command commands[] = {
      CLI_PRINTS, 1, 1, cmd_storage_status},
     {"storage locate", "SPACE URL", "Set where this node alone finds a space's storage", NULL, 0,
      CLI_WRITES | CLI_LONG_RUNNING, 2, 2, cmd_storage_locate},
+    {"storage recover", "SPACE URL", "Get a space back from its storage with the recovery key",
+     "Reads the key from standard input. On a new machine, run 'meshnode init' first.\n"
+     "Revoke the lost device with 'meshnode access recover SPACE OLD'.\n",
+     CLI_OPTIONS(CLI_OPT_LABEL), CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 2, 2,
+     cmd_storage_recover},
     {"storage confirm", "SPACE WHO", "Accept a guest that appeared after its ticket had closed",
      NULL, 0, CLI_WRITES | CLI_LONG_RUNNING, 2, 2, cmd_storage_confirm},
     {"storage compact", "SPACE", "Replace the log in a space's storage with one envelope", NULL,

@@ -178,7 +178,7 @@ static const char *files_text_input(const struct cli_context *ctx)
     if ((ctx->command->flags & CLI_STDIN) == 0) {
         return NULL;
     }
-    if (handler == cmd_txn || handler == cmd_access_recover) {
+    if (handler == cmd_txn || handler == cmd_access_recover || handler == cmd_storage_recover) {
         return "-";
     }
     if (handler == cmd_import || (handler == cmd_rules && !cmd_rules_reads(ctx))) {
@@ -346,7 +346,8 @@ static int files_argument(struct cli_context *ctx, struct files *files)
                                handler == cmd_folder_status || handler == cmd_folder_sync)) {
         return files_directory(ctx, files);
     }
-    if ((handler == cmd_storage_add || handler == cmd_storage_locate) &&
+    if ((handler == cmd_storage_add || handler == cmd_storage_locate ||
+         handler == cmd_storage_recover) &&
         strstr(ctx->args.argv[1], ":/") == NULL) {
         return files_directory(ctx, files);
     }

@@ -133,18 +133,25 @@ bool msy_backend_is_directory(const struct msy_storage *storage)
     return storage->backend.put == msy_directory_backend(NULL).put;
 }
 
-meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *error)
+meshsync_status msy_backend_get(meshsync_node *node, const char *url, meshsync_cold_tier *functions,
+                                meshsync_error *error)
 {
-    meshsync_node *node = storage->space->node;
     (void)pthread_mutex_lock(&node->storages->lock);
-    const struct storage_backend *found = backend_find(node->storages, storage->url);
+    const struct storage_backend *found = backend_find(node->storages, url);
     const meshsync_status status =
-        found == NULL ? backend_add(node, storage->url, NULL, error) : MESHSYNC_OK;
-    found = backend_find(node->storages, storage->url);
+        found == NULL ? backend_add(node, url, NULL, error) : MESHSYNC_OK;
+    found = backend_find(node->storages, url);
     if (found != NULL) {
-        storage->backend = found->functions;
+        *functions = found->functions;
     }
     (void)pthread_mutex_unlock(&node->storages->lock);
+    return status;
+}
+
+meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *error)
+{
+    const meshsync_status status =
+        msy_backend_get(storage->space->node, storage->url, &storage->backend, error);
     storage->has_weak_listings =
         msy_backend_is_directory(storage) && msy_directory_has_weak_listings(storage->url);
     return status;

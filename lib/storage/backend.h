@@ -15,6 +15,8 @@ struct msy_storages {
 
 meshsync_status msy_backend_register(meshsync_node *node, const char *url,
                                      const meshsync_cold_tier *functions, meshsync_error *error);
+meshsync_status msy_backend_get(meshsync_node *node, const char *url, meshsync_cold_tier *functions,
+                                meshsync_error *error);
 /* Sets storage->backend for storage->url. */
 meshsync_status msy_backend_attach(struct msy_storage *storage, meshsync_error *error);
 bool msy_backend_is_directory(const struct msy_storage *storage);

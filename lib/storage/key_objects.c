@@ -263,20 +263,28 @@ static meshsync_status grant_take_key(const struct msy_storage *storage,
     return status;
 }
 
-static meshsync_status grant_open(struct grant_reader *reader, struct msy_envelope *envelope,
-                                  struct msy_known_grant *known)
+/* Fills reader->plain, which the caller wipes. */
+static meshsync_status grant_decrypt(struct grant_reader *reader, struct msy_envelope *envelope,
+                                     struct msy_envelope_reading *reading)
 {
     const struct msy_envelope_io io = {
         .read = grant_read_envelope, .user = reader, .size = reader->envelope.len};
+    msy_buf_init(&reader->plain, reader->object.alloc, GRANT_BYTES_MAX);
+    meshsync_status status = msy_envelope_open(envelope, io, reading);
+    while (status == MESHSYNC_OK && reading->state == MSY_ENVELOPE_OPEN) {
+        status = msy_envelope_next(envelope, reading);
+        status = status == MESHSYNC_OK ? grant_append(&reader->plain, reading->segment) : status;
+    }
+    return status;
+}
+
+static meshsync_status grant_open(struct grant_reader *reader, struct msy_envelope *envelope,
+                                  struct msy_known_grant *known)
+{
     const size_t count = reader->manifest.key_ids.len / MSY_STORAGE_KEY_ID_BYTES;
     struct msy_envelope_reading reading;
     struct msy_buf *plain = &reader->plain;
-    msy_buf_init(plain, reader->storage->alloc, GRANT_BYTES_MAX);
-    meshsync_status status = msy_envelope_open(envelope, io, &reading);
-    while (status == MESHSYNC_OK && reading.state == MSY_ENVELOPE_OPEN) {
-        status = msy_envelope_next(envelope, &reading);
-        status = status == MESHSYNC_OK ? grant_append(plain, reading.segment) : status;
-    }
+    meshsync_status status = grant_decrypt(reader, envelope, &reading);
     /* Another signer could put a copied envelope before a manifest with an older vector. */
     bool good =
         reading.state == MSY_ENVELOPE_VERIFIED &&
@@ -338,7 +346,9 @@ static meshsync_status grant_load_ticket(struct grant_reader *reader, meshsync_e
 {
     static const uint8_t none[32];
     struct msy_storage_state *state = reader->storage->state;
-    const uint8_t *seed = state->row.joining ? state->row.invite_seed : state->ticket_seed;
+    const uint8_t *seed = state->recovery_seed != NULL ? state->recovery_seed
+                          : state->row.joining         ? state->row.invite_seed
+                                                       : state->ticket_seed;
     if (msy_secret_equal(seed, none, sizeof none)) {
         return MESHSYNC_OK;
     }
@@ -351,6 +361,14 @@ static meshsync_status grant_load_ticket(struct grant_reader *reader, meshsync_e
         msy_buf_reset(&state->ledger.grants);
     }
     return msy_envelope_new(reader->storage->alloc, reader->ticket, NULL, &reader->ticket_envelope);
+}
+
+static void grant_reader_fini(struct grant_reader *reader)
+{
+    msy_envelope_free(reader->ticket_envelope);
+    msy_identity_free(reader->ticket);
+    msy_buf_fini(&reader->object);
+    msy_buf_fini(&reader->listed);
 }
 
 meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsync_error *error)
@@ -381,9 +399,76 @@ meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsy
     for (size_t i = 0; i < reader.listed.len / sizeof *listed && status == MESHSYNC_OK; i++) {
         status = grant_fetch(&reader, &listed[i], changed, error);
     }
-    msy_envelope_free(reader.ticket_envelope);
-    msy_identity_free(reader.ticket);
-    msy_buf_fini(&reader.object);
-    msy_buf_fini(&reader.listed);
+    grant_reader_fini(&reader);
+    return status;
+}
+
+/* Returns E_END unless the reader's ticket opens its object. */
+static meshsync_status grant_describe(struct grant_reader *reader, struct msy_ticket *ticket)
+{
+    struct msy_envelope_reading reading;
+    struct msy_cursor in;
+    uint32_t len = 0;
+    msy_cursor_init(&in, msy_buf_bytes(&reader->object));
+    if (!msy_cursor_be32(&in, &len) || !msy_cursor_bytes(&in, len, &reader->envelope)) {
+        return MESHSYNC_E_END;
+    }
+    meshsync_status status = grant_decrypt(reader, reader->ticket_envelope, &reading);
+    const struct grant_descriptor *space = (const void *)reader->plain.data;
+    if (status == MESHSYNC_OK &&
+        (reading.state != MSY_ENVELOPE_VERIFIED || reader->plain.len < sizeof *space)) {
+        status = MESHSYNC_E_END;
+    }
+    if (status == MESHSYNC_OK) {
+        ticket->version = space->version;
+        memcpy(ticket->founder, space->founder, sizeof space->founder);
+        memcpy(ticket->nonce, space->nonce, sizeof space->nonce);
+        memcpy(ticket->discovery, space->discovery, sizeof space->discovery);
+        msy_space_id(ticket->space, space->founder, space->nonce);
+    }
+    msy_list_wipe(&reader->plain);
+    return status;
+}
+
+static meshsync_status grant_search(struct grant_reader *reader, const meshsync_cold_tier *backend,
+                                    struct msy_ticket *ticket, meshsync_error *error)
+{
+    const struct msy_known_grant *listed = (const void *)reader->listed.data;
+    meshsync_status status = MESHSYNC_E_END;
+    for (size_t i = 0; i < reader->listed.len / sizeof *listed && status == MESHSYNC_E_END; i++) {
+        char name[GRANT_NAME_BYTES] = "";
+        size_t len = (size_t)msy_get_be64(listed[i].bytes);
+        msy_buf_reset(&reader->object);
+        status = len > 0 ? msy_buf_reserve(&reader->object, len) : MESHSYNC_E_END;
+        if (status == MESHSYNC_OK) {
+            status = backend->get(backend->user, grant_name(&listed[i], name), 0,
+                                  reader->object.data, &len, error);
+        }
+        reader->object.len = status == MESHSYNC_OK ? len : 0;
+        status = status == MESHSYNC_OK ? grant_describe(reader, ticket) : status;
+    }
+    return status != MESHSYNC_E_END
+               ? status
+               : msy_fail(error, MESHSYNC_E_REFUSED,
+                          "no storage at this URL has keys for this recovery key; check the URL, "
+                          "and that the key belongs to this space");
+}
+
+meshsync_status msy_keys_find_space(struct msy_alloc *alloc, const meshsync_cold_tier *backend,
+                                    const uint8_t seed[32], struct msy_ticket *ticket,
+                                    meshsync_error *error)
+{
+    struct grant_reader reader = {.storage = NULL};
+    msy_buf_init(&reader.listed, alloc, GRANT_OBJECTS_MAX * sizeof(struct msy_known_grant));
+    msy_buf_init(&reader.object, alloc, GRANT_BYTES_MAX);
+    meshsync_status status = msy_identity_new(seed, &reader.ticket, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_envelope_new(alloc, reader.ticket, NULL, &reader.ticket_envelope);
+    }
+    if (status == MESHSYNC_OK) {
+        status = backend->list(backend->user, "keys/", grant_listed, &reader.listed, error);
+    }
+    status = status == MESHSYNC_OK ? grant_search(&reader, backend, ticket, error) : status;
+    grant_reader_fini(&reader);
     return status;
 }

@@ -7,6 +7,10 @@
 
 /* Updates the ledger's grants and keys. Sets *changed if an object has come or gone. */
 meshsync_status msy_keys_read(struct msy_storage *storage, bool *changed, meshsync_error *error);
+/* Describes the space in `ticket`, from any key object that the seed opens. */
+meshsync_status msy_keys_find_space(struct msy_alloc *alloc, const meshsync_cold_tier *backend,
+                                    const uint8_t seed[32], struct msy_ticket *ticket,
+                                    meshsync_error *error);
 /* Adds a key for the current audience to the ledger. */
 meshsync_status msy_keys_create(struct msy_storage *storage, meshsync_error *error);
 /* Uploads some of the ledger's keys for up to MSY_ENVELOPE_RECIPIENTS_MAX recipients. */

@@ -474,6 +474,8 @@ COMMANDS = {
     "relay status": Command("relay status relayed"),
     "storage add": Command("storage add s absent/disk", {"verbose": PROGRESS, "label": Option(
         "eu", "us", "e u", base="storage add eu disk", shown_by=STORED, alone=True)}),
+    "storage recover": Command("storage recover s absent", {"label": Option(
+        "eu", "us", "e u", shown_by=STORED, alone=True)}, data="{key}"),
     "storage sync": Command("storage sync s", {
         "verbose": PROGRESS, "timeout": replace(SECONDS, shown_by=STORED)}),
     "storage compact": Command("storage compact s", {"verbose": PROGRESS}),

@@ -3,6 +3,7 @@
 
 import os
 import shutil
+import subprocess
 from functools import partial
 from pathlib import Path
 
@@ -11,6 +12,27 @@ from diagnosis import SECONDS, SHAPES, do, id_of, paste, run_scenes
 from marker_search import search
 from outlook_file import fast_clock
 from support import main, until
+
+# Every directory named "disk" is on NFS, and the clock is ahead by LATER seconds.
+NFS = r"""
+#include <stdlib.h>
+#include <string.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int statfs(const char *path, struct statfs *found) {
+    int result = syscall(SYS_statfs, path, found);
+    if (strstr(path, "/disk")) found->f_type = 0x6969;
+    return result;
+}
+int statfs64(const char *path, struct statfs *found) { return statfs(path, found); }
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int result = syscall(SYS_clock_gettime, clock, now);
+    if (clock == CLOCK_REALTIME && getenv("LATER")) now->tv_sec += atoi(getenv("LATER"));
+    return result;
+}
+"""
 
 
 def begin(scene):
@@ -66,7 +88,7 @@ def never_together(scene, checks):
     checks.that("--uses" in a.run("space", "invite", "s", "--uses", "1").err, "a limited one does")
     do(reader, "content", "want", "s", "ask")
     sync(reader)
-    checks.that(do(reader, "space", "caught-up", "s")["caught_up"], "a visit catches up")
+    checks.that(do(reader, "space", "caught-up", "s")["route"] == "storage", "a visit catches up")
     checks.equal(search([text[:40]], paths=[reader.folder]), {}, "no file before it is read")
     checks.that(value(reader, "marker-file") == text, "a stopped node fetches on demand")
     checks.equal(search(["marker-key", "marker-value", "marker-file", text[:40]],
@@ -117,6 +139,105 @@ def erasure(scene, checks):
     checks.that(answer.code == 0 and "backups" in answer.err, "the owner's part", answer)
     checks.that(size(disk) < 100_000, "the file has left the storage")
     scene.healthy(a)
+
+
+def erasure_beside_an_offline_tag(scene, checks, compacts=False):
+    disk, a, b = begin(scene)
+    do(b, "content", "want", "s", "ask")
+    old = put_file(scene, a, "k")
+    put_file(scene, a, "gone")
+    sync(a, b)
+    do(b, "tag", "s", "v1")
+    do(a, "put", "s", "c", "k", "replaced")
+    if compacts:
+        do(a, "space", "compact", "s")
+    a.run("erase", "s", "c", "gone")
+    checks.equal(size(disk) // 400_000, 1 + compacts, "only without history, the erased file waits")
+    sync(b)
+    a.run("storage", "sync", "s")  # It may have to ask for the tag's values first.
+    sync(b, a)
+    do(a, "erase", "s")
+    checks.equal(size(disk) // 400_000, 1, "the erased file has left the storage")
+    answer = b.run("get", "s", "c", "k", "--at", "v1", seconds=SECONDS)
+    checks.that(answer.out.strip() == old, "a replaced file has not", answer.err)
+
+
+def erasure_after_compaction(scene, checks):
+    erasure_beside_an_offline_tag(scene, checks, compacts=True)
+
+
+def erasure_on_nfs(scene, checks):
+    disk, a, b = begin(scene)
+    shim = scene.place.path("nfs.so")
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, scene.place.write("nfs.c", NFS)],
+                   check=True)
+    env = dict(os.environ, LD_PRELOAD=shim, ASAN_OPTIONS="verify_asan_link_order=0")
+    a.run = partial(a.run, env=env)
+    put_file(scene, a, "gone")
+    sync(a)
+    before = set(disk.glob("log/*"))
+    text = put_file(scene, b, "k")
+    sync(b)
+    unlisted = {path: path.read_bytes() for path in set(disk.glob("log/*")) - before}
+    for path in unlisted:
+        path.unlink()
+    answer = a.run("erase", "s", "c", "gone")
+    checks.that(answer.code != 0 and "15 min" in answer.err, "the erasure waits", answer)
+    sync(a)
+    for path, data in unlisted.items():
+        path.write_bytes(data)
+    env["LATER"] = "901"
+    do(a, "content", "want", "s", "ask")
+    a.run("erase", "s")
+    checks.that(size(disk) < 500_000, "the erased file leaves the storage later")
+    checks.that(value(a, "k") == text, "an upload that was listed late survives")
+
+
+def recovery(scene, checks, label=None):
+    a, new, disk = scene.place.node("a"), scene.place.node("new"), scene.place.path("disk")
+    labels = ["--label", label] if label else []
+    terms = ["--require-label", label] if label else []
+    key, other = (do(a, "space", "create", name, *terms)["recovery_key"] for name in "st")
+    do(a, "collection", "s", "c", "--type", "register")
+    text = put_file(scene, a, "k")
+    do(a, "storage", "add", "s", disk, *labels)
+    do(a, "put", "s", "c", "gone", "v")
+    do(a, "erase", "s", "c", "gone")
+    do(a, "space", "compact", "s")
+    do(a, "storage", "compact", "s")
+    recover = "storage", "recover", "s", shutil.move(disk, scene.place.path("moved")), *labels
+    do(new, "init")
+    checks.equal(new.run(*recover, data=other).code, 5, "another space's key")
+    for _ in range(2):
+        do(new, *recover, data=key)
+    checks.that(value(new, "k") == text, "the storage and the recovery key suffice")
+    do(new, "access", "recover", "s", id_of(a), *labels, data=key)
+    do(new, "put", "s", "c", "later", "v")
+    sync(new)
+    do(a, "storage", "locate", "s", recover[3])
+    checks.equal((a.run("storage", "sync", "s").code, value(a, "later")), (5, ""), "the lost one")
+    third = scene.place.node("third")
+    do(third, "init")
+    do(third, *recover, data=key)
+    checks.equal(value(third, "later"), "v", "the recovery key also gets later storage keys")
+
+
+def labelled_recovery(scene, checks):
+    recovery(scene, checks, "eu")
+
+
+def encrypted(scene, checks):
+    _, a, b = begin(scene)
+    secret = scene.place.write("secret", os.urandom(32).hex())
+    os.chmod(secret, 0o600)
+    for node in a, b:
+        node.run = partial(node.run, "--secret-file", secret)
+        do(node, "encrypt", "--cost", "minimal")
+    text = put_file(scene, a, "k")
+    sync(a, b)
+    checks.that(value(b, "k") == text, "encrypted nodes exchange a file")
+    checks.equal(search([text[:40], scene.place.path("disk")], paths=[a.folder, b.folder]), {},
+                 "and keep neither the file nor the storage's rows in the clear")
 
 
 def revocation(scene, checks):
@@ -198,7 +319,8 @@ def labelled(scene, checks):
 
 def test(checks):
     run_scenes(checks, guide, never_together, setbacks, erasure, revocation, late_guest, configured,
-               live_share, labelled)
+               live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
+               erasure_after_compaction, labelled_recovery, encrypted)
 
 
 if __name__ == "__main__":

@@ -157,6 +157,7 @@ def cases(world):
         "relay remove": [Case(SPACE)],
         "storage add": [quiet(SPACE, "s3:/" + EVIL), quiet(SPACE, "/absent/" + EVIL)],
         "storage locate": [quiet(SPACE, "/absent/" + EVIL)],
+        "storage recover": [quiet(SPACE, "/absent/" + EVIL, data=EVIL.encode())],
         "storage confirm": [quiet(SPACE, EVIL)],
         **{f"storage {verb}": [Case(SPACE)]
            for verb in ("sync", "status", "compact", "repair", "remove")},

@@ -79,5 +79,5 @@ def test_a_client_catches_up(tmp_path, stored, run):
             import sys, meshsync as ms
             with ms.open(sys.argv[1], client=True) as node:
                 node.space("lab").sync_storage()
-                print(node.space("lab").catch_up.route)
+                print(node.space("lab").catch_up_state().route)
             """, tmp_path / "node").strip() == "storage"

@@ -3,14 +3,18 @@
 #include "commands/space_storage.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "admission_warnings.h"
 #include "alarms.h"
 #include "commands/access.h"
 #include "commands/sync.h"
+#include "input.h"
 #include "lookup.h"
 #include "print.h"
 #include "share/source.h"
+#include "storage/recover.h"
 #include "values/values.h"
 #include "versions/versions.h"
 
@@ -222,6 +226,26 @@ int cmd_storage_repair(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     return storage_visit(ctx, argv[0], NULL, MESHSYNC_STORAGE_REPAIR);
+}
+
+int cmd_storage_recover(struct cli_context *ctx, int argc, char **argv)
+{
+    enum { INPUT_BYTES_MAX = 4096 };
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char *key = NULL;
+    size_t len = 0;
+    int code = read_text(ctx, INPUT_BYTES_MAX, &key, &len);
+    if (code == CLI_EXIT_DONE) {
+        const struct msy_storage_recovery request = {argv[0], argv[1], key,
+                                                     cli_text(&ctx->args, CLI_OPT_LABEL)};
+        const meshsync_status status = msy_storage_recover(ctx->node, &request, &error);
+        code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
+    }
+    if (key != NULL) {
+        explicit_bzero(key, len);
+    }
+    free(key);
+    return code == CLI_EXIT_DONE ? cmd_storage_status(ctx, argc, argv) : code;
 }
 
 /* ---- Settings ---- */

@@ -12,6 +12,7 @@
 
 int cmd_storage_add(struct cli_context *ctx, int argc, char **argv);
 int cmd_storage_remove(struct cli_context *ctx, int argc, char **argv);
+int cmd_storage_recover(struct cli_context *ctx, int argc, char **argv);
 int cmd_storage_locate(struct cli_context *ctx, int argc, char **argv);
 int cmd_storage_status(struct cli_context *ctx, int argc, char **argv);
 int cmd_storage_sync(struct cli_context *ctx, int argc, char **argv);

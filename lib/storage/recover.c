@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Joins the space that a key object describes, and reads its log with the recovery key. */
+#include "storage/recover.h"
+
+#include <stdio.h>
+
+#include "api/check_arguments.h"
+#include "node/grant_revoke.h"
+#include "node/space_create_join_leave.h"
+#include "secure/recovery_key.h"
+#include "storage/backend.h"
+#include "storage/key_objects.h"
+#include "storage/session.h"
+
+struct recovery {
+    const struct msy_storage_recovery *request;
+    uint8_t seed[MSY_SIGN_SEED_BYTES];
+    struct msy_ticket ticket;
+    struct msy_storage_place place;
+};
+
+static meshsync_status recovery_join(meshsync_node *node, struct recovery *own,
+                                     meshsync_space **space, meshsync_error *error)
+{
+    char *url = own->place.local_url;
+    meshsync_cold_tier backend = {.size = sizeof backend};
+    meshsync_status status = msy_recovery_read(own->request->key, own->seed, error);
+    status = status == MESHSYNC_OK ? msy_storage_url(own->request->url, url, error) : status;
+    status = status == MESHSYNC_OK ? msy_backend_get(node, url, &backend, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_keys_find_space(&node->alloc, &backend, own->seed, &own->ticket, error);
+    }
+    if (status != MESHSYNC_OK ||
+        (msy_spaces_by_name(node, own->request->name, space, NULL) == MESHSYNC_OK &&
+         memcmp((*space)->id, own->ticket.space, sizeof own->ticket.space) == 0)) {
+        return status;
+    }
+    (void)snprintf(own->ticket.name, sizeof own->ticket.name, "%s", own->request->name);
+    own->ticket.is_read_key = true; /* Others would refuse a member record without an invitation. */
+    return msy_admin_join_key(node, &own->ticket, space, error);
+}
+
+static meshsync_status recovery_take_over(struct msy_storage *storage, struct recovery *own,
+                                          meshsync_error *error)
+{
+    struct msy_storage_state *state = storage->state;
+    state->recovery_seed = own->seed;
+    meshsync_status status = msy_storage_read(storage, error);
+    /* The log is complete, but does not admit this device yet. */
+    if (status == MESHSYNC_E_REFUSED && state->has_read && state->unusable.status == MESHSYNC_OK) {
+        status = MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_decide_recover(storage->space, own->request->key, NULL, own->request->label, error);
+    }
+    status = status == MESHSYNC_OK ? msy_storage_find(storage->space, &own->place, error) : status;
+    if (status == MESHSYNC_OK) { /* The disk may have another mount point here. */
+        memcpy(own->place.local_url, storage->url, sizeof storage->url);
+        status = msy_storage_put_row(storage->space, MSY_STORAGE_ROW_LOCATION,
+                                     msy_bytes(&own->place, sizeof own->place), error);
+    }
+    status = status == MESHSYNC_OK ? msy_storage_read(storage, error) : status;
+    return status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
+}
+
+meshsync_status msy_storage_recover(meshsync_node *node, const struct msy_storage_recovery *request,
+                                    meshsync_error *error)
+{
+    struct msy_storage *storage = NULL;
+    meshsync_space *space = NULL;
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_name(request->name, "space name", error) : status;
+    if (status == MESHSYNC_OK && node->client != NULL) {
+        status =
+            msy_fail(error, MESHSYNC_E_BUSY, "another program has the node open; stop it first");
+    }
+    status = status == MESHSYNC_OK ? msy_check_enter(node, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct recovery *own = msy_new(&node->alloc, sizeof *own);
+    if (own == NULL) {
+        msy_progress_leave(&node->progress);
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    own->request = request;
+    status = recovery_join(node, own, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_storage_open_at(space, own->place.local_url, NULL, &storage, error);
+    }
+    status = storage != NULL ? recovery_take_over(storage, own, error) : status;
+    msy_storage_close(storage);
+    msy_wipe(own, sizeof *own);
+    msy_free(&node->alloc, own, sizeof *own);
+    msy_progress_leave(&node->progress);
+    return status;
+}
