@@ -63,6 +63,7 @@
 #include <meshsync/spool.h>
 #include <meshsync/stats.h>
 #include <meshsync/status.h>
+#include <meshsync/storage.h>
 #include <meshsync/sync.h>
 #include <meshsync/table.h>
 #include <meshsync/types.h>
