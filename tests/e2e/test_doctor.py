@@ -197,7 +197,7 @@ def documented(checks):
     source, index, *tests = read("examples/meshnode/doctor/findings.c", "docs/runbooks/README.md",
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/connect/test_engine.py", "tests/e2e/test_store_health.py",
-                                 "tests/e2e/test_stored_spaces.py",
+                                 "tests/e2e/test_stored_spaces.py", "tests/e2e/test_resync.py",
                                  "tests/e2e/test_relayed_spaces.py", "tests/e2e/test_health.py",
                                  "tests/connect/test_ownership.py", "tests/cold/test_hub.py",
                                  "bindings/python/tests/test_local_program.py",

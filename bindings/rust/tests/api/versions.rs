@@ -59,6 +59,7 @@ fn push_and_pull() -> Outcome {
 fn push_to_directory() -> Outcome {
     let home = folder();
     let [path, node, disk, moved] = ["f", "node", "disk", "moved"].map(|name| home.0.join(name));
+    fs::create_dir_all(&home.0)?;
     let here = Options { directory: Some(&node), ..Default::default() };
     for byte in [1, 2] {
         fs::write(&path, [byte; 5000])?;
