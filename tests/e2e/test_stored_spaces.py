@@ -139,6 +139,10 @@ def erasure(scene, checks):
     checks.that(answer.code == 0 and "backups" in answer.err, "the owner's part", answer)
     checks.that(size(disk) < 100_000, "the file has left the storage")
     scene.healthy(a)
+    do(a, "access", "grant", "s", id_of(b), "reader")
+    sync(a, b)
+    checks.equal(["cannot check" in node.run("erase", "s").err for node in (a, b)], [False, True],
+                 "only a device that may delete vouches for the files")
 
 
 def erasure_beside_an_offline_tag(scene, checks, compacts=False):
