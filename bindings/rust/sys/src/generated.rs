@@ -484,6 +484,11 @@ pub const MESHSYNC_SPACE_RELAY_WAITING: meshsync_space_relay_state = 4;
 pub const MESHSYNC_SPACE_RELAY_UNREACHABLE: meshsync_space_relay_state = 5;
 pub const MESHSYNC_SPACE_RELAY_FULL: meshsync_space_relay_state = 6;
 pub const MESHSYNC_SPACE_RELAY_FAILED: meshsync_space_relay_state = 7;
+pub type meshsync_storage_flag = i32;
+pub const MESHSYNC_STORAGE_RECEIVE: meshsync_storage_flag = 16777216;
+pub const MESHSYNC_STORAGE_NO_FILES: meshsync_storage_flag = 33554432;
+pub const MESHSYNC_STORAGE_COMPACT: meshsync_storage_flag = 67108864;
+pub const MESHSYNC_STORAGE_REPAIR: meshsync_storage_flag = 134217728;
 pub type meshsync_row_mode = i32;
 pub const MESHSYNC_ROW_REPLACE: meshsync_row_mode = 0;
 pub const MESHSYNC_ROW_UPDATE: meshsync_row_mode = 1;
@@ -573,11 +578,6 @@ pub const MESHSYNC_CANDIDATE_COLUMNS: meshsync_candidate_form = 2;
 pub type meshsync_rules_use = i32;
 pub const MESHSYNC_RULES_APPLY: meshsync_rules_use = 0;
 pub const MESHSYNC_RULES_IGNORE: meshsync_rules_use = 1;
-pub type meshsync_storage_flag = i32;
-pub const MESHSYNC_STORAGE_RECEIVE: meshsync_storage_flag = 16777216;
-pub const MESHSYNC_STORAGE_NO_FILES: meshsync_storage_flag = 33554432;
-pub const MESHSYNC_STORAGE_COMPACT: meshsync_storage_flag = 67108864;
-pub const MESHSYNC_STORAGE_REPAIR: meshsync_storage_flag = 134217728;
 handle!(meshsync_content);
 handle!(meshsync_content_writer);
 handle!(meshsync_diff);
@@ -2457,6 +2457,39 @@ pub struct meshsync_space_relay {
 }
 default!(meshsync_space_relay, size);
 layout!(meshsync_space_relay 936: size 0, unsent_changes 8, unsent_files 16, missing_files 24, stored_bytes 32, quota_bytes 40, synced_ms 48, in_bytes 56, out_bytes 64, faults 72, fault_ms 80, state 88, relay 92, mailbox 124, address 140, problem 440, fault 688);
+/// The storage of a space, as this node last saw it.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_storage_info {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Number of changes on this node that the storage lacks.
+    pub unsent_changes: u64,
+    /// Number of envelopes in the log.
+    pub envelopes: u64,
+    /// Their total size.
+    pub log_bytes: u64,
+    /// Unix time at which the whole log was last read, to within a minute, or 0 for never.
+    pub synced_ms: u64,
+    /// Number of tickets that get new keys.
+    pub open_tickets: u32,
+    /// Number of guests that await meshsync_storage_confirm().
+    pub unconfirmed: u32,
+    /// 1 if the storage may hold erased data.
+    pub erasure_pending: i32,
+    /// The meshsync_status of the last visit.
+    pub status: i32,
+    /// A writer that has not acknowledged an erasure, or zeros.
+    pub erasure_awaits: [u8; 32],
+    /// The URL in tickets.
+    pub url: [c_char; 300],
+    /// The URL that this node uses.
+    pub local_url: [c_char; 300],
+    /// Why the last visit failed, or "".
+    pub problem: [c_char; 248],
+}
+default!(meshsync_storage_info, size);
+layout!(meshsync_storage_info 936: size 0, unsent_changes 8, envelopes 16, log_bytes 24, synced_ms 32, open_tickets 40, unconfirmed 44, erasure_pending 48, status 52, erasure_awaits 56, url 88, local_url 388, problem 688);
 /// A column of a table or of its key. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3756,39 +3789,6 @@ pub struct meshsync_rules_status {
 }
 default!(meshsync_rules_status, size);
 layout!(meshsync_rules_status 2096: size 0, quarantined 8, basis 16, warnings 48);
-/// The storage of a space, as this node last saw it.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_storage_info {
-    /// Set this to the sizeof of the struct.
-    pub size: usize,
-    /// Number of changes on this node that the storage lacks.
-    pub unsent_changes: u64,
-    /// Number of envelopes in the log.
-    pub envelopes: u64,
-    /// Their total size.
-    pub log_bytes: u64,
-    /// Unix time at which the whole log was last read, to within a minute, or 0 for never.
-    pub synced_ms: u64,
-    /// Number of tickets that get new keys.
-    pub open_tickets: u32,
-    /// Number of guests that await meshsync_storage_confirm().
-    pub unconfirmed: u32,
-    /// 1 if the storage may hold erased data.
-    pub erasure_pending: i32,
-    /// The meshsync_status of the last visit.
-    pub status: i32,
-    /// A writer that has not acknowledged an erasure, or zeros.
-    pub erasure_awaits: [u8; 32],
-    /// The URL in tickets.
-    pub url: [c_char; 300],
-    /// The URL that this node uses.
-    pub local_url: [c_char; 300],
-    /// Why the last visit failed, or "".
-    pub problem: [c_char; 248],
-}
-default!(meshsync_storage_info, size);
-layout!(meshsync_storage_info 936: size 0, unsent_changes 8, envelopes 16, log_bytes 24, synced_ms 32, open_tickets 40, unconfirmed 44, erasure_pending 48, status 52, erasure_awaits 56, url 88, local_url 388, problem 688);
 /// Consecutive items of a list. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4421,6 +4421,22 @@ unsafe extern "C" {
     pub fn meshsync_spool_write(fd: i32, key: meshsync_bytes, offset: u64, bytes: meshsync_bytes, error: *mut meshsync_error) -> meshsync_status;
     /// Read exactly bytes of a spool. Gaps between the bytes that were written read as zeros.
     pub fn meshsync_spool_read(fd: i32, key: meshsync_bytes, offset: u64, buffer: *mut c_void, len: usize, error: *mut meshsync_error) -> meshsync_status;
+    /// Give a space a storage, and upload its changes. The next visit uploads its files. Adding the current storage again writes no change.
+    pub fn meshsync_storage_add(space: *mut meshsync_space, url: *const c_char, label: *const c_char, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Stop using the storage of a space. If it can be reached, a last envelope tells the other members. Its objects stay, and later erasures do not reach them.
+    pub fn meshsync_storage_remove(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
+    /// Tell this node alone where it finds the space's storage, such as a disk with another mount point. The node remembers the URL until the space gets another storage.
+    pub fn meshsync_storage_locate(space: *mut meshsync_space, url: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Visit the storage: apply the other members' changes, and upload the changes, files and keys that it lacks. After a success, the device can go offline.
+    pub fn meshsync_storage_sync(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Describe the storage of a space, without contacting it.
+    pub fn meshsync_storage_get(space: *mut meshsync_space, info: *mut meshsync_storage_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Get a guest that was first seen after its ticket had closed. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
+    pub fn meshsync_storage_unconfirmed_at(space: *mut meshsync_space, index: u32, device: *mut u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Confirm such a guest, and upload the keys for it.
+    pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Serve a URL with the application's own functions, until this handle of the node closes. The URL may have any scheme. A listing must show every object whose put has returned.
+    pub fn meshsync_storage_register(node: *mut meshsync_node, url: *const c_char, backend: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
     /// Open a table. This never changes the rows, type or view of a collection that exists, or that another node creates concurrently.
     pub fn meshsync_table_open(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_table_options, table: *mut *mut meshsync_table, error: *mut meshsync_error) -> meshsync_status;
     /// Close a table handle. Passing NULL is a harmless no-op. Closing the node closes its tables.
@@ -4683,22 +4699,6 @@ unsafe extern "C" {
     pub fn meshsync_rules_review(space: *mut meshsync_space, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Find the rules that fit no column, and count the rows in quarantine.
     pub fn meshsync_rules_get_status(space: *mut meshsync_space, collection: *const c_char, count: i32, result: *mut meshsync_rules_status, error: *mut meshsync_error) -> meshsync_status;
-    /// Give a space a storage, and upload its changes. The next visit uploads its files. Adding the current storage again writes no change.
-    pub fn meshsync_storage_add(space: *mut meshsync_space, url: *const c_char, label: *const c_char, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Stop using the storage of a space. If it can be reached, a last envelope tells the other members. Its objects stay, and later erasures do not reach them.
-    pub fn meshsync_storage_remove(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
-    /// Tell this node alone where it finds the space's storage, such as a disk with another mount point. The node remembers the URL until the space gets another storage.
-    pub fn meshsync_storage_locate(space: *mut meshsync_space, url: *const c_char, error: *mut meshsync_error) -> meshsync_status;
-    /// Visit the storage: apply the other members' changes, and upload the changes, files and keys that it lacks. After a success, the device can go offline.
-    pub fn meshsync_storage_sync(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Describe the storage of a space, without contacting it.
-    pub fn meshsync_storage_get(space: *mut meshsync_space, info: *mut meshsync_storage_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Get a guest that was first seen after its ticket had closed. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
-    pub fn meshsync_storage_unconfirmed_at(space: *mut meshsync_space, index: u32, device: *mut u8, error: *mut meshsync_error) -> meshsync_status;
-    /// Confirm such a guest, and upload the keys for it.
-    pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
-    /// Serve a URL with the application's own functions, until this handle of the node closes. The URL may have any scheme. A listing must show every object whose put has returned.
-    pub fn meshsync_storage_register(node: *mut meshsync_node, url: *const c_char, backend: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
     /// Replace a range of a list with other values. A key that does not exist is an empty list. The time grows with the distance of the range from the end that its index counts from.
     pub fn meshsync_txn_list_splice(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, remove: meshsync_list_range, insert: meshsync_list, error: *mut meshsync_error) -> meshsync_status;
     /// Copy the items of a list that lie in a range. The range may extend beyond either end. Like meshsync_snapshot_release(), this ends the validity of values borrowed from the snapshot.
