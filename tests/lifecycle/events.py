@@ -131,7 +131,8 @@ def full_disk(world: World) -> None:
     if isinstance(world.route, Storage):
         # A node uploads only after it has stored the log, which may hold a revocation.
         visit = device.cli("storage sync lab", check=False)
-        if "E_DISK_FULL" in visit.text:
+        if "E_DISK_FULL" in visit.text or "E_STORE_FULL" in visit.text:  # The latter is for files.
+            world.say(visit.text.strip())
             expect("a read after it", device.cli(f"get lab scratch {word}")["value"], "sent")
             shell.remove(f"{device.disk}/ballast")
     if can_send_when_full(world, device, witness):
