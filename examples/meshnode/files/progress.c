@@ -196,7 +196,11 @@ int progress_end(struct progress *progress, meshsync_status status, const meshsy
         return cli_fail(ctx, status, "the node is stopping; start it and repeat the command");
     }
     if (status == MESHSYNC_E_TIMEOUT && ctx->space != NULL && space_storage_exists(ctx->space)) {
-        return cli_error(ctx, status, error); /* A stopped node also fetches from a storage. */
+        /* A stopped node also fetches from a storage, though not for its folders. */
+        return error != NULL ? cli_error(ctx, status, error)
+                             : cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                                        "data must be fetched, but no node is running; run "
+                                        "'meshnode storage sync' or 'meshnode run'");
     }
     if (!ctx->running && (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_READ_ONLY) &&
         !cold_tier_is_unready(ctx, &(meshsync_error){0})) {
