@@ -12,7 +12,7 @@ from typing import Any
 from device import Device
 from keyed import FileRegisters
 from model import Fact
-from shell import expect, word_of
+from shell import Mismatch, expect, word_of
 
 
 def key_of(name: str) -> str:
@@ -77,7 +77,11 @@ class Folders(FileRegisters):
         else:
             super().change(device, key)
         if not device.process and self.world.chance(0.5):
-            device.cli_killed("folder sync lab --collection folders", self.random)
+            try:
+                device.cli_killed("folder sync lab --collection folders", self.random)
+            except Mismatch as failure:  # A visit may have brought changes without their bytes.
+                if not device.exposed or "run 'meshnode storage sync'" not in str(failure):
+                    raise
 
     def resolve(self, device: Device, loser: Fact, other: Fact) -> None:
         """Edits, overwrites or deletes one version of a file, and keeps the others. Moving a copy

@@ -18,5 +18,13 @@ class Sets(Keyed):
     def write(self, device: Device, key: str, word: str | None) -> str:
         return device.commit("add" if word else "remove", "sets", "labels", key)
 
+    def revert(self, device: Device, key: str) -> None:
+        """The undo of a repeated addition writes nothing, so a concurrent removal still wins."""
+        last = self.model.about(self.name, key)[-1]
+        if last.value and any(fact.value for fact in self.before_last(key)):
+            self.try_undo(device, last.version)
+        else:
+            super().revert(device, key)
+
     def check(self, device: Device) -> None:
         expect("the elements", device.members("sets", "labels"), set(self.view(device)))
