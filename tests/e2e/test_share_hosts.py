@@ -20,7 +20,7 @@ def copy(checks, source, target, options=lambda: ()):
     source.write("dataset/images/one", os.urandom(200_000))
     source.write("sales.csv", ROWS)
     lines = re.findall(r"^    meshnode ((?:share|clone) [^#\n]*)",
-                       Path(ROOT, "README.md").read_text(), re.M)
+                       Path(ROOT, "README.md").read_text().partition("[Push]")[0], re.M)
     sharers, printed = [], []
     for share, clone in zip(lines[::2], lines[1::2], strict=True):
         sharers.append(source.start(*share.split(), *options()))

@@ -29,7 +29,7 @@ LINES = {
     "branch": "s r copy", "space caught-up": "s", "space resync": "s",
     "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
-    "content flush": "s",
+    "content flush": "s", "storage sync": "absent",
     "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}
 INPUT = {"txn": '{"op":"put","collection":"r","key":"k2","value":1}\n',
          "import": '{"key":"k2","value":1}\n'}
@@ -92,7 +92,7 @@ def durations(checks, node, uses):
                         f"{name} {option} {text}", answer)
         if name == "run":
             checks.that(node.start(extra=(option, "P1DT12H")) and node.stop() == 0, f"run {option}")
-        elif name in ("share", "clone", "push", "pull", "log", "prune"):
+        elif name in ("share", "clone", "push", "pull", "log", "prune", "storage sync"):
             # They get as far as their first argument.
             answer = ask(node, name, option, "PT1H30M")
             checks.that(answer.error() and option not in answer.err, f"{name} {option}", answer)
