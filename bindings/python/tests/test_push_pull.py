@@ -126,7 +126,9 @@ def test_progress_reports_and_cancels(node, capsys):
 def test_ctrl_c_ends_a_wait(node, run, progress):
     """The child waits for the path, which this process's push has locked."""
     program = f"""
+        import signal
         import meshsync as ms
+        signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job ignores it.
         try:
             print(flush=True)
             ms.push("d", node="node", timeout=600, progress={progress})
