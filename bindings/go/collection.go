@@ -369,7 +369,7 @@ func (b *Collection) Put(key string, value any) error { return b.PutIf(key, valu
 
 // PutIf sets a register or a map field under a condition.
 func (b *Collection) PutIf(key string, value any, when Condition) error {
-	value, err := storable(value)
+	value, err := storableBy(b.tx.space.node.encode, value)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,8 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 		} else if hasRandomValue(v) &&
 			!isRandomized(func() (any, error) { return json.Marshal(pointerTo(v)) }) {
 			refuseConcealed(c, v, useColumn)
+		} else {
+			noteSkippedValuer(c, v, useColumn)
 		}
 		return pointerTo(v)
 	case needsMethods(v) && !traitsOf(v.Type()).time:
@@ -68,12 +70,14 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 		checkConcealed(c, v)
 		return forJSON(c, reflect.ValueOf(simplifyContainer(c, v)), depth)
 	case isList(v):
+		checkConcealed(c, v)
 		items := make([]any, v.Len())
 		for i := range items {
 			items[i] = forJSON(c, v.Index(i), depth+1)
 		}
 		return items
 	}
+	checkConcealed(c, v)
 	members := reflect.MakeMap(reflect.MapOf(v.Type().Key(), reflect.TypeFor[any]()))
 	for key, item := range v.Seq2() {
 		checkUTF8(c, key)

@@ -241,7 +241,7 @@ const (
 func checkConcealed(c *raw.Call, v reflect.Value) {
 	const useStruct = "make it a struct with only unexported fields and no marshaler"
 	if !isConcealed(c, v) {
-		return
+		noteSimplified(c, v, useColumn)
 	} else if v.Kind() == reflect.Slice && v.CanConvert(bytesType) {
 		refuseConcealed(c, v, useStruct)
 	} else {
@@ -253,6 +253,7 @@ func checkConcealedKey(c *raw.Call, v reflect.Value) {
 	if isConcealed(c, v) {
 		refuseConcealed(c, v, useHash)
 	}
+	noteSimplified(c, v, useHash)
 }
 
 // ownType is the type to which a type's methods encode its zero value, or else any.

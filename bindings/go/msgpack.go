@@ -50,6 +50,7 @@ func packable(c *raw.Call, v reflect.Value) any {
 	case v.Type() == documentType:
 		return v.Bytes()
 	case v.Kind() == reflect.Map && v.Type().Key().Kind() != reflect.String && !isText(v.Type()):
+		checkConcealed(c, v)
 		named := make(map[string]any, v.Len())
 		for key, item := range v.Seq2() {
 			checkConcealedKey(c, key)

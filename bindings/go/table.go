@@ -330,6 +330,8 @@ func (t *Table[K, R]) checkSecrets(c *raw.Call, key K, parts []any) {
 	for at, part := range parts {
 		if v := follow(c, part); t.exposes(c, at, v) {
 			refuseConcealed(c, v, useHash)
+		} else if !isNil(v) && (at >= len(t.keyTypes) || !usesValuer(v.Type(), t.keyTypes[at])) {
+			noteSimplified(c, v, useHash)
 		}
 	}
 }
@@ -389,7 +391,7 @@ func (t *Table[K, R]) withoutKey(c *raw.Call, key []any, row map[string]any) map
 }
 
 func (t *Table[K, R]) put(key K, row any, when Condition) error {
-	return unlocked(func(c *raw.Call) {
+	return t.values.tx.space.node.encode(func(c *raw.Call) {
 		named, ok := simplify(c, row).(map[string]any)
 		if !ok {
 			c.Failf(raw.E_TYPE,

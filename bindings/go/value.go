@@ -55,11 +55,13 @@ func isStorable(value any) bool {
 }
 
 // storable prepares a value for rawValue. It may run the user's marshalers.
-func storable(value any) (any, error) {
+func storable(value any) (any, error) { return storableBy(unlocked, value) }
+
+func storableBy(run func(func(*raw.Call)) error, value any) (any, error) {
 	if isStorable(value) {
 		return value, nil
 	}
-	err := unlocked(func(c *raw.Call) {
+	err := run(func(c *raw.Call) {
 		given := follow(c, value)
 		if value = simplifyValue(c, value); !isStorable(value) && c.OK() {
 			var canonical raw.Value

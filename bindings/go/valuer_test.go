@@ -5,8 +5,13 @@
 package meshsync
 
 import (
+	"crypto/aes"
 	"database/sql"
 	"database/sql/driver"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -135,4 +140,91 @@ func TestARoundedFloatWarnsOnce(t *testing.T) {
 		}
 		equal(t, strings.Contains(event.Value.(string), want), true)
 	}
+}
+
+func encrypted(value any) []byte {
+	block := fmt.Appendf(nil, "%16s", fmt.Sprint(value))
+	must(aes.NewCipher(make([]byte, 16))).Encrypt(block, block)
+	return block
+}
+
+// These types encrypt without a nonce.
+type (
+	wage       int
+	cardNumber int64
+	notes      map[string]int
+	scores     map[int]int
+	taxID      struct{ text string }
+	patient    struct{ Age int }
+)
+
+func (w wage) Value() (driver.Value, error) { return encrypted(w), nil }
+func (a cardNumber) Value() (driver.Value, error) {
+	return int64(binary.BigEndian.Uint32(encrypted(a))), nil
+}
+func (n notes) Value() (driver.Value, error)  { return hex.EncodeToString(encrypted(n)), nil }
+func (s scores) Value() (driver.Value, error) { return encrypted(s), nil }
+func (i taxID) Value() (driver.Value, error) {
+	return base64.StdEncoding.EncodeToString(encrypted(i)), nil
+}
+func (i taxID) MarshalText() ([]byte, error)    { return []byte(i.text), nil }
+func (i *taxID) UnmarshalText(b []byte) error   { i.text = string(b); return nil }
+func (p patient) Value() (driver.Value, error)  { return json.Marshal(encrypted(p)) }
+func (p patient) MarshalJSON() ([]byte, error)  { return json.Marshal(p.Age) }
+func (p *patient) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &p.Age) }
+
+// These types only render themselves.
+type (
+	phase    int
+	fee      int
+	rates    map[string]float64
+	binaryID [4]byte
+)
+
+func (p phase) Value() (driver.Value, error)    { return []string{"NEW", "inProgress"}[p], nil }
+func (p fee) Value() (driver.Value, error)      { return fmt.Sprintf("%.4f", float64(p)/100), nil }
+func (s rates) Value() (driver.Value, error)    { return json.Marshal(s) }
+func (b binaryID) Value() (driver.Value, error) { return b[:], nil }
+
+// alarmsOf counts the warnings of a write that runs twice.
+func alarmsOf(t *testing.T, write func(*Space) error) (count int) {
+	node := newNode(t)
+	space, events := lab(node), must(node.Events())
+	check(write(space))
+	check(write(space))
+	space.node.warnOnce("end")
+	for {
+		if event := must(events.Next(ctx)); event.Kind != EventAlarm {
+			continue
+		} else if strings.HasSuffix(event.Value.(string), "end") {
+			return count
+		}
+		count++
+	}
+}
+
+func warnsEverywhere[T any](t *testing.T, value T, times int) {
+	t.Run(fmt.Sprintf("%T", value), func(t *testing.T) {
+		type row struct{ V T }
+		nested := struct{ V []row }{[]row{{value}}}
+		equal(t, alarmsOf(t, func(s *Space) error { return store(s, "a", "k", row{value}) }), times)
+		equal(t, alarmsOf(t, func(s *Space) error { return store(s, "a", "k", nested) }), times)
+		equal(t, alarmsOf(t, func(s *Space) error { return errOf(put(s, "k", nested)) }), times)
+	})
+}
+
+func TestEncryptionWithoutANonceIsNotSkippedSilently(t *testing.T) {
+	warnsEverywhere(t, wage(52000), 1)
+	warnsEverywhere(t, cardNumber(4111), 1)
+	warnsEverywhere(t, notes{"pin": 1}, 1)
+	warnsEverywhere(t, scores{1: 2}, 1)
+	warnsEverywhere(t, taxID{"12-345"}, 1)
+	warnsEverywhere(t, patient{40}, 1)
+	warnsEverywhere(t, phase(1), 0)
+	warnsEverywhere(t, fee(1234), 0)
+	warnsEverywhere(t, rates{"lr": 1e-7}, 0)
+	warnsEverywhere(t, binaryID{0xff, 1, 2, 3}, 0)
+	warnsEverywhere(t, sql.NullFloat64{Float64: 1e30, Valid: true}, 0)
+	warnsEverywhere(t, sql.NullString{String: "a\x01B2", Valid: true}, 0)
+	equal(t, alarmsOf(t, func(s *Space) error { return store(s, "a", taxID{"1"}, patient{}) }), 1)
 }

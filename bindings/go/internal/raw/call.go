@@ -66,6 +66,7 @@ const blockBytes = 4096
 type Call struct {
 	Status, Errno int32
 	Message       string
+	Warnings      []string
 
 	failure Error
 	blocks  []unsafe.Pointer
