@@ -133,6 +133,7 @@ $(O)/tests/unit/folder/test_folder%: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.[a-z]*, \([a-z_]*\),.*/-Wl,--wrap=\1/p' tests/unit/folder/folder_shim.c)
 $(O)/tests/sim/test_relays: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.\([a-z_]*\),.*/-Wl,--wrap=msy_mailbox_\1/p' tests/sim/fake_mailbox.c)
+$(O)/tests/unit/storage/test_key_rules: TEST_WRAPS = -Wl,--wrap=msy_message_put_change
 $(O)/tests/unit/storage/test_log: TEST_WRAPS = -Wl,--wrap=clock_gettime
 $(O)/tests/unit/ml/test_federated: TEST_WRAPS = -Wl,--wrap=renameat,--wrap=meshsync_txn_commit
 $(O)/tests/unit/ml/test_query: TEST_WRAPS = -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc

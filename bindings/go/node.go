@@ -111,8 +111,13 @@ func Open(folder string, options *Options) (*Node, error) {
 	return n, nil
 }
 
+const closeWaitMs = 20000
+
 // Close cancels waits, lets running commits finish, and closes the node with its transactions,
 // files and watches. Closing it again does nothing.
+//
+// A started node first gives uploads to a bucket or directory up to 20 seconds. If changes remain,
+// it closes anyway and returns an error. They are uploaded when it runs again.
 func (n *Node) Close() error {
 	n.cancel(ErrClosed)
 	n.stopGuards()
@@ -120,7 +125,17 @@ func (n *Node) Close() error {
 	defer n.mu.Unlock()
 	handle := n.handle
 	n.handle = 0
-	return unlocked(func(c *raw.Call) { c.NodeClose(handle) })
+	if handle == 0 {
+		return nil
+	}
+	unsent := unlocked(func(c *raw.Call) {
+		c.StorageWait(handle, closeWaitMs)
+		c.Catch(raw.E_STATE) // This node makes no uploads of its own.
+	})
+	if err := unlocked(func(c *raw.Call) { c.NodeClose(handle) }); err != nil {
+		return err
+	}
+	return unsent
 }
 
 // ID returns the id of this device.

@@ -68,4 +68,10 @@ func TestPushToDirectory(t *testing.T) {
 	check(os.Rename(disk, moved))
 	pruned := must(Prune(ctx, path, 1, &PathOptions{Directory: node, Storage: moved, Grace: 1}))
 	equal(t, pruned.Bytes > 0, true)
+
+	check(os.Rename(moved, home+"/away"))
+	opened := must(Open(node, nil))
+	must(must(opened.Space("f")).Invite(InviteOptions{}))
+	fails(t, opened.Close(), ErrUnreachable)
+	check(opened.Close())
 }

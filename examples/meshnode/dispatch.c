@@ -115,7 +115,8 @@ static bool dispatch_reads(const struct cli_context *ctx)
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) || !dispatch_has_file(ctx, "folders");
     }
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
-        return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY);
+        return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY) &&
+               !cli_given(&ctx->args, CLI_OPT_STORED);
     }
     return (ctx->command->flags & CLI_WRITES) == 0 || cmd_rules_reads(ctx) ||
            (ctx->command->handler == cmd_space_caught_up &&

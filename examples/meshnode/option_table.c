@@ -367,6 +367,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_TO_STORAGE] = {"to", "URL",
                             "keep the versions in s3://BUCKET/PREFIX or a directory from now on",
                             0},
+    [CLI_OPT_STORED] = {"storage", NULL, "also wait until the space's storage has everything", 0},
     [CLI_OPT_STORAGE] = {"storage", "URL", "where this machine finds the storage, if it has moved",
                          0},
     [CLI_OPT_GRACE] = {"grace", "DURATION", "spare newer uploads to the storage (default: 7d)", 0},

@@ -23,7 +23,7 @@ MESHSYNC_BEGIN_DECLS
 
 /**
  * A value of meshsync_erase_report.held_by: the storage may hold erased data. The report names
- * a writer that must sync or be revoked, or this device if only the rewrite of the storage remains.
+ * a writer that must sync or be revoked, or a device that may delete and must rewrite the storage.
  */
 #define MESHSYNC_HELD_BY_STORAGE 100
 
@@ -97,6 +97,39 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_locate(meshsync
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_sync(
     meshsync_space *space, const meshsync_content_options *options, meshsync_error *error);
 
+/**
+ * Wait until the node's own visits have uploaded its changes and their files, in all spaces. Unlike
+ * meshsync_storage_sync(), this waits for no download. meshsync_node_close() does the same for
+ * up to 20 seconds, but can only log a failure. meshsync_node_close_async() does not wait.
+ *
+ * @retval MESHSYNC_OK             No storage lacks a change.
+ * @retval MESHSYNC_E_TIMEOUT      An upload needs more time.
+ * @retval MESHSYNC_E_UNREACHABLE  Changes remain, and the last visit has failed.
+ * @retval MESHSYNC_E_STATE        Changes remain, and the node is stopped, metered or a client.
+ * @threads Any except the network thread. Blocks.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_wait(meshsync_node *node,
+                                                                      uint64_t timeout_ms,
+                                                                      meshsync_error *error);
+
+/**
+ * Get a space back from its storage with the recovery key alone, and make this device an
+ * administrator. The key is not stored. A repeat continues after a failure.
+ *
+ * @param[in] name   The local name for the space, by which meshsync_space_find() then finds it.
+ * @param[in] label  The label that the space requires, or NULL.
+ *
+ * @retval MESHSYNC_E_INVALID  The name, the URL or the key is malformed.
+ * @retval MESHSYNC_E_REFUSED  The storage has no keys for this recovery key.
+ * @retval MESHSYNC_E_BUSY     The node is a client.
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_storage_recover(meshsync_node *node, const char *name, const char *url, const char *key,
+                         const char *label, meshsync_error *error);
+
 /** The storage of a space, as this node last saw it. */
 typedef struct meshsync_storage_info {
     size_t size;             /**< Set this to the sizeof of the struct. */
@@ -109,8 +142,8 @@ typedef struct meshsync_storage_info {
     uint32_t unconfirmed;    /**< Number of guests that await meshsync_storage_confirm(). */
     int32_t erasure_pending; /**< 1 if the storage may hold erased data. */
     int32_t status;          /**< The meshsync_status of the last visit. */
-    uint8_t erasure_awaits[MESHSYNC_NODE_ID_BYTES]; /**< A writer that has not acknowledged an
- erasure, or zeros. */
+    uint8_t erasure_awaits
+        [MESHSYNC_NODE_ID_BYTES]; /**< Another device that must sync to finish an erasure, or zeros. */
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];       /**< The URL in tickets. */
     char local_url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /**< The URL that this node uses. */
     char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the last visit failed, or "". */
@@ -128,8 +161,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_get(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * Get a guest that was first seen after its ticket had closed. It may have backdated its join, so
- * it gets no new keys until it is confirmed or is granted a role.
+ * Get a guest that was first seen after its ticket had closed, and that the storage's dates do not
+ * show to have come in time. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
  *
  * @param[out] device  Receives MESHSYNC_NODE_ID_BYTES bytes.
  *

@@ -46,11 +46,14 @@ static void audience_set_guest(struct msy_party *party, const struct msy_perms *
     const uint64_t expires_ms = perms->records[ticket->made - 1].time_ms;
     memcpy(party->sponsor, perms->devices[issuer], sizeof party->sponsor);
     party->is_guest = true;
-    party->is_late = (expires_ms != 0 && expires_ms <= now_ms) ||
-                     !perms->answers[issuer].now.member ||
+    party->is_late = !perms->answers[issuer].now.member ||
                      !msy_guests_authorized(perms, perms->keys[key]) ||
                      msy_guests_has(perms, MSY_GUESTS_LATE, party->key) ||
                      (party->is_excluded && ticket->withdrawn != 0);
+    if (!party->is_late && expires_ms != 0 && expires_ms <= now_ms) {
+        party->is_late = true;
+        party->expired_ms = expires_ms;
+    }
 }
 
 static meshsync_status audience_add_device(struct msy_audience *audience, struct msy_perms *perms,
@@ -58,10 +61,11 @@ static meshsync_status audience_add_device(struct msy_audience *audience, struct
 {
     const struct perms_device *device = &perms->answers[index];
     const struct msy_rules_why why = msy_rules_why(perms->rules, index);
-    struct msy_party party = {.is_excluded = !device->now.member,
-                              .is_read_key = msy_perms_key_grant(perms, device) != 0,
-                              .may_write = (device->now.actions & MSY_ACTION_WRITE) != 0 &&
-                                           index != perms->recovery};
+    struct msy_party party = {
+        .is_excluded = !device->now.member,
+        .is_read_key = msy_perms_key_grant(perms, device) != 0,
+        .may_write = (device->now.actions & (MSY_ACTION_WRITE | MSY_ACTION_TAG)) != 0 &&
+                     index != perms->recovery};
     memcpy(party.key, perms->devices[index], sizeof party.key);
     if (party.is_excluded && !msy_recipient_is_former(perms, party.key)) {
         return MESHSYNC_OK;

@@ -10,7 +10,9 @@
 struct msy_party {
     uint8_t key[32];
     uint8_t sponsor[32]; /* The device that issued the ticket or admitted this one, or zeros. */
-    bool is_ticket, is_read_key, may_write;
+    uint64_t expired_ms; /* The expiry of its ticket, if only that makes a guest late, or 0. */
+    bool is_ticket, is_read_key;
+    bool may_write;      /* Values or tags. */
     bool is_excluded;    /* A former member or a closed ticket. */
     bool is_guest;       /* Only an unlimited ticket has admitted it. */
     bool is_late;        /* A guest that may have joined after its ticket closed. */

@@ -28,6 +28,8 @@ enum msy_relay_row {
 
 /* In place of a row, marks an MSY_REPLICA_RELAY event that reports this device's refusal. */
 enum { MSY_RELAY_REFUSAL = 0 };
+/* The same for one after which all redactions in the log must be proven again. */
+enum { MSY_RELAY_DOUBT = 128 };
 
 /* True if both are the same mailbox, at whichever address. */
 bool msy_relay_place_same(const struct msy_relay_place *a, const struct msy_relay_place *b);

@@ -270,11 +270,11 @@ static enum presence_state presence_inspect(const struct presence_list *list,
     if (body != NULL && memcmp(system, no_system, sizeof no_system) != 0 &&
         msy_call_cold_get(&list->cold->tier, name, 0, body, &len, &(meshsync_error){0}) ==
             MESHSYNC_OK &&
-        len <= sizeof *body &&
+        len <= sizeof *body && len > MSY_AEAD_EXTRA_BYTES + sizeof no_system &&
         msy_aead_open((uint8_t *)&body->where, msy_bytes(body, len), msy_key_name(name),
                       list->key) &&
-        memcmp(system, body->where.system, sizeof no_system) == 0) {
-        body->where.path[sizeof body->where.path - 1] = '\0';
+        memcmp(system, body->where.system, sizeof no_system) == 0 &&
+        body->where.path[len - MSY_AEAD_EXTRA_BYTES - sizeof no_system - 1] == '\0') {
         state = presence_try_lock(body->where.path, marker->copy);
     }
     msy_free(list->cold->alloc, body, sizeof *body);

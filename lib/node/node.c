@@ -581,6 +581,7 @@ meshsync_status msy_node_close(meshsync_node *node)
     meshsync_status status = msy_node_may_block(node, false, NULL);
     if (status == MESHSYNC_OK) {
         msy_erasure_settle(node);
+        msy_storage_hooks.drain(node);
         status = node_begin_close(node, false, NULL, NULL);
     }
     if (status != MESHSYNC_OK) {

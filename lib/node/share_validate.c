@@ -108,6 +108,7 @@ meshsync_status msy_share_validate(struct msy_work *work, meshsync_error *error)
         return msy_fail(error, MESHSYNC_E_INVALID, "the owner refused a malformed page of a tag");
     }
     if (work->event.type == MSY_REPLICA_RELAY && work->event.bytes.len > 0 &&
+        work->event.bytes.data[0] != MSY_RELAY_DOUBT &&
         (work->event.bytes.data[0] < MSY_STORAGE_ROW_TICKET ||
          work->event.bytes.data[0] > MSY_STORAGE_ROW_FILES)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the owner refused an unknown local row");

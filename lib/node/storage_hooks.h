@@ -24,6 +24,8 @@ struct msy_storage_hooks {
     void (*stop)(meshsync_node *node);
     void (*fini)(meshsync_node *node);
     void (*changed)(meshsync_node *node, const struct msy_replica_effects *effects);
+    /* Before closing, gives the running visits time to upload, and logs what they could not. */
+    void (*drain)(meshsync_node *node);
     /* Visits each storage on this thread, and describes the visits like exchanges with relays. */
     void (*round)(meshsync_node *node, const struct msy_deadline *deadline, uint64_t bytes_max,
                   struct msy_relay_round *round);

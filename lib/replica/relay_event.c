@@ -3,6 +3,7 @@
 #include "replica/relay_event.h"
 
 #include "access/relay_record.h"
+#include "log/history_gap.h"
 #include "replica/common.h"
 #include "replica/refusal_note.h"
 
@@ -15,6 +16,11 @@ meshsync_status msy_relay_event(struct msy_replica *replica, struct msy_space_st
     meshsync_status status = MESHSYNC_OK;
     if (bytes.len > 0 && bytes.data[0] == MSY_RELAY_REFUSAL) {
         status = msy_refusal_reported(replica, space, msy_bytes(bytes.data + 1, bytes.len - 1));
+    } else if (bytes.len > 0 && bytes.data[0] == MSY_RELAY_DOUBT) {
+        const struct msy_unproven all = {space->number, 1, replica->lsn_last};
+        replica->note_written = true;
+        space->redactions_proven = false;
+        status = msy_unproven_write(replica->txn, space->row.id, &all);
     } else if (bytes.len > 0) {
         replica->note_written = true;
         status = msy_relay_row_put(replica->txn, space->first, (enum msy_relay_row)bytes.data[0],

@@ -8,6 +8,7 @@
 #include "storage/backend.h"
 #include "storage/directory.h"
 #include "storage/key_rules.h"
+#include "storage/log_read.h"
 #include "storage/marker.h"
 #include "storage/session.h"
 
@@ -140,6 +141,8 @@ static meshsync_status api_confirm_step(struct msy_storage *storage, const void 
         if (!parties[i].is_confirmed && !parties[i].is_excluded &&
             (device == NULL || memcmp(device, parties[i].key, 32) == 0)) {
             status = msy_keys_confirm(state, parties[i].key);
+            msy_storage_log_rewind(&state->ledger); /* Its envelopes count from now on. */
+            state->has_read = false;
         }
     }
     return status;

@@ -2,6 +2,8 @@
 /* Implements node/storage_hooks.h: the visits that a node makes by itself. */
 #include <time.h>
 
+#include "api/check_arguments.h"
+#include "base/interrupt.h"
 #include "node/storage_hooks.h"
 #include "storage/backend.h"
 #include "storage/session.h"
@@ -16,6 +18,7 @@ struct storage_visitor {
     uint32_t space;
     pthread_t thread;
     bool is_woken;
+    _Atomic uint64_t successes; /* Number of visits without a failure. */
 };
 
 /* Returns true if a commit has ended the wait. */
@@ -81,6 +84,7 @@ static void *visitor_run(void *user)
             atomic_load(&node->storages->is_started) && (is_due || last == MESHSYNC_OK)
                 ? visitor_visit(visitor, is_due, &has_news, &error)
                 : MESHSYNC_E_END;
+        atomic_fetch_add(&visitor->successes, status == MESHSYNC_OK ? 1 : 0);
         if (is_due || status != MESHSYNC_E_END) {
             pause_ms = has_news                              ? VISITOR_PAUSE_MS_MIN
                        : pause_ms < VISITOR_PAUSE_MS_MAX / 2 ? 2 * pause_ms
@@ -164,6 +168,7 @@ static void visitors_changed(meshsync_node *node, const struct msy_replica_effec
         wakes = wakes || effect->type == MSY_REPLICA_COMMITTED;
     }
     if (wakes && atomic_load(&all->has_visitors)) {
+        atomic_store(&all->is_abandoned, false);
         (void)pthread_mutex_lock(&all->lock);
         for (struct storage_visitor *at = all->visitors; at != NULL; at = at->next) {
             at->is_woken = true;
@@ -221,6 +226,111 @@ static void visitors_fini(meshsync_node *node)
         (void)pthread_cond_destroy(&node->storages->changed);
         (void)pthread_mutex_destroy(&node->storages->lock);
         msy_free(&node->alloc, node->storages, sizeof *node->storages);
+    }
+}
+
+/* ---- Waiting for uploads ---- */
+
+/* Closing must end before a service manager's usual 30 seconds. */
+enum { VISITOR_CLOSE_MS = 20000, VISITOR_POLL_MS = 50 };
+
+static uint64_t visitors_successes(const meshsync_space *space)
+{
+    struct msy_storages *all = space->node->storages;
+    uint64_t count = 0;
+    (void)pthread_mutex_lock(&all->lock);
+    for (struct storage_visitor *at = all->visitors; at != NULL; at = at->next) {
+        count += at->space == space->number ? atomic_load(&at->successes) : 0;
+    }
+    (void)pthread_mutex_unlock(&all->lock);
+    return count;
+}
+
+/* Returns E_TIMEOUT if the storage lacks changes that a visit may still upload. */
+static meshsync_status visitors_check_sent(meshsync_space *space, meshsync_error *why)
+{
+    struct msy_storage *storage = NULL;
+    struct msy_storage_outcome outcome;
+    meshsync_status status = msy_storage_new(space, NULL, &storage, why);
+    if (storage != NULL && visitor_has_unsent(storage)) {
+        msy_storage_get_outcome(storage, &outcome);
+        status = !atomic_load(&space->node->storages->is_started) ||
+                         msy_network_metered(space->node->network) != MESHSYNC_METERED_NOT
+                     ? msy_fail(why, MESHSYNC_E_STATE,
+                                "only a started, unmetered owner uploads by itself")
+                 : outcome.problem[0] != '\0'
+                     ? msy_fail(why, MESHSYNC_E_UNREACHABLE, "%s", outcome.problem)
+                     : msy_fail(why, MESHSYNC_E_TIMEOUT, "the upload needs more time");
+    }
+    msy_storage_close(storage);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status visitors_await_space(meshsync_space *space, uint64_t until_ms,
+                                            meshsync_error *why)
+{
+    /* Changes may keep coming, but the second visit from now has all the present ones. */
+    for (const uint64_t enough = visitors_successes(space) + 2;
+         visitors_successes(space) < enough;) {
+        const meshsync_status status = visitors_check_sent(space, why);
+        if (status != MESHSYNC_E_TIMEOUT || msy_clock_mono_ms() >= until_ms) {
+            return status;
+        }
+        if (msy_interrupt_poll(NULL) != MESHSYNC_OK ||
+            !msy_progress_sleep(&space->node->progress, VISITOR_POLL_MS)) {
+            return msy_fail(why, MESHSYNC_E_CANCELLED, "the wait was interrupted");
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* One failed storage does not end the wait for the others. */
+static meshsync_status visitors_await(meshsync_node *node, uint64_t timeout_ms,
+                                      meshsync_error *error)
+{
+    const uint64_t until_ms =
+        timeout_ms < UINT32_MAX ? msy_clock_mono_ms() + timeout_ms : UINT64_MAX;
+    meshsync_space *space = NULL;
+    meshsync_status result = msy_check_enter(node, error);
+    if (result != MESHSYNC_OK) {
+        return result;
+    }
+    for (uint32_t i = 0;
+         result != MESHSYNC_E_CANCELLED && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK;
+         i++) {
+        meshsync_error why = {.status = MESHSYNC_OK};
+        const meshsync_status status = visitors_await_space(space, until_ms, &why);
+        if (status != MESHSYNC_OK) {
+            result =
+                msy_fail(error, status,
+                         "the storage of \"%s\" lacks changes until this node syncs with it: %s",
+                         space->name, why.message);
+        }
+    }
+    atomic_store(&node->storages->is_abandoned,
+                 result == MESHSYNC_E_CANCELLED ||
+                     (result == MESHSYNC_E_TIMEOUT && timeout_ms >= VISITOR_CLOSE_MS));
+    msy_progress_leave(&node->progress);
+    return result;
+}
+
+meshsync_status meshsync_storage_wait(meshsync_node *node, uint64_t timeout_ms,
+                                      meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
+    return status == MESHSYNC_OK && node->storages != NULL ? visitors_await(node, timeout_ms, error)
+                                                           : status;
+}
+
+static void visitors_drain(meshsync_node *node)
+{
+    struct msy_storages *all = node->storages;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (all != NULL && atomic_load(&all->has_visitors) &&
+        visitors_await(node, atomic_load(&all->is_abandoned) ? 0 : VISITOR_CLOSE_MS, &error) !=
+            MESHSYNC_OK) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "storage", "%s", error.message);
     }
 }
 
@@ -347,6 +457,7 @@ const struct msy_storage_hooks msy_storage_hooks = {.init = visitors_init,
                                                     .stop = visitors_stop,
                                                     .fini = visitors_fini,
                                                     .changed = visitors_changed,
+                                                    .drain = visitors_drain,
                                                     .round = visitors_round,
                                                     .erase = visitors_erase,
                                                     .has_all = visitors_has_all,

@@ -38,7 +38,8 @@ struct msy_log_name {
 void msy_log_name_write(const struct msy_log_name *name, char text[MSY_LOG_NAME_BYTES]);
 bool msy_log_name_read(const char *text, struct msy_log_name *name);
 
-/* States that a device has removed this many erasures from all that it uploaded. */
+/* States that a device has removed this many erasures from all that it uploaded. With zeros
+ * as the device, it states that they are gone from all packs and hidden versions. */
 struct msy_erasure_ack {
     uint8_t device[32], erasures[8];
 };

@@ -2,6 +2,7 @@
 /* Reads only the signed preface of a large envelope that has no news for this node. */
 #include "storage/log_envelope.h"
 
+#include "log/history_gap.h"
 #include "storage/key_rules.h"
 
 /* The first request gets a small envelope whole, and the preface of a large one. */
@@ -184,6 +185,10 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     status = status == MESHSYNC_OK ? msy_ledger_log_has(view->log, &note->base, &has_base) : status;
     status = status == MESHSYNC_OK ? msy_ledger_log_has(view->log, &note->news, &has_news) : status;
     status = status == MESHSYNC_OK ? take_trusts(reader, reading->sender, &trusts) : status;
+    /* Another copy of a change may have the values that arrived redacted. */
+    const bool has_values =
+        status == MESHSYNC_OK &&
+        msy_unproven_check(view->log.txn, storage->space->id, UINT64_MAX) == MESHSYNC_OK;
     msy_relay_view_close(view);
     if (status != MESHSYNC_OK || reader->known->name.is_head == 0 || !has_base) {
         reading->result = reader->known->name.is_head != 0 ? MSY_TAKE_BASELESS
@@ -192,7 +197,7 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
         return status;
     }
     const uint64_t size = take_size(reader->known);
-    const bool skips = has_news && (note->seals == view->seals || note->seals == 0) &&
+    const bool skips = has_news && has_values && (note->seals == view->seals || note->seals == 0) &&
                        view->tags.len == 0 && (note->erasures == 0 || trusts);
     /* A changed size shows damage without a download. */
     if (!skips || msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR) ||
@@ -206,6 +211,10 @@ static meshsync_status take_rest(struct msy_log_reader *reader, struct msy_log_r
     if (!skips) {
         const bool had_news = has_news;
         status = take_apply(reader, reading, trusts);
+        if (msy_storage_is_full(status)) {
+            reader->full = status;
+            reader->fault = MSY_TAKE_FULL;
+        }
         if (status == MESHSYNC_OK || status == MESHSYNC_E_PROTOCOL) {
             status = msy_relay_view_open(view, reader->error);
         }

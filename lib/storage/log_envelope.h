@@ -15,6 +15,7 @@ enum msy_log_result {
     MSY_TAKE_DAMAGED,
     MSY_TAKE_LOCKED,   /* This node lacks its key. */
     MSY_TAKE_BASELESS, /* This node lacks the changes on which it builds. */
+    MSY_TAKE_FULL,     /* This node has no space for its changes. */
     MSY_TAKE_REFUSED   /* The replica has not accepted all its changes. */
 };
 
@@ -35,6 +36,7 @@ struct msy_log_reader {
     struct msy_buf window; /* The downloaded bytes from `window_at` on. */
     uint64_t window_at;
     enum msy_log_result fault; /* Why the download has ended, if the storage has answered. */
+    meshsync_status full;      /* The status behind MSY_TAKE_FULL. */
     meshsync_error *error;
 };
 

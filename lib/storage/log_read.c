@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "courier/receipt.h"
+#include "log/history_gap.h"
+#include "storage/guests.h"
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"
 #include "storage/log_envelope.h"
@@ -142,6 +144,13 @@ uint64_t msy_storage_log_acked(const struct msy_storage_ledger *ledger, const ui
     return ack != NULL ? msy_get_be64(ack->erasures) : 0;
 }
 
+static const uint8_t scan_nobody[32];
+
+uint64_t msy_storage_log_swept(const struct msy_storage_ledger *ledger)
+{
+    return msy_storage_log_acked(ledger, scan_nobody);
+}
+
 /* A member that may compact the log passes on the acknowledgements of the others. */
 static meshsync_status scan_count_acks(struct msy_storage_state *state, const uint8_t sender[32],
                                        meshsync_bytes acks)
@@ -151,7 +160,8 @@ static meshsync_status scan_count_acks(struct msy_storage_state *state, const ui
     for (size_t i = 0; i < acks.len / sizeof *all && status == MESHSYNC_OK; i++) {
         struct msy_erasure_ack *old =
             msy_list_find(&state->ledger.acks, sizeof *old, msy_bytes(all[i].device, 32));
-        if (!msy_relay_view_may(&state->view, all[i].device, 0) ||
+        if ((!msy_relay_view_may(&state->view, all[i].device, 0) &&
+             memcmp(all[i].device, scan_nobody, 32) != 0) ||
             (memcmp(all[i].device, sender, 32) != 0 &&
              !msy_relay_view_may(&state->view, sender, MSY_RELAY_REDACTS))) {
             continue;
@@ -246,6 +256,10 @@ static void scan_complain(const struct log_scan *scan, size_t index)
                   "ticket on a new node"
                 : "the storage has no current key for this device: it was revoked, or another "
                   "member must sync first, and confirm it if its ticket has closed");
+    } else if (result == MSY_TAKE_FULL) {
+        (void)msy_fail(out, scan->reader.full,
+                       "this node has no space for the other members' changes; free disk space, or "
+                       "raise the store's size limit");
     } else if (out->status == MESHSYNC_OK) {
         (void)msy_fail(out, MESHSYNC_E_STORE_CORRUPT,
                        "the storage's object %s %s; let an up-to-date member sync, and if that "
@@ -309,6 +323,7 @@ static meshsync_status scan_round(struct log_scan *scan, meshsync_error *error)
     msy_error_clear(&storage->state->unusable);
     const meshsync_status applied = scan_apply(scan); /* Keep what came before a failure. */
     meshsync_status status = msy_storage_look(storage, error);
+    status = status == MESHSYNC_OK ? msy_guests_confirm_timely(storage, error) : status;
     status = status == MESHSYNC_OK ? scan_count(scan) : status;
     msy_relay_view_close(&storage->state->view);
     for (size_t i = 0; i < scan->count; i++) {
@@ -356,12 +371,50 @@ static meshsync_status scan_run(struct log_scan *scan, meshsync_error *error)
     return msy_fail(error, MESHSYNC_E_BUSY, "the storage's log keeps changing; try again");
 }
 
+/* Reads the log, and sets *is_proven unless values arrived redacted without their erasure. */
+static meshsync_status scan_and_prove(struct log_scan *scan, bool *is_proven, meshsync_error *error)
+{
+    static const uint8_t doubt = MSY_RELAY_DOUBT;
+    meshsync_space *space = scan->storage->space;
+    struct msy_relay_view *view = &scan->storage->state->view;
+    uint8_t revoked[sizeof view->revoked];
+    memcpy(revoked, view->revoked, sizeof revoked);
+    const meshsync_status scanned = scan_run(scan, error);
+    meshsync_status status = msy_relay_view_open(view, error);
+    /* A device may have proven its redactions with changes that its revocation now excludes. */
+    if (status == MESHSYNC_OK && memcmp(revoked, view->revoked, sizeof revoked) != 0 &&
+        msy_store_has_excluded(view->log.txn)) {
+        msy_relay_view_close(view);
+        status = msy_relay_submit(space, MSY_REPLICA_RELAY, msy_bytes(&doubt, 1), error);
+        status = status == MESHSYNC_OK ? msy_relay_view_open(view, error) : status;
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_unproven_check(view->log.txn, space->id, UINT64_MAX);
+        *is_proven = status == MESHSYNC_OK;
+        status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    }
+    msy_relay_view_close(view);
+    return status == MESHSYNC_OK ? scanned : status;
+}
+
 meshsync_status msy_storage_log_read(struct msy_storage *storage, meshsync_error *error)
 {
+    struct msy_storage_state *state = storage->state;
     struct log_scan scan = {.storage = storage};
-    msy_relay_view_close(&storage->state->view);
+    const uint64_t received = storage->received;
+    bool is_proven = false;
+    msy_relay_view_close(&state->view);
     msy_log_reader_init(&scan.reader, storage, error);
-    const meshsync_status status = scan_run(&scan, error);
+    meshsync_status status = scan_and_prove(&scan, &is_proven, error);
+    if (status == MESHSYNC_OK && !is_proven && storage->received > received) {
+        msy_storage_log_rewind(&state->ledger); /* An applied envelope may have the values. */
+        status = scan_and_prove(&scan, &is_proven, error);
+    }
+    if (status == MESHSYNC_OK && !is_proven && state->unusable.status == MESHSYNC_OK) {
+        (void)msy_fail(&state->unusable, MESHSYNC_E_STORE_CORRUPT,
+                       "values arrived as erased without their erasure; withdraw the storage "
+                       "credentials of revoked devices, and repair the storage on another member");
+    }
     msy_log_reader_fini(&scan.reader);
     return status;
 }

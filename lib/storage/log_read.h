@@ -14,5 +14,7 @@ meshsync_status msy_storage_log_count(struct msy_storage *storage, const uint8_t
 void msy_storage_log_rewind(struct msy_storage_ledger *ledger);
 /* Returns the number of erasures that a device has acknowledged. */
 uint64_t msy_storage_log_acked(const struct msy_storage_ledger *ledger, const uint8_t device[32]);
+/* Returns the number of erasures for which a member has reported the last search of the packs. */
+uint64_t msy_storage_log_swept(const struct msy_storage_ledger *ledger);
 
 #endif

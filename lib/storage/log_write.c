@@ -98,6 +98,12 @@ static meshsync_status post_describe(struct log_post *post, bool is_full)
         (void)msy_buf_append(&post->acks, self, 32);
         (void)msy_buf_append(&post->acks, ledger->at.erased, sizeof ledger->at.erased);
     }
+    if (post->storage->may_delete &&
+        msy_get_be64(ledger->at.swept) > msy_storage_log_swept(ledger)) {
+        struct msy_erasure_ack swept = {.device = {0}};
+        memcpy(swept.erasures, ledger->at.swept, sizeof swept.erasures);
+        (void)msy_buf_append(&post->acks, &swept, sizeof swept);
+    }
     meshsync_status status = msy_buf_end(&post->acks, start);
     start = msy_buf_begin(&post->tags);
     if (msy_note_requests(msy_buf_bytes(&view->tags)) != msy_get_be64(ledger->at.requests)) {

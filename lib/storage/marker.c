@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes and checks the object "id". */
+/* Writes and checks the objects "id" and "mounted". */
 #include "storage/marker.h"
 
 #include <stdio.h>
 
+#include "storage/backend.h"
 #include "storage/key_objects.h"
 
 enum { MARKER_BYTES = 64 };
@@ -76,4 +77,37 @@ meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *e
     }
     return status == MESHSYNC_OK ? msy_storage_put(storage, "id", marker_id(storage, text), error)
                                  : status;
+}
+
+static meshsync_status marker_get_mounted(const struct msy_storage *storage, bool *exists,
+                                          meshsync_error *error)
+{
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    uint8_t byte = 0;
+    size_t len = sizeof byte;
+    const meshsync_status status =
+        storage->backend.get(storage->backend.user, "mounted", 0, &byte, &len, &failure);
+    *exists = status == MESHSYNC_OK;
+    return *exists || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "%s", failure.message);
+}
+
+meshsync_status msy_storage_announce_mount(struct msy_storage *storage, meshsync_error *error)
+{
+    bool exists = true;
+    const meshsync_status status =
+        storage->has_weak_listings ? marker_get_mounted(storage, &exists, error) : MESHSYNC_OK;
+    return status != MESHSYNC_OK || exists
+               ? status
+               : msy_storage_put(storage, "mounted",
+                                 msy_key_name("A member writes through a network file system.\n"),
+                                 error);
+}
+
+meshsync_status msy_storage_find_mounts(struct msy_storage *storage, meshsync_error *error)
+{
+    return storage->has_weak_listings || !msy_backend_is_directory(storage)
+               ? MESHSYNC_OK
+               : marker_get_mounted(storage, &storage->has_weak_listings, error);
 }

@@ -10,5 +10,9 @@ meshsync_status msy_storage_check_id(struct msy_storage *storage, bool *is_absen
                                      meshsync_error *error);
 /* Writes that object, if the storage is empty. */
 meshsync_status msy_storage_claim(struct msy_storage *storage, meshsync_error *error);
+/* Leaves a sign if this node uses the directory through a mount that caches listings. */
+meshsync_status msy_storage_announce_mount(struct msy_storage *storage, meshsync_error *error);
+/* Sets storage->has_weak_listings if any member has done so. A file server sees a local disk. */
+meshsync_status msy_storage_find_mounts(struct msy_storage *storage, meshsync_error *error);
 
 #endif

@@ -19,7 +19,7 @@ enum { MSY_PACKS_BUCKETS = 4096, MSY_PACKS_CATALOGS = 512 };
 struct msy_pack {
     uint8_t id[MSY_PACK_ID_BYTES];
     uint64_t created_ms;
-    uint64_t erasures; /* Those against which a push has checked all its files, or 0. */
+    uint64_t erasures; /* Those against which all its files have been checked, or 0. */
     uint32_t next;     /* In its bucket. */
     uint32_t bytes, data_bytes;
     uint32_t first,

@@ -3,6 +3,7 @@
  * is still referenced, and only then deletes them. A pusher looks for markers after its envelope,
  * so at least one of the two sees the other. */
 #include "files/all_references.h"
+#include "storage/marker.h"
 #include "storage/packs.h"
 
 enum {
@@ -16,11 +17,23 @@ enum {
 struct pack_pruner {
     struct msy_packs *packs;
     uint64_t grace_ms, wait_ms;
+    uint64_t erasures; /* Of the session, before the references were found. */
     bool is_erasure;
+    bool only_finishes; /* It retires no further packs, which would restart the wait. */
     bool needs_history, lacks_history; /* Without it, replaced files look like erased ones. */
     struct msy_packs_pruned result;
     struct msy_buf parts, wants;
 };
+
+static bool pack_awaits_writers(const struct pack_pruner *pruner)
+{
+    return pruner->needs_history && pruner->lacks_history;
+}
+
+static bool pack_defers_deletion(const struct pack_pruner *pruner)
+{
+    return pruner->wait_ms > 0 || pack_awaits_writers(pruner);
+}
 
 static meshsync_status pack_note_reference(void *user, const struct msy_content_root *root)
 {
@@ -48,6 +61,7 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
     for (uint32_t i = 1; i < packs->extents_end; i++) {
         packs->extents[i].is_referenced = packs->extents[i].is_needed = false;
     }
+    pruner->erasures = packs->storage->erasures;
     if (packs->extents_end <= 1) {
         return MESHSYNC_OK;
     }
@@ -74,7 +88,7 @@ static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *
         }
     }
     if (pruner->is_erasure || !has_garbage) {
-        /* A later push has no erased files, and may still be running. */
+        /* The garbage in a checked pack is from a running push, or was replaced later. */
         return has_garbage &&
                (pack->erasures == 0 || pack->erasures != pruner->packs->storage->erasures);
     }
@@ -95,8 +109,10 @@ static bool pack_choose(struct pack_pruner *pruner)
     for (uint32_t i = 1; i < table->end; i++) {
         struct msy_pack *pack = &table->items[i];
         pack->is_chosen =
-            pack->is_listed ? pack->is_known && (pack->is_retired || pack_is_wasteful(pruner, pack))
-                            : pack->is_retired;
+            pack->is_listed
+                ? pack->is_known && (pack->is_retired ||
+                                     (!pruner->only_finishes && pack_is_wasteful(pruner, pack)))
+                : pack->is_retired;
         pack->is_retired = pack->is_retired || pack->is_chosen;
         has_chosen = has_chosen || pack->is_chosen;
     }
@@ -116,7 +132,7 @@ static meshsync_status pack_rescue(struct pack_pruner *pruner)
         const struct msy_pack_want want = {
             .root = extent->root, .range = extent->range, .resumed_fd = -1};
         if (extent->is_referenced && pack->is_chosen && pack->is_listed &&
-            (pruner->wait_ms == 0 || !msy_packs_have(packs, &extent->root))) {
+            (!pack_defers_deletion(pruner) || !msy_packs_have(packs, &extent->root))) {
             status = msy_buf_append(&pruner->wants, &want, sizeof want);
         }
     }
@@ -157,8 +173,10 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
     const struct msy_pack_table *table = &packs->packs;
     uint32_t attempts = 0;
     meshsync_status status = msy_packs_apply_chosen(packs, table, MSY_PACK_MARKERS, false);
-    status =
-        status == MESHSYNC_OK && packs->storage->has_weak_listings ? pack_settle(pruner) : status;
+    status = status == MESHSYNC_OK ? msy_storage_find_mounts(packs->storage, packs->error) : status;
+    if (status == MESHSYNC_OK && packs->storage->has_weak_listings) {
+        status = pack_settle(pruner);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -169,7 +187,7 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
         status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
         status = status == MESHSYNC_OK ? pack_rescue(pruner) : status;
     } while (status == MESHSYNC_E_NOT_FOUND && ++attempts < PACK_ATTEMPTS_MAX);
-    if (pruner->wait_ms > 0) { /* Meanwhile, pushes rely on the copies. */
+    if (pack_defers_deletion(pruner)) { /* Meanwhile, pushes rely on the copies. */
         return status;
     }
     for (uint32_t i = 1; i < table->end; i++) {
@@ -190,6 +208,24 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
     return status;
 }
 
+/* Notes for the next index which packs hold no erased file. Once a member has acknowledged the
+ * erasure, nobody waits for its tags, and the files that it sees may be replaced and compacted. */
+static void pack_note_checked(const struct pack_pruner *pruner)
+{
+    const struct msy_packs *packs = pruner->packs;
+    for (uint32_t i = 1; i < packs->packs.end; i++) {
+        struct msy_pack *pack = &packs->packs.items[i];
+        bool is_clean = pack->is_listed && pack->is_known && pack->erasures < pruner->erasures;
+        for (uint32_t k = 0; is_clean && k < pack->count; k++) {
+            is_clean = packs->extents[pack->first + k].is_referenced;
+        }
+        if (is_clean) {
+            pack->erasures = pruner->erasures;
+            pack->index = 0;
+        }
+    }
+}
+
 /* Returns E_END if no pack had to go. */
 static meshsync_status pack_prune_once(struct pack_pruner *pruner)
 {
@@ -202,12 +238,14 @@ static meshsync_status pack_prune_once(struct pack_pruner *pruner)
     pruner->wants = pruner->parts;
     meshsync_status status = msy_packs_refresh(packs);
     status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
-    const bool has_chosen = status == MESHSYNC_OK &&
-                            !(pruner->needs_history && pruner->lacks_history) &&
-                            pack_choose(pruner);
+    const bool has_chosen = status == MESHSYNC_OK && pack_choose(pruner);
     packs->is_pruning = true;
     status = has_chosen ? pack_delete_chosen(pruner) : status;
     packs->is_pruning = false;
+    if (status == MESHSYNC_OK && pruner->is_erasure && !msy_packs_is_pushed(packs)) {
+        status = has_chosen ? pack_find_references(pruner) : status; /* For the copies. */
+        pack_note_checked(pruner);
+    }
     status = status == MESHSYNC_OK ? msy_packs_write_index(packs, true) : status;
     msy_buf_fini(&pruner->parts);
     msy_buf_fini(&pruner->wants);
@@ -219,14 +257,15 @@ meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
 {
     struct pack_pruner pruner = {.packs = packs, .grace_ms = grace_ms};
     const uint64_t uploaded_bytes = packs->uploaded_bytes;
-    const meshsync_status status =
-        packs->storage->has_weak_listings
-            ? msy_fail(packs->error, MESHSYNC_E_UNSUPPORTED,
-                       "a network file system may list outdated names, so pruning %.100s could "
-                       "delete the files of a running push; use a bucket or a local disk",
-                       packs->storage->url)
-            : msy_files_ended(pack_prune_once(&pruner));
+    meshsync_status status = msy_storage_find_mounts(packs->storage, packs->error);
+    if (status == MESHSYNC_OK && packs->storage->has_weak_listings) {
+        pruner.only_finishes = true;
+        status = msy_files_ended(pack_prune_once(&pruner));
+        pruner.only_finishes = false;
+    }
+    status = status == MESHSYNC_OK ? msy_files_ended(pack_prune_once(&pruner)) : status;
     *pruned = pruner.result;
+    pruned->wait_ms = pruner.wait_ms;
     pruned->freed_bytes -=
         msy_files_min(pruned->freed_bytes, packs->uploaded_bytes - uploaded_bytes);
     return status;
@@ -264,12 +303,16 @@ meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, u
     *wait_ms = 0;
     meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_ERASED, &mark);
     status = status == MESHSYNC_OK ? msy_packs_fingerprint(packs, &listed) : status;
-    if (status != MESHSYNC_OK || mark == examined + listed) {
+    if (status != MESHSYNC_OK || mark == examined + listed ||
+        (pruner.needs_history && mark == ~(examined + listed))) {
         return status;
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < PACK_ATTEMPTS_MAX; i++) {
         status = pack_prune_once(&pruner);
-        if ((*wait_ms = pruner.wait_ms) > 0 || (pruner.needs_history && pruner.lacks_history)) {
+        if (msy_files_ended(status) == MESHSYNC_OK && pack_awaits_writers(&pruner)) {
+            return msy_packs_mark_put(packs, MSY_PACKS_ERASED, ~(examined + listed));
+        }
+        if ((*wait_ms = pruner.wait_ms) > 0) {
             return msy_files_ended(status);
         }
     }

@@ -207,6 +207,7 @@ static meshsync_status pack_send(struct msy_packs *packs, bool is_forced, bool c
     if (status == MESHSYNC_OK && confirms && packs->sent == sender->current) {
         status = msy_packs_mark_put(packs, MSY_PACKS_SENT,
                                     sender->current + (sender->has_gaps ? sender->complete : 0));
+        status = msy_storage_unless_full(status);
     }
     msy_files_release(sender->own);
     msy_buf_fini(&sender->unsent);

@@ -20,6 +20,7 @@ meshsync_status msy_packs_receive(struct msy_packs *packs, bool waits);
 struct msy_packs_pruned {
     uint64_t freed_bytes;
     uint64_t spared_bytes; /* Not needed, but in packs that are younger than the grace period. */
+    uint64_t wait_ms; /* If not 0, a prune after this time deletes the packs that were retired. */
 };
 /* Frees the contents that no value, tag or excluded change references. Only for pushed paths. */
 meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
@@ -27,7 +28,7 @@ meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
 /* Removes every trace of such contents, in any space, unless the history references them. A repeat
  * for the same erasures, packs and indexes makes two requests. Sets *wait_ms, or else clears it,
  * if a later call must finish the work. If compaction has discarded history outside a pushed path,
- * it does nothing until `is_acknowledged` by all writers. */
+ * it deletes no pack until `is_acknowledged` by all writers. */
 meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, uint64_t *wait_ms);
 
 #endif

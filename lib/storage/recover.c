@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Joins the space that a key object describes, and reads its log with the recovery key. */
-#include "storage/recover.h"
-
 #include <stdio.h>
 
 #include "api/check_arguments.h"
@@ -13,7 +11,7 @@
 #include "storage/session.h"
 
 struct recovery {
-    const struct msy_storage_recovery *request;
+    const char *name, *url, *key, *label;
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     struct msy_ticket ticket;
     struct msy_storage_place place;
@@ -24,18 +22,18 @@ static meshsync_status recovery_join(meshsync_node *node, struct recovery *own,
 {
     char *url = own->place.local_url;
     meshsync_cold_tier backend = {.size = sizeof backend};
-    meshsync_status status = msy_recovery_read(own->request->key, own->seed, error);
-    status = status == MESHSYNC_OK ? msy_storage_url(own->request->url, url, error) : status;
+    meshsync_status status = msy_recovery_read(own->key, own->seed, error);
+    status = status == MESHSYNC_OK ? msy_storage_url(own->url, url, error) : status;
     status = status == MESHSYNC_OK ? msy_backend_get(node, url, &backend, error) : status;
     if (status == MESHSYNC_OK) {
         status = msy_keys_find_space(&node->alloc, &backend, own->seed, &own->ticket, error);
     }
     if (status != MESHSYNC_OK ||
-        (msy_spaces_by_name(node, own->request->name, space, NULL) == MESHSYNC_OK &&
+        (msy_spaces_by_name(node, own->name, space, NULL) == MESHSYNC_OK &&
          memcmp((*space)->id, own->ticket.space, sizeof own->ticket.space) == 0)) {
         return status;
     }
-    (void)snprintf(own->ticket.name, sizeof own->ticket.name, "%s", own->request->name);
+    (void)snprintf(own->ticket.name, sizeof own->ticket.name, "%s", own->name);
     own->ticket.is_read_key = true; /* Others would refuse a member record without an invitation. */
     return msy_admin_join_key(node, &own->ticket, space, error);
 }
@@ -51,8 +49,7 @@ static meshsync_status recovery_take_over(struct msy_storage *storage, struct re
         status = MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
-        status =
-            msy_decide_recover(storage->space, own->request->key, NULL, own->request->label, error);
+        status = msy_decide_recover(storage->space, own->key, NULL, own->label, error);
     }
     status = status == MESHSYNC_OK ? msy_storage_find(storage->space, &own->place, error) : status;
     if (status == MESHSYNC_OK) { /* The disk may have another mount point here. */
@@ -64,13 +61,19 @@ static meshsync_status recovery_take_over(struct msy_storage *storage, struct re
     return status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
 }
 
-meshsync_status msy_storage_recover(meshsync_node *node, const struct msy_storage_recovery *request,
-                                    meshsync_error *error)
+meshsync_status meshsync_storage_recover(meshsync_node *node, const char *name, const char *url,
+                                         const char *key, const char *label, meshsync_error *error)
 {
     struct msy_storage *storage = NULL;
     meshsync_space *space = NULL;
     meshsync_status status = msy_check_node(node, &node, error);
-    status = status == MESHSYNC_OK ? msy_check_name(request->name, "space name", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_name(name, "space name", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_given(url, "url", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_given(key, "key", error) : status;
+    status =
+        status == MESHSYNC_OK && label != NULL ? msy_check_name(label, "label", error) : status;
+    status = status == MESHSYNC_OK ? msy_node_may_write(node, error) : status;
+    status = status == MESHSYNC_OK ? msy_node_may_wait(node, false, error) : status;
     if (status == MESHSYNC_OK && node->client != NULL) {
         status =
             msy_fail(error, MESHSYNC_E_BUSY, "another program has the node open; stop it first");
@@ -84,15 +87,22 @@ meshsync_status msy_storage_recover(meshsync_node *node, const struct msy_storag
         msy_progress_leave(&node->progress);
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    own->request = request;
-    status = recovery_join(node, own, &space, error);
+    struct msy_thread_guard guard;
+    meshsync_error inner = {.status = MESHSYNC_OK};
+    own->name = name;
+    own->url = url;
+    own->key = key;
+    own->label = label;
+    msy_thread_guard_files(&guard);
+    status = recovery_join(node, own, &space, &inner);
     if (status == MESHSYNC_OK) {
-        status = msy_storage_open_at(space, own->place.local_url, NULL, &storage, error);
+        status = msy_storage_open_at(space, own->place.local_url, NULL, &storage, &inner);
     }
-    status = storage != NULL ? recovery_take_over(storage, own, error) : status;
+    status = storage != NULL ? recovery_take_over(storage, own, &inner) : status;
     msy_storage_close(storage);
+    msy_thread_unguard(&guard);
     msy_wipe(own, sizeof *own);
     msy_free(&node->alloc, own, sizeof *own);
     msy_progress_leave(&node->progress);
-    return status;
+    return msy_check_forward(status, &inner, "storage", error);
 }

@@ -7,9 +7,11 @@
 #include "access/last_change.h"
 #include "node/catch_up.h"
 #include "storage/backend.h"
+#include "storage/key_rules.h"
 #include "storage/key_supply.h"
 #include "storage/log_read.h"
 #include "storage/log_write.h"
+#include "storage/marker.h"
 
 enum {
     SESSION_OUTCOME_MS = 60000, /* An idle node writes to its disk no more often than this. */
@@ -51,25 +53,13 @@ meshsync_status msy_storage_open(meshsync_space *space, const meshsync_content_o
 
 /* ---- The outcome ---- */
 
-void msy_storage_get_outcome(const struct msy_storage *storage, struct msy_storage_outcome *outcome)
-{
-    struct msy_store_txn *txn = NULL;
-    meshsync_bytes row;
-    memset(outcome, 0, sizeof *outcome);
-    if (msy_node_begin_read(storage->space->node, &txn, NULL) == MESHSYNC_OK) {
-        if (msy_relay_row_get(txn, storage->space->number, MSY_STORAGE_ROW_OUTCOME, &row) ==
-                MESHSYNC_OK &&
-            row.len == sizeof *outcome) {
-            memcpy(outcome, row.data, row.len - 1);
-        }
-        msy_node_end_read(txn);
-    }
-}
-
 void msy_storage_set_outcome(const struct msy_storage *storage, const meshsync_error *result)
 {
     const uint64_t now_ms = msy_node_unix_ms(storage->space->node);
     struct msy_storage_outcome outcome;
+    if (result->status == MESHSYNC_E_CANCELLED) {
+        atomic_store(&storage->space->node->storages->is_abandoned, true);
+    }
     if (result->status == MESHSYNC_E_CANCELLED || storage->state->defers_outcome) {
         return;
     }
@@ -140,7 +130,7 @@ static meshsync_status session_read(struct msy_storage *storage, const void *unu
     }
     meshsync_status status = msy_storage_log_read(storage, error);
     if (status == MESHSYNC_OK && (storage->received > received || state->view.erasing)) {
-        status = msy_relay_hurry(&state->view, true, error);
+        status = msy_storage_unless_full(msy_relay_hurry(&state->view, true, error));
         status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
         msy_relay_view_close(&state->view);
     }
@@ -176,16 +166,35 @@ meshsync_status msy_storage_read(struct msy_storage *storage, meshsync_error *er
 
 /* ---- Writing ---- */
 
+/* A full node may upload without the others' changes, unless those may hold a revocation. Each
+ * revocation is preceded by a key object that depends on it. */
+static meshsync_status session_check_full(const struct msy_storage *storage, meshsync_error *error)
+{
+    const struct msy_storage_state *state = storage->state;
+    meshsync_status status = MESHSYNC_OK;
+    bool has = true;
+    for (struct msy_grant_cursor at = {0}; msy_storage_is_full(state->unusable.status) &&
+                                           status == MESHSYNC_OK && has &&
+                                           msy_grant_next(&state->ledger.grants, &at);) {
+        status = msy_keys_has_causes(storage, &at.manifest, &has);
+    }
+    return status != MESHSYNC_OK || has
+               ? status
+               : msy_fail(error, state->unusable.status,
+                          "nothing was uploaded, because the members have changed, and %s",
+                          state->unusable.message);
+}
+
 static meshsync_status session_prepare(struct msy_storage *storage, const void *unused,
                                        meshsync_error *error)
 {
     meshsync_status status =
         storage->state->has_read ? MESHSYNC_OK : session_read(storage, unused, error);
     status = status == MESHSYNC_OK ? msy_storage_look(storage, error) : status;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    return storage->may_write ? msy_keys_supply(storage, error) : session_refuse(storage, error);
+    status = status == MESHSYNC_OK && !storage->may_write ? session_refuse(storage, error) : status;
+    status = status == MESHSYNC_OK ? session_check_full(storage, error) : status;
+    status = status == MESHSYNC_OK ? msy_keys_supply(storage, error) : status;
+    return status == MESHSYNC_OK ? msy_storage_announce_mount(storage, error) : status;
 }
 
 meshsync_status msy_storage_prepare(struct msy_storage *storage, meshsync_error *error)
@@ -232,7 +241,8 @@ static meshsync_status session_write(struct msy_storage *storage, const void *un
     if (status == MESHSYNC_OK && state->unusable.status != MESHSYNC_OK) {
         return msy_fail(error, state->unusable.status, "%s", state->unusable.message);
     }
-    return status == MESHSYNC_OK ? session_drop_ticket(storage, error) : status;
+    return status == MESHSYNC_OK ? msy_storage_unless_full(session_drop_ticket(storage, error))
+                                 : status;
 }
 
 meshsync_status msy_storage_write(struct msy_storage *storage, meshsync_error *error)
@@ -241,6 +251,21 @@ meshsync_status msy_storage_write(struct msy_storage *storage, meshsync_error *e
 }
 
 /* ---- Erasure ---- */
+
+/* Finds a device that can finish an erasure, and prefers an administrator. */
+static void session_find_deleter(const struct msy_storage_state *state, uint8_t device[32])
+{
+    const struct msy_party *parties = (const void *)state->audience.parties.data;
+    for (size_t i = 0; i < state->audience.parties.len / sizeof *parties; i++) {
+        if (parties[i].may_write &&
+            msy_relay_view_may(&state->view, parties[i].key, MSY_RELAY_REDACTS)) {
+            memcpy(device, parties[i].key, 32);
+            if (msy_relay_view_may(&state->view, device, MSY_RELAY_ADMINISTERS)) {
+                return;
+            }
+        }
+    }
+}
 
 meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
                                           uint8_t device[32], meshsync_error *error)
@@ -260,8 +285,13 @@ meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pen
             memcpy(device, parties[i].key, is_done ? 0 : 32);
         }
     }
+    const uint64_t swept = storage->may_delete ? msy_get_be64(state->ledger.at.swept)
+                                               : msy_storage_log_swept(&state->ledger);
     *pending = !is_done || state->view.erasing || msy_storage_log_has_erased(storage) ||
-               (storage->may_delete && msy_get_be64(state->ledger.at.swept) < storage->erasures);
+               swept < storage->erasures;
+    if (*pending && is_done && !storage->may_delete) {
+        session_find_deleter(state, device);
+    }
     msy_relay_view_close(&state->view);
     return status;
 }

@@ -5,13 +5,6 @@
 
 #include "storage/state.h"
 
-/* The row MSY_STORAGE_ROW_OUTCOME. */
-struct msy_storage_outcome {
-    uint8_t synced_ms[8], status[4];
-    char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
-};
-void msy_storage_get_outcome(const struct msy_storage *storage,
-                             struct msy_storage_outcome *outcome);
 /* `result` has the status OK after a success. */
 void msy_storage_set_outcome(const struct msy_storage *storage, const meshsync_error *result);
 
@@ -19,7 +12,7 @@ void msy_storage_set_outcome(const struct msy_storage *storage, const meshsync_e
 meshsync_status msy_storage_open_at(meshsync_space *space, const char *url,
                                     const meshsync_content_options *options,
                                     struct msy_storage **storage, meshsync_error *error);
-/* Sets *pending if erased data may remain, and `device` to a writer that has not acknowledged. */
+/* Sets *pending if erased data may remain, and `device` to another that must sync first. */
 meshsync_status msy_storage_erasure_state(struct msy_storage *storage, bool *pending,
                                           uint8_t device[32], meshsync_error *error);
 /* Fails if a synced folder of the space contains the storage, which would grow without end. */

@@ -157,6 +157,21 @@ meshsync_status msy_storage_identify(struct msy_storage *storage, meshsync_error
                                   &state->envelope);
 }
 
+void msy_storage_get_outcome(const struct msy_storage *storage, struct msy_storage_outcome *outcome)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes row;
+    memset(outcome, 0, sizeof *outcome);
+    if (msy_node_begin_read(storage->space->node, &txn, NULL) == MESHSYNC_OK) {
+        if (msy_relay_row_get(txn, storage->space->number, MSY_STORAGE_ROW_OUTCOME, &row) ==
+                MESHSYNC_OK &&
+            row.len == sizeof *outcome) {
+            memcpy(outcome, row.data, row.len - 1);
+        }
+        msy_node_end_read(txn);
+    }
+}
+
 /* ---- Steps ---- */
 
 meshsync_status msy_storage_put_row(meshsync_space *space, enum msy_relay_row row,
@@ -199,7 +214,9 @@ static void state_take_turn(void *user)
     struct msy_storage *storage = turn->storage;
     struct msy_buf row;
     msy_error_clear(&turn->error);
-    turn->status = state_load(storage, &turn->error);
+    turn->status = storage->state->is_unsaved ? msy_storage_look(storage, &turn->error)
+                                              : state_load(storage, &turn->error);
+    msy_relay_view_close(&storage->state->view);
     if (turn->status != MESHSYNC_OK) {
         return;
     }
@@ -212,7 +229,8 @@ static void state_take_turn(void *user)
                                     turn->status == MESHSYNC_OK ? &turn->error : NULL);
     }
     msy_list_wipe(&row);
-    turn->status = turn->status == MESHSYNC_OK ? saved : turn->status;
+    storage->state->is_unsaved = msy_storage_is_full(saved);
+    turn->status = turn->status == MESHSYNC_OK ? msy_storage_unless_full(saved) : turn->status;
 }
 
 /* Lets the caller's progress callback cancel the call. */

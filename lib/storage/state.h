@@ -29,6 +29,7 @@ struct msy_storage_state {
     uint64_t uploads; /* Number of puts that no listing has followed. */
     bool has_read;    /* The last read has reached the end of the log. */
     bool has_compacted;
+    bool is_unsaved; /* The node is full, so only this session has the latest ledger. */
     bool heard_other;
     bool is_background;
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
@@ -48,6 +49,14 @@ meshsync_status msy_storage_find(meshsync_space *space, struct msy_storage_place
 /* Opens the view, lists the audience, and accepts the keys that have become acceptable. */
 meshsync_status msy_storage_look(struct msy_storage *storage, meshsync_error *error);
 meshsync_status msy_storage_identify(struct msy_storage *storage, meshsync_error *error);
+
+/* The row MSY_STORAGE_ROW_OUTCOME. */
+struct msy_storage_outcome {
+    uint8_t synced_ms[8], status[4];
+    char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+};
+void msy_storage_get_outcome(const struct msy_storage *storage,
+                             struct msy_storage_outcome *outcome);
 
 /* Runs a step on the stored ledger, and stores it even after a failure. The sessions of one node
  * take turns, so that they do not upload the same changes. */

@@ -57,6 +57,16 @@ meshsync_status msy_storage_note_erased(struct msy_storage *storage, uint64_t er
 /* All steps of meshsync_storage_sync(), including those for files. */
 meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *error);
 
+static inline bool msy_storage_is_full(meshsync_status status)
+{
+    return status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_STORE_FULL;
+}
+/* For a local write that only saves later work: a node with a full disk must still upload. */
+static inline meshsync_status msy_storage_unless_full(meshsync_status status)
+{
+    return msy_storage_is_full(status) ? MESHSYNC_OK : status;
+}
+
 /* Returns false only if the space has never had a storage. */
 bool msy_storage_was_used(meshsync_space *handle);
 /* Checks a URL, and makes a directory's path absolute. */

@@ -6,6 +6,7 @@
 #include "fs/kernel.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
+#include "storage/log_read.h"
 #include "storage/packs.h"
 #include "storage/session.h"
 
@@ -64,9 +65,10 @@ static meshsync_status visit_note_swept(struct msy_storage *storage, const void 
 }
 
 /* A writer may upload erased data until it acknowledges, so the packs are searched at each visit,
- * and once more after the last acknowledgement. */
+ * and once more after the last acknowledgement. This visit began to upload when it knew
+ * `known_erasures`. */
 static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs *packs,
-                                   meshsync_error *error)
+                                   uint64_t known_erasures, meshsync_error *error)
 {
     static const uint8_t nobody[32];
     const struct msy_storage_ledger *ledger = &storage->state->ledger;
@@ -75,8 +77,12 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     uint8_t device[32];
     bool pending = false;
     uint64_t *wait_ms = &storage->state->erasure_wait_ms;
+    /* After the last search, another would only take later replaced files for erased ones. */
+    const bool searches = storage->may_delete && erasures > 0 &&
+                          (msy_storage_log_swept(ledger) < erasures || msy_packs_is_pushed(packs) ||
+                           (known_erasures < erasures && packs->uploaded_bytes > 0));
     if (msy_get_be64(ledger->at.erased) < erasures) {
-        status = storage->may_delete ? msy_packs_erase(packs, false, wait_ms) : status;
+        status = searches ? msy_packs_erase(packs, false, wait_ms) : status;
         if (*wait_ms > 0) {
             return status;
         }
@@ -89,10 +95,13 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     }
     status = msy_storage_erasure_state(storage, &pending, device, error);
     const bool is_acknowledged = memcmp(device, nobody, sizeof device) == 0;
-    status = status == MESHSYNC_OK ? msy_packs_erase(packs, is_acknowledged, wait_ms) : status;
-    return status == MESHSYNC_OK && *wait_ms == 0 && is_acknowledged
-               ? msy_storage_step(storage, visit_note_swept, &erasures, error)
-               : status;
+    status = status == MESHSYNC_OK && searches ? msy_packs_erase(packs, is_acknowledged, wait_ms)
+                                               : status;
+    if (status != MESHSYNC_OK || *wait_ms > 0 || !is_acknowledged) {
+        return status;
+    }
+    status = msy_storage_step(storage, visit_note_swept, &erasures, error);
+    return status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
 }
 
 meshsync_status msy_storage_check_folders(const struct msy_storage *storage, meshsync_error *error)
@@ -134,14 +143,17 @@ static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *
     meshsync_status status = msy_storage_read(storage, error);
     const bool writes = storage->state->has_read && storage->may_write &&
                         !msy_storage_has_flag(storage, MESHSYNC_STORAGE_RECEIVE);
-    /* This node may have the changes or keys whose absence makes the log unusable. */
-    if (writes && (packs == NULL || storage->state->unusable.status != MESHSYNC_OK)) {
+    if (writes && packs != NULL && msy_storage_is_full(status)) {
+        status = MESHSYNC_OK; /* Files precede the changes. Writing those reports it again. */
+    } else if (writes && (packs == NULL || storage->state->unusable.status != MESHSYNC_OK)) {
+        /* This node may have the changes or keys whose absence makes the log unusable. */
         status = msy_storage_write(storage, error);
     }
     if (status != MESHSYNC_OK || packs == NULL) {
         return status;
     }
     if (writes) {
+        const uint64_t known_erasures = storage->erasures;
         status = msy_storage_check_folders(storage, error);
         status = status == MESHSYNC_OK ? msy_storage_prepare(storage, error) : status;
         status =
@@ -151,7 +163,8 @@ static meshsync_status visit_run(struct msy_storage *storage, struct msy_packs *
                 : status;
         status = status == MESHSYNC_OK ? msy_storage_write(storage, error) : status;
         status = status == MESHSYNC_OK ? msy_packs_confirm(packs) : status;
-        status = status == MESHSYNC_OK ? visit_erase(storage, packs, error) : status;
+        status =
+            status == MESHSYNC_OK ? visit_erase(storage, packs, known_erasures, error) : status;
     }
     return status == MESHSYNC_OK ? msy_packs_receive(packs, !storage->state->is_background)
                                  : status;

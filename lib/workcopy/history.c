@@ -212,8 +212,7 @@ static meshsync_status history_run(struct msy_wc_call *call, const void *argumen
                                                  request->prunes ? MSY_WC_WRITES : MSY_WC_BROWSES);
     status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
     if (status == MESHSYNC_OK && request->prunes) {
-        status = call->storage.packs != NULL ? msy_wc_storage_check_prune(call)
-                                             : msy_wc_storage_fail(call);
+        status = call->storage.packs != NULL ? MESHSYNC_OK : msy_wc_storage_fail(call);
     }
     status = status == MESHSYNC_OK ? history_read(history) : status;
     if (status == MESHSYNC_OK && call->node != NULL && !call->has_synced &&

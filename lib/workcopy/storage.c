@@ -404,16 +404,6 @@ meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
 
 /* ---- Pruning ---- */
 
-meshsync_status msy_wc_storage_check_prune(struct msy_wc_call *call)
-{
-    return !call->storage.session->has_weak_listings
-               ? MESHSYNC_OK
-               : msy_fail(call->error, MESHSYNC_E_UNSUPPORTED,
-                          "the storage of %s is on a network file system, where a prune could miss "
-                          "a running push; prune on the file server while nobody pushes",
-                          call->shown);
-}
-
 meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
 {
     const uint64_t grace_ms = call->options.grace_ms;
@@ -425,6 +415,12 @@ meshsync_status msy_wc_storage_prune(struct msy_wc_call *call)
                                  grace_ms == 0 ? MSY_PACKS_GRACE_MS : grace_ms - 1, &pruned);
     }
     call->report->bytes += pruned.freed_bytes;
+    if (status == MESHSYNC_OK && pruned.wait_ms > 0) {
+        msy_wc_note(call,
+                    "unused files stay in the storage, because a network file system may not list "
+                    "a running push yet; prune again in %u min",
+                    (unsigned)((pruned.wait_ms + 59999) / 60000));
+    }
     if (pruned.spared_bytes > 0) {
         msy_wc_note(call,
                     "%" PRIu64 " unused bytes stay in the storage, because a running push may need "

@@ -34,7 +34,6 @@ meshsync_status msy_wc_storage_prepare(struct msy_wc_call *call);
 meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy_wc_listing *files);
 meshsync_status msy_wc_storage_deliver(struct msy_wc_call *call,
                                        const struct msy_wc_delivery *delivery);
-meshsync_status msy_wc_storage_check_prune(struct msy_wc_call *call);
 /* Publishes the deleted tags, frees their contents, and adds to report->bytes. */
 meshsync_status msy_wc_storage_prune(struct msy_wc_call *call);
 

@@ -431,6 +431,7 @@ COMMANDS = {
         "version": Option("{foreign}", "{version}", "!", base="wait s --timeout 0"),
         "peers": Option("1", "2", "many", shown_by="tests/e2e/test_mesh.py"),
         "relay": Option(shown_by=RELAYED),
+        "storage": Option(shown_by="tests/e2e/test_stored_spaces.py"),
         "agreed": Option(shown_by="tests/e2e/test_compact.py"),
         "timeout": replace(SECONDS, shown_by="tests/e2e/test_mesh.py")}),
     "doctor": Command("doctor s", {

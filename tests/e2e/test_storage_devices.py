@@ -10,7 +10,9 @@ import sys
 import tarfile
 from pathlib import Path
 
+from outlook_file import fast_clock
 from read_keys import Owner, files
+from stepped_bucket import URL, Bucket
 from support import Place, main
 
 KEPT = Path(__file__).resolve().parents[1] / "vectors/storage-1.tar.xz"
@@ -76,10 +78,39 @@ def rotated_and_restored(checks, place):
     checks.equal([tree(late), tree(guest)], [files(5)] * 2, "a restored node catches up and pushes")
 
 
+def after_the_ticket_expired(checks, place):
+    with Bucket(place) as bucket:
+        ada, timely, late, reader = map(bucket.machine, ("ada", "timely", "late", "reader"))
+        ada.write("d/x", "1")
+        ada.must("push", "d", "--to", URL)
+        ticket = ada.share("d", "--write")
+        timely.must("clone", ticket, "d")
+        bucket.is_read_only = True
+        checks.that("read key" in reader.must("clone", ticket, "d").err, "read-only credentials")
+        bucket.is_read_only, bucket.ahead_s = False, 2 * 86400
+        late.must("clone", ticket, "d")  # Its clock is two days behind.
+        for machine in ada, timely, late, reader:
+            machine.env |= fast_clock() | {"FAKETIME": "+2d", "DONT_FAKE_MONOTONIC": "1"}
+        pull = "pull", "d", "--at", "main"
+        timely.must(*pull)
+        ada.write("d/x", "2")
+        checks.equal(ada.must("push", "d").err.count("storage confirm"), 1, "one guest is named")
+        key = ada.must("share", "d", "--read-key", "reader", "--json").one()["key"]
+        timely.must(*pull)
+        checks.equal((timely.text("d/x"), late.run(*pull).code, late.text("d/x")), ("2", 5, "1"),
+                     "the bucket's dates decide")
+        bucket.is_read_only = True
+        answer = reader.run(*pull)
+        checks.that(answer.code == 5 and "read key" in answer.err, "an unknown clone", answer)
+        reader.env["MESHNODE_KEY"] = key
+        answer = reader.run(*pull)
+        checks.that(reader.text("d/x") == "2", "continues with a read key", answer)
+
+
 def test(checks):
     if "--keep" in sys.argv:
         keep()
-    for scenario in kept, rotated_and_restored:
+    for scenario in kept, rotated_and_restored, after_the_ticket_expired:
         with Place("storage") as place:
             scenario(checks, place)
 

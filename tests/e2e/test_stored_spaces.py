@@ -13,7 +13,7 @@ from marker_search import search
 from outlook_file import fast_clock
 from support import main, until
 
-# Every directory named "disk" is on NFS, and the clock is ahead by LATER seconds.
+# Every directory named "disk" is on NFS unless SERVER is set, and the clock is ahead by LATER seconds.
 NFS = r"""
 #include <stdlib.h>
 #include <string.h>
@@ -23,7 +23,7 @@ NFS = r"""
 #include <unistd.h>
 int statfs(const char *path, struct statfs *found) {
     int result = syscall(SYS_statfs, path, found);
-    if (strstr(path, "/disk")) found->f_type = 0x6969;
+    if (strstr(path, "/disk") && !getenv("SERVER")) found->f_type = 0x6969;
     return result;
 }
 int statfs64(const char *path, struct statfs *found) { return statfs(path, found); }
@@ -141,8 +141,7 @@ def erasure(scene, checks):
     scene.healthy(a)
     do(a, "access", "grant", "s", id_of(b), "reader")
     sync(a, b)
-    checks.equal(["cannot check" in node.run("erase", "s").err for node in (a, b)], [False, True],
-                 "only a device that may delete vouches for the files")
+    checks.equal(b.run("erase", "s").code, 0, "a reader learns that the files are gone")
 
 
 def erasure_beside_an_offline_tag(scene, checks, compacts=False):
@@ -170,13 +169,71 @@ def erasure_after_compaction(scene, checks):
     erasure_beside_an_offline_tag(scene, checks, compacts=True)
 
 
-def erasure_on_nfs(scene, checks):
+def tags_after_acknowledging(scene, checks):
+    def tag_and_replace(key):
+        do(b, "tag", "s", key)
+        do(a, "put", "s", "c", key, "replaced")
+        do(a, "space", "compact", "s")
+
     disk, a, b = begin(scene)
+    silent = scene.join(a, "silent")
+    sync(silent)
+    do(b, "content", "want", "s", "ask")
+    texts = {"pending": put_file(scene, a, "pending")}
+    put_file(scene, a, "gone")
+    sync(a)
+    a.run("erase", "s", "c", "gone")
+    sync(b)
+    tag_and_replace("pending")
+    do(a, "access", "revoke", "s", id_of(silent))
+    do(a, "erase", "s")
+    texts["complete"] = put_file(scene, a, "complete")
+    sync(b, a, b, a, b)  # The first tag's values are requested and sent.
+    tag_and_replace("complete")
+    do(a, "storage", "compact", "s")
+    sync(scene.join(a, "newcomer"))
+    checks.equal(size(disk) // 400_000, 2, "only the erased file has left the storage")
+    for key, text in texts.items():
+        answer = b.run("get", "s", "c", key, "--at", key, seconds=SECONDS)
+        checks.that(answer.out.strip() == text, f"a tag while the erasure is {key}", answer.err)
+
+
+def mount(scene, node, mounts=True):
+    """Returns the environment of the node's later commands."""
     shim = scene.place.path("nfs.so")
     subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, scene.place.write("nfs.c", NFS)],
                    check=True)
     env = dict(os.environ, LD_PRELOAD=shim, ASAN_OPTIONS="verify_asan_link_order=0")
-    a.run = partial(a.run, env=env)
+    env |= {} if mounts else {"SERVER": "1"}
+    node.run = partial(node.run, env=env)
+    return env
+
+
+def pruning_on_the_nfs_server(scene, checks):
+    a, path, disk = scene.place.node("a"), scene.place.path("f"), Path(scene.place.path("disk"))
+    env = mount(scene, a)
+    for _ in range(2):
+        Path(path).write_bytes(os.urandom(400_000))
+        do(a, "push", path, "--to", disk)
+    env["SERVER"] = "1"
+    prune = "prune", path, "--keep", "1", "--grace", "0s", "--yes"
+    answer = a.run(*prune)
+    checks.that("15 min" in answer.err and size(disk) // 400_000 == 2, "a prune waits", answer)
+    Path(path).write_bytes(os.urandom(400_000))
+    do(a, "push", path)
+    env["LATER"] = "901"
+    do(a, *prune)
+    checks.equal(size(disk) // 400_000, 2, "the next frees those files, but not newer ones")
+
+
+def erasure_on_the_nfs_server(scene, checks):
+    erasure_on_nfs(scene, checks, mounts=False)
+
+
+def erasure_on_nfs(scene, checks, mounts=True):
+    disk, a, b = begin(scene)
+    env = mount(scene, a, mounts)
+    mount(scene, b, not mounts)
     put_file(scene, a, "gone")
     sync(a)
     before = set(disk.glob("log/*"))
@@ -260,13 +317,20 @@ def revocation(scene, checks):
 
 
 def late_guest(scene, checks):
-    _, a, _ = begin(scene)
-    guest = scene.join(a, "guest", "--expires", "1h")
-    sync(guest)
-    later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1"}
-    for node in a, guest:
+    _, a, b = begin(scene)
+    timely, guest = (scene.join(a, name, "--expires", "1h") for name in ("timely", "guest"))
+    sync(timely)
+    later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1",
+                                         "NO_FAKE_STAT": "1"}
+    for node in a, b, timely:
         node.run = partial(node.run, env=later)
-    do(a, "put", "s", "c", "k", "v")
+    do(b, "put", "s", "c", "k", "v")
+    do(b, "wait", "s", "--storage")
+    sync(timely, a)
+    checks.equal((value(timely, "k"), status(a)["unconfirmed"]), ("v", []), "a guest came in time")
+    # Its clock and the storage's are behind, but the members have seen the ticket expire.
+    checks.equal(guest.run("storage", "sync", "s").code, 5, "a backdated join")
+    guest.run = partial(guest.run, env=later)
     sync(a)
     checks.equal(status(a)["unconfirmed"], [id_of(guest)], "a late guest is named")
     scene.finds(a, "storage-guest")
@@ -324,7 +388,8 @@ def labelled(scene, checks):
 def test(checks):
     run_scenes(checks, guide, never_together, setbacks, erasure, revocation, late_guest, configured,
                live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
-               erasure_after_compaction, labelled_recovery, encrypted)
+               erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
+               erasure_on_the_nfs_server, pruning_on_the_nfs_server)
 
 
 if __name__ == "__main__":

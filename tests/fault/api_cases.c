@@ -966,7 +966,7 @@ const struct api_case api_cases[] = {
      case_pushed},
     {"meshsync_storage_add meshsync_storage_remove meshsync_storage_locate meshsync_storage_sync "
      "meshsync_storage_get meshsync_storage_unconfirmed_at meshsync_storage_confirm "
-     "meshsync_storage_register",
+     "meshsync_storage_register meshsync_storage_wait meshsync_storage_recover",
      case_storage},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "

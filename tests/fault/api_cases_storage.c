@@ -29,6 +29,12 @@ meshsync_status case_storage(struct api_world *world)
     status = status == MESHSYNC_OK ? meshsync_storage_locate(space, url, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_sync(space, NULL, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_confirm(space, id, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_storage_wait(node, 0, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_storage_recover(node, "r", url, "no key", NULL, error);
+        assert_int_not_equal(status, MESHSYNC_OK);
+        status = status == MESHSYNC_E_INVALID ? MESHSYNC_OK : status;
+    }
     status = status == MESHSYNC_OK ? meshsync_storage_get(space, &info, error) : status;
     assert_true(status != MESHSYNC_OK || (info.envelopes > 0 && info.unsent_changes == 0));
     status = status == MESHSYNC_OK ? meshsync_storage_unconfirmed_at(space, 0, id, error) : status;

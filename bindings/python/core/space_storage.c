@@ -40,6 +40,40 @@ static PyObject *storage_confirm(PyObject *module, PyObject *args)
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
 }
 
+/* storage_wait(node, timeout_ms) */
+static PyObject *storage_wait(PyObject *module, PyObject *args)
+{
+    struct core_node *node = NULL;
+    meshsync_error error = {.status = 0};
+    unsigned long long timeout_ms = 0;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!K", core.node, &node, &timeout_ms) || core_check(node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(node);
+    const meshsync_status status = meshsync_storage_wait(node->handle, timeout_ms, &error);
+    core_acquire_gil(node, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
+}
+
+/* storage_recover(node, name, url, key, label) */
+static PyObject *storage_recover(PyObject *module, PyObject *args)
+{
+    struct core_node *node = NULL;
+    meshsync_error error = {.status = 0};
+    const char *name = NULL, *url = NULL, *key = NULL, *label = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sysz", core.node, &node, &name, &url, &key, &label) ||
+        core_check(node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(node);
+    const meshsync_status status =
+        meshsync_storage_recover(node->handle, name, url, key, label, &error);
+    core_acquire_gil(node, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
+}
+
 static PyObject *storage_guests(struct core_space *space, uint32_t count)
 {
     PyObject *guests = PyList_New(0);
@@ -94,6 +128,8 @@ static PyMethodDef storage_methods[] = {
     {"storage_remove", storage_set, METH_VARARGS, NULL},
     {"storage_locate", storage_set, METH_VARARGS, NULL},
     {"storage_confirm", storage_confirm, METH_VARARGS, NULL},
+    {"storage_wait", storage_wait, METH_VARARGS, NULL},
+    {"storage_recover", storage_recover, METH_VARARGS, NULL},
     {"storage_get", storage_get, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

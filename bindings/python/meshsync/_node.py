@@ -56,7 +56,7 @@ from ._progress import Meter, Reporter
 from ._pushed_files import MAIN, PushedFiles, is_pushed, main_of
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
-from ._space_storage import StorageMixin, await_uploads
+from ._space_storage import StorageMixin, await_uploads, encoded_url
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
 from ._text import Lists, TextConflict, Texts
 from ._txn import TxnMixin
@@ -176,7 +176,8 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
     def _await_storages(self) -> None:
         with contextlib.suppress(Error):  # A failed or inherited node must still close.
             if self._network and not self.closed and not self.client and not self.read_only:
-                await_uploads({name: self.space(name, create=False) for name in self.spaces()})
+                if any(self.space(name, create=False).storage() for name in self.spaces()):
+                    await_uploads(self)
 
     def create_administered(self, name: str, *, compactable: bool = DEFAULT, strict: bool = True,
                             require_label: str | None = None) -> tuple[Space, _access.RecoveryKey]:
@@ -203,6 +204,19 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
             _core.access_create(self, name, 2 if strict else 0, strict and compacts, require_label,
                                 True))
         return self.space(name, create=False), key
+
+    def recover_storage(self, name: str, url: str | os.PathLike[str], key: str, *,
+                        label: str | None = None) -> Space:
+        """Get a space back from its bucket or directory, and become one of its administrators.
+
+        Args:
+            name: The local name for the space.
+            url: Where the storage is.
+            key: The recovery key from create_administered().
+            label: The label that the space requires.
+        """
+        _core.storage_recover(self, name, encoded_url(url), str(key), label)
+        return self.space(name, create=False)
 
     def adopt_bundle(self, file: str | os.PathLike[str], name: str, *, trust: bool = False,
                      progress: Reporter = False) -> Space:

@@ -80,7 +80,7 @@ class NodeBase(_core.Node):
     def close(self) -> None:
         """Close the node. If it owns the folder, its clients wait for the next owner.
 
-        An owner with its network on first gives uploads to a storage up to 30 seconds, and logs a
+        An owner with its network on first gives uploads to a storage up to 20 seconds, and logs a
         warning if changes remain.
         """
         with self._closing:

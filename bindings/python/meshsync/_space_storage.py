@@ -5,8 +5,6 @@ from __future__ import annotations
 
 import logging
 import os
-import time
-from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, NamedTuple, cast
 
@@ -19,7 +17,7 @@ from ._space_base import SpaceBase
 from ._values import from_us
 
 _RECEIVE, _NO_FILES, _COMPACT, _REPAIR = (1 << bit for bit in range(24, 28))
-_CLOSE_WAIT_S = 30
+_CLOSE_WAIT_MS = 20_000
 
 
 class Storage(NamedTuple):
@@ -47,7 +45,7 @@ class Storage(NamedTuple):
     """The IDs of the guests that await confirm_guest()."""
 
 
-def _encoded(url: str | os.PathLike[str]) -> bytes:
+def encoded_url(url: str | os.PathLike[str]) -> bytes:
     if not isinstance(url, str | os.PathLike):
         raise TypeError(f"url must be a str or a path, not {type(url).__name__}")
     return os.fsencode(os.path.expanduser(url))
@@ -66,7 +64,7 @@ class StorageMixin(SpaceBase):
             progress: True to print the progress, or a function that receives it.
         """
         with Meter(None, progress) as meter:
-            _core.storage_add(self, _encoded(url), label, meter.options())
+            _core.storage_add(self, encoded_url(url), label, meter.options())
         self.sync_storage(progress=progress)
 
     def remove_storage(self) -> None:
@@ -75,7 +73,7 @@ class StorageMixin(SpaceBase):
 
     def locate_storage(self, url: str | os.PathLike[str]) -> None:
         """Tell this node alone where it finds the storage, such as at another mount point."""
-        _core.storage_locate(self, _encoded(url))
+        _core.storage_locate(self, encoded_url(url))
 
     def storage(self) -> Storage | None:
         """Describe the space's storage without contacting it. Return None if there is none."""
@@ -135,14 +133,9 @@ class StorageMixin(SpaceBase):
         _core.storage_confirm(self, device_of(cast(Any, self), device))
 
 
-def await_uploads(spaces: Mapping[str, StorageMixin]) -> None:
+def await_uploads(node: _core.Node) -> None:
     """Wait for the node's own visits. Unlike sync_storage(), this waits for no download."""
-    until = time.monotonic() + _CLOSE_WAIT_S
-    for name, space in spaces.items():
-        while (state := space.storage()) is not None and state.unsent:
-            if state.problem or time.monotonic() >= until:
-                logging.getLogger("meshsync").warning(
-                    "the storage of %r lacks changes until this node syncs again: %s", name,
-                    state.problem or "call space.sync_storage() before closing")
-                break
-            time.sleep(0.05)
+    try:
+        _core.storage_wait(node, _CLOSE_WAIT_MS)
+    except Error as error:
+        logging.getLogger("meshsync").warning("%s", error)

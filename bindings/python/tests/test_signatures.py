@@ -264,6 +264,7 @@ CALLS = {
     "Node.mailbox_ticket": lambda w: dict(name=w.mailbox(), address="unix:a"),
     "Node.set_mailbox_quota": lambda w: dict(name=w.mailbox(), quota="1GiB"),
     "Node.delete_mailbox": lambda w: dict(name=w.mailbox()),
+    "Node.recover_storage": lambda w: dict(name="lab", url=w.storage, key=w.key, label=None),
     "Node.adopt_bundle": lambda w: dict(file=w.bundle(), name="new", trust=False, progress=False),
     "Node.apply_bundle": lambda w: dict(file=w.request(), trust=False, progress=False),
     "Space.request_bundle": lambda w: dict(file=w.folder / "request"),

@@ -101,3 +101,41 @@ def test_storage_does_not_store_itself(tmp_path):
         space.add_folder(tmp_path / "inner", "g")
         with pytest.raises(ms.Invalid, match="store itself"):
             space.sync_storage()
+
+
+def test_recovery_key_and_storage_suffice(tmp_path):
+    with ms.open(tmp_path / "lost", network=False) as node:
+        (space, key), (_, other) = (node.create_administered(name) for name in ("lab", "other"))
+        space.table("t")["k"] = "kept"
+        space.add_storage(tmp_path / "disk")
+    with ms.open(tmp_path / "new", network=False) as node:
+        with pytest.raises(ms.Error, match="recovery key"):
+            node.recover_storage("lab", tmp_path / "disk", other)
+        assert node.recover_storage("lab", tmp_path / "disk", key).table("t")["k"] == "kept"
+
+
+def test_full_node_uploads(spaces, tmp_path):
+    here, there = spaces
+    data = os.urandom(300_000)
+    with ms.open(tmp_path / "c", network=False, store_bytes_max=1 << 20) as node:
+        full = node.join(here.invite(), wait=60)
+        for space in here, there, full:
+            space.sync_storage()
+        full.files("f").write("x", data)
+        for size in 20_000, 1000, 10:
+            with pytest.raises(ms.Error, match="full|limit"):
+                for i in range(9999):
+                    full.table("t")[f"{size} {i}"] = os.urandom(size)
+        here.table("large")["k"] = os.urandom(500_000)
+        here.sync_storage()
+        with pytest.raises(ms.Error, match="^this node has no space"):
+            full.sync_storage()
+        there.sync_storage()
+        assert dict(there.table("t")) == dict(full.table("t"))
+        assert there.files("f").read("x") == data
+
+        here.revoke(there.node.id, withdraw_tickets=True)
+        objects = set(tmp_path.glob("disk/*/*"))
+        with pytest.raises(ms.Error, match="nothing was uploaded"):
+            full.sync_storage()
+        assert set(tmp_path.glob("disk/*/*")) == objects

@@ -2,10 +2,10 @@
 //! Opening and closing a node, its connections, and its list of spaces.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::{collections::BTreeSet, ffi::c_void, path::Path, ptr};
+use std::{collections::BTreeSet, ffi::c_void, path::Path, ptr, time::Duration};
 
 use crate::error::checked;
-use crate::ffi::{c_path, c_string, list, or_null, text, unless};
+use crate::ffi::{c_path, c_string, list, millis, or_null, text, unless};
 use crate::{Error, ErrorKind, PeerState, Result, Space, sys};
 
 hex_type!(NodeId, "The public key of a device.");
@@ -208,6 +208,14 @@ impl Node {
     pub fn start(&self) -> Result<()> {
         // SAFETY: the node is open.
         unsafe { call!(meshsync_node_start(self.as_raw())) }
+    }
+
+    /// Waits until the buckets and directories of all spaces have this node's changes.
+    ///
+    /// Dropping a started node does so for up to 20 seconds, but cannot report a failure.
+    pub fn wait_storage(&self, timeout: Duration) -> Result<()> {
+        // SAFETY: the node is open.
+        unsafe { call!(meshsync_storage_wait(self.as_raw(), millis(timeout))) }
     }
 
     /// Lets this user's other processes, such as `meshnode`, write through this node.

@@ -111,12 +111,6 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     if (space_storage_exists(space)) {
         cli_warn(ctx,
                  "the owner of the storage must delete any backups, snapshots and replicas of it");
-        meshsync_space_info info = {.size = sizeof info};
-        if (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK ||
-            (info.rights & MESHSYNC_ACTION_DELETE) == 0) {
-            cli_warn(ctx, "this device cannot check that erased files have left the storage; "
-                          "repeat the command on one that may delete");
-        }
     }
     letters_erase(ctx);
     if (erasure != NULL) {

@@ -14,7 +14,6 @@
 #include "lookup.h"
 #include "print.h"
 #include "share/source.h"
-#include "storage/recover.h"
 #include "values/values.h"
 #include "versions/versions.h"
 
@@ -148,7 +147,7 @@ int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
 }
 
 /* Folders commit their changes before the visit, and install what arrived after it. */
-static int storage_exchange(struct progress *progress, meshsync_space *space)
+int space_storage_exchange(struct progress *progress, meshsync_space *space)
 {
     struct cli_context *ctx = progress->ctx;
     meshsync_storage_info info = {.size = sizeof info};
@@ -177,7 +176,7 @@ static int storage_exchange(struct progress *progress, meshsync_space *space)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    return is_synced ? storage_show(ctx, space)
+    return is_synced ? CLI_EXIT_DONE
                      : cli_fail(ctx, MESHSYNC_E_TIMEOUT,
                                 "the storage was visited, but a folder is not synced; 'meshnode "
                                 "folder status' says why");
@@ -200,7 +199,8 @@ static int storage_visit(struct cli_context *ctx, const char *name, const char *
         code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
     }
     progress.options.flags = flags;
-    code = code == CLI_EXIT_DONE ? storage_exchange(&progress, space) : code;
+    code = code == CLI_EXIT_DONE ? space_storage_exchange(&progress, space) : code;
+    code = code == CLI_EXIT_DONE ? storage_show(ctx, space) : code;
     return alarms_end(ctx, alarms, code);
 }
 
@@ -236,9 +236,8 @@ int cmd_storage_recover(struct cli_context *ctx, int argc, char **argv)
     size_t len = 0;
     int code = read_text(ctx, INPUT_BYTES_MAX, &key, &len);
     if (code == CLI_EXIT_DONE) {
-        const struct msy_storage_recovery request = {argv[0], argv[1], key,
-                                                     cli_text(&ctx->args, CLI_OPT_LABEL)};
-        const meshsync_status status = msy_storage_recover(ctx->node, &request, &error);
+        const meshsync_status status = meshsync_storage_recover(
+            ctx->node, argv[0], argv[1], key, cli_text(&ctx->args, CLI_OPT_LABEL), &error);
         code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
     }
     if (key != NULL) {

@@ -23,6 +23,9 @@ int cmd_storage_confirm(struct cli_context *ctx, int argc, char **argv);
 bool space_storage_exists(meshsync_space *space);
 /* Returns true if any space of the node has a storage. */
 bool space_storage_any(meshsync_node *node);
+struct progress;
+/* Does the work of 'storage sync', without its output. Returns an exit code. */
+int space_storage_exchange(struct progress *progress, meshsync_space *space);
 /* Uploads a change to a pushed path's storage, if it has one. Returns an exit code. */
 int space_storage_publish(struct cli_context *ctx, meshsync_space *space);
 /* Adds the storage, if there is one, to the output of 'status'. Returns false if out of memory. */

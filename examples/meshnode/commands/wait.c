@@ -4,6 +4,7 @@
 #include "base/deadline.h"
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "commands/space_storage.h"
 #include "commit.h"
 #include "files/copies.h"
 #include "files/progress.h"
@@ -41,6 +42,9 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
         code = space_relay_wait(ctx, space, timeout_ms);
     }
     code = code == CLI_EXIT_DONE ? progress_begin(&progress, ctx, "syncing") : code;
+    if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_STORED)) {
+        code = space_storage_exchange(&progress, space);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }

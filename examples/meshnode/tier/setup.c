@@ -76,7 +76,8 @@ int cold_tier_set(struct cli_context *ctx)
 bool cold_tier_is_needed(const struct cli_context *ctx)
 {
     const uint32_t flags = ctx->command->flags;
-    return ((flags & CLI_CONTENTS) != 0 || cli_given(&ctx->args, CLI_OPT_CONTENT) ||
+    return ((flags & CLI_CONTENTS) != 0 || cli_given(&ctx->args, CLI_OPT_STORED) ||
+            cli_given(&ctx->args, CLI_OPT_CONTENT) ||
             ((flags & CLI_WRITES) != 0 && cli_given(&ctx->args, CLI_OPT_FILE))) &&
            cold_location_exists(ctx->dir);
 }

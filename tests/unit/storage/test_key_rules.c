@@ -11,6 +11,7 @@
 
 #include "secure/crypto.h"
 #include "secure/ticket_format.h"
+#include "wire/change_trim.h"
 
 static meshsync_error error;
 static char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
@@ -147,6 +148,99 @@ static void an_excluded_erasure_does_not_stand_in_for_the_next(void **state)
     assert_true(team_info(0).erasure_pending == 0 && !has(3, "person"));
 }
 
+static void a_reader_awaits_the_last_search_of_the_packs(void **state)
+{
+    const meshsync_invite wish = {.size = sizeof wish, .rights = MESHSYNC_ROLE_READER};
+    meshsync_erase_report report = {.size = sizeof report};
+    (void)state;
+    API_OK(meshsync_invite_create(SPACE(0), &wish, ticket, &error));
+    JOIN(1, team.ticket);
+    JOIN(2, ticket);
+    PUBLISH(0, "person");
+    erase(0, "person");
+    SYNC(2);
+    team.at[0].requests_left = 0;
+    API_OK(meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_DEVICE, &error));
+    team.at[0].requests_left = -1;
+    API_OK(team_sync(0, MESHSYNC_STORAGE_NO_FILES, &error));
+    API_OK(meshsync_erase(SPACE(2), NULL, &report, &error));
+    assert_int_equal(report.held_by, MESHSYNC_HELD_BY_STORAGE);
+    assert_memory_equal(report.device, team.at[0].id, 32);
+    SYNC(0);
+    API_OK(team_sync(0, MESHSYNC_STORAGE_COMPACT, &error));
+    API_OK(meshsync_erase(SPACE(2), NULL, &report, &error));
+    assert_int_equal(report.held_by, MESHSYNC_HELD_BY_NOTHING);
+}
+
+/* While this is set, outgoing changes lose the value "withheld". */
+static bool withholds;
+meshsync_status __real_msy_message_put_change(struct msy_buf *out, size_t start,
+                                              meshsync_bytes bytes);
+meshsync_status __wrap_msy_message_put_change(struct msy_buf *out, size_t start,
+                                              meshsync_bytes bytes);
+meshsync_status __wrap_msy_message_put_change(struct msy_buf *out, size_t start,
+                                              meshsync_bytes bytes)
+{
+    static const uint8_t forms[] = {MSY_OP_REDACTED};
+    static struct msy_change change;
+    struct msy_buf redacted;
+    if (!withholds || memmem(bytes.data, bytes.len, "withheld", 8) == NULL) {
+        return __real_msy_message_put_change(out, start, bytes);
+    }
+    msy_change_init(&change, out->alloc);
+    msy_buf_init(&redacted, out->alloc, UINT32_MAX);
+    assert_true(msy_change_parse(&change, bytes, NULL) == MESHSYNC_OK && change.ops_count == 1);
+    assert_int_equal(msy_change_trim(&msy_hasher_default, &change, forms, &redacted), MESHSYNC_OK);
+    const meshsync_status status =
+        __real_msy_message_put_change(out, start, msy_buf_bytes(&redacted));
+    msy_buf_fini(&redacted);
+    msy_change_fini(&change);
+    return status;
+}
+
+/* Returns a full envelope of member 1, which is then revoked. Newcomers read it first. */
+static struct shelf_object *withhold_a_value(bool overwrites)
+{
+    JOIN(1, team.ticket);
+    api_put(SPACE(0), "k", "withheld");
+    SYNC(0);
+    SYNC(1);
+    if (overwrites) {
+        api_put(SPACE(1), "k", "");
+    }
+    withholds = true;
+    API_OK(team_sync(1, MESHSYNC_STORAGE_COMPACT, &error));
+    withholds = false;
+    struct shelf_object *forged = shelf_last("log/");
+    API_OK(meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_STOLEN, &error));
+    forged->is_present = true;
+    return forged;
+}
+
+static void a_false_redaction_fails_the_visit(void **state)
+{
+    (void)state;
+    const struct shelf_object *forged = withhold_a_value(false);
+    while (shelf_last("log/") != forged) {
+        shelf_last("log/")->is_present = false;
+    }
+    team_join(2, team.ticket);
+    for (int i = 0; i < 2; i++) {
+        API_FAILS(MESHSYNC_E_STORE_CORRUPT, team_sync(2, 0, &error));
+    }
+    API_OK(team_sync(0, MESHSYNC_STORAGE_REPAIR, &error));
+    SYNC(2);
+    assert_true(has(2, "k"));
+}
+
+static void an_excluded_change_proves_no_redaction(void **state)
+{
+    (void)state;
+    (void)withhold_a_value(true);
+    JOIN(2, team.ticket);
+    assert_true(has(0, "k") && has(2, "k"));
+}
+
 #define TEAM_TEST(name) cmocka_unit_test_setup_teardown(name, team_setup, team_teardown)
 
 int main(void)
@@ -156,6 +250,9 @@ int main(void)
         TEAM_TEST(revoking_a_late_guest_confirms_none_of_its_keys),
         TEAM_TEST(members_keep_their_access_across_rotations),
         TEAM_TEST(an_excluded_erasure_does_not_stand_in_for_the_next),
+        TEAM_TEST(a_reader_awaits_the_last_search_of_the_packs),
+        TEAM_TEST(a_false_redaction_fails_the_visit),
+        TEAM_TEST(an_excluded_change_proves_no_redaction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

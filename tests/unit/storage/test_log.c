@@ -360,14 +360,18 @@ static void a_directory_serves_clients_and_started_nodes(void **state)
 
     API_OK(meshsync_node_start(team.at[0].node, &error));
     api_put(SPACE(0), "later", "v");
-    const uint64_t until_ms = msy_clock_mono_ms() + API_WAIT_MS;
-    while (!has(0, "up") || team_info(0).unsent_changes > 0) {
-        assert_true(msy_clock_mono_ms() < until_ms);
-        api_let_on();
-    }
+    API_OK(meshsync_storage_wait(team.at[0].node, API_WAIT_MS, &error));
+    assert_true(has(0, "up") && team_info(0).unsent_changes == 0);
+    api_put(SPACE(0), "while closing", "v");
     team_discard(0);
     SYNC(1);
-    assert_true(has(1, "later"));
+    assert_true(has(1, "later") && has(1, "while closing"));
+
+    api_put(SPACE(1), "stranded", "v");
+    API_FAILS(MESHSYNC_E_STATE, meshsync_storage_wait(team.at[1].node, API_WAIT_MS, &error));
+    assert_int_equal(rename(moved, disk), 0);
+    API_OK(meshsync_node_start(team.at[1].node, &error));
+    API_FAILS(MESHSYNC_E_UNREACHABLE, meshsync_storage_wait(team.at[1].node, API_WAIT_MS, &error));
     api_remove(folder);
 }
 

@@ -172,6 +172,8 @@ static meshsync_status go_meshsync_node_alarm(uintptr_t node_, char * message_, 
 { return meshsync_node_alarm((meshsync_node *)node_, (const char *)message_, (meshsync_error *)error_); }
 static void go_meshsync_queue_close(uintptr_t queue_)
 { meshsync_queue_close((meshsync_queue *)queue_); }
+static meshsync_status go_meshsync_storage_wait(uintptr_t node_, uint64_t timeout_ms_, char * error_)
+{ return meshsync_storage_wait((meshsync_node *)node_, timeout_ms_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_table_open(uintptr_t space_, char * name_, void * options_, char * table_, char * error_)
 { return meshsync_table_open((meshsync_space *)space_, (const char *)name_, (const meshsync_table_options *)options_, (meshsync_table **)table_, (meshsync_error *)error_); }
 static void go_meshsync_table_close(uintptr_t table_)
@@ -243,6 +245,7 @@ const E_INVALID = -1
 const E_NOT_FOUND = -2
 const E_EXISTS = -3
 const E_LIMIT = -4
+const E_STATE = -5
 const E_UNSUPPORTED = -7
 const E_TIMEOUT = -11
 const E_EXPIRED = -13
@@ -1554,6 +1557,10 @@ func (c *Call) NodeAlarm(node_ Node, message_ *byte) bool {
 
 func (c *Call) QueueClose(queue_ Queue) {
 	C.go_meshsync_queue_close(C.uintptr_t(queue_))
+}
+
+func (c *Call) StorageWait(node_ Node, timeout_ms_ uint64) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_storage_wait(C.uintptr_t(node_), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) TableOpen(space_ Space, name_ *byte, options_ *TableOptions, table_ *Table) bool {

@@ -2479,7 +2479,6 @@ pub struct meshsync_storage_info {
     pub erasure_pending: i32,
     /// The meshsync_status of the last visit.
     pub status: i32,
-    /// A writer that has not acknowledged an erasure, or zeros.
     pub erasure_awaits: [u8; 32],
     /// The URL in tickets.
     pub url: [c_char; 300],
@@ -4429,9 +4428,13 @@ unsafe extern "C" {
     pub fn meshsync_storage_locate(space: *mut meshsync_space, url: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Visit the storage: apply the other members' changes, and upload the changes, files and keys that it lacks. After a success, the device can go offline.
     pub fn meshsync_storage_sync(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Wait until the node's own visits have uploaded its changes and their files, in all spaces. Unlike meshsync_storage_sync(), this waits for no download. meshsync_node_close() does the same for up to 20 seconds, but can only log a failure. meshsync_node_close_async() does not wait.
+    pub fn meshsync_storage_wait(node: *mut meshsync_node, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Get a space back from its storage with the recovery key alone, and make this device an administrator. The key is not stored. A repeat continues after a failure.
+    pub fn meshsync_storage_recover(node: *mut meshsync_node, name: *const c_char, url: *const c_char, key: *const c_char, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Describe the storage of a space, without contacting it.
     pub fn meshsync_storage_get(space: *mut meshsync_space, info: *mut meshsync_storage_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Get a guest that was first seen after its ticket had closed. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
+    /// Get a guest that was first seen after its ticket had closed, and that the storage's dates do not show to have come in time. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
     pub fn meshsync_storage_unconfirmed_at(space: *mut meshsync_space, index: u32, device: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Confirm such a guest, and upload the keys for it.
     pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;

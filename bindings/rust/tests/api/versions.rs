@@ -68,5 +68,11 @@ fn push_to_directory() -> Outcome {
     fs::rename(&disk, &moved)?;
     let grace = Some(std::time::Duration::ZERO);
     assert!(prune(&path, 1, Options { storage: moved.to_str(), grace, ..here })?.bytes > 0);
+
+    let (opened, timeout) = (meshsync::Node::open(&node)?, std::time::Duration::from_secs(60));
+    opened.wait_storage(timeout)?;
+    fs::rename(&moved, home.0.join("away"))?;
+    opened.space("f")?.tag("stranded", None, "")?;
+    assert_eq!(opened.wait_storage(timeout).unwrap_err().kind(), meshsync::ErrorKind::Unreachable);
     Ok(())
 }
