@@ -162,7 +162,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_owner(meshsync_nod
  * @retval MESHSYNC_E_CANCELLED    The node is already closed.
  *
  * @threads Any except the network thread. If the node uses the application's event loop, that loop
- *     must not be running. Blocks until the node is closed, for a few seconds at most.
+ *     must not be running. Blocks until the node is closed, for a few seconds at most. Uploads to a
+ *     storage get up to 20 seconds more; see meshsync_storage_wait().
  * @since 0.1
  */
 MESHSYNC_API meshsync_status meshsync_node_close(meshsync_node *node);

@@ -142,8 +142,7 @@ typedef struct meshsync_storage_info {
     uint32_t unconfirmed;    /**< Number of guests that await meshsync_storage_confirm(). */
     int32_t erasure_pending; /**< 1 if the storage may hold erased data. */
     int32_t status;          /**< The meshsync_status of the last visit. */
-    uint8_t erasure_awaits
-        [MESHSYNC_NODE_ID_BYTES]; /**< Another device that must sync to finish an erasure, or zeros. */
+    uint8_t erasure_awaits[MESHSYNC_NODE_ID_BYTES]; /**< A device that must sync, or zeros. */
     char url[MESHSYNC_STORAGE_URL_BYTES_MAX];       /**< The URL in tickets. */
     char local_url[MESHSYNC_STORAGE_URL_BYTES_MAX]; /**< The URL that this node uses. */
     char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the last visit failed, or "". */
@@ -162,7 +161,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_get(meshsync_sp
 
 /**
  * Get a guest that was first seen after its ticket had closed, and that the storage's dates do not
- * show to have come in time. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
+ * show to have come in time. It may have backdated its join, so it gets
+ * no new keys until it is confirmed or is granted a role.
  *
  * @param[out] device  Receives MESHSYNC_NODE_ID_BYTES bytes.
  *

@@ -3,7 +3,7 @@
 #include "replica/relay_event.h"
 
 #include "access/relay_record.h"
-#include "log/history_gap.h"
+#include "log/log.h"
 #include "replica/common.h"
 #include "replica/refusal_note.h"
 

@@ -11,7 +11,7 @@ struct msy_storages {
     struct storage_backend *backends;
     struct storage_visitor *visitors; /* See background.c. */
     _Atomic bool is_started, has_visitors;
-    /* The caller has given up on a visit or wait since the last commit, so closing does not wait. */
+    /* The caller gave up on a visit or wait since the last commit, so closing does not wait. */
     _Atomic bool is_abandoned;
 };
 

@@ -2,7 +2,7 @@
 /* Reads only the signed preface of a large envelope that has no news for this node. */
 #include "storage/log_envelope.h"
 
-#include "log/history_gap.h"
+#include "log/log.h"
 #include "storage/key_rules.h"
 
 /* The first request gets a small envelope whole, and the preface of a large one. */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "courier/receipt.h"
-#include "log/history_gap.h"
+#include "log/log.h"
 #include "storage/guests.h"
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"

@@ -265,7 +265,28 @@ def relayed_member(checks, role):
         subprocess.run(["umount", folder], check=True)
 
 
+def storage_member(checks):
+    with Place("full") as place:
+        scene, disk = Scene(checks, place), mount(place, "tmpfs")
+        a, visit = scene.founder(), ("storage", "sync", "s")
+        do(a, "storage", "add", "s", place.path("storage"))
+        b = scene.join(a, "tmpfs/b")
+        for node in b, a, b:
+            do(node, *visit)
+        text = os.urandom(100_000).hex()
+        do(b, "put", "s", "c", "file", "--content", "--file", place.write("file", text))
+        fill(f"{disk}/filler")
+        last = refused(checks, b, "tmpfs", "k")[-1:]
+        fill(f"{disk}/filler")
+        answer = b.run(*visit, seconds=SECONDS)
+        do(a, *visit)
+        checks.that(answer.code == 0 and value(a, "file") == text
+                    and all(value(a, key) for key in last), "a full node uploads", answer)
+        subprocess.run(["umount", disk], check=False)
+
+
 def test(checks):
+    storage_member(checks)
     shared_blocks(checks, "btrfs")
     shared_blocks(checks, "xfs")
     for role in "writer", "admin":

@@ -13,7 +13,7 @@ from marker_search import search
 from outlook_file import fast_clock
 from support import main, until
 
-# Every directory named "disk" is on NFS unless SERVER is set, and the clock is ahead by LATER seconds.
+# Every directory named "disk" is on NFS unless SERVER is set, and the clock is LATER s ahead.
 NFS = r"""
 #include <stdlib.h>
 #include <string.h>
@@ -187,6 +187,7 @@ def tags_after_acknowledging(scene, checks):
     tag_and_replace("pending")
     do(a, "access", "revoke", "s", id_of(silent))
     do(a, "erase", "s")
+    checks.equal(size(disk) // 400_000, 1, "the last search spares a file that was replaced later")
     texts["complete"] = put_file(scene, a, "complete")
     sync(b, a, b, a, b)  # The first tag's values are requested and sent.
     tag_and_replace("complete")
