@@ -109,6 +109,10 @@ class Bench:
             push = self.run(who, MESHNODE, "push", "large", "--to", self.server.url(f"large-{i}"))
             upload = self.run(who, rclone, "copy", "large", remote)
             ticket = self.run(who, MESHNODE, "share", "large").out.split()[2]
+            # A virtual machine reuses freed pages faster than it gets new ones, so both timed
+            # downloads follow a deleted one.
+            self.run("warm-up", rclone, "copy", remote, "large")
+            self.verify("warm-up", "large", wanted)
             pull = self.run("clone", MESHNODE, "clone", ticket)
             self.verify("clone", "large", wanted)
             costs.append((push, upload, pull, self.run("rclone", rclone, "copy", remote, "large")))
