@@ -109,6 +109,7 @@ TESTS := \
     tests/sim/test_undo_model.c \
     tests/sim/test_upgrade.c \
     tests/unit/access/test_access.c \
+    tests/unit/access/test_append.c \
     tests/unit/access/test_decision.c \
     tests/unit/access/test_permissions.c \
     tests/unit/access/test_rules.c \

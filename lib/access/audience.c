@@ -126,10 +126,10 @@ meshsync_status msy_audience_list(struct msy_store_txn *txn, uint32_t space,
     }
     meshsync_status status = msy_guests_find(perms, txn, space, MSY_GUESTS_LATE, NULL);
     for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
-        status = audience_add_device(audience, perms, i, now_ms);
+        status = audience_add_device(audience, perms, perms->device_order[i], now_ms);
     }
     for (uint32_t i = 0; i < perms->keys_count && status == MESHSYNC_OK; i++) {
-        status = audience_add_ticket(audience, perms, i, now_ms);
+        status = audience_add_ticket(audience, perms, perms->key_order[i], now_ms);
     }
     if (audience->parties.len > 0) {
         qsort(audience->parties.data, audience->parties.len / sizeof(struct msy_party),

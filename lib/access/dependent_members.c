@@ -5,7 +5,7 @@
 #include "access/dependent_members.h"
 
 #include "access/key_lineage.h"
-#include "access/permissions_data.h"
+#include "access/permissions_build.h"
 
 /*
  * Maximum number of log records to search when finding the changes that causally precede a ticket's
@@ -285,6 +285,7 @@ static meshsync_status guests_find_late(struct guests *at, bool own)
         }
     }
     at->keeps = true;
+    perms->sets_none_late |= any ? 0 : at->bit;
     return status == MESHSYNC_OK && any ? guests_close(at) : status;
 }
 
@@ -320,6 +321,7 @@ meshsync_status msy_guests_find(struct msy_perms *perms, struct msy_store_txn *t
         return MESHSYNC_OK;
     }
     perms->sets_known &= (uint8_t)~at.bit;
+    perms->sets_none_late &= (uint8_t)~at.bit;
     for (uint32_t i = 0; i < perms->devices_count; i++) {
         perms->answers[i].sets &= (uint8_t)~at.bit;
     }
@@ -349,17 +351,22 @@ bool msy_guests_has(const struct msy_perms *perms, enum msy_guests_set set,
 {
     uint32_t index = 0;
     const struct perms_device *found = msy_perms_find(perms, device, &index);
-    return found != NULL && (found->sets >> set & 1) != 0;
+    return found != NULL && ((found->sets & perms->sets_known) >> set & 1) != 0;
 }
 
 const uint8_t *msy_guests_next(const struct msy_perms *perms, enum msy_guests_set set,
                                const uint8_t *after)
 {
     uint32_t index = 0;
-    if (after != NULL && msy_perms_find(perms, after, &index) != NULL) {
+    if ((perms->sets_none_late >> set & 1) != 0) {
+        return NULL;
+    }
+    if (after != NULL &&
+        msy_perms_rank(perms->devices, perms->device_order, perms->devices_count, after, &index)) {
         index += 1;
     }
-    while (index < perms->devices_count && (perms->answers[index].sets >> set & 1) == 0) {
+    while (index < perms->devices_count &&
+           (perms->answers[perms->device_order[index]].sets >> set & 1) == 0) {
         index += 1;
     }
     return msy_perms_device(perms, index);

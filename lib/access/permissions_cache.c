@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Caches one permission snapshot per space, and rebuilds it when the space's access records
+/* Caches one permission snapshot per space, and updates it when the space's access records
  * change. */
 #include "access/permissions_cache.h"
 
+#include "access/permissions_append.h"
 #include "base/dynamic_array.h"
 
 struct msy_perms_cache_space {
     uint32_t number;
-    uint64_t lsn; /* Value of MSY_SPACE_ROW_ACCESS when the snapshot was built. */
+    uint64_t lsn; /* Value of MSY_SPACE_ROW_ACCESS that the snapshot is valid for, or 0. */
     struct msy_perms *perms;
 };
 
@@ -50,12 +51,31 @@ static struct msy_perms_cache_space *cache_space(struct msy_perms_cache *cache, 
     return &cache->spaces[at];
 }
 
+static meshsync_status cache_update(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                    struct msy_perms_cache_space *space)
+{
+    struct msy_access_recent recent;
+    struct msy_perms *made = NULL;
+    if (space->lsn != 0) {
+        msy_access_recent_load(&recent, txn, space->number);
+        if (msy_perms_advance(space->perms, txn, space->number, cache->verified, &recent)) {
+            return MESHSYNC_OK;
+        }
+    }
+    const meshsync_status status =
+        msy_perms_new(cache->alloc, txn, space->number, cache->verified, space->perms, &made);
+    if (status == MESHSYNC_OK) {
+        msy_perms_free(space->perms);
+        space->perms = made;
+    }
+    return status;
+}
+
 meshsync_status msy_perms_cache_get(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                     uint32_t number, struct msy_perms **perms)
 {
     uint8_t key[5];
     meshsync_bytes value;
-    struct msy_perms *made = NULL;
     *perms = NULL;
     meshsync_status status = msy_store_get(
         txn, MSY_TABLE_SPACES, msy_key_space(key, number, MSY_SPACE_ROW_ACCESS), &value);
@@ -67,17 +87,12 @@ meshsync_status msy_perms_cache_get(struct msy_perms_cache *cache, struct msy_st
     if (space == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    if (space->perms == NULL || space->lsn != lsn || lsn == 0) {
-        status = msy_perms_new(cache->alloc, txn, number, cache->verified, space->perms, &made);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        msy_perms_free(space->perms);
-        space->perms = made;
-        space->lsn = lsn;
+    if (space->lsn != lsn || lsn == 0) {
+        status = cache_update(cache, txn, space);
+        space->lsn = status == MESHSYNC_OK ? lsn : 0;
     }
-    *perms = space->perms;
-    return MESHSYNC_OK;
+    *perms = status == MESHSYNC_OK ? space->perms : NULL;
+    return status;
 }
 
 meshsync_status msy_perms_cache_copy(struct msy_perms_cache *cache, struct msy_store_txn *txn,

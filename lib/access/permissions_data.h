@@ -19,6 +19,8 @@ struct perms_device {
     struct msy_rules_answer now;
     uint32_t about_first; /* Start of the decisions about this device in the `about` array. */
     uint32_t about_count;
+    uint32_t placeholder; /* The chain that stands for all that no cutoff refers to. */
+    bool has_issued;      /* True if the device has written an invitation or a decision. */
     bool steady;     /* True if no access decision about this device exempts earlier changes. */
     bool rejoined;   /* True if the device has several member records. */
     uint8_t sets;    /* Bit s is set if the device is in set s (enum msy_guests_set). */
@@ -37,33 +39,42 @@ struct perms_ticket {
     uint32_t withdrawn; /* Index + 1 of the record that withdraws the invitation, or 0. */
 };
 
+struct perms_capacity {
+    uint32_t records, devices, keys, tips, kills;
+};
+
 struct msy_perms {
     struct msy_alloc *alloc;
     struct msy_records source;
-    uint8_t (*devices)[32]; /* Sorted device ids. This and all arrays below are owned. */
+    uint8_t (*devices)[32]; /* Device ids. This and all arrays below are owned. */
     uint32_t devices_count, devices_cap;
     struct perms_device *answers; /* One per device. */
-    uint8_t (*keys)[32];          /* Sorted invitation keys. */
+    uint8_t (*keys)[32];          /* Invitation keys. */
     uint32_t keys_count, keys_cap;
-    struct perms_ticket *tickets; /* One per invitation key. */
+    struct perms_ticket *tickets;       /* One per invitation key. */
+    uint32_t *device_order, *key_order; /* Indexes, in ascending order of id or key. */
     uint32_t *about;
     uint32_t about_count;
     struct msy_rules_chain *chains;
     uint32_t chains_count, chains_cap;
-    /* Ids of the first named_count entries of `chains`. The remaining entries of `chains` are
-     * placeholders without an id, one per device. */
-    struct perms_chain *named;
-    uint32_t named_count, named_cap;
+    struct perms_chain *named; /* One per chain. That of a placeholder is unused. */
+    uint32_t named_cap;
     uint32_t slots[PERMS_SLOTS]; /* Hash table of `named` by id; each slot holds index + 1. */
     struct msy_rules_record *records;
     struct msy_rules_position *from;
     uint32_t *kills;
     uint32_t recovery; /* Device index of the recovery key, or UINT32_MAX if there is none. */
     bool upgraded, lenient;
+    struct perms_capacity cap;
+    bool dangling;      /* True if a decision refers to something that may still arrive. */
+    uint32_t newest;    /* The record with the highest LSN. */
+    uint64_t built_lsn; /* Later records were appended, in the order of the log. */
+    uint64_t repairs;   /* msy_perms_repairs() when the snapshot was built. */
     struct msy_rules_input input;
     struct msy_rules *rules;
     /* The device sets of access/dependent_members.h are computed on demand and cached here. */
-    uint8_t sets_known;                   /* Bit s is set once set s is computed. */
+    uint8_t sets_none_late; /* Bit s is set if set s is empty because no join was late. */
+    uint8_t sets_known;     /* Bit s is set once set s is computed. */
     uint8_t sets_of[MSY_GUESTS_SETS][32]; /* The device that each set was computed for. */
 };
 
@@ -74,6 +85,13 @@ void msy_guests_tally(struct msy_perms *perms);
 static inline uint32_t msy_perms_author(const struct msy_perms *perms, uint32_t record)
 {
     return perms->chains[perms->records[record].at.chain].device;
+}
+
+/* False for the zeros in a decision without an invitation. */
+static inline bool msy_perms_names_ticket(const uint8_t key[32])
+{
+    static const uint8_t none[32];
+    return memcmp(key, none, sizeof none) != 0;
 }
 
 /* Implements msy_perms_read_key(). `found` may be NULL. */

@@ -10,10 +10,10 @@
 enum {
     INDEX_VERSION = 1,
     INDEX_RECORDS_MIN = 24, /* Fewer records take about a millisecond to read from the log. */
-    /* The row may lack this many records, and one more for each INDEX_LAG_SHARE that it has.
+    /* The row may lack records of this cost, and one unit more for every INDEX_LAG_SHARE records.
      * Reading those from the log takes less time than loading the row. */
-    INDEX_LAG_RECORDS = 4,
-    INDEX_LAG_SHARE = 1024,
+    INDEX_LAG_COST = 256,
+    INDEX_LAG_SHARE = 16,
     INDEX_BYTES_MAX = 15 << 20, /* Fits in a value of the store, and holds 100,000 records. */
     INDEX_ITEM_BYTES_MIN = 16,  /* Every item has an actor. */
     INDEX_FREE_FACTOR = 16      /* The row never takes the last free space. */
@@ -112,10 +112,10 @@ meshsync_status msy_perms_save(struct msy_perms *perms, struct msy_store_txn *tx
     struct msy_buf row;
     uint8_t key[5];
     if (list->records_count < INDEX_RECORDS_MIN ||
-        list->records_count <= list->saved + INDEX_LAG_RECORDS + list->saved / INDEX_LAG_SHARE) {
+        list->cost <= list->saved_cost + INDEX_LAG_COST + list->records_count / INDEX_LAG_SHARE) {
         return MESHSYNC_OK;
     }
-    list->saved = list->records_count;
+    list->saved_cost = list->cost;
     msy_buf_init(&row, list->alloc, INDEX_BYTES_MAX);
     meshsync_status status = msy_records_encode(list, &row);
     if (status == MESHSYNC_OK && msy_store_free_bytes(txn) / INDEX_FREE_FACTOR > row.len) {
@@ -125,6 +125,13 @@ meshsync_status msy_perms_save(struct msy_perms *perms, struct msy_store_txn *tx
     }
     msy_buf_fini(&row);
     return status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_STORE_FULL ? MESHSYNC_OK : status;
+}
+
+void msy_perms_share_saved(struct msy_perms *perms, const struct msy_perms *other)
+{
+    if (other->source.saved_cost <= perms->source.cost) {
+        perms->source.saved_cost = other->source.saved_cost;
+    }
 }
 
 /* ---- Reading ---- */
@@ -214,7 +221,6 @@ meshsync_status msy_records_decode(meshsync_bytes bytes, struct msy_records *lis
     for (uint32_t i = 0; i < list->records_count && status == MESHSYNC_OK; i++) {
         status = index_get_record(&in, list, &list->records[i]) ? status : MESHSYNC_E_PROTOCOL;
     }
-    list->saved = list->records_count;
     return status;
 }
 
@@ -244,7 +250,7 @@ meshsync_status msy_records_load(struct msy_records *list, struct msy_store_txn 
     status = status == MESHSYNC_OK ? msy_records_decode(row, list) : status;
     status = status == MESHSYNC_OK ? index_check_log(list, txn) : status;
     if (status != MESHSYNC_OK) {
-        list->records_count = list->tips_count = list->kills_count = list->saved = 0;
+        list->records_count = list->tips_count = list->kills_count = 0;
         list->lsn = list->paths_sum = 0;
     }
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ||

@@ -20,5 +20,7 @@ struct msy_perms;
 /* Rewrites the row if it lacks enough records and the store has space. Only then sets *wrote. */
 meshsync_status msy_perms_save(struct msy_perms *perms, struct msy_store_txn *txn, uint32_t space,
                                bool *wrote);
+/* Takes over from an earlier snapshot how much of the records the row has. */
+void msy_perms_share_saved(struct msy_perms *perms, const struct msy_perms *other);
 
 #endif

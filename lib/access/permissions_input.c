@@ -20,6 +20,14 @@
 
 /* Abbreviating a shorter list of superseded decisions saves less than it costs. */
 enum { RECORDS_ABBREVIATED_KILLS_MIN = 3 };
+/* Estimates for msy_records.cost. */
+enum { RECORDS_READ_COST = 3, RECORDS_PROOF_COST = 64, RECORDS_KILLS_PER_COST = 4 };
+
+static const struct {
+    const char *word;
+    enum msy_rules_type type;
+} records_types[] = {
+    {"access", MSY_RULES_DECISION}, {"invite", MSY_RULES_INVITATION}, {"member", MSY_RULES_MEMBER}};
 
 /* State for reading one control path. */
 struct records_at {
@@ -236,6 +244,9 @@ static meshsync_status records_add(struct msy_records *list, const struct msy_re
         return MESHSYNC_E_NO_MEMORY;
     }
     list->records[list->records_count++] = *record;
+    list->cost += record->type == MSY_RULES_MEMBER
+                      ? RECORDS_PROOF_COST
+                      : RECORDS_READ_COST + record->kills_count / RECORDS_KILLS_PER_COST;
     return MESHSYNC_OK;
 }
 
@@ -382,17 +393,12 @@ static meshsync_status records_of_type(struct records_at *at, uint32_t number, c
 
 static meshsync_status records_of_all_types(struct records_at *at, uint32_t number)
 {
-    static const struct {
-        const char *word;
-        enum msy_rules_type type;
-    } types[] = {{"access", MSY_RULES_DECISION},
-                 {"invite", MSY_RULES_INVITATION},
-                 {"member", MSY_RULES_MEMBER}};
     meshsync_status status = MESHSYNC_OK;
     msy_pathlog_init(&at->back, at->list->alloc, at->from->txn, at->from->space);
-    for (uint32_t i = 0; i < sizeof types / sizeof *types && status == MESHSYNC_OK; i++) {
-        at->type = types[i].type;
-        status = records_of_type(at, number, types[i].word);
+    for (uint32_t i = 0; i < sizeof records_types / sizeof *records_types && status == MESHSYNC_OK;
+         i++) {
+        at->type = records_types[i].type;
+        status = records_of_type(at, number, records_types[i].word);
     }
     msy_pathlog_fini(&at->back);
     return status;
@@ -420,20 +426,26 @@ static meshsync_status records_copy(struct msy_records *to, const struct msy_rec
     memcpy(to->label, from->label, sizeof to->label);
     to->lsn = from->lsn;
     to->paths_sum = from->paths_sum;
-    to->saved = from->saved;
+    to->cost = from->cost;
+    to->saved_cost = from->saved_cost;
     return MESHSYNC_OK;
 }
 
-/* Sorts the records, of which the first `old` are sorted already. */
-static meshsync_status records_sort_new(struct msy_records *list, uint32_t old)
+/* Sorts the records, of which most are usually sorted already. */
+static meshsync_status records_sort_new(struct msy_records *list)
 {
     struct msy_records_entry *records = list->records;
+    uint32_t old = 0;
+    while (old < list->records_count &&
+           (old == 0 || records_sort(&records[old - 1], &records[old]) < 0)) {
+        old += 1;
+    }
     uint32_t left = list->records_count - old;
     const size_t bytes = left * sizeof *records;
     if (left > 1) {
         qsort(records + old, left, sizeof *records, records_sort);
     }
-    if (left == 0 || old == 0) {
+    if (left == 0) {
         return MESHSYNC_OK;
     }
     struct msy_records_entry *added = msy_new(list->alloc, bytes);
@@ -515,7 +527,7 @@ static meshsync_status records_extend(struct msy_records *list,
     list->lsn = list->paths_sum = 0;
     meshsync_status status = records_of_all_types(&at, number);
     *fits = list->lsn >= old.lsn && at.paths_old == old.paths_sum;
-    status = status == MESHSYNC_OK ? records_sort_new(list, old.records_count) : status;
+    status = status == MESHSYNC_OK ? records_sort_new(list) : status;
     return status == MESHSYNC_OK && list->kills_count > old.kills_count
                ? records_abbreviate(list, old.kills_count)
                : status;
@@ -542,6 +554,62 @@ meshsync_status msy_records_collect(struct msy_records *list, const struct msy_r
         status = records_extend(list, from, number, &done);
     }
     return status;
+}
+
+/* ---- The records of one change ---- */
+
+static meshsync_status records_of_change(struct records_at *at, uint64_t lsn, const char *word)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_pathlog_change *change = NULL;
+    const struct msy_pathlog_op *ops = NULL;
+    size_t len = 0;
+    uint32_t count = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word)); /* The path always fits. */
+    meshsync_status status = msy_pathlog_change(&at->back, lsn, &change);
+    if (status == MESHSYNC_OK) {
+        msy_pathlog_below(change, msy_bytes(NULL, 0), msy_bytes(path, len), &ops, &count);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        const uint32_t before = at->list->records_count;
+        struct msy_pathlog_decoded said;
+        msy_pathlog_read(change, &ops[i], &said);
+        meshsync_bytes rest = msy_bytes(said.path.data + len, said.path.len - len), key;
+        if (msy_path_next(&rest, path, &key) && rest.len == 0 && key.len == sizeof at->key) {
+            memcpy(at->key, key.data, sizeof at->key);
+            status = records_value(at, change, &ops[i], &said);
+        }
+        at->list->paths_sum += lsn - ops[i].before;
+        status = status == MESHSYNC_OK && at->list->records_count == before ? MESHSYNC_E_NOT_FOUND
+                                                                            : status;
+    }
+    return status;
+}
+
+meshsync_status msy_records_append(struct msy_records *list, const struct msy_records_source *from,
+                                   uint64_t lsn)
+{
+    struct records_at at = {.list = list, .from = from};
+    meshsync_status status = MESHSYNC_OK;
+    list->lsn = lsn;
+    msy_pathlog_init(&at.back, list->alloc, from->txn, from->space);
+    for (uint32_t i = 0; i < sizeof records_types / sizeof *records_types && status == MESHSYNC_OK;
+         i++) {
+        at.type = records_types[i].type;
+        status = records_of_change(&at, lsn, records_types[i].word);
+    }
+    msy_pathlog_fini(&at.back);
+    return status;
+}
+
+void msy_records_truncate(struct msy_records *list, const struct msy_records *before)
+{
+    list->records_count = before->records_count;
+    list->tips_count = before->tips_count;
+    list->kills_count = before->kills_count;
+    list->lsn = before->lsn;
+    list->paths_sum = before->paths_sum;
+    list->cost = before->cost;
 }
 
 /* ---- Records of unapplied changes ---- */

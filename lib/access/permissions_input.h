@@ -52,7 +52,7 @@ struct msy_records_entry {
 
 struct msy_records {
     struct msy_alloc *alloc;
-    struct msy_records_entry *records; /* Sorted by the `dot` field. All arrays here are owned. */
+    struct msy_records_entry *records; /* By `dot`, unless appended. All arrays are owned. */
     uint32_t records_count, records_cap;
     struct msy_tip *tips; /* Only the first 8 bytes of each hash are set. */
     uint32_t tips_count, tips_cap;
@@ -61,7 +61,9 @@ struct msy_records {
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that the space requires, or "". */
     uint64_t lsn;       /* LSN of the last change that wrote one of these records. */
     uint64_t paths_sum; /* Sum of the last LSN of each control path that holds these records. */
-    uint32_t saved;     /* Number of the records that access/permissions_index.h has stored. */
+    /* Estimated microseconds spent reading records from the log, and the part of them for records
+     * that access/permissions_index.h has stored since. */
+    uint64_t cost, saved_cost;
 };
 
 struct msy_records_source {
@@ -83,6 +85,13 @@ void msy_records_fini(struct msy_records *list);
 /* Collects all records. Call it once per list. Returns E_STORE_CORRUPT if a record is corrupt. */
 meshsync_status msy_records_collect(struct msy_records *list,
                                     const struct msy_records_source *from);
+
+/* Appends the records of the change at `lsn`, without their `open_ms`. Returns E_NOT_FOUND if an op
+ * at one of their paths is not a valid record. After a failure, truncate the list. */
+meshsync_status msy_records_append(struct msy_records *list, const struct msy_records_source *from,
+                                   uint64_t lsn);
+/* Removes the appended records. `before` is a shallow copy of the list without them. */
+void msy_records_truncate(struct msy_records *list, const struct msy_records *before);
 
 /* True if op `index` writes one of these records. `key` receives the key in its path. */
 bool msy_records_classify(const struct msy_change *change, uint32_t index,

@@ -2,8 +2,8 @@
 /*
  * Permission snapshots of a version 2 space. A snapshot says what each device may do now, and what
  * the device was allowed to do at each of its changes. It is computed by applying the permission
- * rules (access/rules.h) to the control records in the log. A snapshot never changes and keeps no
- * transaction open.
+ * rules (access/rules.h) to the control records in the log. A snapshot keeps no transaction
+ * open. Only msy_perms_advance() changes it (access/permissions_append.h).
  */
 #ifndef MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
 #define MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
@@ -48,6 +48,8 @@ meshsync_status msy_perms_read_key_name(const struct msy_perms *perms, struct ms
 /* True if the device has the same permissions at all of its changes. That is the case when no
  * access decision about the device exempts earlier changes. */
 bool msy_perms_steady(const struct msy_perms *perms, const uint8_t device[32]);
+/* True if the device has written an invitation or a decision. */
+bool msy_perms_has_issued(const struct msy_perms *perms, const uint8_t device[32]);
 /* Returns a device's permissions at one of its changes, identified by chain and seq. */
 struct msy_rules_answer msy_perms_at(struct msy_perms *perms, const uint8_t device[32],
                                      const struct msy_actor *chain, uint64_t seq);
@@ -94,8 +96,7 @@ bool msy_perms_overuse(const struct msy_perms *perms, const uint8_t device[32],
 /*
  * These two functions look up a device or an invitation for access/dependent_members.c. The
  * structures are defined in access/permissions_data.h. Both return NULL if no record mentions the
- * device or invitation. *index receives the index of the device, or of the next device if it was
- * not found.
+ * device or invitation. *index receives the index of the device in the snapshot's arrays.
  */
 const struct perms_device *msy_perms_find(const struct msy_perms *perms, const uint8_t device[32],
                                           uint32_t *index);

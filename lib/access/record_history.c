@@ -449,12 +449,11 @@ static meshsync_status query_visit_decision(void *user, const struct msy_pathlog
 static void query_known_decisions(struct msy_query *query, const struct msy_perms *perms,
                                   const uint8_t device[32])
 {
-    static const uint8_t none[sizeof query->invite];
     const struct msy_records_entry *record = NULL;
     uint64_t oldest = UINT64_MAX;
     while ((record = msy_query_decision(perms, device, query->decisions_count)) != NULL) {
         query->decisions_count += 1;
-        if (record->lsn <= oldest && memcmp(record->invite, none, sizeof none) != 0) {
+        if (record->lsn <= oldest && msy_perms_names_ticket(record->invite)) {
             oldest = record->lsn;
             query->has_invite = true;
             query->own = record->own;

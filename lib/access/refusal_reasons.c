@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "access/device_name.h"
+#include "access/recent_changes.h"
 #include "base/date.h"
 #include "base/error.h"
 #include "secure/join_proof.h"
@@ -319,7 +320,13 @@ meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_
                        "this device has left \"%s\"; join it with a ticket to sync again",
                        at.row.name);
     } else if (status == MESHSYNC_OK) {
-        status = msy_perms_cache_may(cache, txn, space, self->device, &at.access);
+        struct msy_access_recent recent; /* It spares a member the building of a snapshot. */
+        msy_access_recent_load(&recent, txn, space);
+        at.access.member =
+            !at.row.joining && memcmp(recent.member, self->device, sizeof recent.member) == 0;
+        if (!at.access.member) {
+            status = msy_perms_cache_may(cache, txn, space, self->device, &at.access);
+        }
         if (status == MESHSYNC_OK) {
             status = refusal_note(&at);
         }

@@ -88,16 +88,17 @@ static bool rules_input_valid(const struct msy_rules_input *input)
     return good;
 }
 
-static void rules_link(struct msy_rules *rules)
+/* Sets up the devices, keys and records that the input has in addition to `known`. */
+static void rules_link(struct msy_rules *rules, const struct msy_rules_input *known)
 {
     rules->queue = MSY_RULES_NONE;
-    for (uint32_t i = 0; i < rules->input.devices_count; i++) {
+    for (uint32_t i = known->devices_count; i < rules->input.devices_count; i++) {
         rules->devices[i] = (struct rules_device){.about = MSY_RULES_NONE, .by = MSY_RULES_NONE};
     }
-    for (uint32_t i = 0; i < rules->input.keys_count; i++) {
+    for (uint32_t i = known->keys_count; i < rules->input.keys_count; i++) {
         rules->under[i] = MSY_RULES_NONE;
     }
-    for (uint32_t i = 0; i < rules->input.records_count; i++) {
+    for (uint32_t i = known->records_count; i < rules->input.records_count; i++) {
         const struct msy_rules_record *record = &rules->input.records[i];
         struct rules_device *author = &rules->devices[rules_author(rules, record)];
         rules->records[i] =
@@ -124,29 +125,44 @@ meshsync_status msy_rules_new(struct msy_alloc *alloc, const struct msy_rules_in
     if (rules == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *rules = (struct msy_rules){.alloc = alloc, .input = *input};
-    rules->records = msy_new_array(alloc, input->records_count + 1u, sizeof *rules->records);
-    rules->devices = msy_new_array(alloc, input->devices_count, sizeof *rules->devices);
-    rules->under = msy_new_array(alloc, input->keys_count + 1u, sizeof *rules->under);
+    *rules = (struct msy_rules){.alloc = alloc,
+                                .input = *input,
+                                .records_cap = input->records_count + input->spare + 1,
+                                .devices_cap = input->devices_count + input->spare,
+                                .under_cap = input->keys_count + input->spare + 1};
+    rules->records = msy_new_array(alloc, rules->records_cap, sizeof *rules->records);
+    rules->devices = msy_new_array(alloc, rules->devices_cap, sizeof *rules->devices);
+    rules->under = msy_new_array(alloc, rules->under_cap, sizeof *rules->under);
     if (rules->records == NULL || rules->devices == NULL || rules->under == NULL) {
         msy_rules_free(rules);
         return MESHSYNC_E_NO_MEMORY;
     }
-    rules_link(rules);
-    msy_rules_find_effective(rules);
+    rules_link(rules, &(struct msy_rules_input){.records_count = 0});
+    msy_rules_find_effective(rules, 0);
     msy_rules_admissions(rules);
     *out = rules;
     return MESHSYNC_OK;
 }
 
+bool msy_rules_extend(struct msy_rules *rules, const struct msy_rules_input *input)
+{
+    const struct msy_rules_input known = rules->input;
+    if (input->records_count > rules->records_cap || input->devices_count > rules->devices_cap ||
+        input->keys_count > rules->under_cap) {
+        return false;
+    }
+    rules->input = *input;
+    rules_link(rules, &known);
+    msy_rules_find_effective(rules, known.records_count);
+    return msy_rules_admit_last(rules);
+}
+
 void msy_rules_free(struct msy_rules *rules)
 {
     if (rules != NULL) {
-        const struct msy_rules_input *input = &rules->input;
-        msy_free(rules->alloc, rules->records,
-                 (input->records_count + 1u) * sizeof *rules->records);
-        msy_free(rules->alloc, rules->devices, input->devices_count * sizeof *rules->devices);
-        msy_free(rules->alloc, rules->under, (input->keys_count + 1u) * sizeof *rules->under);
+        msy_free(rules->alloc, rules->records, rules->records_cap * sizeof *rules->records);
+        msy_free(rules->alloc, rules->devices, rules->devices_cap * sizeof *rules->devices);
+        msy_free(rules->alloc, rules->under, rules->under_cap * sizeof *rules->under);
         msy_free(rules->alloc, rules, sizeof *rules);
     }
 }

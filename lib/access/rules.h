@@ -89,6 +89,7 @@ struct msy_rules_input {
     uint32_t records_count;
     uint32_t devices_count;
     uint32_t keys_count; /* Number of invitation keys. */
+    uint32_t spare;      /* Capacity for this many calls of msy_rules_extend(). */
     uint32_t founder;
     bool needs_label;    /* True if the space requires a label. */
     int32_t recovery;    /* Device index of the recovery key, or MSY_RULES_NONE. */
@@ -100,6 +101,15 @@ struct msy_rules; /* Opaque; used by one thread. */
 /* Evaluates the rules. Returns E_INVALID if an index is out of range, or E_NO_MEMORY. */
 meshsync_status msy_rules_new(struct msy_alloc *alloc, const struct msy_rules_input *input,
                               struct msy_rules **rules);
+/*
+ * Evaluates one more record, the last of `input`, without evaluating the others again. It must be
+ * one that can affect a single device at most:
+ * - an invitation with a new key,
+ * - the member record of a new device, or
+ * - a decision about a device that has written only member records.
+ * Returns false if all records must be evaluated after all. Then only msy_rules_free() may follow.
+ */
+bool msy_rules_extend(struct msy_rules *rules, const struct msy_rules_input *input);
 /* Accepts NULL. */
 void msy_rules_free(struct msy_rules *rules);
 

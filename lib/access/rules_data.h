@@ -43,6 +43,7 @@ struct msy_rules {
     struct rules_record *records; /* This and the arrays below are owned. */
     struct rules_device *devices;
     int32_t *under; /* For each invitation key, the first record in its list. */
+    uint32_t records_cap, devices_cap, under_cap;
     uint32_t looks;
     int32_t queue; /* Head of the queue of devices whose records must be evaluated again. */
 };

@@ -98,10 +98,10 @@ struct rules_view msy_rules_evaluate(struct msy_rules *rules, uint32_t device,
     return view;
 }
 
-void msy_rules_find_effective(struct msy_rules *rules)
+void msy_rules_find_effective(struct msy_rules *rules, uint32_t first)
 {
     for (uint32_t level = 0; level < MSY_RULES_LEVELS; level++) {
-        for (uint32_t i = 0; i < rules->input.records_count; i++) {
+        for (uint32_t i = first; i < rules->input.records_count; i++) {
             const struct msy_rules_record *record = &rules->input.records[i];
             struct rules_record *state = &rules->records[i];
             if (record->type != MSY_RULES_DECISION ||

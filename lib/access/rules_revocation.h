@@ -6,8 +6,9 @@
 #include "access/rules_data.h"
 
 /* Finds the access decisions that take effect, in order of their authors' rank, starting at level 0
- * (the highest). The decisions made at each level determine which devices hold the lower ranks. */
-void msy_rules_find_effective(struct msy_rules *rules);
+ * (the highest). The decisions made at each level determine which devices hold the lower ranks.
+ * Skips the records before `first`. */
+void msy_rules_find_effective(struct msy_rules *rules, uint32_t first);
 /* Computes a device's administrator level and the combined effect of the decisions about the
  * device, as of the change `at`. docs/internals/format.md calls these results level(d, q, below)
  * and decided(d, q, below). */

@@ -18,19 +18,25 @@ static bool leaf_reset_wins(const struct msy_leaf_reset *a, const struct msy_lea
     return a->plus != b->plus ? a->plus > b->plus : a->minus > b->minus;
 }
 
+static int leaf_reset_order(const void *reset, const void *actor)
+{
+    return msy_actor_compare(&((const struct msy_leaf_reset *)reset)->actor, actor);
+}
+
+static bool leaf_find_reset(const struct msy_leaf *leaf, const struct msy_actor *actor,
+                            uint32_t *at)
+{
+    *at = leaf->resets_count; /* A reset lists its actors in order, so most are appended. */
+    return *at > 0 && leaf_reset_order(&leaf->resets[*at - 1], actor) >= 0 &&
+           msy_array_find(leaf->resets, leaf->resets_count, sizeof *leaf->resets, actor,
+                          leaf_reset_order, at);
+}
+
 meshsync_status msy_leaf_add_reset(struct msy_leaf *leaf, const struct msy_leaf_reset *reset)
 {
     uint32_t at = 0;
-    int order = -1;
     leaf->has_counter = true;
-    while (at < leaf->resets_count) {
-        order = msy_actor_compare(&leaf->resets[at].actor, &reset->actor);
-        if (order >= 0) {
-            break;
-        }
-        at++;
-    }
-    if (at < leaf->resets_count && order == 0) {
+    if (leaf_find_reset(leaf, &reset->actor, &at)) {
         if (leaf_reset_wins(reset, &leaf->resets[at])) {
             leaf->resets[at] = *reset;
         }
@@ -67,11 +73,8 @@ void msy_leaf_subtract_delta(struct msy_leaf *leaf, int64_t delta)
 
 bool msy_leaf_resets(const struct msy_leaf *leaf, const struct msy_actor *actor, uint64_t seq)
 {
-    bool found = false;
-    for (uint32_t i = 0; i < leaf->resets_count && !found; i++) {
-        found = leaf->resets[i].seq >= seq && msy_actor_equal(&leaf->resets[i].actor, actor);
-    }
-    return found;
+    uint32_t at = 0;
+    return leaf_find_reset(leaf, actor, &at) && leaf->resets[at].seq >= seq;
 }
 
 static uint64_t leaf_sum_bits(const struct msy_leaf *leaf)

@@ -23,8 +23,6 @@ enum {
 /* A device that appears in the space's control records. */
 struct decide_device {
     uint8_t id[32];
-    uint8_t inviter[32]; /* The device whose ticket admitted this device, or zeros. */
-    struct msy_access access;
     bool loses_invite; /* True if the change being built revokes the device or removes its right to
                           invite. */
     bool decided;      /* True if the change being built already grants or revokes this device's
@@ -35,7 +33,8 @@ struct decide_device {
 struct decide {
     meshsync_space *space;
     struct msy_store_txn *txn;
-    struct msy_perms *perms;       /* This struct owns perms, devices, query and work. */
+    struct msy_perms *perms;       /* This struct owns devices, query and work. */
+    bool borrows;                  /* True if `perms` belongs to the node's cache. */
     struct decide_device *devices; /* Sorted by id. */
     uint32_t devices_count, devices_cap;
     struct msy_query query;
@@ -45,6 +44,7 @@ struct decide {
     uint32_t version;   /* The space version. */
     bool lacks_history; /* True if this node has lost changes, and has not caught up. */
     bool restricts;     /* True if the change being built takes rights from a member. */
+    bool strands;       /* True if a device that may have guests loses the right to invite. */
     meshsync_error *error;
 };
 
@@ -188,10 +188,7 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
 static meshsync_status decide_list(struct decide *decide)
 {
     const uint8_t *id = NULL;
-    uint64_t invited_ms = 0;
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; status == MESHSYNC_OK && (id = msy_perms_device(decide->perms, i)) != NULL;
-         i++) {
+    for (uint32_t i = 0; (id = msy_perms_device(decide->perms, i)) != NULL; i++) {
         if (!msy_array_grow(&decide->space->node->alloc, &decide->devices, &decide->devices_cap,
                             i + 1, sizeof *decide->devices)) {
             return MESHSYNC_E_NO_MEMORY;
@@ -200,14 +197,8 @@ static meshsync_status decide_list(struct decide *decide)
         memset(device, 0, sizeof *device);
         memcpy(device->id, id, sizeof device->id);
         decide->devices_count = i + 1;
-        msy_perms_why(decide->perms, id, &device->access);
-        if (device->access.invite_lsn != 0) {
-            status =
-                msy_access_author(decide->txn, msy_space_in(decide->txn, decide->space->number),
-                                  device->access.invite_lsn, device->inviter, &invited_ms);
-        }
     }
-    return status;
+    return MESHSYNC_OK;
 }
 
 static int decide_order(const void *id, const void *device)
@@ -224,6 +215,24 @@ static struct decide_device *decide_find(struct decide *decide, const uint8_t id
 
 /* ---- Building the change ---- */
 
+static meshsync_status decide_unreadable(const struct decide *decide, meshsync_status status)
+{
+    return msy_fail(decide->error, status, "cannot read the rights in \"%s\": %s",
+                    decide->space->name, meshsync_strerror(status));
+}
+
+/* Other threads wait for a borrowed snapshot, so call this before committing. */
+static void decide_release_perms(struct decide *decide)
+{
+    if (decide->borrows) {
+        msy_spaces_return_perms(decide->space->node);
+    } else {
+        msy_perms_free(decide->perms);
+    }
+    decide->borrows = false;
+    decide->perms = NULL;
+}
+
 static void decide_fini(struct decide *decide)
 {
     struct msy_alloc *alloc = &decide->space->node->alloc;
@@ -232,7 +241,7 @@ static void decide_fini(struct decide *decide)
     }
     msy_query_fini(&decide->query);
     msy_free(alloc, decide->devices, decide->devices_cap * sizeof *decide->devices);
-    msy_perms_free(decide->perms);
+    decide_release_perms(decide);
     if (decide->txn != NULL) {
         msy_node_end_read(decide->txn);
     }
@@ -273,16 +282,19 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
     }
     decide->lacks_history = known && state.caught_up == 0 && state.cause > MESHSYNC_GAP_JOINED;
     memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
-    status = msy_spaces_copy_perms(node, decide->txn, msy_space_in(decide->txn, space->number),
-                                   &decide->perms);
+    const uint32_t number = msy_space_in(decide->txn, space->number);
+    status = msy_spaces_borrow_perms(node, decide->txn, number, &decide->perms);
+    decide->borrows = true;
+    if (status == MESHSYNC_OK && decide->perms == NULL) {
+        decide_release_perms(decide);
+        status = msy_spaces_copy_perms(node, decide->txn, number, &decide->perms);
+    }
     if (status == MESHSYNC_OK) {
         decide->level = msy_perms_now(decide->perms, decide->author).level;
         decide->work = msy_work_new(node);
         status = decide->work != NULL ? decide_list(decide) : MESHSYNC_E_NO_MEMORY;
     }
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "cannot read the rights in \"%s\": %s",
-                                            space->name, meshsync_strerror(status));
+    return status == MESHSYNC_OK ? status : decide_unreadable(decide, status);
 }
 
 /* Adds a grant or revocation for `device` to the change being built. */
@@ -329,8 +341,11 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
     struct decide_device *found = decide_find(decide, device);
     if (found != NULL && (spec->actions & MSY_ACTION_INVITE) == 0) {
         found->loses_invite = true;
+        decide->strands = decide->strands || msy_perms_has_issued(decide->perms, device);
     }
-    if (found != NULL && found->access.member && (found->access.actions & ~spec->actions) != 0) {
+    struct msy_access access;
+    msy_perms_why(decide->perms, device, &access);
+    if (access.member && (access.actions & ~spec->actions) != 0) {
         decide->restricts = true;
     }
     meshsync_status status = decide_check(decide, device, spec);
@@ -342,14 +357,27 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
  * grants each affected device its current rights explicitly. */
 static meshsync_status decide_keep_guests(struct decide *decide)
 {
+    const uint32_t space = msy_space_in(decide->txn, decide->space->number);
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; decide->strands && i < decide->devices_count && status == MESHSYNC_OK;
+         i++) {
         const struct decide_device *device = &decide->devices[i];
-        const struct decide_device *inviter = decide_find(decide, device->inviter);
+        struct msy_access access;
+        uint8_t issuer[32];
+        uint64_t issued_ms = 0;
+        msy_perms_why(decide->perms, device->id, &access);
+        if (device->loses_invite || device->decided || !access.member ||
+            access.why != MSY_ACCESS_INVITED) {
+            continue;
+        }
+        status = msy_access_author(decide->txn, space, access.invite_lsn, issuer, &issued_ms);
+        if (status != MESHSYNC_OK) {
+            return decide_unreadable(decide, status);
+        }
+        const struct decide_device *inviter = decide_find(decide, issuer);
         const struct decide_spec spec = {
-            .actions = device->access.actions, .level = MSY_RULES_LEVEL_OTHERS, .always = true};
-        if (!device->loses_invite && !device->decided && device->access.member &&
-            device->access.why == MSY_ACCESS_INVITED && inviter != NULL && inviter->loses_invite) {
+            .actions = access.actions, .level = MSY_RULES_LEVEL_OTHERS, .always = true};
+        if (inviter != NULL && inviter->loses_invite) {
             status = decide_put(decide, device->id, &spec);
         }
     }
@@ -373,6 +401,7 @@ static meshsync_status decide_commit(struct decide *decide)
 {
     struct msy_work *work = decide->work;
     struct msy_answer answer;
+    decide_release_perms(decide);
     meshsync_status status = msy_history_last_lsn(decide->txn, &work->event.lsn);
     if (status != MESHSYNC_OK) {
         return msy_fail(decide->error, status, "the log cannot be read: %s",
@@ -450,7 +479,8 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
     char name[DECIDE_LABEL_BYTES];
     struct decide_device *found = decide_find(decide, device);
     meshsync_status status = MESHSYNC_OK;
-    if (found == NULL || (!found->access.member && what == MESHSYNC_REVOKE_DEVICE)) {
+    if (found == NULL ||
+        (!msy_perms_now(decide->perms, device).member && what == MESHSYNC_REVOKE_DEVICE)) {
         return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"%s",
                         decide_name(decide, device, name), decide->space->name,
                         found == NULL ? ": to keep out a device that this node has not seen, grant "
@@ -620,6 +650,7 @@ static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[
     if (status != MESHSYNC_OK) {
         return status;
     }
+    decide_release_perms(decide);
     const struct msy_recovery_change foreign = {.space = decide->space,
                                                 .txn = decide->txn,
                                                 .seed = seed,

@@ -2,6 +2,7 @@
 /* Evaluates the changes of a space against a permission snapshot. */
 #include "replica/access_scan.h"
 
+#include "access/permissions_append.h"
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "replica/access_required_rights.h"
@@ -140,9 +141,25 @@ static meshsync_status scan_evaluate(struct msy_access_scan *scan, uint64_t lsn,
 
 /* ---- Existing changes ---- */
 
-int msy_access_scan_order(const void *a, const void *b)
+static int scan_order_devices(const void *a, const void *b)
 {
     return memcmp(a, b, 32);
+}
+
+meshsync_status msy_access_scan_add_device(struct msy_access_scan *scan, const uint8_t device[32])
+{
+    uint32_t at = 0;
+    if (msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, device,
+                       scan_order_devices, &at)) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_array_grow(scan->replica->alloc, &scan->devices, &scan->devices_cap,
+                        scan->devices_count + 1, sizeof *scan->devices)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_array_open_gap(scan->devices, scan->devices_count++, at, sizeof *scan->devices);
+    memcpy(scan->devices[at], device, sizeof *scan->devices);
+    return MESHSYNC_OK;
 }
 
 /* Lists the devices whose permissions differ between the two snapshots. The newer snapshot contains
@@ -150,18 +167,16 @@ int msy_access_scan_order(const void *a, const void *b)
 static meshsync_status scan_compare(struct msy_access_scan *scan)
 {
     const uint8_t *device = NULL;
-    for (uint32_t i = 0; (device = msy_perms_device(scan->after, i)) != NULL; i++) {
-        if (scan->before != NULL && msy_perms_same(scan->before, scan->after, device) &&
-            (!scan->space->perms_forked || msy_perms_steady(scan->after, device))) {
-            continue;
+    uint32_t next = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (device = msy_perms_next_affected(scan->before, scan->after, &next)) != NULL) {
+        if (scan->before == NULL || !msy_perms_same(scan->before, scan->after, device) ||
+            (scan->space->perms_forked && !msy_perms_steady(scan->after, device))) {
+            status = msy_access_scan_add_device(scan, device);
         }
-        if (!msy_array_grow(scan->replica->alloc, &scan->devices, &scan->devices_cap,
-                            scan->devices_count + 1, sizeof *scan->devices)) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        memcpy(scan->devices[scan->devices_count++], device, sizeof *scan->devices);
     }
-    return MESHSYNC_OK;
+    return status;
 }
 
 /* Evaluates the changes of `chain` whose sequence numbers are greater than `behind` and at most
@@ -303,7 +318,7 @@ meshsync_status msy_access_scan_old(struct msy_access_scan *scan)
         status = msy_history_epoch(txn, scan->space->number, &last->actor, &epoch);
         if (status == MESHSYNC_OK &&
             msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, epoch.device,
-                           msy_access_scan_order, &at) &&
+                           scan_order_devices, &at) &&
             !scan_is_provisional(scan, epoch.device)) {
             status = scan_walk(scan, epoch.device, scan->tip.seq != 0 ? scan->tip : *last);
             if (status == MESHSYNC_OK && scan->overtaken && !scan->repeated &&

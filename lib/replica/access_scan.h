@@ -44,8 +44,8 @@ meshsync_status msy_access_scan_mark(struct msy_access_scan *scan, uint64_t lsn,
 /* Identifies the change at `lsn`, and sets *sealed if a held snapshot seals it. */
 meshsync_status msy_access_scan_is_sealed(const struct msy_access_scan *scan, uint64_t lsn,
                                           struct msy_tip *tip, bool *sealed);
-/* The order of scan->devices. */
-int msy_access_scan_order(const void *a, const void *b);
+/* Adds a device to scan->devices, unless it is listed. */
+meshsync_status msy_access_scan_add_device(struct msy_access_scan *scan, const uint8_t device[32]);
 /* Raises the alarm for a device whose changes stay in effect although its rights do not allow
  * them. */
 meshsync_status msy_access_scan_alarm_overtaken(const struct msy_access_scan *scan,

@@ -5,13 +5,6 @@
 #include "base/dynamic_array.h"
 #include "replica/common.h"
 
-/* Returns true if control records at `path` are an input of the permission snapshot. */
-static bool track_affects_permissions(meshsync_bytes path)
-{
-    return msy_control_is(path, "access") || msy_control_is(path, "genesis") ||
-           msy_control_is(path, "invite") || msy_control_is(path, "member");
-}
-
 static bool track_has_control(const struct msy_change *change)
 {
     for (uint32_t i = 0; i < change->collections_count; i++) {
@@ -34,10 +27,18 @@ struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space)
     return space->perms_next != NULL ? space->perms_next : space->perms;
 }
 
-void msy_track_control(struct msy_space_state *space, meshsync_bytes path)
+void msy_track_control(struct msy_space_state *space, meshsync_bytes path, uint64_t lsn)
 {
-    if (space->row.version >= 2 && !space->perms_stale) {
-        space->perms_stale = track_affects_permissions(path);
+    if (space->row.version < 2) {
+        return;
+    }
+    if (msy_control_is(path, "genesis")) {
+        space->perms_stale = true;
+        space->recent.count = 0;
+    } else if (msy_control_is(path, "access") || msy_control_is(path, "invite") ||
+               msy_control_is(path, "member")) {
+        space->perms_stale = true;
+        msy_access_recent_add(&space->recent, lsn);
     }
 }
 
@@ -46,6 +47,7 @@ meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_
 {
     space->row.version = version;
     space->perms_stale = true;
+    space->recent.count = 0;
     replica->upgraded = true;
     msy_replica_space_changed(replica, space);
     return msy_replica_put_row(replica, space);
@@ -53,6 +55,7 @@ meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_
 
 void msy_track_fork(struct msy_space_state *space)
 {
+    space->recent.count = 0;
     space->perms_forked = space->row.version >= 2;
     space->perms_stale = space->perms_stale || space->perms_forked;
 }

@@ -10,7 +10,7 @@
 struct msy_perms *msy_track_latest_perms(const struct msy_space_state *space);
 /* Marks the permission snapshot as stale if the control record at `path` can affect permissions.
  * Call whenever a control op is applied. */
-void msy_track_control(struct msy_space_state *space, meshsync_bytes path);
+void msy_track_control(struct msy_space_state *space, meshsync_bytes path, uint64_t lsn);
 /* Switches the space to a higher version. Call when the founder's "upgrade" record is applied. */
 meshsync_status msy_track_upgrade(struct msy_replica *replica, struct msy_space_state *space,
                                   uint32_t version);

@@ -5,8 +5,8 @@
 
 #include <stdlib.h>
 
+#include "access/permissions_append.h"
 #include "access/permissions_index.h"
-#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "replica/access_track.h"
 #include "replica/common.h"
@@ -200,35 +200,54 @@ static meshsync_status update_exclude(struct msy_access_scan *scan)
 /* Writes `lsn` to the space's access row in the store. Other threads rebuild their permission
  * snapshots when this row changes. An `lsn` of 0 means that the stored list of excluded changes may
  * be wrong. */
-static meshsync_status update_put_row(struct msy_replica *replica, uint32_t space, uint64_t lsn)
+static meshsync_status update_put_row(struct msy_replica *replica, struct msy_space_state *space,
+                                      uint64_t lsn)
 {
+    const uint8_t *self = msy_identity_public(replica->identity);
     uint8_t key[5];
     uint8_t value[8];
     msy_put_be64(value, lsn);
     replica->repaired = true; /* Force the batch to be committed. */
-    return msy_store_put(replica->txn, MSY_TABLE_SPACES,
-                         msy_key_space(key, space, MSY_SPACE_ROW_ACCESS),
-                         msy_bytes(value, sizeof value), MSY_PUT_ANY);
+    memset(space->recent.member, 0, sizeof space->recent.member);
+    if (lsn != 0 && msy_perms_now(space->perms, self).member) {
+        memcpy(space->recent.member, self, sizeof space->recent.member);
+    }
+    const meshsync_status status = msy_store_put(
+        replica->txn, MSY_TABLE_SPACES, msy_key_space(key, space->number, MSY_SPACE_ROW_ACCESS),
+        msy_bytes(value, sizeof value), MSY_PUT_ANY);
+    return status == MESHSYNC_OK
+               ? msy_access_recent_save(&space->recent, replica->txn, space->number, lsn)
+               : status;
 }
 
-/* Builds space->perms_next, a permission snapshot that includes this batch, unless the latest
- * snapshot is up to date. Returns E_STORE_CORRUPT if a damaged record must be repaired first. */
+/* Makes space->perms_next a permission snapshot that includes this batch, unless the latest
+ * snapshot is up to date. Returns E_STORE_CORRUPT if a damaged record must be repaired first.
+ * The end of the batch compares it with space->perms, so two snapshots take turns. */
 static meshsync_status update_snapshot(struct msy_replica *replica, struct msy_space_state *space)
 {
-    struct msy_perms *made = NULL;
     if (!space->perms_stale && (space->perms_next != NULL || space->perms != NULL)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_writeset_flush_leaves(&replica->set);
-    if (status == MESHSYNC_OK) {
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (space->hidden || space->perms_unsure || space->perms_forked) {
+        space->recent.count = 0;
+    }
+    const struct msy_perms *latest = msy_track_latest_perms(space);
+    struct msy_perms *reused = space->perms_next != NULL ? space->perms_next : space->perms_spare;
+    space->perms_spare = NULL;
+    if (reused != NULL &&
+        msy_perms_advance(reused, replica->txn, space->number, replica->verified, &space->recent)) {
+        msy_perms_share_saved(reused, latest);
+        space->perms_next = reused;
+    } else {
         status = msy_perms_new(replica->alloc, replica->txn, space->number, replica->verified,
-                               msy_track_latest_perms(space), &made);
+                               latest, &space->perms_next);
+        msy_perms_free(reused);
     }
-    if (status == MESHSYNC_OK) {
-        msy_perms_free(space->perms_next);
-        space->perms_next = made;
-        space->perms_stale = false;
-    }
+    space->perms_stale = space->perms_stale && status != MESHSYNC_OK;
     return status;
 }
 
@@ -326,7 +345,7 @@ meshsync_status msy_authz_scan(struct msy_access_scan *scan)
             "an access record of space %u is damaged: permissions are not updated until "
             "it is repaired",
             space->number);
-        return update_put_row(replica, space->number, 0);
+        return update_put_row(replica, space, 0);
     }
     const bool renewed = space->perms_next != NULL;
     scan->before = space->perms_unsure ? NULL : space->perms;
@@ -358,7 +377,7 @@ meshsync_status msy_authz_finish(struct msy_access_scan *scan)
     space->unevaluated_count = 0;
     space->perms_forked = false;
     if (renewed) {
-        msy_perms_free(space->perms);
+        space->perms_spare = space->perms;
         space->perms = space->perms_next;
         space->perms_next = NULL;
         space->perms_generation += 1;
@@ -369,7 +388,7 @@ meshsync_status msy_authz_finish(struct msy_access_scan *scan)
         return MESHSYNC_OK;
     }
     space->perms_unsure = scan->unreadable || (space->perms_unsure && !renewed);
-    return update_put_row(replica, space->number, space->perms_unsure ? 0 : replica->lsn_last);
+    return update_put_row(replica, space, space->perms_unsure ? 0 : replica->lsn_last);
 }
 
 static meshsync_status update_space(struct msy_replica *replica, struct msy_space_state *space)
@@ -415,7 +434,6 @@ static meshsync_status update_note_sealed(struct msy_access_scan *scan, uint64_t
     struct msy_replica *replica = scan->replica;
     struct msy_tip tip;
     uint8_t device[32];
-    uint32_t at = 0;
     bool sealed = false;
     meshsync_status status = msy_access_scan_is_sealed(scan, lsn, &tip, &sealed);
     if (status == MESHSYNC_OK && sealed) {
@@ -424,17 +442,8 @@ static meshsync_status update_note_sealed(struct msy_access_scan *scan, uint64_t
     if (status != MESHSYNC_OK || !sealed) {
         return status;
     }
-    if (!msy_array_find(scan->devices, scan->devices_count, sizeof *scan->devices, device,
-                        msy_access_scan_order, &at)) {
-        if (!msy_array_grow(replica->alloc, &scan->devices, &scan->devices_cap,
-                            scan->devices_count + 1, sizeof *scan->devices)) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
-        memmove(scan->devices + at + 1, scan->devices + at,
-                (scan->devices_count++ - at) * sizeof *scan->devices);
-        memcpy(scan->devices[at], device, sizeof device);
-    }
-    return msy_access_scan_mark(scan, lsn, true);
+    status = msy_access_scan_add_device(scan, device);
+    return status == MESHSYNC_OK ? msy_access_scan_mark(scan, lsn, true) : status;
 }
 
 meshsync_status msy_authz_seal(struct msy_replica *replica, struct msy_space_state *space)
@@ -471,6 +480,7 @@ static meshsync_status update_open(struct msy_replica *replica, struct msy_space
     }
     space->perms_unsure = status != MESHSYNC_OK || value.len != 8 || msy_get_be64(value.data) == 0;
     if (!space->perms_unsure) {
+        msy_access_recent_load(&space->recent, replica->txn, space->number);
         status = msy_perms_new(replica->alloc, replica->txn, space->number, replica->verified, NULL,
                                &space->perms);
         space->perms_unsure = status == MESHSYNC_E_STORE_CORRUPT;
@@ -522,10 +532,13 @@ void msy_authz_fini(struct msy_replica *replica, struct msy_space_state *space)
 {
     msy_perms_free(space->perms);
     msy_perms_free(space->perms_next);
+    msy_perms_free(space->perms_spare);
     msy_free(replica->alloc, space->unevaluated,
              space->unevaluated_cap * sizeof *space->unevaluated);
     space->perms = NULL;
     space->perms_next = NULL;
+    space->perms_spare = NULL;
+    space->recent.count = 0;
     space->unevaluated = NULL;
     space->unevaluated_count = 0;
     space->unevaluated_cap = 0;

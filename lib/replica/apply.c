@@ -668,7 +668,7 @@ static meshsync_status apply_op(const struct apply_op *at)
     if (status != MESHSYNC_OK || !at->control) {
         return status;
     }
-    msy_track_control(at->space, at->op->path);
+    msy_track_control(at->space, at->op->path, at->lsn);
     return msy_schema_conflict_check(at->replica, at->space->number, &leaf->leaf, at->op, at->lsn);
 }
 

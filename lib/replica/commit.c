@@ -266,7 +266,7 @@ static meshsync_status commit_apply_intent(struct msy_commit *at, const struct m
     if (intent->collection.len == 0 &&
         (at->space->row.version >= 2 || msy_control_is(intent->path, "upgrade"))) {
         commit_raise_version(&at->replica->header, intent);
-        msy_track_control(at->space, intent->path);
+        msy_track_control(at->space, intent->path, at->lsn);
     }
     at->space->control_dirty = at->space->control_dirty || intent->collection.len == 0;
     return status;

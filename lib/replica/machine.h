@@ -4,6 +4,7 @@
 #ifndef MSY_REPLICA_MACHINE_H
 #define MSY_REPLICA_MACHINE_H
 
+#include "access/recent_changes.h"
 #include "clock/hlc.h"
 #include "clock/version_vector.h"
 #include "log/log.h"
@@ -168,15 +169,17 @@ struct msy_space_state {
     struct msy_seal_state seal;
     struct msy_tags_state tags;
     /* Permission state of a version 2 space (replica/access_update.h): */
-    struct msy_perms *perms;      /* The permission snapshot that has been applied to the log, or
+    struct msy_perms *perms;       /* The permission snapshot that has been applied to the log, or
                                      NULL. Owned. */
-    struct msy_perms *perms_next; /* A newer snapshot built in this batch, or NULL. Owned. */
-    bool perms_stale;             /* True if control records are newer than both snapshots. */
-    bool perms_unsure;            /* True if the stored list of excluded changes may be wrong. */
-    bool perms_forked;            /* True if a fork has invalidated the chain ids in the
+    struct msy_perms *perms_next;  /* A newer snapshot built in this batch, or NULL. Owned. */
+    struct msy_perms *perms_spare; /* Owned, or NULL. The previous `perms`, to reuse as the next. */
+    struct msy_access_recent recent;
+    bool perms_stale;          /* True if control records are newer than both snapshots. */
+    bool perms_unsure;         /* True if the stored list of excluded changes may be wrong. */
+    bool perms_forked;         /* True if a fork has invalidated the chain ids in the
                                      snapshot. */
-    uint64_t perms_generation;    /* Generation of the snapshot; increases when it is replaced. */
-    uint64_t *unevaluated;        /* LSNs of new changes that need an authorization check. Owned. */
+    uint64_t perms_generation; /* Generation of the snapshot; increases when it is replaced. */
+    uint64_t *unevaluated;     /* LSNs of new changes that need an authorization check. Owned. */
     uint32_t unevaluated_count, unevaluated_cap;
 };
 

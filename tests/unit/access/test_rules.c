@@ -258,6 +258,23 @@ static void test_decisions_kill_by_name_alone(void **state)
     needs(of(out, lie, without_force, NONE), of(out, lie, NONE, 0), WORLD_KILLED_THROUGH);
 }
 
+/* Even an author's own previous decision can lose its effect later, and then supersedes nothing. */
+static void test_a_decision_must_list_all_earlier_ones(void **state)
+{
+    (void)state;
+    for (int lists_all = 0; lists_all < 2; lists_all++) {
+        int m = decide(next(F, begin(), NONE), M, 2, ALL, NONE, NONE);
+        int first = decide(next(M, NONE, m), C, OTHERS, OUT, NONE, NONE);
+        int second = decide(next(M, first, NONE), C, OTHERS, MSY_ACTION_READ, NONE, first);
+        int third = decide(next(M, second, NONE), C, OTHERS, ALL, NONE, second);
+        world.changes[third].kills = of(second, lists_all ? first : NONE, NONE, 0);
+        int demoted = decide(next(F, m, first), M, OTHERS, ALL, first, m);
+        int promoted = decide(next(F, demoted, second), M, 2, ALL, second, demoted);
+        is_in(of(third, NONE, 0, 0), C, OTHERS);
+        assert_int_equal(may(of(third, promoted, NONE, 0), C, WORLD_NOW).member, lists_all);
+    }
+}
+
 static void test_who_was_put_out_does_not_let_itself_in(void **state)
 {
     (void)state;
@@ -364,6 +381,7 @@ int main(void)
         cmocka_unit_test(test_recovery),
         cmocka_unit_test(test_the_tips_of_a_cut_are_causes),
         cmocka_unit_test(test_decisions_kill_by_name_alone),
+        cmocka_unit_test(test_a_decision_must_list_all_earlier_ones),
         cmocka_unit_test(test_who_was_put_out_does_not_let_itself_in),
         cmocka_unit_test(test_an_invitation_that_ends),
         cmocka_unit_test(test_indexes_out_of_range),
