@@ -6,6 +6,7 @@ bench_replay measures online repair, and verification in many passes."""
 
 import argparse
 import gc
+import hashlib
 import json
 import random
 import resource
@@ -341,6 +342,8 @@ PASTS: dict[str, Callable[[Any, str, str], Any]] = {
     "expired tickets": lambda space, *_: space.invite(expires=timedelta(seconds=1)),
     "earlier grants": lambda space, _, device: [space.grant(device, role)
                                                 for role in ("reader", "writer")],
+    "grants to other devices": lambda space, name, _: space.grant(
+        hashlib.sha256(name.encode()).hexdigest(), "reader"),
 }
 
 
@@ -359,6 +362,7 @@ def everyday(past: str, run: Run) -> None:
         device = member.id
         with run.online("newcomer") as other, run.timed("join"):
             other.join(space.invite()).wait(space.version, timeout=WAIT_S)
+            newcomer_id = other.id
     with run.open() as node:
         space = node.space("bench")
         data = space.table("data")
@@ -373,12 +377,16 @@ def everyday(past: str, run: Run) -> None:
         run.repeat("put and undo", lambda i: (before := space.version, data.put("one", -i),
                                               space.undo(to=before)))
         run.repeat("tag and untag", lambda i: (space.tag(f"t{i}"), space.untag(f"t{i}")), 5)
+        run.repeat("invite", lambda _: space.invite())
+        run.repeat("grant", lambda i: space.grant(newcomer_id, ("reader", "writer")[i % 2]))
         run.repeat("one more", lambda i: PASTS[past](space, f"more{i}", device), 5)
 
     def reopen(i: int) -> None:
         with run.open() as node:
             node.space("bench").table("data").put("one", i)
     run.repeat("open, put and close", reopen, 3)
+    with run.open() as node, run.timed("first list of tables", 1):
+        node.space("bench").tables()
 
 
 def queue(kind: str, run: Run) -> None:

@@ -306,6 +306,16 @@ static meshsync_status refusal_explain(struct refusal_self *at, meshsync_refusal
     return status;
 }
 
+/* True for a member that no peer has refused. That is known without a permission snapshot. */
+static bool refusal_is_undisputed(struct refusal_self *at)
+{
+    struct msy_access_recent recent;
+    msy_access_recent_load(&recent, at->txn, at->space);
+    return !at->row.joining && memcmp(recent.member, at->claim.device, sizeof recent.member) == 0 &&
+           msy_refusal_read(at->txn, at->space, &at->note) == MESHSYNC_OK &&
+           at->note.reason == MESHSYNC_REFUSAL_NONE;
+}
+
 meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_txn *txn,
                                 uint32_t space, const struct msy_join_claim *self,
                                 meshsync_refusal *refusal)
@@ -319,14 +329,8 @@ meshsync_status msy_refusal_own(struct msy_perms_cache *cache, struct msy_store_
         (void)snprintf(refusal->message, sizeof refusal->message,
                        "this device has left \"%s\"; join it with a ticket to sync again",
                        at.row.name);
-    } else if (status == MESHSYNC_OK) {
-        struct msy_access_recent recent; /* It spares a member the building of a snapshot. */
-        msy_access_recent_load(&recent, txn, space);
-        at.access.member =
-            !at.row.joining && memcmp(recent.member, self->device, sizeof recent.member) == 0;
-        if (!at.access.member) {
-            status = msy_perms_cache_may(cache, txn, space, self->device, &at.access);
-        }
+    } else if (status == MESHSYNC_OK && !refusal_is_undisputed(&at)) {
+        status = msy_perms_cache_may(cache, txn, space, self->device, &at.access);
         if (status == MESHSYNC_OK) {
             status = refusal_note(&at);
         }

@@ -6,6 +6,7 @@
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "leaf/leaf.h"
+#include "leaf/stored_spans.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "store/shortcuts.h"
@@ -62,6 +63,14 @@ static bool skip_selects(const struct msy_skip *skip, meshsync_bytes key, meshsy
     }
     return skip->is_dropped != NULL ? skip->is_dropped(skip->txn, key, value)
                                     : skip_is_empty(key, value);
+}
+
+/* Counts work on a span of `rows` that storing the span would spare the next process. */
+static void skip_count_unsaved(const struct skip_run *run, uint64_t rows, uint64_t steps)
+{
+    if (run->kind == MSY_SPAN_DROPPED && rows >= MSY_STORED_SPAN_STEPS) {
+        (void)atomic_fetch_add(&run->shortcuts->unsaved_steps, steps);
+    }
 }
 
 /* ---- Following the log ---- */
@@ -169,6 +178,7 @@ static bool skip_follow(const struct skip_run *run, struct msy_key_spans *spans,
                    skip_cut_change(run, spans, change, lsn);
         }
     }
+    skip_count_unsaved(run, budget, cost);
     msy_change_fini(change);
     msy_free(spans->alloc, change, sizeof *change);
     return good;
@@ -233,6 +243,10 @@ static bool skip_look_up(struct skip_run *run, meshsync_bytes key)
     if (!msy_shortcuts_try_lock(all)) {
         return false;
     }
+    if (run->kind == MSY_SPAN_DROPPED && run->steps == SKIP_NOTE_STEPS && skip_stamp(run)) {
+        msy_stored_spans_load(&all->latest[run->kind], run->of->txn, run->space,
+                              run->span.generation);
+    }
     const bool joined = skip_join(run, &all->latest[run->kind], key) ||
                         skip_join(run, &all->earlier[run->kind], key);
     msy_shortcuts_unlock(all);
@@ -250,6 +264,7 @@ static void skip_note(struct skip_run *run)
         msy_key_spans_add(&all->written, &run->span, NULL);
     } else if (msy_shortcuts_try_lock(all)) {
         msy_key_spans_add(&all->latest[run->kind], &run->span, &all->earlier[run->kind]);
+        skip_count_unsaved(run, run->span.rows, run->steps);
         msy_shortcuts_unlock(all);
     }
 }

@@ -4,6 +4,7 @@
 #include "replica/step.h"
 
 #include "base/error.h"
+#include "leaf/stored_spans.h"
 #include "replica/access_admit.h"
 #include "replica/access_update.h"
 #include "replica/background.h"
@@ -545,6 +546,18 @@ static void replica_deactivate(struct msy_replica *replica)
     replica->active = next;
 }
 
+static meshsync_status replica_save_spans(struct msy_replica *replica)
+{
+    const uint32_t count = msy_stored_spans_take_due(replica->txn) ? replica->spaces_count : 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        if (!replica->spaces[i].erased) {
+            status = msy_stored_spans_save(replica->txn, replica->spaces[i].number);
+        }
+    }
+    return status;
+}
+
 /* Runs the batch in its transaction and prepares the effects to return after the commit. Sets
  * *wrote if there is anything to commit. */
 static meshsync_status replica_run(struct msy_replica *replica,
@@ -586,6 +599,7 @@ static meshsync_status replica_run(struct msy_replica *replica,
              replica->note_written || msy_peers_due(replica);
     if (*wrote) {
         status = replica_flush(replica);
+        status = status == MESHSYNC_OK ? replica_save_spans(replica) : status;
         if (status != MESHSYNC_OK) {
             return status;
         }

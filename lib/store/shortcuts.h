@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an open store remembers so that reads need not walk through its history again. Nothing here
- * is stored, and losing any of it costs only time. */
+/* What an open store remembers so that reads need not walk through its history again. Losing any
+ * of it costs only time. */
 #ifndef MSY_STORE_SHORTCUTS_H
 #define MSY_STORE_SHORTCUTS_H
 
@@ -49,7 +49,8 @@ struct msy_shortcuts {
     /* For the write transaction. Each put cuts them, and each rollback outdates them all. */
     struct msy_key_spans written;
     _Atomic uint64_t rollbacks;
-    atomic_bool busy; /* Guards the members below. */
+    _Atomic uint64_t unsaved_steps; /* See leaf/stored_spans.h. */
+    atomic_bool busy;               /* Guards the members below. */
     /* For snapshots. `earlier` serves those that are older than a span of `latest`. */
     struct msy_key_spans latest[MSY_SPAN_KINDS], earlier[MSY_SPAN_KINDS];
     struct msy_epoch_jump *jumps; /* Owned. A hash table, or NULL. */

@@ -42,7 +42,7 @@ MAY_INCLUDE = {
     "replica": (*STATE, "store/deferred_commit.h", "store/prefetch.h",
                 "access/relay_record.h", "access/storage_record.h", "access/replaced_ticket.h",
                 "access/permissions_index.h", "access/permissions_append.h",
-                "access/recent_changes.h", "verify"),
+                "access/recent_changes.h", "leaf/stored_spans.h", "verify"),
     "peer": DATA,
     "presence": (*DATA, "log/peer_row.h", "peer/peer.h"),
     "sync": (*DATA, "peer/peer.h"),

@@ -131,6 +131,50 @@ def test_dropped_tables_return(pair, tmp_path):
         assert ours.digest == theirs.digest
 
 
+def test_dropped_tables_return_after_their_run_was_stored(pair, tmp_path):
+    def lists(*numbers):
+        for _ in range(2):
+            with pair("b") as b:
+                assert list(b.space("lab").tables()) == ["data", *(KEYS[i] for i in numbers)]
+                b.space("lab").table("data")["x"] = 1  # This commit stores the runs.
+
+    with pair("a") as a, pair("b") as b:
+        ours, theirs = a.space("lab"), b.space("lab")
+        for name in ["data", *KEYS[:100]]:
+            ours.table(name)["x"] = 1
+        send(ours, theirs, tmp_path)
+        for name in KEYS[:100]:
+            theirs.drop(name)
+    lists()
+    with pair("a") as a, pair("b") as b:
+        a.space("lab").table(KEYS[10])["concurrent"] = 1
+        send(a.space("lab"), b.space("lab"), tmp_path)
+    lists(10)
+    with pair("b") as b:
+        b.space("lab").table(KEYS[50], {"x": int})
+    lists(10, 50)
+    with pair("a") as a, pair("b") as b:
+        a.space("lab").revoke(b.id, withdraw_tickets=True)
+        send(a.space("lab"), b.space("lab"), tmp_path)
+    with pair("b") as b:
+        assert list(b.space("lab").tables()) == ["data", *KEYS[:100]]
+
+
+def test_a_delete_of_a_counter_does_not_rely_on_an_earlier_one(pair, tmp_path):
+    with pair("a") as a, pair("b") as b:
+        ours, theirs = a.space("lab"), b.space("lab")
+        ours.counters("data").add("one", 5)
+        send(ours, theirs, tmp_path)
+        del theirs.counters("data")["one"]
+        send(theirs, ours, tmp_path)
+    with pair("a") as a, pair("b") as b:
+        ours = a.space("lab")
+        ours.counters("data").add("one")
+        del ours.counters("data")["one"]
+        ours.undo(device=b.id)
+        assert list(ours.counters("data")) == []
+
+
 def test_deletes_reach_the_values_of_every_earlier_opening(pair, tmp_path):
     for key in KEYS[:40]:
         with pair("a") as a:
