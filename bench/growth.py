@@ -377,6 +377,8 @@ def everyday(past: str, run: Run) -> None:
         run.repeat("put and undo", lambda i: (before := space.version, data.put("one", -i),
                                               space.undo(to=before)))
         run.repeat("tag and untag", lambda i: (space.tag(f"t{i}"), space.untag(f"t{i}")), 5)
+        run.repeat("revoke and reinstate", lambda _: (
+            space.revoke(newcomer_id, withdraw_tickets=True), space.grant(newcomer_id, "reader")))
         run.repeat("invite", lambda _: space.invite())
         run.repeat("grant", lambda i: space.grant(newcomer_id, ("reader", "writer")[i % 2]))
         run.repeat("one more", lambda i: PASTS[past](space, f"more{i}", device), 5)

@@ -200,6 +200,7 @@ TESTS := \
     tests/unit/folder/test_paths.c \
     tests/unit/folder/test_rows.c \
     tests/unit/leaf/test_leaf.c \
+    tests/unit/leaf/test_stored_spans.c \
     tests/unit/log/test_compact_watermark.c \
     tests/unit/mesh/test_fleet.c \
     tests/unit/mesh/test_hostile.c \

@@ -485,6 +485,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
+ * Like meshsync_invite_next(), but skip the invitations that are not open.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next_open(meshsync_space *space,
+                                                                          meshsync_invite *invite,
+                                                                          meshsync_error *error);
+
+/**
  * Withdraw an invitation, so that its ticket admits no more devices. Only the issuer can withdraw
  * an invitation. Devices that this node has already seen join remain members.
  *

@@ -95,6 +95,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_previous_at(
     uint8_t previous[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
 
 /**
+ * Iterate over the earlier and later ids of @p device that still have rights, in order of id. A
+ * grant or revocation does not apply to them. For the first call, set @p other to all zeros.
+ * Returns MESHSYNC_E_END after the last id, and MESHSYNC_E_REFUSED in a space of version 1.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_access_next_key(meshsync_space *space, const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                         uint8_t other[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
+
+/**
  * Like meshsync_access_previous_at(), but get only the ids whose references now apply to @p device.
  * Use it to match a device against stored ids.
  *

@@ -5,7 +5,7 @@
 #include "access/dependent_members.h"
 
 #include "access/key_lineage.h"
-#include "access/permissions_build.h"
+#include "access/permissions_data.h"
 
 /*
  * Maximum number of log records to search when finding the changes that causally precede a ticket's

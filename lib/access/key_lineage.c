@@ -166,3 +166,42 @@ meshsync_status msy_keys_current(const struct msy_key_source *at, uint8_t device
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
+
+/* Sets *found if `old` is an earlier key of `key`. */
+static meshsync_status keys_precedes(const struct msy_key_source *at, const uint8_t old[32],
+                                     const uint8_t key[32], bool *found)
+{
+    uint8_t before[32];
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(before, key, sizeof before);
+    for (uint32_t i = 0; i < MSY_SUCCESSION_LINKS_MAX && status == MESHSYNC_OK && !*found; i++) {
+        status = msy_access_previous(at->txn, at->space, before);
+        *found = status == MESHSYNC_OK && memcmp(before, old, sizeof before) == 0;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_keys_next_other(const struct msy_key_source *at, const uint8_t device[32],
+                                    uint8_t other[32])
+{
+    const struct msy_perms *perms = at->perms;
+    uint8_t before[32];
+    memcpy(before, device, sizeof before);
+    const bool rotated = msy_access_previous(at->txn, at->space, before) != MESHSYNC_E_END;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
+        const uint8_t *key = msy_perms_device(perms, i);
+        bool found = false;
+        if (perms->answers[perms->device_order[i]].now.actions == 0 ||
+            memcmp(key, other, 32) <= 0) {
+            continue;
+        }
+        status = keys_precedes(at, device, key, &found);
+        status = status == MESHSYNC_OK && rotated ? keys_precedes(at, key, device, &found) : status;
+        if (found) {
+            memcpy(other, key, 32);
+            return MESHSYNC_OK;
+        }
+    }
+    return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+}

@@ -28,5 +28,9 @@ meshsync_status msy_keys_inherited(const struct msy_key_source *at, const uint8_
                                    struct msy_key_chain *chain);
 /* Replaces `device` with the last key that inherits from it, if there is one. */
 meshsync_status msy_keys_current(const struct msy_key_source *at, uint8_t device[32]);
+/* Replaces `other` with the next member, in order of id, that is an earlier or later key of
+ * `device`, inheriting or not. Needs at->perms. Returns E_END after the last. */
+meshsync_status msy_keys_next_other(const struct msy_key_source *at, const uint8_t device[32],
+                                    uint8_t other[32]);
 
 #endif

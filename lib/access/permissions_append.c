@@ -3,7 +3,7 @@
  * full evaluation. */
 #include "access/permissions_append.h"
 
-#include "access/permissions_build.h"
+#include "access/permissions_data.h"
 #include "base/dynamic_array.h"
 
 struct append {
@@ -189,8 +189,8 @@ static bool append_change(struct append *at, uint64_t lsn)
     struct msy_records *list = &perms->source;
     const struct msy_records before = *list;
     struct msy_record logged;
-    /* A refused commit leaves its LSN to another change. Each record adds one device or key at most,
-     * so those fit if the records do. */
+    /* A refused commit leaves its LSN to another change. Each record adds one device or key at
+     * most, so those fit if the records do. */
     bool good = msy_history_record_raw(at->from.txn, lsn, &logged) == MESHSYNC_OK &&
                 logged.space == at->from.space &&
                 msy_records_append(list, &at->from, lsn) == MESHSYNC_OK &&

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "access/permissions_data.h"
 #include "base/dynamic_array.h"
 #include "leaf/skip.h"
 

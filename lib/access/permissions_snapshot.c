@@ -2,7 +2,7 @@
 /* Answers queries on a permission snapshot. */
 #include "access/permissions_snapshot.h"
 
-#include "access/permissions_build.h"
+#include "access/permissions_data.h"
 
 struct msy_rules_answer msy_perms_now(const struct msy_perms *perms, const uint8_t device[32])
 {

@@ -9,23 +9,8 @@
 #define MSY_ACCESS_PERMISSIONS_SNAPSHOT_H
 
 #include "access/membership.h"
+#include "access/permissions_build.h"
 #include "access/rules.h"
-
-struct msy_perms; /* Opaque; used by one thread. */
-
-/* Builds a snapshot from the records of a space. `earlier` is NULL or an older snapshot of the same
- * space and store. Membership proofs that `earlier` has verified are not verified again. Returns
- * E_STORE_CORRUPT if a record is corrupt. */
-meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                              struct msy_sig_cache *verified, const struct msy_perms *earlier,
-                              struct msy_perms **perms);
-struct msy_records;
-/* Builds a snapshot that also has records of unapplied changes. It serves only msy_perms_now(). */
-meshsync_status msy_perms_extend(const struct msy_perms *stored, struct msy_store_txn *txn,
-                                 uint32_t space, const struct msy_records *unapplied,
-                                 struct msy_perms **out);
-/* Accepts NULL. */
-void msy_perms_free(struct msy_perms *perms);
 
 /* True if the space was created with version 1. */
 bool msy_perms_upgraded(const struct msy_perms *perms);
@@ -92,14 +77,5 @@ struct msy_perms_overuse {
  * administrator has made another decision about the device. */
 bool msy_perms_overuse(const struct msy_perms *perms, const uint8_t device[32],
                        struct msy_perms_overuse *over);
-
-/*
- * These two functions look up a device or an invitation for access/dependent_members.c. The
- * structures are defined in access/permissions_data.h. Both return NULL if no record mentions the
- * device or invitation. *index receives the index of the device in the snapshot's arrays.
- */
-const struct perms_device *msy_perms_find(const struct msy_perms *perms, const uint8_t device[32],
-                                          uint32_t *index);
-struct perms_ticket *msy_perms_ticket(const struct msy_perms *perms, const uint8_t key[32]);
 
 #endif

@@ -409,6 +409,27 @@ meshsync_status msy_query_invite_with(const struct msy_perms *perms, struct msy_
     return status;
 }
 
+meshsync_status msy_query_next_usable(const struct msy_perms *perms, uint64_t now_ms,
+                                      uint8_t key[32])
+{
+    uint32_t rank = 0;
+    if (msy_perms_rank(perms->keys, perms->key_order, perms->keys_count, key, &rank)) {
+        rank += 1;
+    }
+    for (; rank < perms->keys_count; rank++) {
+        const struct perms_ticket *ticket = &perms->tickets[perms->key_order[rank]];
+        const uint64_t end_ms = ticket->records == 1 ? perms->records[ticket->made - 1].time_ms : 0;
+        const bool used_up =
+            ticket->records == 1 && ticket->uses != 0 && ticket->used >= ticket->uses;
+        const bool withdrawn = ticket->records == 2 && ticket->withdrawn != 0;
+        if (!used_up && !withdrawn && (end_ms == 0 || now_ms <= end_ms)) {
+            memcpy(key, perms->keys[perms->key_order[rank]], 32);
+            return MESHSYNC_OK;
+        }
+    }
+    return MESHSYNC_E_END;
+}
+
 const struct msy_records_entry *msy_query_decision(const struct msy_perms *perms,
                                                    const uint8_t device[32], uint32_t index)
 {

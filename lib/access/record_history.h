@@ -110,6 +110,9 @@ const struct msy_records_entry *msy_query_decision(const struct msy_perms *perms
 meshsync_status msy_query_invite_with(const struct msy_perms *perms, struct msy_store_txn *txn,
                                       uint32_t space, const uint8_t key[32],
                                       struct msy_query_invite *invite);
+/* Like msy_query_next() for invitations, but skips those that have plainly ended. */
+meshsync_status msy_query_next_usable(const struct msy_perms *perms, uint64_t now_ms,
+                                      uint8_t key[32]);
 /* Like msy_query_read(), with the same `perms`. */
 meshsync_status msy_query_read_with(struct msy_query *query, const struct msy_perms *perms,
                                     struct msy_store_txn *txn, uint32_t space,

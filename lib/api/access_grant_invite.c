@@ -414,8 +414,8 @@ meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_inv
     return decide_leave(space->node, status, &inner, error);
 }
 
-meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *invite,
-                                     meshsync_error *error)
+static meshsync_status invite_next(meshsync_space *space, bool only_open, meshsync_invite *invite,
+                                   meshsync_error *error)
 {
     meshsync_error inner;
     meshsync_invite full = {.size = sizeof full};
@@ -429,11 +429,23 @@ meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *inv
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_invites_next(space, &full, msy_check_inner(&inner));
+    status = msy_invites_next(space, only_open, &full, msy_check_inner(&inner));
     status = msy_check_forward(status, &inner, "the invitations", error);
     return status == MESHSYNC_OK
                ? msy_check_write_sized(invite, &full, sizeof full, "invite", error)
                : status;
+}
+
+meshsync_status meshsync_invite_next(meshsync_space *space, meshsync_invite *invite,
+                                     meshsync_error *error)
+{
+    return invite_next(space, false, invite, error);
+}
+
+meshsync_status meshsync_invite_next_open(meshsync_space *space, meshsync_invite *invite,
+                                          meshsync_error *error)
+{
+    return invite_next(space, true, invite, error);
 }
 
 meshsync_status meshsync_invite_withdraw(meshsync_space *space, const uint8_t *id,

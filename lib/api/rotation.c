@@ -121,3 +121,19 @@ meshsync_status meshsync_access_current(meshsync_space *space,
 {
     return rotation_key_at(space, device, MSY_KEYS_FROM_CURRENT, 0, current, error);
 }
+
+meshsync_status meshsync_access_next_key(meshsync_space *space,
+                                         const uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                                         uint8_t other[MESHSYNC_NODE_ID_BYTES],
+                                         meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(device, "device", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_given(other, "other", error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_decide_next_key(space, device, other, msy_check_inner(&inner));
+    return msy_check_forward(status, &inner, "the keys of the device", error);
+}

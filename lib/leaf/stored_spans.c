@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores and loads spans of dropped tables. Each is a be64 generation, the LSN at which it holds,
- * a be64 of that change's hash, its cost and its two keys. Other numbers and lengths are varints. */
+ * a be64 of that change's hash, its cost and its two keys. All other numbers are varints. */
 #include "leaf/stored_spans.h"
 
 #include "log/log.h"

@@ -678,6 +678,25 @@ meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const
     return status;
 }
 
+meshsync_status msy_decide_next_key(meshsync_space *space, const uint8_t device[32],
+                                    uint8_t other[32], meshsync_error *error)
+{
+    struct decide decide;
+    meshsync_status status = decide_init(&decide, space, NULL, error);
+    if (status == MESHSYNC_OK) {
+        const struct msy_key_source keys = {decide.txn, msy_space_in(decide.txn, space->number),
+                                            decide.perms};
+        status = msy_keys_next_other(&keys, device, other);
+        if (status != MESHSYNC_OK) {
+            status = status == MESHSYNC_E_END
+                         ? msy_fail(error, status, "the device has no further key")
+                         : decide_unreadable(&decide, status);
+        }
+    }
+    decide_fini(&decide);
+    return status;
+}
+
 meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
                                           uint8_t invited[32], meshsync_error *error)
 {

@@ -33,5 +33,8 @@ meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const
  * id there. Returns E_END after the last member. */
 meshsync_status msy_decide_next_dependent(meshsync_space *space, const uint8_t device[32],
                                           uint8_t invited[32], meshsync_error *error);
+/* Implements meshsync_access_next_key(). */
+meshsync_status msy_decide_next_key(meshsync_space *space, const uint8_t device[32],
+                                    uint8_t other[32], meshsync_error *error);
 
 #endif

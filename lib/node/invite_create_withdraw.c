@@ -344,7 +344,22 @@ static meshsync_status invites_describe(meshsync_space *space, struct msy_store_
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
+static meshsync_status invites_next_id(meshsync_space *space, struct msy_store_txn *txn,
+                                       bool only_open, uint8_t id[32])
+{
+    const uint32_t number = msy_space_in(txn, space->number);
+    struct msy_perms *perms = NULL;
+    meshsync_status status = msy_spaces_borrow_perms(space->node, txn, number, &perms);
+    if (status == MESHSYNC_OK) {
+        status = only_open && perms != NULL
+                     ? msy_query_next_usable(perms, invites_now_ms(space->node), id)
+                     : msy_query_next(txn, number, "invite", id);
+    }
+    msy_spaces_return_perms(space->node);
+    return status;
+}
+
+meshsync_status msy_invites_next(meshsync_space *space, bool only_open, meshsync_invite *invite,
                                  meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
@@ -354,11 +369,12 @@ meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
         return status;
     }
     do { /* Skip records that are not valid invitations. */
-        status = msy_query_next(txn, msy_space_in(txn, space->number), "invite", invite->id);
+        status = invites_next_id(space, txn, only_open, invite->id);
         if (status == MESHSYNC_OK) {
             status = invites_describe(space, txn, invite, &last_ms);
         }
-    } while (status == MESHSYNC_E_NOT_FOUND);
+    } while (status == MESHSYNC_E_NOT_FOUND ||
+             (status == MESHSYNC_OK && only_open && invite->open == 0));
     msy_node_end_read(txn);
     return status == MESHSYNC_OK
                ? status

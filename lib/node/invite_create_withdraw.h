@@ -23,7 +23,7 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
                                    char *text, meshsync_error *error);
 /* Iterates over the invitations in order of id. Start with an id of zeros; each call replaces
  * *invite with the next one. Returns E_END after the last one. */
-meshsync_status msy_invites_next(meshsync_space *space, meshsync_invite *invite,
+meshsync_status msy_invites_next(meshsync_space *space, bool only_open, meshsync_invite *invite,
                                  meshsync_error *error);
 /* Makes an invitation expire now. Returns E_NOT_FOUND for an unknown id, and E_REFUSED if another
  * device created the invitation or the space has version 1. */

@@ -135,6 +135,9 @@ static meshsync_status decide_about(struct api_world *world, meshsync_space *spa
             status = meshsync_access_previous_at(space, second, 0, step.old_device, &world->error);
         }
         if (status == MESHSYNC_E_END) {
+            status = meshsync_access_next_key(space, second, step.old_device, &world->error);
+        }
+        if (status == MESHSYNC_E_END) {
             status = meshsync_access_inherited_at(space, second, 0, step.old_device, &world->error);
         }
         if (status == MESHSYNC_E_END) {
@@ -158,6 +161,10 @@ static meshsync_status decide_tickets(struct api_world *world, meshsync_space *s
     meshsync_invite invite = {.size = sizeof invite};
     char text[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     meshsync_status status = meshsync_invite_create(space, &wish, text, &world->error);
+    if (status == MESHSYNC_OK) {
+        meshsync_invite open = invite;
+        status = meshsync_invite_next_open(space, &open, &world->error);
+    }
     if (status == MESHSYNC_OK) {
         status = meshsync_invite_next(space, &invite, &world->error);
     }

@@ -11,6 +11,7 @@
 enum access_what { ACCESS_DEVICES, ACCESS_INVITED, ACCESS_DECISIONS, ACCESS_INVITES };
 
 struct access_iterator {
+    int only_open;
     enum access_what what;
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /* The inviter, for ACCESS_INVITED. */
     meshsync_access access;
@@ -75,7 +76,10 @@ static PyObject *access_step(meshsync_space *space, struct access_iterator *iter
     case ACCESS_DECISIONS:
         status = meshsync_decision_next(space, &iterator->decision, &error);
         break;
-    case ACCESS_INVITES: status = meshsync_invite_next(space, &iterator->invite, &error); break;
+    case ACCESS_INVITES:
+        status = (iterator->only_open ? meshsync_invite_next_open
+                                      : meshsync_invite_next)(space, &iterator->invite, &error);
+        break;
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? NULL : core_raise(status, &error);
@@ -184,13 +188,14 @@ static PyObject *access_decisions(PyObject *module, PyObject *args)
                : NULL;
 }
 
-/* access_invitations(space): lists all invitations. */
+/* access_invitations(space, only_open): lists invitations. */
 static PyObject *access_invitations(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     struct access_iterator iterator = {.what = ACCESS_INVITES};
     (void)module;
-    return PyArg_ParseTuple(args, "O!", core.space, &space) && core_check(space->node) == 0
+    return PyArg_ParseTuple(args, "O!p", core.space, &space, &iterator.only_open) &&
+                   core_check(space->node) == 0
                ? access_all(space, &iterator)
                : NULL;
 }
@@ -413,6 +418,25 @@ static PyObject *access_previous_id(PyObject *module, PyObject *args)
                : access_done(status == MESHSYNC_E_END ? MESHSYNC_OK : status, &error);
 }
 
+/* next_key(space, device, after): returns another valid id of the device, or None. */
+static PyObject *access_next_key(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *device = NULL, *after = NULL;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES], other[MESHSYNC_NODE_ID_BYTES] = {0};
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sz", core.space, &space, &device, &after) ||
+        core_check(space->node) != 0 || access_id(device, id) != 0 ||
+        (after != NULL && access_id(after, other) != 0)) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_access_next_key(space->handle, id, other, &error);
+    return status == MESHSYNC_OK
+               ? core_hex(other, sizeof other)
+               : access_done(status == MESHSYNC_E_END ? MESHSYNC_OK : status, &error);
+}
+
 /* rotation_step(space, index): returns (old id, action), or None past the last step. */
 static PyObject *access_rotation_step(PyObject *module, PyObject *args)
 {
@@ -487,6 +511,7 @@ static PyMethodDef access_functions[] = {
     {"access_grant", access_grant, METH_VARARGS, NULL},
     {"access_revoke", access_revoke, METH_VARARGS, NULL},
     {"access_replace", access_replace, METH_VARARGS, NULL},
+    {"next_key", access_next_key, METH_VARARGS, NULL},
     {"previous_id", access_previous_id, METH_VARARGS, NULL},
     {"rotation_step", access_rotation_step, METH_VARARGS, NULL},
     {"access_recover", access_recover, METH_VARARGS, NULL},

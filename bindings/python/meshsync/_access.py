@@ -438,8 +438,9 @@ class AccessMixin(SpaceBase):
     def _warn_of_keys(self, key: str, kept: str | None = None) -> None:
         """Name the other valid keys of a device, because a decision applies to one key."""
         earlier = self._earlier_ids(key)
-        for other in (one.device for one in self.access() if one and one.device != kept):
-            if other in earlier or key in self._earlier_ids(other):
+        other = None
+        while (other := _core.next_key(self, key, other)) is not None:
+            if other != kept:
                 logger.warning("the device has rotated its key, and its %s key %s keeps its "
                                "rights; call revoke() or grant() on that key to decide about it",
                                "earlier" if other in earlier else "later", other[:_SHORT_CHARS])
@@ -461,8 +462,8 @@ class AccessMixin(SpaceBase):
                        dry_run: bool = False) -> Revoked:
         result = Revoked(targets)
         gone = {one.device for one in targets}
-        for invitation in self.invitations():
-            if not invitation.open or invitation.inviter in gone:
+        for invitation in self._invitations(only_open=True):
+            if invitation.inviter in gone:
                 continue  # A revocation closes the tickets that the device created.
             if withdraw and invitation.inviter == self.node.id:
                 if not dry_run:
@@ -493,7 +494,10 @@ class AccessMixin(SpaceBase):
 
     def invitations(self) -> list[Invitation]:
         """List the invitations of the space, oldest first."""
-        found = sorted(_core.access_invitations(self), key=lambda one: (one[2], one[0]))
+        return self._invitations(only_open=False)
+
+    def _invitations(self, only_open: bool) -> list[Invitation]:
+        found = sorted(_core.access_invitations(self, only_open), key=lambda one: (one[2], one[0]))
         return [Invitation(id, inviter, from_us(made_ms * 1000), _time(expires_ms), uses or None,
                            used, _rights(rights), own, is_open)
                 for id, inviter, made_ms, expires_ms, uses, used, rights, own, is_open in found]

@@ -4,6 +4,8 @@
 import random
 import subprocess
 import sys
+import time
+from datetime import timedelta
 
 import meshsync
 import pytest
@@ -173,6 +175,23 @@ def test_a_delete_of_a_counter_does_not_rely_on_an_earlier_one(pair, tmp_path):
         del ours.counters("data")["one"]
         ours.undo(device=b.id)
         assert list(ours.counters("data")) == []
+
+
+def test_a_revocation_finds_the_open_tickets_among_closed_ones(pair):
+    with pair("a") as a, pair("b") as b:
+        space = a.space("lab")
+        for uses in (None, 1, 2):
+            space.invite(uses=uses)
+        for invitation in space.invitations():
+            space.withdraw(invitation)
+        for uses in (None, 1, 2):
+            space.invite(uses=uses)
+            space.invite(uses=uses, expires=timedelta(days=1))
+            space.invite(uses=uses, expires=timedelta(seconds=1))
+        time.sleep(1.1)
+        still_open = [one for one in space.invitations() if one.open]
+        assert len(still_open) == 6
+        assert space.revoke(b.id).open_tickets == still_open
 
 
 def test_deletes_reach_the_values_of_every_earlier_opening(pair, tmp_path):

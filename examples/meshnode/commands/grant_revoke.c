@@ -119,16 +119,12 @@ static bool grant_succeeds(meshsync_space *space, const uint8_t *key, const uint
 static void grant_warn_of_keys(struct cli_context *ctx, meshsync_space *space, const uint8_t *key,
                                const uint8_t *kept)
 {
-    meshsync_access other = {.size = sizeof other};
+    uint8_t other[MESHSYNC_NODE_ID_BYTES] = {0};
     char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
-    while (meshsync_access_next(space, &other, NULL) == MESHSYNC_OK) {
-        if (other.rights == 0 ||
-            (kept != NULL && memcmp(other.device, kept, sizeof other.device) == 0)) {
-            continue;
-        }
-        const bool later = grant_succeeds(space, other.device, key);
-        if (later || grant_succeeds(space, key, other.device)) {
-            meshsync_hex_format(other.device, sizeof other.device, id);
+    while (meshsync_access_next_key(space, key, other, NULL) == MESHSYNC_OK) {
+        if (kept == NULL || memcmp(other, kept, sizeof other) != 0) {
+            const bool later = grant_succeeds(space, other, key);
+            meshsync_hex_format(other, sizeof other, id);
             cli_warn(ctx,
                      "the device has rotated its key, and its %s key %.16s keeps its rights; use "
                      "'access revoke' or 'access grant' on that key to decide about it",

@@ -118,9 +118,9 @@ int open_tickets_report(struct cli_context *ctx, meshsync_space *space, const ch
     meshsync_status status = meshsync_node_id(ctx->node, self);
     int code = CLI_EXIT_DONE;
     while (code == CLI_EXIT_DONE && status == MESHSYNC_OK &&
-           (status = meshsync_invite_next(space, &invite, &error)) == MESHSYNC_OK) {
+           (status = meshsync_invite_next_open(space, &invite, &error)) == MESHSYNC_OK) {
         const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
-        if (invite.open == 0 || removed_has(removed, invite.inviter)) {
+        if (removed_has(removed, invite.inviter)) {
             continue; /* Revoking a device already invalidates the tickets that it issued. */
         }
         code = own && cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS)

@@ -2479,6 +2479,7 @@ pub struct meshsync_storage_info {
     pub erasure_pending: i32,
     /// The meshsync_status of the last visit.
     pub status: i32,
+    /// A device that must sync, or zeros.
     pub erasure_awaits: [u8; 32],
     /// The URL in tickets.
     pub url: [c_char; 300],
@@ -4044,6 +4045,8 @@ unsafe extern "C" {
     pub fn meshsync_invite_create(space: *mut meshsync_space, wish: *const meshsync_invite, text: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the invitations of a space in order of id. For the first call, set invite-\>id to all zeros. Returns MESHSYNC_E_END after the last invitation.
     pub fn meshsync_invite_next(space: *mut meshsync_space, invite: *mut meshsync_invite, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_invite_next(), but skip the invitations that are not open.
+    pub fn meshsync_invite_next_open(space: *mut meshsync_space, invite: *mut meshsync_invite, error: *mut meshsync_error) -> meshsync_status;
     /// Withdraw an invitation, so that its ticket admits no more devices. Only the issuer can withdraw an invitation. Devices that this node has already seen join remain members.
     pub fn meshsync_invite_withdraw(space: *mut meshsync_space, id: *const u8, error: *mut meshsync_error) -> meshsync_status;
     /// Get the NumPy name of an element type, such as "f4". The name "bf16" is not known to NumPy.
@@ -4398,6 +4401,8 @@ unsafe extern "C" {
     pub fn meshsync_rotation_step_at(space: *mut meshsync_space, index: u32, step: *mut meshsync_rotation_step, error: *mut meshsync_error) -> meshsync_status;
     /// Get an id that any device of a space had before it rotated its key. Index 0 is the most recent one. Returns MESHSYNC_E_END if is past the device's first id.
     pub fn meshsync_access_previous_at(space: *mut meshsync_space, device: *const u8, index: u32, previous: *mut u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate over the earlier and later ids of that still have rights, in order of id. A grant or revocation does not apply to them. For the first call, set to all zeros. Returns MESHSYNC_E_END after the last id, and MESHSYNC_E_REFUSED in a space of version 1.
+    pub fn meshsync_access_next_key(space: *mut meshsync_space, device: *const u8, other: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_access_previous_at(), but get only the ids whose references now apply to Use it to match a device against stored ids.
     pub fn meshsync_access_inherited_at(space: *mut meshsync_space, device: *const u8, index: u32, previous: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Get the id that a device has now: the last key that inherits from or else If two copies of a key were rotated, the old key stays current until an administrator replaces it. The result may be a revoked key. Both arguments may be the same buffer.
