@@ -156,18 +156,6 @@ static meshsync_status access_all(struct msy_store_txn *txn, uint32_t space, con
     return access_read(&at, key, true, visit, user);
 }
 
-bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t proof[64])
-{
-    struct msy_cursor cursor;
-    uint32_t count = 0;
-    uint64_t version = 0;
-    uint64_t role = 0;
-    msy_cursor_init(&cursor, array);
-    return msy_mp_array(&cursor, &count) && count >= 5 && msy_mp_uint(&cursor, &version) &&
-           version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_bin_copy(&cursor, invite, 32) &&
-           msy_mp_bin_copy(&cursor, proof, 64);
-}
-
 /* ---- Evaluating a join claim ---- */
 
 struct access_invitation {

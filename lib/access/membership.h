@@ -131,8 +131,5 @@ meshsync_status msy_access_author(struct msy_store_txn *txn, uint32_t space, uin
 /* Replaces `device` with the id that it had before its last key rotation. Returns E_END if there is
  * none. Malicious records can form a cycle, so follow at most MSY_SUCCESSION_LINKS_MAX of them. */
 meshsync_status msy_access_previous(struct msy_store_txn *txn, uint32_t space, uint8_t device[32]);
-/* Reads the invitation key and the proof from a member record. Returns false if the record is
- * malformed. */
-bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t proof[64]);
 
 #endif

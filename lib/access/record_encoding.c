@@ -236,6 +236,18 @@ bool msy_decision_read(meshsync_bytes array, struct msy_decision *decision)
     return good;
 }
 
+bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t proof[64])
+{
+    struct msy_cursor cursor;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t role = 0;
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 5 && msy_mp_uint(&cursor, &version) &&
+           version == 1 && msy_mp_uint(&cursor, &role) && msy_mp_bin_copy(&cursor, invite, 32) &&
+           msy_mp_bin_copy(&cursor, proof, 64);
+}
+
 bool msy_decision_read_invite(meshsync_bytes array, struct msy_decision_invite *invite)
 {
     struct msy_cursor cursor;

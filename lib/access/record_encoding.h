@@ -60,6 +60,9 @@ struct msy_decision_invite {
  * the record's MSGPACK value. */
 bool msy_decision_read(meshsync_bytes array, struct msy_decision *decision);
 bool msy_decision_read_invite(meshsync_bytes array, struct msy_decision_invite *invite);
+/* Reads the invitation key and the proof from a member record. Returns false if the record is
+ * malformed. */
+bool msy_access_read_member(meshsync_bytes array, uint8_t invite[32], uint8_t proof[64]);
 
 /* These functions append the encoded record to `array`, or nothing on failure. Each list must be
  * empty or come from a parsed record. The list `from` may also come from msy_decision_tips(). */
