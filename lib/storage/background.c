@@ -36,16 +36,23 @@ static bool visitor_wait(struct storage_visitor *visitor, uint64_t until_ms)
     return is_woken;
 }
 
-static bool visitor_has_unsent(struct msy_storage *storage)
+/* Returns E_END if this node has nothing to upload. */
+static meshsync_status visitor_find_unsent(struct msy_storage *storage, meshsync_error *error)
 {
     struct msy_storage_state *state = storage->state;
     uint64_t count = 0;
-    const bool has =
-        storage->may_write && msy_relay_view_open(&state->view, NULL) == MESHSYNC_OK &&
-        msy_relay_view_unsent(&state->view, &state->ledger.held.news, &count) == MESHSYNC_OK &&
-        count > 0;
+    if (!storage->may_write) {
+        return MESHSYNC_E_END;
+    }
+    meshsync_status status = msy_relay_view_open(&state->view, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_relay_view_unsent(&state->view, &state->ledger.held.news, &count);
+    }
     msy_relay_view_close(&state->view);
-    return has;
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "cannot read the space: %s", meshsync_strerror(status));
+    }
+    return count > 0 ? MESHSYNC_OK : MESHSYNC_E_END;
 }
 
 /* Returns E_END if there was no reason for a visit. */
@@ -63,8 +70,8 @@ static meshsync_status visitor_visit(const struct storage_visitor *visitor, bool
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
     storage->state->is_background = true;
-    status =
-        is_due || visitor_has_unsent(storage) ? msy_storage_visit(storage, error) : MESHSYNC_E_END;
+    status = is_due ? MESHSYNC_OK : visitor_find_unsent(storage, error);
+    status = status == MESHSYNC_OK ? msy_storage_visit(storage, error) : status;
     *has_news = storage->received + storage->sent > 0;
     msy_storage_close(storage);
     return status;
@@ -252,7 +259,7 @@ static meshsync_status visitors_check_sent(meshsync_space *space, meshsync_error
     struct msy_storage *storage = NULL;
     struct msy_storage_outcome outcome;
     meshsync_status status = msy_storage_new(space, NULL, &storage, why);
-    if (storage != NULL && visitor_has_unsent(storage)) {
+    if (storage != NULL && (status = visitor_find_unsent(storage, why)) == MESHSYNC_OK) {
         msy_storage_get_outcome(storage, &outcome);
         status = !atomic_load(&space->node->storages->is_started) ||
                          msy_network_metered(space->node->network) != MESHSYNC_METERED_NOT
@@ -263,7 +270,7 @@ static meshsync_status visitors_check_sent(meshsync_space *space, meshsync_error
                      : msy_fail(why, MESHSYNC_E_TIMEOUT, "the upload needs more time");
     }
     msy_storage_close(storage);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 static meshsync_status visitors_await_space(meshsync_space *space, uint64_t until_ms,
@@ -295,11 +302,14 @@ static meshsync_status visitors_await(meshsync_node *node, uint64_t timeout_ms,
     if (result != MESHSYNC_OK) {
         return result;
     }
-    for (uint32_t i = 0;
-         result != MESHSYNC_E_CANCELLED && msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK;
-         i++) {
+    for (uint32_t i = 0; result != MESHSYNC_E_CANCELLED; i++) {
         meshsync_error why = {.status = MESHSYNC_OK};
-        const meshsync_status status = visitors_await_space(space, until_ms, &why);
+        meshsync_status status = msy_spaces_at(node, i, &space, &why);
+        if (status != MESHSYNC_OK) {
+            result = status == MESHSYNC_E_END ? result : msy_fail(error, status, "%s", why.message);
+            break;
+        }
+        status = visitors_await_space(space, until_ms, &why);
         if (status != MESHSYNC_OK) {
             result =
                 msy_fail(error, status,

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Puts the steps for the log, the files and erasures in order. */
+#include <limits.h>
+
 #include <meshsync/folder.h>
 
 #include "bucket/bucket.h"

@@ -172,7 +172,7 @@ def erasure_after_compaction(scene, checks):
 def tags_after_acknowledging(scene, checks):
     def tag_and_replace(key):
         do(b, "tag", "s", key)
-        do(a, "put", "s", "c", key, "replaced")
+        do(a, "put", "s", "c", key, "--content", "--file", scene.place.write("new", key * 99))
         do(a, "space", "compact", "s")
 
     disk, a, b = begin(scene)
