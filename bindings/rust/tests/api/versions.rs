@@ -72,7 +72,7 @@ fn push_to_directory() -> Outcome {
     let (opened, timeout) = (meshsync::Node::open(&node)?, std::time::Duration::from_secs(60));
     opened.wait_storage(timeout)?;
     fs::rename(&moved, home.0.join("away"))?;
-    opened.space("f")?.tag("stranded", None, "")?;
+    let _ = opened.space("f")?.tag("stranded", None, "")?;
     assert_eq!(opened.wait_storage(timeout).unwrap_err().kind(), meshsync::ErrorKind::Unreachable);
     Ok(())
 }
