@@ -64,6 +64,7 @@ def test(checks):
         (reader,) = departed(hub)
         checks.equal(reader["rights"], ["read"], "the departed reader keeps its rights")
         checks.equal(current(hub), "v1", "its report counts")
+        do(hub, "space", "invite", "s")  # Stores the list of recent access changes.
         do(hub, "migrate", sys.argv[1])
         hub.program = releases.meshnode(sys.argv[1])
         checks.equal(hub.run("verify", "s").code, 0, "the release accepts the store")
