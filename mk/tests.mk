@@ -254,6 +254,7 @@ TESTS := \
     tests/unit/replica/test_spaces.c \
     tests/unit/replica/test_step_size.c \
     tests/unit/replica/test_supersede.c \
+    tests/unit/replica/test_tag_series.c \
     tests/unit/replica/test_values.c \
     tests/unit/secure/test_crypto.c \
     tests/unit/secure/test_identity.c \

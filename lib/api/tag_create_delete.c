@@ -565,20 +565,13 @@ meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publ
 static meshsync_status delete_fill(struct tag_draft *draft, struct msy_store_txn *txn,
                                    const void *user, meshsync_error *error)
 {
-    struct msy_tag tag = {.name = ""};
     (void)user;
     if (draft->context.len == 0) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no tag or alias \"%s\" here",
                         draft->name);
     }
-    const meshsync_status status = msy_tag_find_alias(txn, msy_space_in(txn, draft->space->number),
-                                                      msy_key_name(draft->name), &tag);
-    if (status == MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_STATE,
-                        "the alias \"%s\" stands for \"%s\": move it or delete it first", tag.name,
-                        draft->name);
-    }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return msy_tags_check_aliases(txn, msy_space_in(txn, draft->space->number), &draft->name, 1,
+                                  error);
 }
 
 meshsync_status meshsync_tag_delete(meshsync_space *space, const char *name, meshsync_token *token,

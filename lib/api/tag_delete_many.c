@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Deletes many tags at once, because each change that deletes a tag causes a review of all. */
+/* Deletes many tags in few changes. */
 #include "api/tag_publish.h"
 
 #include <string.h>
@@ -21,17 +21,16 @@ static bool untag_lists(const char *const *names, size_t count, const char *name
     return count > 0;
 }
 
-static meshsync_status untag_check_aliases(struct msy_store_txn *txn, uint32_t space,
-                                           const char *const *names, size_t count,
-                                           meshsync_error *error)
+meshsync_status msy_tags_check_aliases(struct msy_store_txn *txn, uint32_t space,
+                                       const char *const *names, size_t count,
+                                       meshsync_error *error)
 {
     struct msy_tag tag;
     char after[sizeof tag.name] = "";
     meshsync_status status;
     const uint32_t mark = msy_store_mark(txn);
-    while ((status = msy_tag_next(txn, space, msy_key_name(after), &tag)) == MESHSYNC_OK) {
-        if (tag.of[0] != '\0' && untag_lists(names, count, tag.of) &&
-            !untag_lists(names, count, tag.name)) {
+    while ((status = msy_tag_next_alias(txn, space, msy_key_name(after), &tag)) == MESHSYNC_OK) {
+        if (untag_lists(names, count, tag.of) && !untag_lists(names, count, tag.name)) {
             return msy_fail(error, MESHSYNC_E_STATE,
                             "the alias \"%s\" stands for \"%s\": move it or delete it first",
                             tag.name, tag.of);
@@ -49,7 +48,7 @@ static meshsync_status untag_all(meshsync_space *space, const char *const *names
     struct msy_store_txn *txn = NULL;
     meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status == MESHSYNC_OK) {
-        status = untag_check_aliases(txn, msy_space_in(txn, space->number), names, count, error);
+        status = msy_tags_check_aliases(txn, msy_space_in(txn, space->number), names, count, error);
         msy_node_end_read(txn);
     }
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {

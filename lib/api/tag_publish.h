@@ -39,5 +39,10 @@ meshsync_status msy_tags_delete(meshsync_space *space, const char *const *names,
                                 meshsync_error *error);
 /* Checks the form of a name for a new tag or alias. */
 meshsync_status msy_tag_check_name(const char *name, meshsync_error *error);
+struct msy_store_txn;
+/* Fails if deleting these names would leave an alias without its target. */
+meshsync_status msy_tags_check_aliases(struct msy_store_txn *txn, uint32_t space,
+                                       const char *const *names, size_t count,
+                                       meshsync_error *error);
 
 #endif

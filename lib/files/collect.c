@@ -458,6 +458,7 @@ static meshsync_status collect_work(struct collect_slice *slice)
     }
     memset(&collector->passed, 0, sizeof collector->passed);
     collector->has_warned = false;
+    msy_tag_scan_settle(own);
     msy_put_be32(policies, collector->policies);
     return msy_files_row_put(own, MSY_ROW_POLICIES, msy_bytes(NULL, 0),
                              msy_bytes(policies, sizeof policies));

@@ -387,7 +387,7 @@ bool msy_follower_is_idle(const struct msy_files_space *own)
            msy_tag_scan_is_idle(own) && !own->has_deferred;
 }
 
-meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t deadline_ms)
+meshsync_status msy_follower_await(struct msy_files_space *own, uint64_t deadline_ms)
 {
     meshsync_status status = MESHSYNC_OK;
     meshsync_cursor end;
@@ -408,4 +408,14 @@ meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t dead
                                                       : msy_files_await(own, deadline_ms);
     }
     return status == MESHSYNC_E_TIMEOUT && last->resume_at_ms != 0 ? last->status : status;
+}
+
+meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t deadline_ms)
+{
+    meshsync_status status = msy_follower_await(own, deadline_ms);
+    if (status == MESHSYNC_OK) {
+        msy_tag_scan_settle(own);
+        status = msy_follower_is_idle(own) ? status : msy_follower_await(own, deadline_ms);
+    }
+    return status;
 }

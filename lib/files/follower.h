@@ -19,6 +19,8 @@ meshsync_status msy_follower_step(struct msy_files_space *own, uint64_t *due_ms)
 bool msy_follower_is_idle(const struct msy_files_space *own);
 /* Waits until the index reflects all commits so far. Fails like msy_files_await(). */
 meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t deadline_ms);
+/* The same, but the files of deleted tags may still count as tagged. */
+meshsync_status msy_follower_await(struct msy_files_space *own, uint64_t deadline_ms);
 /* While the follower is idle, the index has all commits before this position. */
 const meshsync_cursor *msy_follower_end(const struct msy_files_space *own);
 /* The position after the last event that was handled. */

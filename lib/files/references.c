@@ -11,6 +11,7 @@
 enum { REFERENCES_VISIT_COST = 64 };
 /* Keeps the status of a large space without files to about a millisecond per collection. */
 enum { REFERENCES_SAMPLE_VALUES = 4096 };
+enum { REFERENCES_INDEX_ROWS = 1 << 18 }; /* Indexing them takes about 50 ms. */
 
 static void references_show_all(meshsync_snapshot *snapshot)
 {
@@ -155,15 +156,15 @@ meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_
 
 static meshsync_status references_extent(struct msy_store_txn *txn, uint32_t space,
                                          const struct msy_tag *tag, struct msy_alloc *alloc,
-                                         struct msy_tag_extent *extent)
+                                         struct msy_tag_extent *extent,
+                                         struct msy_pinned_tag *entry)
 {
-    struct msy_pinned_tag entry;
     struct msy_cut cut;
     msy_cut_init(&cut, alloc);
     msy_tag_id(tag, cut.tag);
-    meshsync_status status = msy_tag_table_lookup(txn, space, cut.tag, &entry);
-    *extent = msy_extent_of_pin(space, &entry);
-    if (status == MESHSYNC_OK && entry.state != MSY_PIN_HELD) {
+    meshsync_status status = msy_tag_table_lookup(txn, space, cut.tag, entry);
+    *extent = msy_extent_of_pin(space, entry);
+    if (status == MESHSYNC_OK && entry->state != MSY_PIN_HELD) {
         status = msy_tag_cut(txn, space, tag, &cut, NULL);
         *extent = msy_extent_of_cut(space, &cut);
     }
@@ -197,17 +198,21 @@ meshsync_status msy_references_compare(struct msy_reference_difference *scan,
     struct msy_tag_paths *paths = &scan->paths;
     struct msy_tag_extent own = {.space = 0};
     struct msy_tag_extent other = {.space = 0};
+    struct msy_tag_pair pair = {txn, space, .rows_max = REFERENCES_INDEX_ROWS};
     memset(&scan->position, 0, sizeof scan->position);
     memset(&scan->whole, 0, sizeof scan->whole);
     msy_paths_reset(paths, false);
     meshsync_status status =
-        neighbour != NULL ? references_extent(txn, space, neighbour, paths->keys.alloc, &other)
-                          : MESHSYNC_E_NOT_FOUND;
+        neighbour != NULL
+            ? references_extent(txn, space, neighbour, paths->keys.alloc, &other, &pair.held)
+            : MESHSYNC_E_NOT_FOUND;
     if (status == MESHSYNC_OK) {
-        status = references_extent(txn, space, tag, paths->keys.alloc, &own);
+        status = references_extent(txn, space, tag, paths->keys.alloc, &own, &pair.tag);
     }
     if (status == MESHSYNC_OK && other.pinned && !own.pinned) {
         status = references_add_later(paths, txn, own, tag, neighbour);
+    } else if (status == MESHSYNC_OK && other.pinned) {
+        msy_paths_add_pins(paths, &pair, NULL);
     } else {
         msy_paths_add_between(paths, own, other);
     }
@@ -271,21 +276,49 @@ static meshsync_status references_found(void *user, struct msy_view *view,
     return status == MESHSYNC_OK ? MESHSYNC_E_EXISTS : msy_files_ended(status);
 }
 
-/* Counts the references of a version. If `totals` is NULL, returns E_EXISTS at the first. */
+/* Starts the scan of a tag, without what the tag before it has. */
+static meshsync_status references_narrow(struct msy_reference_difference *scan,
+                                         const struct msy_view *view, const char *name)
+{
+    struct msy_tag tag;
+    struct msy_tag before;
+    meshsync_status status = msy_tag_resolve(view->txn, view->space, name, &tag, NULL);
+    if (status == MESHSYNC_OK && !tag.lists_excluded && msy_store_has_excluded(view->txn)) {
+        return MESHSYNC_OK;
+    }
+    status =
+        status == MESHSYNC_OK ? msy_tag_before(view->txn, view->space, tag.lsn, &before) : status;
+    return status == MESHSYNC_OK
+               ? msy_references_compare(scan, view->txn, view->space, &tag, &before)
+           : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                            : status;
+}
+
+/* Counts the references of the current state, or those that a tag adds to the tag before it. If
+ * `totals` is NULL, returns E_EXISTS at the first. */
 static meshsync_status references_search(meshsync_space *space, const char *tag, bool is_sample,
                                          meshsync_content_status *totals)
 {
-    struct msy_reference_scan scan = {.is_sample = is_sample};
     meshsync_snapshot *snapshot = NULL;
     meshsync_status status = msy_references_open(space, tag, &snapshot);
     if (status != MESHSYNC_OK) {
         return tag != NULL && msy_references_unreadable(status) ? MESHSYNC_OK : status;
     }
+    struct msy_reference_difference *scan = msy_new(&space->node->alloc, sizeof *scan);
+    if (scan == NULL) {
+        msy_snapshot_free(snapshot);
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_paths_init(&scan->paths, &space->node->alloc);
+    scan->whole.is_sample = is_sample;
+    status = tag != NULL ? references_narrow(scan, &snapshot->view, tag) : status;
     const uint32_t mark = msy_store_mark(snapshot->txn);
     while (status == MESHSYNC_OK && (status = msy_interrupt_poll(NULL)) == MESHSYNC_OK) {
         msy_store_release(snapshot->txn, mark);
-        status = msy_references_scan(&scan, &snapshot->view, references_found, totals);
+        status = msy_references_scan_difference(scan, &snapshot->view, references_found, totals);
     }
+    msy_paths_fini(&scan->paths);
+    msy_free(&space->node->alloc, scan, sizeof *scan);
     msy_snapshot_free(snapshot);
     return msy_files_ended(status);
 }

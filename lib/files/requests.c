@@ -261,7 +261,11 @@ static meshsync_status call_wait(struct call *call)
     struct msy_files_space *own = call->own;
     struct msy_files_state *state = &call->as.state;
     struct msy_cstore_totals totals;
-    meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
+    meshsync_status status =
+        call->request->number > 0 /* Copies are counted next. */ ? msy_follower_catch_up(
+                                                                       own, call->deadline_ms)
+                                                                 : msy_follower_await(
+                                                                       own, call->deadline_ms);
     const bool is_indexed = status == MESHSYNC_OK;
     bool is_missing = false;
     state->opening = own->opening;
@@ -269,6 +273,9 @@ static meshsync_status call_wait(struct call *call)
     while (status == MESHSYNC_OK) {
         status = msy_wait_scope_advance(own, &call->request->scope, &state->resume);
         is_missing = status == MESHSYNC_E_BUSY;
+        if (is_missing) {
+            msy_tag_scan_settle(own);
+        }
         /* A damaged file that only a tag needs is queued once the worker has seen the damage. */
         state->is_done = call->must_sync = status == MESHSYNC_E_END && msy_follower_is_idle(own) &&
                                            !atomic_load(&own->has_damage) &&
@@ -303,7 +310,7 @@ static meshsync_status call_secure(struct call *call)
     msy_buf_reset(&own->row);
     /* Without rows of folders, all bytes are in the store. */
     meshsync_status status = msy_cstore_row_next(own->store, msy_key_name("f"), &own->row, NULL);
-    status = status == MESHSYNC_OK ? msy_follower_catch_up(own, call->deadline_ms) : status;
+    status = status == MESHSYNC_OK ? msy_follower_await(own, call->deadline_ms) : status;
     while (status == MESHSYNC_OK && !msy_collect_is_idle(own)) {
         status = msy_files_await(own, call->deadline_ms);
     }

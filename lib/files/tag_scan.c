@@ -6,6 +6,7 @@
 #include "files/follower.h"
 #include "files/policy.h"
 #include "files/references.h"
+#include "files/worker.h"
 
 /* When to look again at a tag that is being fetched, and at one that is unreadable otherwise. */
 enum { TAG_SCAN_BUSY_MS = 200, TAG_SCAN_RETRY_MS = 10000 };
@@ -22,13 +23,17 @@ enum { TAG_SCAN_OWED_BYTES = 1 };
 enum { TAG_SCAN_STAMP_BYTES = TAG_SCAN_GENERATION_BYTES + 1 + MESHSYNC_CURSOR_BYTES_MAX };
 enum { TAG_SCAN_PENDING_BYTES = 512 }; /* With more names, the opening looks at all tags. */
 
+/* Under this key, it has the be64 number of deletions that no round has checked. */
+#define TAG_SCAN_DELETED msy_key_name("deleted")
+
 enum tag_scan_phase { TAG_SCAN_IDLE, TAG_SCAN_CHECK, TAG_SCAN_SCAN, TAG_SCAN_SWEEP };
 
 struct msy_tag_scan {
     enum tag_scan_phase phase;
     bool has_changed, is_waiting, must_sweep;
-    bool is_unsaved; /* A round has looked at a tag since the last stamp. */
-    bool is_repeat;  /* An earlier generation has recorded the uses of this tag. */
+    bool is_unsaved;            /* A round has looked at a tag since the last stamp. */
+    bool is_repeat;             /* An earlier generation has recorded the uses of this tag. */
+    uint64_t deleted, deferred; /* Unchecked deletions, and how many of them are stored. */
     uint64_t retry_at_ms;
     uint32_t busy_count; /* Each tag that is being fetched delays the next round by 1 ms. */
     uint8_t generation[TAG_SCAN_GENERATION_BYTES];
@@ -62,7 +67,8 @@ meshsync_status msy_tag_scan_remember(struct msy_files_space *own, const meshsyn
 {
     struct msy_tag_scan *tags = own->tags;
     uint8_t value[TAG_SCAN_PENDING_BYTES];
-    size_t len = cursor != NULL && tags != NULL && tag_scan_knows_rest(tags)
+    size_t len = cursor != NULL && tags != NULL && tag_scan_knows_rest(tags) &&
+                         tags->deleted == tags->deferred
                      ? tag_scan_stamp(tags, cursor, value)
                      : 0;
     for (uint32_t i = 0; len > 0 && i < tags->new_count; i++) {
@@ -112,6 +118,12 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own)
     if (status == MESHSYNC_OK && own->row.len > sizeof tags->generation) {
         memcpy(tags->generation, own->row.data, sizeof tags->generation);
         tags->must_sweep = own->row.data[sizeof tags->generation] != 0;
+    }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_files_row_get(own, MSY_ROW_GENERATION, TAG_SCAN_DELETED);
+    }
+    if (status == MESHSYNC_OK && own->row.len == sizeof tags->deleted) {
+        tags->deleted = tags->deferred = msy_get_be64(own->row.data);
     }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         status = msy_files_row_get(own, MSY_ROW_GENERATION, TAG_SCAN_PENDING);
@@ -354,16 +366,16 @@ static meshsync_status tag_scan_next(struct msy_files_space *own, struct msy_sto
         !tags->is_partial     ? msy_tag_next(txn, space, msy_key_name(tags->finished), &tag)
         : tags->new_count > 0 ? msy_tag_find(txn, space, msy_key_name(tags->new_names[0]), &tag)
                               : MESHSYNC_E_END;
-    if (tags->is_partial &&
-        (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && tag.clash))) {
+    if (tags->is_partial && status == MESHSYNC_OK && tag.clash) {
         tags->has_changed = true;
         return MESHSYNC_E_END;
     }
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK && !(tags->is_partial && status == MESHSYNC_E_NOT_FOUND)) {
         return status;
     }
     tags->is_unsaved = true;
-    status = tag.of[0] == '\0' ? tag_scan_slice(own, txn, &tag) : MESHSYNC_E_END;
+    status = status == MESHSYNC_OK && tag.of[0] == '\0' ? tag_scan_slice(own, txn, &tag)
+                                                        : MESHSYNC_E_END;
     if (status == MESHSYNC_E_END && tags->is_partial) {
         memmove(tags->new_names, tags->new_names + 1, --tags->new_count * sizeof *tags->new_names);
     } else if (status == MESHSYNC_E_END) {
@@ -410,13 +422,62 @@ static meshsync_status tag_scan_advance(struct msy_files_space *own, struct msy_
     return status;
 }
 
+/* Puts off the round for deleted tags. Returns E_END if it is due. Their marks only keep files
+ * longer, but must not cause transfers. */
+static meshsync_status tag_scan_defer(struct msy_files_space *own)
+{
+    struct msy_tag_scan *tags = own->tags;
+    struct msy_files_key key = {.len = 0};
+    struct msy_cstore_totals totals;
+    uint8_t value[sizeof tags->deleted];
+    meshsync_status status = msy_cstore_totals(own->store, &totals);
+    if (status != MESHSYNC_OK || totals.queued_count > 0 || own->handover_count > 0) {
+        return MESHSYNC_E_END;
+    }
+    if (tags->deleted == tags->deferred) {
+        return MESHSYNC_OK;
+    }
+    /* The tags are counted only when the deletions reach a further power of two. */
+    const bool counts = (tags->deleted ^ tags->deferred) > tags->deferred;
+    for (uint64_t i = 0; counts && i < msy_tags_to_defer(tags->deleted) && status == MESHSYNC_OK;
+         i++) {
+        status = msy_files_row_next(own, MSY_ROW_TAG, &key);
+    }
+    msy_put_be64(value, tags->deleted);
+    if (status == MESHSYNC_OK) {
+        status = msy_files_row_put(own, MSY_ROW_GENERATION, TAG_SCAN_DELETED,
+                                   msy_bytes(value, sizeof value));
+    }
+    tags->deferred = status == MESHSYNC_OK ? tags->deleted : tags->deferred;
+    return status;
+}
+
+/* If the round that checks the deletions is interrupted, the next opening must repeat it. */
+static meshsync_status tag_scan_take_deleted(struct msy_files_space *own)
+{
+    meshsync_status status = MESHSYNC_OK;
+    if (own->tags->deferred > 0 && (status = msy_tag_scan_remember(own, NULL)) == MESHSYNC_OK) {
+        status = msy_files_row_delete(own, MSY_ROW_GENERATION, TAG_SCAN_DELETED);
+    }
+    if (status == MESHSYNC_OK) {
+        own->tags->deleted = own->tags->deferred = 0;
+    }
+    return status;
+}
+
 meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms)
 {
     struct msy_tag_scan *tags = own->tags;
     struct msy_store_txn *txn = NULL;
     meshsync_status status = MESHSYNC_OK;
+    if (tags->deleted > 0 && !tags->has_changed) {
+        tags->has_changed = tag_scan_defer(own) != MESHSYNC_OK;
+    }
     if (tags->phase == TAG_SCAN_IDLE &&
         (tags->has_changed || own->files->now_ms >= tags->retry_at_ms)) {
+        if ((status = tag_scan_take_deleted(own)) != MESHSYNC_OK) {
+            return status;
+        }
         tags->phase = TAG_SCAN_CHECK;
         tags->has_changed = tags->is_waiting = tags->is_partial = false;
         tags->retry_at_ms = UINT64_MAX;
@@ -444,16 +505,31 @@ void msy_tag_scan_changed(struct msy_files_space *own)
     own->tags->has_changed = true;
 }
 
+void msy_tag_scan_settle(struct msy_files_space *own)
+{
+    if (own->tags->deleted > 0) {
+        own->tags->has_changed = true;
+        msy_files_wake_space(own);
+    }
+}
+
 void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event)
 {
     struct msy_tag_scan *tags = own->tags;
     if (!msy_control_is(event->key, "tag")) { /* It may have made a tag readable. */
         tags->has_changed = tags->has_changed || tags->retry_at_ms != UINT64_MAX ||
                             msy_control_is(event->key, "access");
-    } else if (event->value.type != MESHSYNC_VALUE_MSGPACK || tags->new_count == TAG_SCAN_NEW_MAX) {
+        return;
+    }
+    const bool deletes = event->value.type != MESHSYNC_VALUE_MSGPACK;
+    /* During a round, another tag may rely on the deleted one, which is not scanned yet. */
+    if (tags->new_count == TAG_SCAN_NEW_MAX || (deletes && !tag_scan_knows_rest(tags))) {
         tags->has_changed = true;
     } else if (msy_tag_name_in(event->key, tags->new_names[tags->new_count])) {
-        tags->new_count += 1;
+        tags->new_count += 1; /* A deletion may leave a concurrent tag of the name. */
+        tags->deleted += deletes ? 1 : 0;
+    } else {
+        tags->has_changed = tags->has_changed || deletes;
     }
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Marks the contents that tags reference. Each tag is scanned once, where it differs from the tag
  * before it. Deleting a tag starts a new generation, in which the others are scanned again and the
- * marks of older generations are swept. */
+ * marks of older generations are swept. Among many tags, that waits for further deletions. */
 #ifndef MSY_FILES_TAG_SCAN_H
 #define MSY_FILES_TAG_SCAN_H
 
@@ -17,6 +17,8 @@ void msy_tag_scan_close(struct msy_files_space *own);
 void msy_tag_scan_changed(struct msy_files_space *own);
 /* The same for an event of the control collection. */
 void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event);
+/* Has the marks of deleted tags removed, if that was put off. */
+void msy_tag_scan_settle(struct msy_files_space *own);
 /* Scans all tags again, because an erasure has changed them. */
 meshsync_status msy_tag_scan_repeat(struct msy_files_space *own);
 /* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */

@@ -80,12 +80,6 @@ meshsync_status msy_archive_row_read(meshsync_bytes key, meshsync_bytes value,
     return MESHSYNC_OK;
 }
 
-bool msy_archive_row_has(const struct msy_archive_row *row, uint32_t number)
-{
-    const size_t at = number / 8 - row->first;
-    return at < row->bits.len && (row->bits.data[at] >> number % 8 & 1) != 0;
-}
-
 void msy_archive_row_tags(const struct msy_archive_row *row, struct msy_tag_set *set)
 {
     archive_set_extend(set, row->first + row->bits.len);

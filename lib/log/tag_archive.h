@@ -53,7 +53,11 @@ struct msy_archive_row {
 /* Decodes a row without its item, which may be large. Returns E_STORE_CORRUPT if it is damaged. */
 meshsync_status msy_archive_row_read(meshsync_bytes key, meshsync_bytes value,
                                      struct msy_archive_row *row);
-bool msy_archive_row_has(const struct msy_archive_row *row, uint32_t number);
+static inline bool msy_archive_row_has(const struct msy_archive_row *row, uint32_t number)
+{
+    const size_t at = number / 8 - row->first;
+    return at < row->bits.len && (row->bits.data[at] >> number % 8 & 1) != 0;
+}
 /* Adds the tags of a row to a set. */
 void msy_archive_row_tags(const struct msy_archive_row *row, struct msy_tag_set *set);
 meshsync_status msy_archive_row_item(const struct msy_archive_row *row, struct msy_item *item);

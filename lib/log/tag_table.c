@@ -3,10 +3,9 @@
 #include "log/tag_table.h"
 
 #include "log/store_version.h"
+#include "store/shortcuts.h"
 
-/* An entry is the tag's id, u8 state, u8 failures, be64 bound and be64 serial. The row ends with a
- * CRC32C. */
-enum { TABLE_ENTRY_BYTES = MSY_TAG_ID_BYTES + 18, TABLE_CRC_BYTES = 4 };
+enum { TABLE_CRC_BYTES = 4 }; /* The row ends with a CRC32C. */
 /* u8 phase, u8 base, be32 wants, be32 pages and two tag ids. The position follows. */
 enum { FETCH_HEAD_BYTES = 10 + 2 * MSY_TAG_ID_BYTES };
 
@@ -31,9 +30,10 @@ meshsync_status msy_tag_table_get(struct msy_store_txn *txn, uint32_t space, mes
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     const size_t len = value.len - TABLE_CRC_BYTES;
-    if (value.len % TABLE_ENTRY_BYTES != TABLE_CRC_BYTES ||
-        len / TABLE_ENTRY_BYTES > MSY_PINNED_TAGS_MAX ||
-        msy_get_be32(value.data + len) != msy_crc32c(0, value.data, len)) {
+    if (value.len % MSY_TAG_ENTRY_BYTES != TABLE_CRC_BYTES ||
+        len / MSY_TAG_ENTRY_BYTES > MSY_PINNED_TAGS_MAX ||
+        (!msy_store_verifies_values(txn) &&
+         msy_get_be32(value.data + len) != msy_crc32c(0, value.data, len))) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     *table = msy_bytes(value.data, len);
@@ -53,8 +53,8 @@ meshsync_status msy_tag_table_put(struct msy_store_txn *txn, uint32_t space, str
     uint8_t bytes[5];
     const meshsync_bytes key = table_key(bytes, space, MSY_NAME_ROW_TAG_TABLE);
     while (table->len > 0 &&
-           table->data[table->len - TABLE_ENTRY_BYTES + MSY_TAG_ID_BYTES] == MSY_PIN_FREE) {
-        table->len -= TABLE_ENTRY_BYTES;
+           table->data[table->len - MSY_TAG_ENTRY_BYTES + MSY_TAG_ID_BYTES] == MSY_PIN_FREE) {
+        table->len -= MSY_TAG_ENTRY_BYTES;
     }
     const size_t len = table->len;
     if (len == 0) {
@@ -74,31 +74,11 @@ meshsync_status msy_tag_table_put(struct msy_store_txn *txn, uint32_t space, str
     return status;
 }
 
-uint32_t msy_tag_table_count(meshsync_bytes table)
-{
-    return (uint32_t)(table.len / TABLE_ENTRY_BYTES);
-}
-
-struct msy_pinned_tag msy_tag_table_at(meshsync_bytes table, uint32_t number)
-{
-    struct msy_pinned_tag entry = {.number = number};
-    if (number < msy_tag_table_count(table)) {
-        const uint8_t *at = table.data + (size_t)number * TABLE_ENTRY_BYTES;
-        memcpy(entry.id, at, sizeof entry.id);
-        at += sizeof entry.id;
-        entry.state = (enum msy_pin_state)at[0];
-        entry.failures = at[1];
-        entry.bound = msy_get_be64(at + 2);
-        entry.serial = msy_get_be64(at + 10);
-    }
-    return entry;
-}
-
 struct msy_pinned_tag msy_tag_table_find(meshsync_bytes table, const uint8_t id[MSY_TAG_ID_BYTES])
 {
     struct msy_pinned_tag unused = {.number = msy_tag_table_count(table)};
     for (uint32_t i = unused.number; i > 0; i--) {
-        const uint8_t *at = table.data + (size_t)(i - 1) * TABLE_ENTRY_BYTES;
+        const uint8_t *at = table.data + (size_t)(i - 1) * MSY_TAG_ENTRY_BYTES;
         const uint8_t state = at[MSY_TAG_ID_BYTES];
         if (at[0] == id[0] && state > MSY_PIN_RELEASING && memcmp(at, id, MSY_TAG_ID_BYTES) == 0) {
             return msy_tag_table_at(table, i - 1);
@@ -121,7 +101,7 @@ meshsync_status msy_tag_table_lookup(struct msy_store_txn *txn, uint32_t space,
 
 meshsync_status msy_tag_table_set(struct msy_buf *table, const struct msy_pinned_tag *entry)
 {
-    uint8_t bytes[TABLE_ENTRY_BYTES];
+    uint8_t bytes[MSY_TAG_ENTRY_BYTES];
     uint8_t *at = bytes + sizeof entry->id;
     memcpy(bytes, entry->id, sizeof entry->id);
     at[0] = (uint8_t)entry->state;

@@ -50,8 +50,31 @@ meshsync_status msy_tag_table_get(struct msy_store_txn *txn, uint32_t space, mes
 /* Replaces `copy` with the encoded table. */
 meshsync_status msy_tag_table_copy(struct msy_store_txn *txn, uint32_t space, struct msy_buf *copy);
 meshsync_status msy_tag_table_put(struct msy_store_txn *txn, uint32_t space, struct msy_buf *table);
-uint32_t msy_tag_table_count(meshsync_bytes table);
-struct msy_pinned_tag msy_tag_table_at(meshsync_bytes table, uint32_t number);
+
+/* An entry is the tag's id, u8 state, u8 failures, be64 bound and be64 serial. */
+enum { MSY_TAG_ENTRY_BYTES = MSY_TAG_ID_BYTES + 18 };
+
+static inline uint32_t msy_tag_table_count(meshsync_bytes table)
+{
+    return (uint32_t)(table.len / MSY_TAG_ENTRY_BYTES);
+}
+
+/* Inline, so that a pass over the table decodes only the members that it uses. */
+static inline struct msy_pinned_tag msy_tag_table_at(meshsync_bytes table, uint32_t number)
+{
+    struct msy_pinned_tag entry = {.number = number};
+    if (number < msy_tag_table_count(table)) {
+        const uint8_t *at = table.data + (size_t)number * MSY_TAG_ENTRY_BYTES;
+        memcpy(entry.id, at, sizeof entry.id);
+        at += sizeof entry.id;
+        entry.state = (enum msy_pin_state)at[0];
+        entry.failures = at[1];
+        entry.bound = msy_get_be64(at + 2);
+        entry.serial = msy_get_be64(at + 10);
+    }
+    return entry;
+}
+
 /* Finds the entry of a tag. If there is none, returns a FREE entry with the lowest unused number,
  * which may be MSY_PINNED_TAGS_MAX. */
 struct msy_pinned_tag msy_tag_table_find(meshsync_bytes table, const uint8_t id[MSY_TAG_ID_BYTES]);

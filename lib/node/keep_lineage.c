@@ -9,23 +9,36 @@ enum { KEEP_PROBES = 1024, KEEP_RECENT_PROBES = 16384 };
 /* These keep the change small. The next compaction handles the rest. */
 enum { KEEP_DELETES_MAX = 16384, KEEP_REWRITE_BYTES = 1 << 20 };
 
+/* Gets the LSN of the first change outside the last tag, or returns E_NOT_FOUND. */
+static meshsync_status keep_first_unseen(struct msy_kept *kept, uint64_t *lsn)
+{
+    struct msy_tag last;
+    /* With a fork, the tips would have to be resolved. */
+    meshsync_status status =
+        msy_store_forked(kept->txn) ? MESHSYNC_OK : msy_kept_cover_last_tag(kept, KEEP_PROBES);
+    if (status == MESHSYNC_E_END) {
+        status = msy_cut_first_lacking(kept->txn, kept->space, &kept->described, lsn);
+        msy_vector_reset(&kept->described); /* The first record describes all changes. */
+        return status;
+    }
+    status = status == MESHSYNC_OK ? msy_history_last_lsn(kept->txn, lsn) : status;
+    status =
+        status == MESHSYNC_OK ? msy_tag_before(kept->txn, kept->space, *lsn + 1, &last) : status;
+    return status == MESHSYNC_OK
+               ? msy_cut_first_beyond(kept->txn, kept->runs.alloc, kept->space, &last.tips, lsn)
+               : status;
+}
+
 /* Clears *may_declare if no change outside the last tag declares lineage. That tag saw the rest. */
-static meshsync_status keep_probe_recent(const struct msy_kept *kept, bool *may_declare)
+static meshsync_status keep_probe_recent(struct msy_kept *kept, bool *may_declare)
 {
     struct msy_alloc *alloc = kept->runs.alloc;
     struct msy_change_header *header = msy_new(alloc, sizeof *header);
-    struct msy_tag last;
     meshsync_lineage lineage = {.job = NULL};
     struct msy_lineage_storage texts;
     msy_lineage_init(&texts, alloc);
     uint64_t lsn = 0;
-    meshsync_status status =
-        header != NULL ? msy_history_last_lsn(kept->txn, &lsn) : MESHSYNC_E_NO_MEMORY;
-    status =
-        status == MESHSYNC_OK ? msy_tag_before(kept->txn, kept->space, lsn + 1, &last) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_cut_first_beyond(kept->txn, alloc, kept->space, &last.tips, &lsn);
-    }
+    meshsync_status status = header != NULL ? keep_first_unseen(kept, &lsn) : MESHSYNC_E_NO_MEMORY;
     for (int i = 0; i < KEEP_RECENT_PROBES && status == MESHSYNC_OK && lineage.inputs_count == 0 &&
                     lineage.job == NULL && lineage.run == NULL;
          i++, lsn++) {

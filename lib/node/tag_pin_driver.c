@@ -15,6 +15,7 @@ struct pin_run {
     struct msy_pinned_tag neighbour; /* The tag before it, which is newer. */
     struct msy_tag_extent neighbour_cut;
     struct msy_tag_paths *paths;
+    struct msy_tag_index index;
     struct msy_pathlog indexed; /* Keeps the indexes of large changes from tag to tag. */
     struct msy_tag tag;
     struct msy_cut cut;
@@ -38,18 +39,31 @@ static meshsync_status pin_send(struct pin_run *run, bool last, meshsync_error *
     }
     const struct msy_replica_event event = {
         .type = MSY_REPLICA_TAG, .space = run->first, .bytes = msy_buf_bytes(&run->event)};
-    return msy_compact_step(run->node, &event, &answer, error);
+    const meshsync_status status = msy_compact_step(run->node, &event, &answer, error);
+    if (status == MESHSYNC_OK && run->rows.len > 0) {
+        msy_tag_index_imported(&run->index, &run->entry, answer.space != 0);
+    }
+    return status;
 }
 
 /* Finds the paths at which the tag may differ from what has been pinned of it. */
-static meshsync_status pin_narrow(struct pin_run *run, struct msy_store_txn *txn, uint32_t space)
+static meshsync_status pin_narrow(struct pin_run *run, struct msy_store_txn *txn, uint32_t space,
+                                  const struct msy_tag_source *source)
 {
-    struct msy_pinned_tag held;
-    const meshsync_status status = msy_tag_table_lookup(txn, space, run->neighbour.id, &held);
-    msy_paths_reset(run->paths, held.state != MSY_PIN_HELD);
+    struct msy_tag_pair pair = {txn, space, run->entry, .rows_max = UINT64_MAX};
+    meshsync_status status = msy_tag_table_lookup(txn, space, run->neighbour.id, &pair.held);
+    msy_paths_reset(run->paths, false);
     msy_paths_add_between(run->paths, msy_extent_of_cut(space, &run->cut), run->neighbour_cut);
-    msy_paths_add_between(run->paths, msy_extent_of_pin(space, &run->entry),
-                          msy_extent_of_pin(space, &held));
+    if (pair.held.state != MSY_PIN_HELD) {
+        status = status == MESHSYNC_OK
+                     ? msy_paths_since_pin(run->paths, source, &run->tag, &run->entry)
+                     : status;
+    } else if (run->position.begun) { /* The index has moved on. */
+        msy_paths_add_between(run->paths, msy_extent_of_pin(space, &run->entry),
+                              msy_extent_of_pin(space, &pair.held));
+    } else {
+        msy_paths_add_pins(run->paths, &pair, &run->index);
+    }
     return status == MESHSYNC_OK ? msy_paths_collect(run->paths, txn, UINT64_MAX) : status;
 }
 
@@ -59,7 +73,6 @@ static meshsync_status pin_open(struct pin_run *run, struct msy_store_txn *txn, 
 {
     meshsync_status status = msy_tag_by_id(txn, space, run->entry.id, &run->tag);
     status = status == MESHSYNC_OK ? msy_tag_log_cut(txn, space, &run->tag, &run->cut) : status;
-    status = status == MESHSYNC_OK ? pin_narrow(run, txn, space) : status;
     if (status == MESHSYNC_OK) {
         status = msy_source_open(&run->node->alloc, txn, space, &of->tag);
     }
@@ -70,9 +83,11 @@ static meshsync_status pin_open(struct pin_run *run, struct msy_store_txn *txn, 
         return status;
     }
     msy_pathlog_swap(&run->indexed, &of->tag->rewind.pathlog);
+    status = msy_source_use_history(of->tag, &run->cut);
+    status = status == MESHSYNC_OK ? pin_narrow(run, txn, space, of->tag) : status;
     msy_source_use_paths(of->base, run->paths);
     msy_source_use_pin(of->base, &run->entry);
-    return msy_source_use_history(of->tag, &run->cut);
+    return status;
 }
 
 /* Sends some pages of the current tag. Returns E_END once the replica must see to the rest. */
@@ -140,6 +155,7 @@ static meshsync_status pin_series(meshsync_space *space, meshsync_error *error)
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     msy_paths_init(run.paths, &run.node->alloc);
+    msy_tag_index_init(&run.index, &run.node->alloc);
     msy_pathlog_init(&run.indexed, &run.node->alloc, NULL, 0);
     msy_cut_init(&run.cut, &run.node->alloc);
     msy_buf_init(&run.rows, &run.node->alloc, SIZE_MAX / 2);
@@ -154,6 +170,7 @@ static meshsync_status pin_series(meshsync_space *space, meshsync_error *error)
     }
     msy_paths_fini(run.paths);
     msy_free(&run.node->alloc, run.paths, sizeof *run.paths);
+    msy_tag_index_reset(&run.index);
     msy_pathlog_fini(&run.indexed);
     msy_cut_fini(&run.cut);
     msy_buf_fini(&run.rows);

@@ -118,6 +118,7 @@ struct msy_tags_state {
     uint64_t needed_lsn;  /* The tags that are not pinned need the history from this LSN on. */
     uint64_t history;     /* The part of the fingerprint that does not depend on the records. */
     uint32_t noted;       /* Control changes since then that msy_tags_note() has accounted for. */
+    uint32_t deleted;     /* Tags that were deleted since the last review of all. */
     bool was_noticed;     /* False until the first review since the store was opened. */
     bool has_work;
     bool erasure_waits; /* True if background work must finish the tags that are COMPUTING. */

@@ -4,6 +4,8 @@
 #include "replica/common.h"
 #include "replica/tag_job.h"
 
+enum { COPY_INDEX_ROWS = 8 * MSY_TAG_UNIT_PATHS }; /* Rows that one unit reads for an index. */
+
 /* ---- The job ---- */
 
 meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **out)
@@ -20,6 +22,7 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
         struct msy_tag_task *tasks[] = {&job->own, &job->fetched, &job->carried};
         for (size_t i = 0; i < sizeof tasks / sizeof tasks[0]; i++) {
             msy_paths_init(&tasks[i]->paths, alloc);
+            msy_tag_index_init(&tasks[i]->index, alloc);
             msy_tag_sums_init(&tasks[i]->sums, alloc);
         }
         msy_cut_search_init(&job->own.search.at, alloc);
@@ -51,6 +54,7 @@ void msy_tag_job_free(struct msy_replica *replica)
     struct msy_tag_task *tasks[] = {&job->own, &job->fetched, &job->carried};
     for (size_t i = 0; i < sizeof tasks / sizeof tasks[0]; i++) {
         msy_tag_task_close(tasks[i]);
+        msy_tag_index_reset(&tasks[i]->index);
         msy_paths_fini(&tasks[i]->paths);
         msy_buf_fini(&tasks[i]->sums.collections);
     }
@@ -96,7 +100,6 @@ meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_
 meshsync_status msy_tag_job_choose(struct msy_tag_job *job, struct msy_space_state *space,
                                    const struct msy_pinned_tag *entry, bool leads)
 {
-    const uint64_t next_serial = UINT64_C(1) << 40; /* The lower bits keep the entry's first LSN. */
     bool restarts = false;
     job->set.len = 0;
     msy_tag_set_add(&job->set, entry->number);
@@ -112,7 +115,7 @@ meshsync_status msy_tag_job_choose(struct msy_tag_job *job, struct msy_space_sta
         }
         msy_tag_set_add(&job->set, i);
         if (computes) { /* Any thread that has begun this tag must start again. */
-            other.serial += next_serial;
+            other.serial += MSY_TAG_SERIAL_STEP;
             (void)msy_tag_table_set(&job->table, &other); /* Replacing an entry cannot fail. */
             restarts = true;
         }
@@ -276,13 +279,28 @@ static meshsync_status copy_check_neighbour(struct msy_store_txn *txn, struct ms
     return status;
 }
 
+/* Starts the task again if the tag from which it took its paths is no longer pinned. */
+static meshsync_status copy_check_anchor(struct msy_store_txn *txn, struct msy_tag_task *task)
+{
+    const struct msy_pinned_tag *anchor = &task->paths.anchor;
+    struct msy_pinned_tag now;
+    if (task->space == 0 || anchor->state != MSY_PIN_HELD) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_tag_table_lookup(txn, task->space, anchor->id, &now);
+    if (now.state != MSY_PIN_HELD || now.number != anchor->number || now.serial != anchor->serial) {
+        task->space = 0;
+    }
+    return status;
+}
+
 meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task *task,
                                    uint32_t from, const struct msy_space_state *space,
                                    const struct msy_pinned_tag *entry)
 {
     const meshsync_status status =
         task->neighbour.space != 0 ? copy_check_neighbour(job->replica->txn, task, space->number)
-                                   : MESHSYNC_OK;
+                                   : copy_check_anchor(job->replica->txn, task);
     if (task->space != space->number || task->entry.number != entry->number ||
         task->entry.serial != entry->serial) {
         if (task->planned || task->neighbour.space == 0) { /* Unfinished work has used the sums. */
@@ -327,7 +345,56 @@ static meshsync_status copy_plan_fetched(struct msy_replica *replica, struct msy
     msy_paths_add_log(&task->paths, task->space,
                       first <= task->entry.bound ? first : task->entry.bound + 1,
                       task->entry.bound);
+    const struct msy_tag_pair pair = {replica->txn, task->space, task->entry, *neighbour, 0};
+    task->is_indexed = source->pinned && source->number == neighbour->number &&
+                       msy_tag_index_add(&task->index, &pair, &task->paths);
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+/* Chooses the paths at which a tag from this node's own data may differ from the neighbour. */
+static meshsync_status copy_plan_computed(struct msy_store_txn *txn, struct msy_tag_task *task,
+                                          const struct msy_tag_source *source)
+{
+    const struct msy_tag_neighbour *neighbour = &task->neighbour;
+    const struct msy_tag_extent extent = msy_extent_of_source(source);
+    struct msy_tag_pair pair = {txn, extent.space, .rows_max = COPY_INDEX_ROWS};
+    meshsync_status status = MESHSYNC_OK;
+    msy_paths_reset(&task->paths, !task->checked && task->sums.is_partial);
+    task->paths.is_guess = !task->checked;
+    if (extent.pinned && neighbour->source.pinned && extent.space == neighbour->source.space) {
+        meshsync_bytes table;
+        status = msy_tag_table_get(txn, extent.space, &table);
+        pair.tag = msy_tag_table_at(table, extent.number);
+        pair.held = msy_tag_table_at(table, neighbour->source.number);
+        msy_paths_add_pins(&task->paths, &pair, NULL);
+    } else {
+        msy_paths_add_between(&task->paths, extent, neighbour->source);
+    }
+    pair = (struct msy_tag_pair){txn, task->space, task->entry, neighbour->entry, 0};
+    msy_paths_add_pins(&task->paths, &pair, &task->index);
+    if (status == MESHSYNC_OK && extent.pinned &&
+        (status = msy_paths_collect_some(&task->paths, txn, MSY_TAG_UNIT_PATHS)) ==
+            MESHSYNC_E_BUSY) {
+        /* By the next unit, an op may have moved from the log to a row that no index has. */
+        msy_paths_add_rows(&task->paths, extent.space, MSY_NAME_ROW_TAG_ITEM, extent.number,
+                           neighbour->source.number);
+    }
+    return status;
+}
+
+/* Chooses the paths at which a tag without a neighbour may differ from the current state. */
+static meshsync_status copy_plan_first(struct msy_store_txn *txn, struct msy_tag_task *task,
+                                       const struct msy_tag_source *source)
+{
+    if (source->rewind.pathlog.space != task->space || (!task->checked && !source->staged)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_paths_since_pin(&task->paths, source, &task->tag, &task->entry);
+    task->is_indexed = true;
+    return status == MESHSYNC_OK && source->staged && !task->paths.all
+               ? msy_tag_sums_of_state(txn, task->space, &task->sum, &task->sums)
+               : status;
 }
 
 /* Finds the paths that the task must visit. Returns E_BUSY if that takes more units. */
@@ -336,22 +403,19 @@ static meshsync_status copy_plan(struct msy_replica *replica, struct msy_tag_tas
 {
     const struct msy_tag_neighbour *neighbour = &task->neighbour;
     const bool is_trusted = !task->planned && task->checked; /* It then leaves no sums. */
-    const bool begins = !task->planned && neighbour->space != 0;
     meshsync_status status = MESHSYNC_OK;
-    task->planned = true;
-    if (begins && source->staged) {
-        status = copy_plan_fetched(replica, task, source);
-    } else if (begins) {
-        msy_paths_reset(&task->paths, !task->checked && task->sums.is_partial);
-        task->paths.is_guess = !task->checked;
-        msy_paths_add_between(&task->paths, msy_extent_of_source(source), neighbour->source);
-        msy_paths_add_between(&task->paths, msy_extent_of_pin(task->space, &task->entry),
-                              msy_extent_of_pin(task->space, &neighbour->entry));
+    msy_tag_index_build(&task->index, replica->txn, COPY_INDEX_ROWS);
+    if (!task->planned) {
+        status = neighbour->space == 0 ? copy_plan_first(replica->txn, task, source)
+                 : source->staged      ? copy_plan_fetched(replica, task, source)
+                                       : copy_plan_computed(replica->txn, task, source);
     }
+    task->planned = true;
+    const bool was_narrow = neighbour->space != 0 || !task->paths.all;
     if (status == MESHSYNC_OK) {
         status = msy_paths_collect_some(&task->paths, replica->txn, MSY_TAG_UNIT_PATHS);
     }
-    if (task->paths.all && neighbour->space != 0) {
+    if (task->paths.all && was_narrow) {
         msy_tag_task_widen(task);
     }
     task->sums.is_partial = task->sums.is_partial || is_trusted;
@@ -377,7 +441,7 @@ static meshsync_status copy_check(struct msy_tag_task *task, struct msy_tag_sour
     if (task->paths.all) {
         return task->checked ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
     }
-    if (task->checked && source->staged) {
+    if (task->checked && source->staged && !task->is_indexed) {
         msy_paths_add_rows(&task->paths, task->space, MSY_NAME_ROW_TAG_ITEM, task->entry.number,
                            source->number);
     } else if (!task->checked) { /* A gap in the history, or an older peer, may hide paths. */
@@ -399,7 +463,12 @@ static meshsync_status copy_read(struct msy_tag_job *job, struct msy_tag_task *t
     status = msy_source_open(replica->alloc, replica->txn, task->space, &of.base);
     if (status == MESHSYNC_OK) {
         msy_source_use_paths(of.base, &task->paths);
-        msy_source_use_pin(of.base, task->checked ? &task->entry : &task->neighbour.entry);
+        if (task->checked || task->neighbour.space != 0) {
+            msy_source_use_pin(of.base, task->checked ? &task->entry : &task->neighbour.entry);
+        } else {
+            of.base->bound = UINT64_MAX;
+            of.base->has_counters = true;
+        }
         status = task->checked ? msy_tag_export(&of, &task->position, &job->rows)
                                : copy_check(task, source, of.base);
     }
@@ -434,6 +503,7 @@ meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *
             written = msy_tag_import(job, space, MSY_NAME_ROW_TAG_ITEM, task->entry.bound,
                                      msy_buf_bytes(&job->rows));
         }
+        msy_tag_index_imported(&task->index, &task->entry, task->leads && written == MESHSYNC_OK);
         status = written == MESHSYNC_OK ? status : written;
     }
     if (status == MESHSYNC_E_END) {

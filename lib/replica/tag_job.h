@@ -38,8 +38,10 @@ struct msy_tag_task {
     struct msy_tag_sum sum;
     struct msy_tag_sums sums;   /* Of the neighbour, until the check turns them into this tag's. */
     struct msy_tag_paths paths; /* What the task must visit. */
-    bool planned;               /* True once `paths` are chosen. */
-    bool leads;                 /* See msy_tag_job_choose(). */
+    struct msy_tag_index index;
+    bool is_indexed; /* True if `paths` have the rows that tell a fetched tag from its base. */
+    bool planned;    /* True once `paths` are chosen. */
+    bool leads;      /* See msy_tag_job_choose(). */
     /* The tag that the task finished last. */
     struct msy_tag_neighbour {
         uint32_t space; /* The copy that pins it, or 0 if there is none. */
@@ -161,6 +163,8 @@ meshsync_status msy_tag_release_some(struct msy_tag_job *job, struct msy_space_s
 
 /* ---- tag_known.c ---- */
 
+/* True if the entries of deleted tags may stay until a later review. */
+bool msy_tag_release_can_wait(struct msy_store_txn *txn, const struct msy_space_state *space);
 /* Gets a number that changes when the tag records change. */
 meshsync_status msy_tag_records_mark(struct msy_store_txn *txn, uint32_t space, uint64_t *out);
 /* Gets a number that changes when the history that tags need changes. */

@@ -43,6 +43,25 @@ meshsync_status msy_tag_known_put(struct msy_tag_job *job, const struct msy_tag_
     return MESHSYNC_OK;
 }
 
+bool msy_tag_release_can_wait(struct msy_store_txn *txn, const struct msy_space_state *space)
+{
+    meshsync_bytes table;
+    uint32_t held = 0;
+    if (msy_tag_table_get(txn, space->number, &table) != MESHSYNC_OK) {
+        return false;
+    }
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+        const enum msy_pin_state state = msy_tag_table_at(table, i).state;
+        if (state > MSY_PIN_RELEASING && state != MSY_PIN_HELD) {
+            return false; /* A wait may depend on the deleted tag. */
+        }
+        held += state == MSY_PIN_HELD ? 1 : 0;
+    }
+    /* A full table would leave a new tag without an entry. */
+    return held == 0 || (held >= msy_tags_to_defer(space->tags.deleted) &&
+                         held + MSY_TAG_NOTES_MAX <= MSY_PINNED_TAGS_MAX);
+}
+
 meshsync_status msy_tag_records_mark(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];

@@ -244,6 +244,7 @@ static void pin_review_begin(struct msy_tag_review *pass, struct msy_space_state
                              uint64_t end)
 {
     *pass = (struct msy_tag_review){.space = space->number, .end = end, .needed_lsn = UINT64_MAX};
+    space->tags.deleted = 0;
     space->tags.needed_lsn = 0; /* No history may go until the pass is complete. */
 }
 
@@ -301,9 +302,11 @@ static meshsync_status pin_notice(struct msy_tag_job *job, struct msy_space_stat
     struct msy_tags_state *tags = &space->tags;
     struct msy_tag_review whole;
     const uint64_t history = tags->history;
-    const bool is_noted = tags->fingerprint != 0 && tags->controls != 0 &&
-                          tags->controls + tags->noted == space->controls &&
-                          job->offer.space != space->number && job->review.space != space->number;
+    const bool is_noted =
+        tags->fingerprint != 0 && tags->controls != 0 &&
+        tags->controls + tags->noted == space->controls && job->offer.space != space->number &&
+        job->review.space != space->number &&
+        (tags->deleted == 0 || tags->noted == 0 || msy_tag_release_can_wait(txn, space));
     const bool opens = !tags->was_noticed && space->controls == 1 && !job->replica->repaired;
     uint64_t records = 0;
     bool intact = false;
@@ -400,9 +403,15 @@ void msy_tags_note(struct msy_replica *replica, struct msy_space_state *space,
         is_noted = op->form != MSY_OP_DROPPED;
         if (is_noted && change->collections[op->collection].len == 0 &&
             msy_control_is(op->path, "tag")) {
-            is_noted = op->kind == MSY_OP_VALUE && job->notes_count < MSY_TAG_NOTES_MAX;
-            if (is_noted && msy_tag_name_in(op->path, note.name)) {
+            const bool is_named = msy_tag_name_in(op->path, note.name);
+            is_noted =
+                (op->kind == MSY_OP_VALUE || is_named) && job->notes_count < MSY_TAG_NOTES_MAX;
+            if (is_noted && is_named) {
                 job->notes[job->notes_count++] = note;
+            }
+            if (is_noted && op->kind != MSY_OP_VALUE) { /* The next compaction reviews all tags. */
+                space->tags.deleted += 1;
+                space->tags.needed_lsn = 0;
             }
         }
     }
@@ -613,9 +622,10 @@ meshsync_status msy_tags_work(struct msy_replica *replica, const struct msy_repl
     return status;
 }
 
-/* Stores rows that another thread has computed from this node's history. */
+/* Stores rows that another thread has computed from this node's history. If it does, sets *stored
+ * to the number of the space. */
 static meshsync_status pin_own_page(struct msy_tag_job *job, struct msy_space_state *space,
-                                    const struct msy_tag_page *page)
+                                    const struct msy_tag_page *page, uint32_t *stored)
 {
     struct msy_pinned_tag entry;
     meshsync_status status =
@@ -623,6 +633,7 @@ static meshsync_status pin_own_page(struct msy_tag_job *job, struct msy_space_st
     if (status != MESHSYNC_OK || entry.state != MSY_PIN_COMPUTING || entry.serial != page->serial) {
         return status;
     }
+    *stored = space->first;
     msy_store_use_reserve(job->replica->txn);
     status = msy_tag_job_choose(job, space, &entry, page->rows.len > 0);
     if (status == MESHSYNC_OK) {
@@ -643,17 +654,19 @@ meshsync_status msy_tags_event(struct msy_replica *replica, struct msy_space_sta
     if (!msy_tag_page_parse(event->bytes, &page)) {
         return MESHSYNC_E_INVALID;
     }
+    uint32_t stored = 0;
     const bool own = page.base == MSY_BASE_OWN;
     meshsync_status status = space != NULL ? msy_tag_job(replica, &job) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && space != NULL) {
-        status = own ? pin_own_page(job, space, &page) : msy_tag_fetch_page(job, space, &page);
+        status =
+            own ? pin_own_page(job, space, &page, &stored) : msy_tag_fetch_page(job, space, &page);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_fail(&error, status, "a pinned tag is damaged: verify the space");
         status = MESHSYNC_OK;
     }
     return status == MESHSYNC_OK && (own || page.serial == MSY_PAGE_SERIAL_ANSWERED)
-               ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, &error)
+               ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, stored, NULL, &error)
                : status;
 }
 

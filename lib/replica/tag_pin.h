@@ -12,7 +12,7 @@
 
 #include "replica/machine.h"
 
-/* Call this for a change with control ops. If it deletes no tag, only its own need a review. */
+/* Call this for a change with control ops, so that only its own tags need a review. */
 void msy_tags_note(struct msy_replica *replica, struct msy_space_state *space,
                    const struct msy_change *change);
 /* Looks for new and deleted tags. Call at the end of a batch. */

@@ -208,6 +208,26 @@ static meshsync_status kept_load_row(struct msy_kept *kept, const struct msy_sto
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
 }
 
+meshsync_status msy_kept_load_one(struct msy_kept *kept, meshsync_bytes path)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    struct msy_store_each row = {.prefix = {key, MSY_STATE_PREFIX_BYTES}};
+    const size_t before = kept->records.len;
+    struct msy_leaf leaf;
+    uint32_t control = 0;
+    meshsync_status status =
+        msy_control_number(kept->txn, kept->space, msy_bytes(NULL, 0), &control);
+    row.prefix.len += msy_kept_path(key, msy_bytes(NULL, 0));
+    row.key = msy_key_state(key, kept->space, control, path);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_get(kept->txn, MSY_TABLE_STATE, row.key, &row.value);
+    }
+    msy_leaf_init(&leaf, kept->runs.alloc);
+    status = status == MESHSYNC_OK ? kept_load_row(kept, &row, &leaf) : status;
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_OK && kept->records.len == before ? MESHSYNC_E_NOT_FOUND : status;
+}
+
 meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
@@ -224,12 +244,14 @@ meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, 
     const size_t len = msy_kept_path(path, msy_bytes(NULL, 0));
     row.prefix = msy_key_state(prefix, space, control, msy_bytes(path, len));
     msy_leaf_init(&leaf, kept->runs.alloc);
-    enum { FEW_RECORDS = 32 };
-    while (msy_each_live_leaf(&row)) {
+    /* Searches of the log take turns with the records, so that the shorter way decides. */
+    enum { FEW_RECORDS = 8, RECORD_CHANGES = 32 };
+    for (size_t count = FEW_RECORDS; msy_each_live_leaf(&row);) {
         row.status = kept_load_row(kept, &row, &leaf);
         if (row.status == MESHSYNC_OK && kept->use == MSY_KEPT_TAG &&
-            kept->records.len == FEW_RECORDS * sizeof(struct msy_kept_record)) {
-            row.status = msy_kept_cover_last_tag(kept);
+            kept->records.len == count * sizeof(struct msy_kept_record)) {
+            row.status = msy_kept_cover_last_tag(kept, count * RECORD_CHANGES);
+            count *= 4;
         }
     }
     msy_leaf_fini(&leaf);

@@ -70,9 +70,11 @@ meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, stru
 /* Adds one record, or returns E_PROTOCOL and adds nothing. */
 meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array);
 meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space);
-/* A tag describes all its changes that have no record. If a recent tag of this node thus makes
- * further loading needless for a draft, notes its tips and returns E_END. */
-meshsync_status msy_kept_cover_last_tag(struct msy_kept *kept);
+/* Loads the record at a control path, or returns E_NOT_FOUND. */
+meshsync_status msy_kept_load_one(struct msy_kept *kept, meshsync_bytes path);
+/* If a tag among the last changes, even a deleted one, makes further loading needless for a draft,
+ * notes its tips and returns E_END. Without records, that tag has found no declared lineage. */
+meshsync_status msy_kept_cover_last_tag(struct msy_kept *kept, uint64_t changes_max);
 
 /* Adds the tips of a tag to kept->wanted. */
 meshsync_status msy_kept_want(struct msy_kept *kept, struct msy_decision_list tips);

@@ -53,6 +53,8 @@
 #include "state/snapshot_limit.h"
 #include "state/snapshot_signer.h"
 #include "state/tag_excluded.h"
+#include "state/tag_first.h"
+#include "state/tag_index.h"
 #include "state/tag_lookup.h"
 #include "state/tag_paths.h"
 #include "state/tag_slices.h"

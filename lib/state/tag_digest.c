@@ -129,6 +129,23 @@ static void digest_end_collection(struct msy_tag_sum *sum, struct msy_tag_sums *
     memset(sum->counts, 0, sizeof sum->counts);
 }
 
+meshsync_status msy_tag_sums_of_state(struct msy_store_txn *txn, uint32_t space,
+                                      struct msy_tag_sum *scratch, struct msy_tag_sums *sums)
+{
+    struct msy_tag_position at = {.begun = false};
+    uint32_t number = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_position_next_collection(txn, space, &at, &number)) == MESHSYNC_OK) {
+        memcpy(scratch->collection, at.collection, sizeof at.collection);
+        status = msy_sums_read(txn, space, number, &scratch->counts[0], &scratch->dots[0]);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        digest_end_collection(scratch, sums);
+    }
+    memset(scratch, 0, sizeof *scratch);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* Replaces the digests of the paths that were read with those of all collections. */
 static void digest_from_sums(struct msy_tag_sum *sum, struct msy_tag_sums *sums)
 {

@@ -2,10 +2,11 @@
 /* Writes the rows in which a tag differs from a base. Declared in state/tag_source.h. */
 #include "state/tag_source.h"
 
-#include "state/tag_paths.h"
+#include "state/tag_first.h"
+#include "state/tag_index.h"
 
 /* A reply compares at most this many paths, which takes a few milliseconds. */
-enum { SERVE_PATHS_MAX = 8192 };
+enum { SERVE_PATHS_MAX = 8192, SERVE_INDEX_ROWS = 16 * SERVE_PATHS_MAX };
 /* Each reply reads the changes between two unpinned tags again, so they must be few. */
 enum { SERVE_OPS_MAX = 16384 };
 /* An export for this node, which may block commits, ends after indexing this much of the log. */
@@ -103,6 +104,7 @@ struct export_server {
     struct msy_store_txn *txn;
     uint32_t space;
     struct msy_tag tags[2]; /* The tag and its base. */
+    struct msy_pinned_tag held[2];
     struct msy_cut cuts[2];
     struct msy_tag_source *sources[2];
     struct msy_tag_paths paths;
@@ -121,6 +123,7 @@ static meshsync_status export_open_tag(struct export_server *at, int which, cons
         return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_BUSY : status;
     }
     if (entry.state == MSY_PIN_HELD) {
+        at->held[which] = entry;
         msy_source_use_pin(at->sources[which], &entry);
         return MESHSYNC_OK;
     }
@@ -152,14 +155,20 @@ static meshsync_status export_narrow(struct export_server *at, enum msy_page_bas
     const struct msy_tag_source *tag = at->sources[0];
     struct msy_tag_source *base = at->sources[1];
     msy_paths_reset(&at->paths, false);
-    if (tag->pinned && (kind == MSY_BASE_NOW || (base->pinned && base->bound >= tag->bound))) {
-        /* The current ops above the tag's bound are outside its cut, and need no row. */
-        msy_paths_add_rows(&at->paths, at->space, MSY_NAME_ROW_TAG_ITEM, tag->number,
-                           base->pinned ? base->number : MSY_NO_TAG);
+    meshsync_status status = MESHSYNC_OK;
+    /* The current ops above a pinned tag's bound are outside its cut, and need no row. */
+    if (tag->pinned && kind == MSY_BASE_NOW) {
+        msy_paths_add_rows(&at->paths, at->space, MSY_NAME_ROW_TAG_ITEM, tag->number, MSY_NO_TAG);
+    } else if (tag->pinned && base->pinned && base->bound >= tag->bound) {
+        const struct msy_tag_pair pair = {at->txn, at->space, at->held[0], at->held[1],
+                                          SERVE_INDEX_ROWS};
+        msy_paths_add_held(&at->paths, &pair);
+    } else if (kind == MSY_BASE_NOW) {
+        status = msy_paths_since_pin(&at->paths, tag, &at->tags[0], NULL);
     } else {
         msy_paths_add_between(&at->paths, msy_extent_of_source(tag), msy_extent_of_source(base));
     }
-    const meshsync_status status = msy_paths_collect(&at->paths, at->txn, SERVE_OPS_MAX);
+    status = status == MESHSYNC_OK ? msy_paths_collect(&at->paths, at->txn, SERVE_OPS_MAX) : status;
     msy_source_use_paths(base, &at->paths);
     return status;
 }

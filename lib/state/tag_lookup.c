@@ -12,6 +12,8 @@
 #include "state/tag_slices.h"
 #include "wire/msgpack_check.h"
 
+enum { TAG_SEARCH_STEPS = 16 }; /* A record usually follows its cut at once. */
+
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name)
 {
     size_t len = 0;
@@ -43,22 +45,27 @@ bool msy_tag_name_in(meshsync_bytes path, char name[MESHSYNC_NAME_BYTES_MAX + 1]
                          name);
 }
 
+static bool tag_parse_head(meshsync_bytes payload, struct msy_cursor *cursor, uint32_t *count)
+{
+    uint64_t version = 0;
+    meshsync_bytes array;
+    if (!msy_control_array(payload, &array)) {
+        return false;
+    }
+    msy_cursor_init(cursor, array);
+    return msy_mp_array(cursor, count) && *count >= 2 && msy_mp_uint(cursor, &version) &&
+           version == 1;
+}
+
 /* The record is [1, target name] for an alias, or [1, tips, digest, note] for a tag. In a
  * version 3 space, the excluded changes follow. */
 static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;
-    uint64_t version = 0;
-    meshsync_bytes array;
     meshsync_bytes other;
     memset(tag, 0, sizeof *tag);
-    if (!msy_control_array(payload, &array)) {
-        return false;
-    }
-    msy_cursor_init(&cursor, array);
-    if (!msy_mp_array(&cursor, &count) || count < 2 || !msy_mp_uint(&cursor, &version) ||
-        version != 1) {
+    if (!tag_parse_head(payload, &cursor, &count)) {
         return false;
     }
     struct msy_cursor alias = cursor;
@@ -217,43 +224,41 @@ meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync
     return msy_control_next(txn, space, "tag", after, tag_read_row, tag);
 }
 
-struct tag_alias_search {
-    meshsync_bytes of;
-    struct msy_tag *alias;
-};
-
-/* Parses only records that begin with the target's name, because a tag lists every device. */
-static meshsync_status tag_read_alias(const struct msy_control_row *row, void *out)
+/* True if a row has a tag, or none any more. It parses no tips, which list every device. */
+static bool tag_lacks_alias(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes value)
 {
-    enum { HEAD_BYTES = 32 }; /* Covers the longest encoding of what precedes the name. */
-    const struct tag_alias_search *search = out;
-    const size_t most = HEAD_BYTES + search->of.len;
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct msy_leaf leaf;
     struct msy_alloc alloc;
-    bool may_match = false;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_leaf_init(&leaf, &alloc);
-    meshsync_status status = msy_leaf_read(&leaf, row->key, row->value);
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf.entries_count && !may_match; i++) {
-        meshsync_bytes payload;
-        status = msy_control_payload(row->txn, &leaf.entries[i], &payload);
-        may_match = status == MESHSYNC_OK && payload.len > 0 &&
-                    memmem(payload.data, payload.len < most ? payload.len : most, search->of.data,
-                           search->of.len) != NULL;
+    bool lacks =
+        msy_tag_name_in(
+            msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES), name) &&
+        msy_leaf_read(&leaf, key, value) == MESHSYNC_OK;
+    for (uint32_t i = 0; lacks && i < leaf.entries_count; i++) {
+        struct msy_cursor cursor;
+        meshsync_bytes part;
+        uint32_t count = 0;
+        lacks = msy_control_payload(txn, &leaf.entries[i], &part) == MESHSYNC_OK &&
+                tag_parse_head(part, &cursor, &count) && !msy_mp_str(&cursor, &part);
     }
     msy_leaf_fini(&leaf);
-    status = may_match || status != MESHSYNC_OK ? tag_read_row(row, search->alias)
-                                                : MESHSYNC_E_NOT_FOUND;
-    return status == MESHSYNC_OK && !msy_bytes_equal(msy_key_name(search->alias->of), search->of)
-               ? MESHSYNC_E_NOT_FOUND
-               : status;
+    return lacks;
 }
 
-meshsync_status msy_tag_find_alias(struct msy_store_txn *txn, uint32_t space, meshsync_bytes of,
+static meshsync_status tag_read_alias(const struct msy_control_row *row, void *out)
+{
+    const meshsync_status status = tag_read_row(row, out);
+    return status == MESHSYNC_OK && ((struct msy_tag *)out)->of[0] == '\0' ? MESHSYNC_E_NOT_FOUND
+                                                                           : status;
+}
+
+meshsync_status msy_tag_next_alias(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                    struct msy_tag *alias)
 {
-    struct tag_alias_search search = {of, alias};
-    return msy_control_next(txn, space, "tag", msy_bytes(NULL, 0), tag_read_alias, &search);
+    static const struct msy_control_kind kind = {"tag", tag_read_alias, tag_lacks_alias};
+    return msy_control_next_of(txn, space, &kind, after, alias);
 }
 
 void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES])
@@ -268,8 +273,7 @@ void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES])
     msy_hash(id, MSY_TAG_ID_BYTES, parts, sizeof parts / sizeof *parts);
 }
 
-/* Returns false if a change has no control ops, without reading its ops. */
-static bool tag_may_be_in(meshsync_bytes change, struct msy_change_header *header)
+bool msy_tag_may_be_in(meshsync_bytes change, struct msy_change_header *header)
 {
     struct msy_cursor names;
     meshsync_bytes part;
@@ -293,7 +297,7 @@ static meshsync_status tag_in_change(struct msy_store_txn *txn, uint64_t lsn, ui
     struct msy_record record;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status == MESHSYNC_OK && record.change.len > CHECKED_BYTES &&
-        !tag_may_be_in(record.change, &change->header)) {
+        !msy_tag_may_be_in(record.change, &change->header)) {
         return MESHSYNC_E_NOT_FOUND;
     }
     status = status == MESHSYNC_OK ? msy_history_record(txn, lsn, &record) : status;
@@ -395,12 +399,11 @@ static meshsync_status tag_created_at(struct msy_store_txn *txn, uint32_t space,
     return status;
 }
 
-/* Searches the log from an LSN: forwards for the tag `id`, or backwards for any if that is NULL. */
-static meshsync_status tag_search_log(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+/* Searches a few changes from *lsn on, which it advances: forwards for the tag `id`, or backwards
+ * for any if that is NULL. */
+static meshsync_status tag_search_log(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn,
                                       const uint8_t *id, struct msy_tag *tag)
 {
-    /* A record usually follows its cut at once. The search backwards takes about 20 ms at most. */
-    enum { FORWARD_CHANGES = 16, BACKWARD_CHANGES = 16384 };
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
     struct msy_change *change = (struct msy_change *)msy_new(&alloc, sizeof *change);
@@ -410,17 +413,17 @@ static meshsync_status tag_search_log(struct msy_store_txn *txn, uint32_t space,
     msy_change_init(change, &alloc);
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     const uint32_t mark = msy_store_mark(txn);
-    for (int left = id != NULL ? FORWARD_CHANGES : BACKWARD_CHANGES;
-         left > 0 && lsn > 0 && status == MESHSYNC_E_NOT_FOUND; left--) {
+    for (int left = TAG_SEARCH_STEPS; left > 0 && *lsn > 0 && status == MESHSYNC_E_NOT_FOUND;
+         left--) {
         struct msy_record record;
         msy_store_release(txn, mark);
-        status = id != NULL ? msy_history_peek_from(txn, &lsn, &record)
-                            : msy_history_record_until(txn, &lsn, &record);
+        status = id != NULL ? msy_history_peek_from(txn, lsn, &record)
+                            : msy_history_record_until(txn, lsn, &record);
         if (status == MESHSYNC_OK) {
-            status = record.space == space ? tag_created_at(txn, space, lsn, id, change, tag)
+            status = record.space == space ? tag_created_at(txn, space, *lsn, id, change, tag)
                                            : MESHSYNC_E_NOT_FOUND;
         }
-        lsn = id != NULL ? lsn + 1 : lsn - 1;
+        *lsn = status == MESHSYNC_E_END ? 0 : id != NULL ? *lsn + 1 : *lsn - 1;
     }
     msy_change_fini(change);
     msy_free(&alloc, change, sizeof *change);
@@ -432,7 +435,30 @@ static meshsync_status tag_search_log(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_tag_before(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                struct msy_tag *tag)
 {
-    return tag_search_log(txn, space, lsn - 1, NULL, tag);
+    char after[sizeof tag->name] = "";
+    char best[sizeof tag->name] = "";
+    uint64_t best_lsn = 0;
+    uint64_t next = lsn - 1;
+    meshsync_status status = MESHSYNC_OK;
+    /* The log and the list of tags are searched in turns, so that the shorter search decides. */
+    for (uint32_t i = 0, mark = msy_store_mark(txn); status == MESHSYNC_OK; i++) {
+        msy_store_release(txn, mark);
+        if (i % TAG_SEARCH_STEPS == 0 &&
+            ((status = tag_search_log(txn, space, &next, NULL, tag)) != MESHSYNC_E_NOT_FOUND ||
+             next == 0)) {
+            return status;
+        }
+        status = msy_tag_next(txn, space, msy_key_name(after), tag);
+        memcpy(after, tag->name, sizeof after);
+        if (status == MESHSYNC_OK && tag->of[0] == '\0' && !tag->clash && tag->lsn < lsn &&
+            tag->lsn > best_lsn) {
+            best_lsn = tag->lsn;
+            memcpy(best, after, sizeof best);
+        }
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT
+               ? msy_tag_find(txn, space, msy_key_name(best), tag)
+               : status;
 }
 
 /* Searches the tags in effect after a name. If that is empty, also searches the dormant ones. */
@@ -473,9 +499,10 @@ meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
     }
     struct msy_pinned_tag entry;
     status = msy_tag_table_lookup(txn, space, id, &entry);
-    status = status == MESHSYNC_OK ? tag_search_log(txn, space, entry.bound, id, tag) : status;
+    status = status == MESHSYNC_OK ? tag_search_log(txn, space, &entry.bound, id, tag) : status;
     if (status == MESHSYNC_E_NOT_FOUND) {
-        status = tag_search_log(txn, space, msy_tag_hint(txn, space, id, 0), id, tag);
+        uint64_t hint = msy_tag_hint(txn, space, id, 0);
+        status = tag_search_log(txn, space, &hint, id, tag);
     }
     if (status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
@@ -724,54 +751,5 @@ meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshs
         status = leaf.entries_count == 0 ? MESHSYNC_E_NOT_FOUND : tag_put_context(txn, &leaf, out);
     }
     msy_leaf_fini(&leaf);
-    return status;
-}
-
-/* Follows a device's epochs back to the one in which the tag ends. */
-static meshsync_status tag_count_old_from(struct msy_store_txn *txn, uint32_t space,
-                                          const struct msy_vector *tagged, struct msy_tip tip,
-                                          uint64_t *count)
-{
-    const uint32_t mark = msy_store_mark(txn);
-    struct msy_epoch epoch;
-    meshsync_status status = msy_history_epoch(txn, space, &tip.actor, &epoch);
-    for (bool more = true; more && status == MESHSYNC_OK;) {
-        const struct msy_tip *end = msy_vector_get(tagged, &tip.actor);
-        const uint64_t included = end != NULL ? end->seq : 0;
-        struct msy_epoch before = {.ordinal = 0};
-        msy_store_release(txn, mark);
-        if (epoch.has_predecessor) {
-            status = msy_history_epoch(txn, space, &epoch.predecessor.actor, &before);
-        }
-        if (epoch.ordinal != before.ordinal + MSY_EPOCH_ORDINAL_STEP && tip.seq > included) {
-            *count += tip.seq - included;
-        }
-        more = end == NULL && epoch.has_predecessor &&
-               (epoch.fork_line || before.ordinal < epoch.ordinal);
-        tip = epoch.predecessor;
-        epoch = before;
-    }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-meshsync_status msy_tag_count_old(struct msy_store_txn *txn, struct msy_alloc *alloc,
-                                  uint32_t space, const char *name, uint64_t *count)
-{
-    struct msy_vector tagged;
-    struct msy_vector now;
-    struct msy_tag tag;
-    struct msy_tip tip;
-    msy_vector_init(&tagged, alloc);
-    msy_vector_init(&now, alloc);
-    meshsync_status status = msy_tag_resolve(txn, space, name, &tag, NULL);
-    while (status == MESHSYNC_OK && msy_decision_next_tip(&tag.tips, &tip)) {
-        status = msy_vector_raise(&tagged, &tip);
-    }
-    status = status == MESHSYNC_OK ? msy_history_vector(txn, space, &now) : status;
-    for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
-        status = tag_count_old_from(txn, space, &tagged, now.tips[i], count);
-    }
-    msy_vector_fini(&now);
-    msy_vector_fini(&tagged);
     return status;
 }

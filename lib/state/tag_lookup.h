@@ -29,8 +29,8 @@ meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync
  * E_END after the last. */
 meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                              struct msy_tag *tag);
-/* Gets the first alias that stands directly for `of`, or returns E_END. */
-meshsync_status msy_tag_find_alias(struct msy_store_txn *txn, uint32_t space, meshsync_bytes of,
+/* Like msy_tag_next(), for aliases alone. The store remembers the runs of tags between them. */
+meshsync_status msy_tag_next_alias(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                    struct msy_tag *alias);
 /* Finds a tag by name, following aliases. Returns E_NOT_FOUND if there is no such tag, or
  * E_CONFLICT if concurrent records define the name differently. Returns E_STATE if the aliases form
@@ -79,10 +79,19 @@ size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name);
 
 /* Gets the name in the control path of a tag or alias. Returns false for any other path. */
 bool msy_tag_name_in(meshsync_bytes path, char name[MESHSYNC_NAME_BYTES_MAX + 1]);
-/* Finds the last tag in effect whose record precedes an LSN, or returns E_NOT_FOUND if none is
- * near. */
+/* Finds the last tag in effect whose record precedes an LSN, or returns E_NOT_FOUND. */
 meshsync_status msy_tag_before(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
                                struct msy_tag *tag);
+struct msy_change_header;
+/* Returns false if a change has no control ops, without reading its ops. Overwrites `header`. */
+bool msy_tag_may_be_in(meshsync_bytes change, struct msy_change_header *header);
+
+/* Freeing the data of deleted tags visits all tags. It may wait for further deletions while a space
+ * has this many tags, so that each deletion costs a bounded number of visits. */
+static inline uint64_t msy_tags_to_defer(uint64_t deleted)
+{
+    return 64 + 16 * deleted;
+}
 
 /* ---- Slices (state/tag_slices.h) ---- */
 

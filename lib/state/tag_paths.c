@@ -6,12 +6,14 @@
 
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
+#include "log/log.h"
 
 enum {
     PATHS_OPS_MAX = 1 << 18,    /* Sorting this many takes about 50 ms. */
     PATHS_BYTES_MAX = 16 << 20, /* Beyond either limit, all paths are compared. */
     PATHS_OP_BYTES = 1024,      /* Verifying this much of a change takes as long as one op. */
     PATHS_SKIPPED_ROWS = 64,    /* Passing these takes about as long as comparing a path. */
+    PATHS_SUMS_MAX = 16384,     /* The sums are read in one step, of a few milliseconds. */
     PATHS_KEY_BYTES = MESHSYNC_NAME_BYTES_MAX + 1 + MESHSYNC_PATH_BYTES_MAX
 };
 
@@ -40,7 +42,7 @@ struct msy_tag_extent msy_extent_of_source(const struct msy_tag_source *source)
 
 void msy_paths_init(struct msy_tag_paths *paths, struct msy_alloc *alloc)
 {
-    *paths = (struct msy_tag_paths){.all = true};
+    *paths = (struct msy_tag_paths){.all = true, .work_max = PATHS_OPS_MAX};
     msy_buf_init(&paths->keys, alloc, PATHS_BYTES_MAX);
     msy_buf_init(&paths->sorted, alloc, PATHS_BYTES_MAX);
 }
@@ -102,8 +104,7 @@ void msy_paths_add_between(struct msy_tag_paths *paths, struct msy_tag_extent a,
 /* ---- Collecting paths from the log ---- */
 
 /* A key is the collection's name, a zero and the path. Its be32 length precedes it. */
-static meshsync_status paths_put(struct msy_tag_paths *paths, meshsync_bytes name,
-                                 meshsync_bytes path)
+meshsync_status msy_paths_put(struct msy_tag_paths *paths, meshsync_bytes name, meshsync_bytes path)
 {
     if (name.len > MESHSYNC_NAME_BYTES_MAX || path.len > MESHSYNC_PATH_BYTES_MAX) {
         return MESHSYNC_E_STORE_CORRUPT;
@@ -114,7 +115,7 @@ static meshsync_status paths_put(struct msy_tag_paths *paths, meshsync_bytes nam
     (void)msy_buf_append_u8(&paths->keys, 0);
     (void)msy_buf_append(&paths->keys, path.data, path.len);
     const meshsync_status status = msy_buf_end(&paths->keys, start);
-    return ++paths->work > PATHS_OPS_MAX ? MESHSYNC_E_LIMIT : status;
+    return ++paths->work > paths->work_max ? MESHSYNC_E_LIMIT : status;
 }
 
 static meshsync_status paths_put_below(struct msy_tag_paths *paths, struct msy_store_txn *txn,
@@ -128,7 +129,7 @@ static meshsync_status paths_put_below(struct msy_tag_paths *paths, struct msy_s
                                  .prefix = msy_key_state(prefix, space, number, path),
                                  .releases = true};
     while (status == MESHSYNC_OK && msy_store_each(&row)) {
-        row.status = paths_put(
+        row.status = msy_paths_put(
             paths, name,
             msy_bytes(row.key.data + MSY_STATE_PREFIX_BYTES, row.key.len - MSY_STATE_PREFIX_BYTES));
     }
@@ -143,7 +144,7 @@ static meshsync_status paths_read_change(struct msy_tag_paths *paths, struct msy
     uint64_t lsn = range->next;
     meshsync_status status = msy_history_peek_from(txn, &lsn, &record);
     range->next = (status == MESHSYNC_E_END ? range->last : lsn) + 1;
-    if (++paths->work > PATHS_OPS_MAX) {
+    if (++paths->work > paths->work_max) {
         return MESHSYNC_E_LIMIT;
     }
     if (status != MESHSYNC_OK || lsn > range->last || record.space != range->space ||
@@ -164,7 +165,7 @@ static meshsync_status paths_read_change(struct msy_tag_paths *paths, struct msy
             paths->has_schema || (name.len == 0 && msy_control_is(op->path, "schema"));
         status = op->kind == MSY_OP_CLEAR && range->rewinds
                      ? paths_put_below(paths, txn, range->space, name, op->path)
-                     : paths_put(paths, name, op->path);
+                     : msy_paths_put(paths, name, op->path);
     }
     return status;
 }
@@ -200,6 +201,28 @@ static meshsync_status paths_read_range(struct msy_tag_paths *paths, struct msy_
     return status;
 }
 
+/* Collects the counters whose increments compaction may have discarded. */
+static meshsync_status paths_read_sums(struct msy_tag_paths *paths, struct msy_store_txn *txn)
+{
+    struct msy_pins pins = {txn, paths->ranges[0].space, 0};
+    struct msy_slot slot;
+    uint32_t count = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = msy_pins_next_slot(&pins, &slot)) == MESHSYNC_OK) {
+        static const uint8_t type = MSY_IMAGE_SUM;
+        struct msy_image_row row = {.key = {&type, 1}};
+        while (status == MESHSYNC_OK && msy_slot_seals(&slot) &&
+               (status = msy_pins_next(&pins, row.key, &row)) == MESHSYNC_OK &&
+               row.type == MSY_IMAGE_SUM) {
+            status = ++count <= PATHS_SUMS_MAX
+                         ? msy_paths_put(paths, row.sum.collection, row.sum.path)
+                         : MESHSYNC_E_LIMIT;
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static int paths_key_order(const void *a, const void *b)
 {
     return msy_bytes_compare(*(const meshsync_bytes *)a, *(const meshsync_bytes *)b);
@@ -226,6 +249,9 @@ meshsync_status msy_paths_collect_some(struct msy_tag_paths *paths, struct msy_s
     meshsync_status status = MESHSYNC_OK;
     for (int i = 0; i < MSY_PATHS_COPIES && status == MESHSYNC_OK && !paths->all; i++) {
         status = paths_read_range(paths, txn, &paths->ranges[i], work_max);
+    }
+    if (status == MESHSYNC_OK && paths->sorted.len == 0 && paths->anchor.state == MSY_PIN_HELD) {
+        status = paths_read_sums(paths, txn);
     }
     status = status == MESHSYNC_OK && paths->sorted.len == 0 ? paths_sort(paths) : status;
     if (status != MESHSYNC_OK && status != MESHSYNC_E_BUSY) {

@@ -40,7 +40,9 @@ struct msy_tag_paths {
         struct msy_tag_position at;
     } filters[MSY_PATHS_FILTERS];
     uint32_t filters_count;
-    uint64_t work;               /* Spent on collecting, in ops. */
+    /* If it is HELD, the paths hold only while it stays so, and include the folded counters. */
+    struct msy_pinned_tag anchor;
+    uint64_t work, work_max;     /* Spent on collecting, in ops. */
     struct msy_buf keys, sorted; /* The collected paths, and meshsync_bytes that point to them. */
 };
 
@@ -49,6 +51,9 @@ void msy_paths_init(struct msy_tag_paths *paths, struct msy_alloc *alloc);
 void msy_paths_fini(struct msy_tag_paths *paths);
 /* Frees the memory, and selects all paths or none. */
 void msy_paths_reset(struct msy_tag_paths *paths, bool all);
+/* Adds one path. */
+meshsync_status msy_paths_put(struct msy_tag_paths *paths, meshsync_bytes name,
+                              meshsync_bytes path);
 /* Adds the paths of the ops that the log has from LSN `first` to `last`. */
 void msy_paths_add_log(struct msy_tag_paths *paths, uint32_t space, uint64_t first, uint64_t last);
 /* Adds the paths with a row that lists exactly one of two tags. */

@@ -480,7 +480,8 @@ static meshsync_status source_add_leaf(struct msy_tag_source *source,
             status = source_add(source, &item);
         }
     }
-    if (status == MESHSYNC_OK && source->cut != NULL && leaf->has_counter) {
+    if (status == MESHSYNC_OK && (source->cut != NULL || source->has_counters) &&
+        leaf->has_counter) {
         msy_buf_reset(&source->counter);
         status = msy_item_put_counter(leaf, &source->counter);
         if (status == MESHSYNC_OK && msy_item_parse(msy_buf_bytes(&source->counter), &row.item)) {

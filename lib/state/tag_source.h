@@ -24,6 +24,7 @@ struct msy_tag_source {
     bool pinned;    /* Where the archive has items of tag `number`, it has those instead. */
     uint32_t number;
     bool staged; /* Where rows are staged, it has those. Elsewhere, it has only ops in the cut. */
+    bool has_counters; /* It also has the current counters. */
 
     const struct msy_cut *cut; /* Set by msy_source_use_history(). */
     struct msy_rewind rewind;
@@ -132,6 +133,9 @@ struct msy_tag_sums {
     struct msy_tag_sum removed; /* Scratch. */
 };
 void msy_tag_sums_init(struct msy_tag_sums *sums, struct msy_alloc *alloc);
+/* Fills empty sums with those of the current state. `scratch` must be zeros, and stays so. */
+meshsync_status msy_tag_sums_of_state(struct msy_store_txn *txn, uint32_t space,
+                                      struct msy_tag_sum *scratch, struct msy_tag_sums *sums);
 /* Like msy_tag_sum_some(), but also adds the source to `sums`. If `neighbour` is not NULL, `sums`
  * start as its sums, and only the paths that it visits are read. */
 meshsync_status msy_tag_sums_some(struct msy_tag_source *source, struct msy_tag_source *neighbour,

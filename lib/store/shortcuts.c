@@ -141,6 +141,11 @@ bool msy_store_is_writing(const struct msy_store_txn *txn)
     return txn->mode == MSY_TXN_WRITE;
 }
 
+bool msy_store_verifies_values(const struct msy_store_txn *txn)
+{
+    return txn->checksummed;
+}
+
 bool msy_shortcuts_try_lock(struct msy_shortcuts *shortcuts)
 {
     return shortcuts != NULL && !atomic_exchange(&shortcuts->busy, true);
@@ -164,6 +169,9 @@ void msy_shortcuts_free(struct msy_store *store)
     struct msy_shortcuts *shortcuts = atomic_exchange(&store->shortcuts, NULL);
     if (shortcuts == NULL) {
         return;
+    }
+    if (shortcuts->tag_index != NULL) {
+        shortcuts->free_tag_index(shortcuts);
     }
     spans_fini(&shortcuts->written);
     for (size_t i = 0; i < MSY_SPAN_KINDS; i++) {

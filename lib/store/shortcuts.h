@@ -53,13 +53,17 @@ struct msy_shortcuts {
     atomic_bool busy;               /* Guards the members below. */
     /* For snapshots. `earlier` serves those that are older than a span of `latest`. */
     struct msy_key_spans latest[MSY_SPAN_KINDS], earlier[MSY_SPAN_KINDS];
-    struct msy_epoch_jump *jumps; /* Owned. A hash table, or NULL. */
-    uint64_t *tag_hints;          /* Likewise. See log/tag_hints.c. */
+    struct msy_epoch_jump *jumps;    /* Owned. A hash table, or NULL. */
+    uint64_t *tag_hints;             /* Likewise. See log/tag_hints.c. */
+    struct msy_tag_index *tag_index; /* Owned, or NULL. See state/tag_index.h. */
+    void (*free_tag_index)(struct msy_shortcuts *shortcuts);
 };
 
 /* Gets the shortcuts of a transaction's store. Returns NULL if memory runs out. */
 struct msy_shortcuts *msy_store_shortcuts(struct msy_store_txn *txn);
 bool msy_store_is_writing(const struct msy_store_txn *txn);
+/* True if each read outside LOG and STATE verifies a checksum of the value. */
+bool msy_store_verifies_values(const struct msy_store_txn *txn);
 /* Never waits: a thread that does not get the lock takes the long way. Accepts NULL. */
 bool msy_shortcuts_try_lock(struct msy_shortcuts *shortcuts);
 void msy_shortcuts_unlock(struct msy_shortcuts *shortcuts);

@@ -36,7 +36,7 @@ MAY_INCLUDE = {
     "log": (*TOOLS, "store/store.h", "store/shortcuts.h"),
     "leaf": (*DATA, "store/shortcuts.h"),
     "access": (*DATA, "leaf"),
-    "state": (*DATA, "log/peer_row.h", "leaf", "access"),
+    "state": (*DATA, "log/peer_row.h", "leaf", "access", "store/shortcuts.h"),
     "undo": (*DATA, "leaf", "state"),
     "verify": STATE,
     "replica": (*STATE, "store/deferred_commit.h", "store/prefetch.h",

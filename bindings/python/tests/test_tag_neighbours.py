@@ -3,6 +3,7 @@
 
 import os
 import random
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -64,6 +65,21 @@ def test_tags_match_a_model(tmp_path, route):
                     edge.apply_bundle(tmp_path / f"bundle{visit}")
                 there.wait(space.version, timeout=90)
                 compare(there, tags)
+
+
+def test_tags_are_pinned_while_their_values_change(space):
+    rng, tags = random.Random(2), {}
+    model = {"rows": {f"k{n}": {"a": n} for n in range(400)}, "hits": {}}
+    space.table("rows").update(model["rows"])
+    with ThreadPoolExecutor(1) as pool:
+        for _ in range(3):
+            for _ in range(2):
+                add_tags(space, model, tags, rng)
+            compaction = pool.submit(space.compact, keep=0)
+            for _ in range(20):
+                edit(space, model, rng)
+            compaction.result()
+    compare(space, tags)
 
 
 def test_a_bundle_has_a_shared_value_once(tmp_path):

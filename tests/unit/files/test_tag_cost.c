@@ -5,6 +5,7 @@
 
 #include "api/tag_publish.h"
 #include "node/common.h"
+#include "state/kept_lineage.h"
 #include "unit/files/sites.h"
 
 enum { FEW = 40, MANY = 160, FILE_BYTES = 300, NAME_BYTES = 16 };
@@ -112,12 +113,99 @@ static void test_without_lineage(void **state)
 {
     (void)state;
     compare_costs(NULL);
+
+    /* Only the first deletion passes over the tags. */
+    uint64_t least = UINT64_MAX;
+    for (unsigned n = 0; n < 4; n++) {
+        reads = 0;
+        API_OK(meshsync_tag_delete(sites[0].space, names[n], NULL, &error));
+        settle();
+        least = reads < least ? reads : least;
+    }
+    assert_in_range(least, 1, MANY);
+    API_OK(meshsync_tag_alias(sites[0].space, "t55x", names[9], NULL, &error));
+    assert_int_equal(meshsync_tag_delete(sites[0].space, names[9], NULL, &error), MESHSYNC_E_STATE);
+
+    const meshsync_content_options drop = {.size = sizeof drop,
+                                           .flags = MESHSYNC_CONTENT_DROP_REPLACED};
+    meshsync_content_report report = {.size = sizeof report};
+    settle();
+    reopen();
+    API_OK(meshsync_content_clean(sites[0].space, &drop, &report, &error));
+    for (unsigned n = 0; n < MANY; n++) {
+        assert_int_equal(site_has(0, &files[n]), n >= 4);
+    }
 }
 
 static void test_with_lineage(void **state)
 {
     (void)state;
     compare_costs(&(meshsync_lineage){.size = sizeof(meshsync_lineage), .job = "train"});
+}
+
+static void commit_row(int site, const char *job)
+{
+    const meshsync_lineage lineage = {.size = sizeof lineage, .job = job};
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_txn_begin(sites[site].space, &txn, &error));
+    api_put_in(txn, "row", "value");
+    API_OK(job != NULL ? meshsync_txn_explain(txn, &lineage, &error) : MESHSYNC_OK);
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+}
+
+static uint64_t tag_reads(int site, const char *name)
+{
+    own_reads = 0;
+    API_OK(meshsync_tag_create(sites[site].space, name, NULL, NULL, NULL, &error));
+    return own_reads;
+}
+
+static bool keeps_lineage(int site, const char *name)
+{
+    meshsync_node *node = api_own(sites[site].node);
+    const meshsync_space *space = msy_handle_object(sites[site].space, MSY_HANDLE_SPACE);
+    struct msy_store_txn *txn = NULL;
+    struct msy_location location = {.count = 0};
+    struct msy_kept kept;
+    msy_kept_init(&kept, &node->alloc);
+    API_OK(msy_node_begin_read(node, &txn, &error));
+    API_OK(msy_kept_load(&kept, txn, msy_space_in(txn, space->number)));
+    API_OK(msy_kept_locate(&kept, name, &location, &error));
+    msy_node_end_read(txn);
+    msy_kept_fini(&kept);
+    return location.at.kept != 0;
+}
+
+static void test_nodes_that_take_turns_read_few_lineage_records(void **state)
+{
+    uint64_t costs[2 * FEW];
+    (void)state;
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    site_bring(0, 1);
+    for (int n = 0; n < 2 * FEW; n++) {
+        (void)snprintf(names[n], NAME_BYTES, "t%d", n);
+        commit_row(n % 2, "train");
+        costs[n] = tag_reads(n % 2, names[n]);
+        assert_true(keeps_lineage(n % 2, names[n]));
+        site_bring(n % 2, 1 - n % 2);
+    }
+    assert_in_range(costs[2 * FEW - 1], 1, costs[FEW / 2 - 1] + FEW / 2);
+}
+
+static void test_a_tag_after_a_deleted_one_reads_what_changed(void **state)
+{
+    (void)state;
+    site_open(0);
+    for (unsigned n = 0; n < MANY; n++) {
+        commit_row(0, NULL);
+    }
+    for (unsigned n = 0; n < 3; n++) {
+        commit_row(0, n == 2 ? "train" : NULL);
+        assert_in_range(tag_reads(0, "t"), 1, n == 1 ? MANY / 2 : UINT32_MAX);
+        assert_int_equal(keeps_lineage(0, "t"), n == 2);
+        API_OK(meshsync_tag_delete(sites[0].space, "t", NULL, &error));
+    }
 }
 
 static void test_a_restart_forgets_no_tag(void **state)
@@ -158,8 +246,10 @@ static void test_a_restart_forgets_no_tag(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {SITE_TEST(test_without_lineage),
-                                       SITE_TEST(test_with_lineage),
-                                       SITE_TEST(test_a_restart_forgets_no_tag)};
+    const struct CMUnitTest tests[] = {
+        SITE_TEST(test_without_lineage), SITE_TEST(test_with_lineage),
+        SITE_TEST(test_nodes_that_take_turns_read_few_lineage_records),
+        SITE_TEST(test_a_tag_after_a_deleted_one_reads_what_changed),
+        SITE_TEST(test_a_restart_forgets_no_tag)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
