@@ -708,7 +708,7 @@ meshsync_status msy_tag_arrived(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
                                  struct msy_cut *cut, meshsync_error *error)
 {
-    struct msy_tag tag;
+    struct msy_tag tag = {.lsn = 0};
     meshsync_status status = msy_tag_resolve(txn, space, name, &tag, error);
     return status == MESHSYNC_OK ? msy_tag_cut(txn, space, &tag, cut, error) : status;
 }
