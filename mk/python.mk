@@ -40,7 +40,7 @@ PACKAGES_old := mypy tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' $(PYTHON_PACKAG
 # The second line has the independent implementations that test_oracle_*.py compare with.
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
     jsonschema pydantic scipy scikit-learn networkx dp-accounting
-PACKAGES_new += deltalake distributed
+PACKAGES_new += deltalake distributed datasets pillow
 # delta-spark chooses the release of pyspark that it supports.
 PACKAGES_spark := pytest pandas pyarrow deltalake delta-spark
 PACKAGES_feast := pytest feast

@@ -57,8 +57,9 @@ struct column {
     unsigned traits[2]; /* Properties of the values, for each decimal separator. */
     struct list_shape list; /* The items of all lists, and the length of the first. */
     uint64_t values;
-    bool has_text, has_empty; /* True if a field would be a string, or is "" in a CSV file. */
-    uint64_t numbers, words;  /* Number of CSV values that resemble a number, and of others. */
+    bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
+    bool has_zoned, has_local; /* True if a time has an offset, or has none. */
+    uint64_t numbers, words;   /* Number of CSV values that resemble a number, and of others. */
     uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
     struct column_sample ambiguous, mixed, word, amount;
     struct column_sample padded; /* A number such as 1.10. */

@@ -190,7 +190,11 @@ bool date_read(const char *text, size_t len, enum date_order order, struct date_
     }
     date->has_clock = date_take(&at, "T") || date_take(&at, ", ") || date_take(&at, " ");
     at += strspn(at, " ");
-    if (date->has_clock && (!date_clock(&at, &parts) || !date_offset(&at, &offset))) {
+    if (date->has_clock && !date_clock(&at, &parts)) {
+        return false;
+    }
+    date->has_offset = at[strspn(at, " ")] != '\0';
+    if (date->has_clock && !date_offset(&at, &offset)) {
         return false;
     }
     date->midnight = parts.hour + parts.minute + parts.second + parts.nanos == 0 && offset == 0;

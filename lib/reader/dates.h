@@ -15,6 +15,7 @@ struct date_text {
     char iso[DATE_TEXT_BYTES]; /* A date and a time. The first 10 bytes are the date. */
     bool local;                /* True if the text was not already in ISO 8601. */
     bool has_clock;            /* True if the text has a time of day. */
+    bool has_offset;           /* True if that time has an offset, or says that it is UTC. */
     bool midnight;             /* True if that time is absent, or 00:00 without an offset. */
     bool nanoseconds;          /* True if microseconds cannot hold the time. */
     bool short_year;           /* True if the year has two digits; it is read as 1969 to 2068. */

@@ -143,6 +143,10 @@ static void load_add_columns(struct load *load)
         const int part = load_key_part(load);
         const char *name = part >= 0 ? load->key[part] : load->rows.names[load->known];
         const meshsync_type *type = load_declared(load, &name);
+        if (load->file->stream_fn != NULL) {
+            load_add(load, name, type)->key = part >= 0;
+            continue;
+        }
         if (part < 0 || type != NULL) {
             bool tentative = false;
             for (size_t i = 0; i < table->tentative_count; i++) {
@@ -311,7 +315,8 @@ static bool load_observe(struct load *load)
             notation->empty_strings = notation->empty_strings || (field->form == FIELD_ABSENT &&
                                                                   load->columns[i].name[0] != '\0');
             column_observe(&load->columns[i], notation, field, load->rows.line);
-            if (load->columns[i].key) {
+            if (load->columns[i].key && load->file->stream_fn == NULL) {
+                load->columns[i].forms |= 1U << field->form;
                 load_note_float_key(load, field);
                 load_note_time_key(load, field);
                 load_count_bool_key(load, &load->columns[i], field);
@@ -401,7 +406,7 @@ static void load_note_doubts(struct load *load, const struct column *column)
     char(*warnings)[FILE_MESSAGE_BYTES] = load->file->warnings;
     char shown[CELL_SHOWN_BYTES];
     (void)cell_show(column->name, strlen(column->name), shown);
-    if (column->key && column->others == 0 && column->word.line != 0 &&
+    if (column->key && column->declared && column->others == 0 && column->word.line != 0 &&
         warnings[FILE_WARNING_BOOL_KEY][0] == '\0') {
         (void)snprintf(warnings[FILE_WARNING_BOOL_KEY], FILE_MESSAGE_BYTES,
                        "the key '%s' in line %" PRIu64
@@ -463,6 +468,9 @@ static bool load_decide(struct load *load)
         load_note_notation(load, column);
         load_note_empty(load, column);
         load_note_doubts(load, column);
+        if (load->file->column_fn != NULL) {
+            load->file->column_fn(load->file->row_user, column);
+        }
         load->fields[i] =
             (struct batch_field){column->name, column->type, column_cell_kind(column)};
     }
@@ -550,6 +558,10 @@ static meshsync_status load_pass(struct load *load, meshsync_table *table,
     if (!load_start(load)) {
         return MESHSYNC_E_INVALID;
     }
+    if (load->file->stream_fn != NULL) {
+        return load->file->stream_fn(load->file->row_user, &stream) ? MESHSYNC_OK
+                                                                    : MESHSYNC_E_INVALID;
+    }
     const meshsync_status status =
         meshsync_table_load(table, &stream, &load->options, report, &error);
     if (status != MESHSYNC_OK && (!load->failed || report->rows > 0)) {
@@ -614,6 +626,10 @@ static meshsync_status load_run(struct load *load, meshsync_table *table,
     if (!load_start(load) || !load_observe(load) || !load_drop_unnamed(load) ||
         !load_decide(load)) {
         return MESHSYNC_E_INVALID;
+    }
+    if (load->file->stream_fn != NULL) {
+        load_add_field(load, load_line_name, (meshsync_type){.kind = MESHSYNC_KIND_I8});
+        return load_pass(load, table, report);
     }
     if (load->rows_count == 0) {
         return MESHSYNC_OK;

@@ -44,7 +44,12 @@ struct file_load {
     /* Sees each converted row, or is NULL. It returns false if memory runs out. */
     bool (*row_fn)(void *user, const struct column *columns, const meshsync_cell *cells,
                    size_t count);
-    void *row_user;
+    /* Sees each column once its type is settled, or is NULL. */
+    void (*column_fn)(void *user, const struct column *column);
+    /* Reads the rows in the place of a table, or is NULL. The types of key columns are then
+     * inferred too, and the last column is the line. It returns false after a failure. */
+    bool (*stream_fn)(void *user, struct ArrowArrayStream *stream);
+    void *row_user; /* Passed to these three functions. */
 
     /* Set by the load. */
     struct csv_notes notes;

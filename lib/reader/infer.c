@@ -169,6 +169,8 @@ static unsigned infer_date(struct column *column, const struct notation *notatio
     }
     column->traits[0] |=
         (date.has_clock ? TRAIT_CLOCK : 0U) | (date.nanoseconds ? TRAIT_NANOS : 0U);
+    column->has_zoned = column->has_zoned || date.has_offset;
+    column->has_local = column->has_local || !date.has_offset;
     const bool remote = strncmp(date.iso, "1678", 4) < 0 || strncmp(date.iso, "2261", 4) > 0;
     if (remote && !scalar_parse(date.iso, MESHSYNC_KIND_TIME_NS, &cell)) {
         column->traits[0] |= TRAIT_NOT_NS;
