@@ -95,6 +95,7 @@ typedef struct meshsync_arrow_options {
     meshsync_rows_fn progress;          /**< Called every few thousand rows, or NULL. */
     void *user;                         /**< Passed to `progress` and `merge`. */
     meshsync_row_fn merge;              /**< Called for each row that has siblings, or NULL. */
+    uint64_t exact; /**< 1 to return the Arrow schema that an exact load kept. */
 } meshsync_arrow_options;
 
 /**
@@ -107,6 +108,9 @@ typedef struct meshsync_arrow_options {
  * type that holds all its values. A member that has the name of a key column is omitted if it
  * always equals the key, and otherwise gets an underscore appended. The column "key" has the type
  * "bytes" if any key is not UTF-8. The snapshot does not expire during the call.
+ *
+ * With `exact`, the columns of an exact load instead have the Arrow fields of its input, and its
+ * order unless columns are selected. An array that outgrows 32-bit offsets gets 64-bit ones.
  *
  * @param[in]  options  The options, or NULL for the whole table.
  * @param[out] schema   Receives the schema. Call its release callback.
@@ -216,6 +220,8 @@ typedef struct meshsync_load_options {
     uint64_t generate_keys;          /**< 1 to give each row a new text key, which is unique across
                                           nodes and sorts by the time of the load and then by the
                                           row's position. It excludes `key` and a typed key. */
+    uint64_t exact;                  /**< 1 to keep the Arrow types and metadata of new columns. In
+                                          a new table, `key` then becomes a typed key. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */
@@ -248,6 +254,10 @@ typedef struct meshsync_load_report {
  * untyped column. Key columns are also stored as columns if the table has them. A key is missing if
  * any part of it is null, NaN or empty, except that a "str" or "bytes" column of a typed key may be
  * empty.
+ *
+ * An exact load instead keeps structs, maps, times without a zone and the whole Arrow schema, even
+ * if there are no rows. It refuses a column that it could not return unchanged. Later loads into
+ * the table are exact too, and all writes must fit the Arrow types.
  *
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.

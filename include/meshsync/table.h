@@ -37,6 +37,18 @@ typedef struct meshsync_column {
     meshsync_type type; /**< The type. */
 } meshsync_column;
 
+/**
+ * Get the members of a struct or a map, or of a list of them, and return their number. A map has
+ * the members "key" and "value". Any other type, or NULL, has none.
+ *
+ * @param[out] members  Receives the members, which are valid until the process ends. May be NULL.
+ *
+ * @threads Any. Does not block.
+ * @since 0.5
+ */
+MESHSYNC_API size_t meshsync_type_members(const meshsync_type *type,
+                                          const meshsync_column **members);
+
 /** Options for meshsync_table_open(). */
 typedef struct meshsync_table_options {
     size_t size;                    /**< Set this to the sizeof of the struct. */
@@ -106,6 +118,7 @@ typedef struct meshsync_table_info {
     const meshsync_column *tentative; /**< The columns for which a load had only NaN or empty
                                            lists. A load or a declaration may change their types. */
     size_t tentative_count;           /**< Number of tentative columns. */
+    uint64_t exact; /**< 1 if the table keeps the Arrow schema of an exact load. */
 } meshsync_table_info;
 
 /**

@@ -62,7 +62,7 @@ static int32_t stream_progress(void *user, uint64_t rows)
 static bool stream_may_copy(const meshsync_cell *cells, size_t count, int depth)
 {
     bool safe =
-        count == 0 || (cells != NULL && depth <= MESHSYNC_LISTS_MAX + MESHSYNC_VECTOR_DIMS_MAX);
+        count == 0 || (cells != NULL && depth <= MESHSYNC_DEPTH_MAX + MESHSYNC_VECTOR_DIMS_MAX);
     for (size_t i = 0; safe && i < count; i++) {
         safe = (depth > 0 || cells[i].name != NULL) &&
                stream_may_copy(cells[i].items, cells[i].items_count, depth + 1);

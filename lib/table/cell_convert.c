@@ -10,6 +10,7 @@
 #include "table/json_reader.h"
 #include "table/number.h"
 #include "table/time_text.h"
+#include "table/type_members.h"
 
 /* The functions for scalars return NULL or a reason. An empty reason means that the types
  * differ. */
@@ -285,10 +286,152 @@ static meshsync_status convert_elements(struct msy_items *items, const meshsync_
     return status;
 }
 
-static meshsync_status convert_sequence(const meshsync_cell *cell, struct msy_arena *arena,
-                                        meshsync_cell *out, meshsync_error *error)
+/* ---- Structs and maps ---- */
+
+/* Gets the key and the value from a sequence or a struct of two items. */
+static bool convert_pair(const meshsync_cell *cell, meshsync_cell pair[2])
 {
-    if (out->type.lists == 0 && msy_type_equal(&cell->type, &out->type)) {
+    struct msy_items items;
+    if (msy_cell_check(cell) != NULL) {
+        return false;
+    }
+    if (cell->type.kind == MESHSYNC_KIND_STRUCT && cell->type.lists == 0 &&
+        cell->items_count == 2) {
+        const bool swapped = strcmp(cell->items[0].name, "key") != 0;
+        pair[0] = cell->items[swapped];
+        pair[1] = cell->items[!swapped];
+        return strcmp(pair[0].name, "key") == 0 && strcmp(pair[1].name, "value") == 0;
+    }
+    return msy_items_open(&items, cell) && items.count == 2 && msy_items_next(&items, &pair[0]) &&
+           msy_items_next(&items, &pair[1]);
+}
+
+/* Iterates over a struct, a map, a JSON object or, for a map, a sequence of pairs. */
+static bool convert_open_pairs(struct msy_items *pairs, const meshsync_cell *cell, bool for_map,
+                               bool *listed)
+{
+    meshsync_bytes object;
+    *listed = msy_items_open(pairs, cell);
+    if (*listed) {
+        return for_map;
+    }
+    if (msy_kind_has_members(cell->type.kind)) {
+        pairs->count = cell->items_count / (cell->type.kind == MESHSYNC_KIND_MAP ? 2 : 1);
+        return true;
+    }
+    if (cell->type.kind != MESHSYNC_KIND_JSON || !msy_json_check(cell->bytes, &object) ||
+        object.data[0] != '{') {
+        return false;
+    }
+    pairs->count = msy_json_count(object);
+    pairs->json = msy_json_span_of(object);
+    return true;
+}
+
+static bool convert_next_pair(struct msy_items *pairs, bool listed, meshsync_cell pair[2])
+{
+    const meshsync_cell *cell = pairs->cell;
+    if (listed) {
+        meshsync_cell item;
+        return msy_items_next(pairs, &item) && convert_pair(&item, pair);
+    }
+    const size_t at = pairs->at++;
+    if (cell->type.kind == MESHSYNC_KIND_MAP) {
+        memcpy(pair, &cell->items[2 * at], 2 * sizeof *pair);
+    } else if (cell->type.kind == MESHSYNC_KIND_STRUCT) {
+        pair[0] = meshsync_cell_string(NULL, cell->items[at].name);
+        pair[1] = cell->items[at];
+    } else {
+        struct msy_json_span texts[2] = {{NULL, 0}, {NULL, 0}};
+        (void)msy_json_next(&pairs->json, &texts[0], &texts[1]);
+        for (size_t i = 0; i < 2; i++) {
+            pair[i] = (meshsync_cell){.type.kind = MESHSYNC_KIND_JSON,
+                                      .bytes = msy_bytes(texts[i].at, texts[i].len)};
+        }
+    }
+    return true;
+}
+
+/* Sets the member that a pair names. Only the members that are set have a name so far. */
+static meshsync_status convert_member(const struct msy_members *members, meshsync_cell pair[2],
+                                      struct msy_arena *arena, meshsync_cell *items,
+                                      meshsync_error *error)
+{
+    const meshsync_type text = msy_type_of(MESHSYNC_KIND_STR);
+    char name[MSY_CELL_DESCRIPTION_BYTES];
+    meshsync_status status = msy_cell_convert(pair, &text, arena, pair, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t at = msy_cell_is_null(pair) ? MSY_NAME_ABSENT
+                                               : msy_name_index_find(&members->index, pair->bytes);
+    if (at == MSY_NAME_ABSENT && msy_cell_is_null(&pair[1])) {
+        return MESHSYNC_OK; /* Arrow gives each struct the members of all the others. */
+    }
+    if (at == MSY_NAME_ABSENT || items[at].name != NULL) {
+        return msy_fail(error, MESHSYNC_E_TYPE, "the struct %s member %s: leave it out",
+                        at == MSY_NAME_ABSENT ? "has no" : "already has the",
+                        msy_cell_describe(pair, name));
+    }
+    status = msy_cell_convert(&pair[1], &members->items[at].type, arena, &items[at], error);
+    items[at].name = members->items[at].name;
+    if (status == MESHSYNC_E_TYPE && error != NULL) {
+        const meshsync_error cause = *error;
+        return msy_fail(error, status, "member %s: %s", msy_cell_describe(pair, name),
+                        cause.message);
+    }
+    return status;
+}
+
+static meshsync_status convert_members(const meshsync_cell *cell, struct msy_arena *arena,
+                                       meshsync_cell *out, meshsync_error *error)
+{
+    const struct msy_members *members = msy_members_of(&out->type);
+    const bool map = out->type.kind == MESHSYNC_KIND_MAP;
+    struct msy_items pairs;
+    bool listed = false;
+    if (members == NULL || !convert_open_pairs(&pairs, cell, map, &listed)) {
+        const bool json = cell->type.kind == MESHSYNC_KIND_JSON;
+        return convert_fail(cell, &out->type, json ? "it is not an object" : other_type, error);
+    }
+    if (pairs.count > MESHSYNC_VALUE_BYTES_MAX) {
+        return convert_fail(cell, &out->type, "it has too many items", error);
+    }
+    out->items_count = map ? 2 * pairs.count : members->count;
+    meshsync_cell *items = msy_arena_take(arena, out->items_count * sizeof *items);
+    if (items == NULL) {
+        return convert_fail(cell, &out->type, no_memory, error);
+    }
+    out->items = memset(items, 0, out->items_count * sizeof *items);
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < pairs.count && status == MESHSYNC_OK; i++) {
+        meshsync_cell pair[2];
+        if (!convert_next_pair(&pairs, listed, pair)) {
+            return convert_fail(cell, &out->type, "an item is not a key and a value", error);
+        }
+        status = map ? status : convert_member(members, pair, arena, items, error);
+        for (size_t k = 0; map && k < 2 && status == MESHSYNC_OK; k++) {
+            status = msy_cell_convert(&pair[k], &members->items[k].type, arena, &items[2 * i + k],
+                                      error);
+        }
+    }
+    for (size_t i = 0; i < out->items_count; i++) {
+        items[i].name = map ? NULL : members->items[i].name;
+    }
+    if (status == MESHSYNC_OK && map && (status = msy_map_check(out, arena)) != MESHSYNC_OK) {
+        return convert_fail(cell, &out->type,
+                            status == MESHSYNC_E_TYPE ? "a key is missing or repeated" : no_memory,
+                            error);
+    }
+    return status;
+}
+
+/* ---- Any cell ---- */
+
+static meshsync_status convert_nested(const meshsync_cell *cell, struct msy_arena *arena,
+                                      meshsync_cell *out, meshsync_error *error)
+{
+    if (!msy_type_has_items(&out->type) && msy_type_equal(&cell->type, &out->type)) {
         out->bytes = cell->bytes;
         return MESHSYNC_OK;
     }
@@ -298,6 +441,9 @@ static meshsync_status convert_sequence(const meshsync_cell *cell, struct msy_ar
     const char *reason = json && cell->bytes.data[0] == '"'
                              ? convert_unescape(cell->bytes, arena, &array.bytes)
                              : NULL;
+    if (reason == NULL && out->type.lists == 0 && msy_kind_has_members(out->type.kind)) {
+        return convert_members(&array, arena, out, error);
+    }
     struct msy_items items;
     if (reason != NULL || !msy_items_open(&items, &array)) {
         reason = reason != NULL ? reason : json ? "it is not an array" : other_type;
@@ -341,7 +487,7 @@ meshsync_status msy_cell_convert(const meshsync_cell *cell, const meshsync_type 
     if (missing) {
         result.type = msy_type_of(MESHSYNC_KIND_NULL);
     } else if (!msy_type_is_scalar(type)) {
-        status = convert_sequence(&given, arena, &result, error);
+        status = convert_nested(&given, arena, &result, error);
     } else if ((reason = convert_scalar(&given, arena, &result)) != NULL) {
         status = convert_fail(&given, type, reason, error);
     }
@@ -357,7 +503,7 @@ bool msy_cell_equal(const meshsync_cell *a, const meshsync_cell *b)
     if (!msy_type_equal(&a->type, &b->type)) {
         return false;
     }
-    if (a->type.lists > 0) {
+    if (msy_type_has_items(&a->type)) {
         bool equal = a->items_count == b->items_count;
         for (size_t i = 0; equal && i < a->items_count; i++) {
             equal = msy_cell_equal(&a->items[i], &b->items[i]);
@@ -374,14 +520,22 @@ bool msy_cell_equal(const meshsync_cell *a, const meshsync_cell *b)
     return kind == MESHSYNC_KIND_NULL || a->integer == b->integer;
 }
 
+/* Returns true if a float of a cell may be rounded by the conversion. */
+static bool convert_may_round(const meshsync_type *from, const meshsync_type *to)
+{
+    return msy_kind_has_members(from->kind)
+               ? from->kind == to->kind && !msy_type_equal(from, to) && msy_type_valid(from)
+               : msy_kind_is_float(from->kind) && msy_kind_is_float(to->kind) &&
+                     to->kind < from->kind;
+}
+
 meshsync_status msy_cell_convert_exact(const meshsync_cell *cell, const meshsync_type *type,
                                        struct msy_arena *arena, meshsync_cell *out,
                                        meshsync_error *error)
 {
     meshsync_cell back;
     meshsync_status status = msy_cell_convert(cell, type, arena, out, error);
-    if (status != MESHSYNC_OK || !msy_kind_is_float(cell->type.kind) ||
-        !msy_kind_is_float(type->kind) || type->kind >= cell->type.kind) {
+    if (status != MESHSYNC_OK || !convert_may_round(&cell->type, type)) {
         return status;
     }
     status = msy_cell_convert(out, &cell->type, arena, &back, error);

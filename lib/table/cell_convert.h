@@ -13,7 +13,7 @@
  * list is converted by its own type, so the items of an input list may have different types.
  *
  * Returns E_INVALID for a malformed cell, E_TYPE if the value does not fit, or E_NO_MEMORY. The
- * message has at most 150 bytes and no key or column, as in: 300 does not fit u1: out of range
+ * message has no key or column, as in: 300 does not fit u1: out of range
  */
 meshsync_status msy_cell_convert(const meshsync_cell *cell, const meshsync_type *type,
                                  struct msy_arena *arena, meshsync_cell *out,

@@ -2,8 +2,12 @@
 /* Implements the structural check of cells, and the iteration over their items. */
 #include "table/cell_items.h"
 
+#include <stdlib.h>
+
 #include "table/json_reader.h"
 #include "table/number.h"
+#include "table/row_order.h"
+#include "table/time_text.h"
 
 static const char *cell_check_vector(const meshsync_cell *cell)
 {
@@ -29,12 +33,51 @@ static const char *cell_check_vector(const meshsync_cell *cell)
     return NULL;
 }
 
+static const char *cell_check_items(const meshsync_cell *cell)
+{
+    if (cell->items == NULL && cell->items_count > 0) {
+        return "its items are NULL";
+    }
+    const int32_t kind = cell->type.lists == 0 ? cell->type.kind : MESHSYNC_KIND_NULL;
+    for (size_t i = 0; kind == MESHSYNC_KIND_STRUCT && i < cell->items_count; i++) {
+        if (cell->items[i].name == NULL) {
+            return "a member has no name";
+        }
+    }
+    return kind == MESHSYNC_KIND_MAP && cell->items_count % 2 != 0 ? "a key has no value" : NULL;
+}
+
+static int cell_key_order(const void *a, const void *b)
+{
+    return msy_row_compare(*(const meshsync_cell *const *)a, *(const meshsync_cell *const *)b, 1);
+}
+
+meshsync_status msy_map_check(const meshsync_cell *map, struct msy_arena *arena)
+{
+    const size_t count = map->items_count / 2;
+    const meshsync_cell **keys =
+        (const meshsync_cell **)msy_arena_take(arena, count * sizeof *keys);
+    bool valid = map->items_count % 2 == 0;
+    if (keys == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (size_t i = 0; i < count; i++) {
+        keys[i] = &map->items[2 * i];
+        valid = valid && !msy_cell_is_null(keys[i]);
+    }
+    qsort((void *)keys, count, sizeof *keys, cell_key_order);
+    for (size_t i = 1; valid && i < count; i++) {
+        valid = msy_row_compare(keys[i - 1], keys[i], 1) != 0;
+    }
+    return valid ? MESHSYNC_OK : MESHSYNC_E_TYPE;
+}
+
 const char *msy_cell_check(const meshsync_cell *cell)
 {
     const meshsync_type *type = &cell->type;
     meshsync_bytes value;
-    if (type->lists > 0) {
-        return cell->items == NULL && cell->items_count > 0 ? "its items are NULL" : NULL;
+    if (msy_type_has_items(type)) {
+        return cell_check_items(cell);
     }
     if (cell->bytes.data == NULL && cell->bytes.len > 0) {
         return "its bytes are NULL";
@@ -58,8 +101,7 @@ const char *msy_cell_check(const meshsync_cell *cell)
                    : "it is not a decimal of its precision";
     default: break;
     }
-    if (msy_kind_bytes(type->kind) == 0 &&
-        (type->kind < MESHSYNC_KIND_TIME || type->kind > MESHSYNC_KIND_DURATION_NS)) {
+    if (msy_kind_bytes(type->kind) == 0 && !msy_kind_is_temporal(type->kind)) {
         return "its type is not valid";
     }
     return msy_integer_fits(type->kind, cell->integer) ? NULL : "it is out of its type's range";
@@ -69,6 +111,9 @@ bool msy_items_open(struct msy_items *items, const meshsync_cell *cell)
 {
     meshsync_bytes array;
     *items = (struct msy_items){.cell = cell};
+    if (cell->type.lists == 0 && msy_kind_has_members(cell->type.kind)) {
+        return false;
+    }
     if (!msy_type_is_scalar(&cell->type)) {
         items->count = cell->type.lists > 0 ? cell->items_count : cell->type.shape[0];
         return true;
@@ -110,7 +155,7 @@ bool msy_items_next(struct msy_items *items, meshsync_cell *item)
     return true;
 }
 
-/* The recursion is limited by MESHSYNC_LISTS_MAX. */
+/* The recursion is limited by MESHSYNC_DEPTH_MAX. */
 meshsync_cell *msy_cells_copy(struct msy_arena *arena, size_t *bytes, const meshsync_cell *cells,
                               size_t count)
 {
@@ -119,7 +164,16 @@ meshsync_cell *msy_cells_copy(struct msy_arena *arena, size_t *bytes, const mesh
         const size_t items = cells[i].items_count;
         *bytes += sizeof *copy + cells[i].bytes.len;
         copy[i] = cells[i];
-        copy[i].items = items > 0 ? msy_cells_copy(arena, bytes, cells[i].items, items) : NULL;
+        meshsync_cell *inner =
+            items > 0 ? msy_cells_copy(arena, bytes, cells[i].items, items) : NULL;
+        const bool named = cells[i].type.lists == 0 && cells[i].type.kind == MESHSYNC_KIND_STRUCT;
+        for (size_t k = 0; named && inner != NULL && k < items; k++) {
+            if (inner[k].name != NULL &&
+                (inner[k].name = msy_arena_text(arena, msy_key_name(inner[k].name))) == NULL) {
+                return NULL;
+            }
+        }
+        copy[i].items = inner;
         if ((items > 0 && copy[i].items == NULL) ||
             (cells[i].bytes.data != NULL && (copy[i].bytes.data = (const uint8_t *)msy_arena_text(
                                                  arena, cells[i].bytes)) == NULL)) {

@@ -12,8 +12,12 @@
  * a column's type, a cell's type may have an empty dimension, and a list may have any kind. */
 const char *msy_cell_check(const meshsync_cell *cell);
 
-/* Copies valid cells with their bytes and items, but not their names, and adds the size to *bytes.
- * Returns NULL if memory runs out. */
+/* Checks a map whose items are valid. Returns E_TYPE for a key that is missing, repeated or without
+ * a value, or E_NO_MEMORY. */
+meshsync_status msy_map_check(const meshsync_cell *map, struct msy_arena *arena);
+
+/* Copies valid cells with their bytes and items, and adds the size to *bytes. Only the names of
+ * members are copied. Returns NULL if memory runs out. */
 meshsync_cell *msy_cells_copy(struct msy_arena *arena, size_t *bytes, const meshsync_cell *cells,
                               size_t count);
 

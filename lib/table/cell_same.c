@@ -128,7 +128,7 @@ static bool same_cell(struct same_run *run, const meshsync_cell *stored, const m
         return true;
     }
     bool same = msy_type_equal(&stored->type, &given->type);
-    if (stored->type.lists > 0) {
+    if (msy_type_has_items(&stored->type)) {
         same = same && stored->items_count == given->items_count;
         for (size_t i = 0; same && i < stored->items_count; i++) {
             /* A list that is loaded as a JSON array has null for a missing item. */

@@ -11,7 +11,7 @@
 #include "table/time_text.h"
 
 /* The deepest type has this many levels. The limit also stops a list that contains itself. */
-enum { TEXT_DEPTH_MAX = MESHSYNC_LISTS_MAX + MESHSYNC_VECTOR_DIMS_MAX };
+enum { TEXT_DEPTH_MAX = MESHSYNC_DEPTH_MAX + MESHSYNC_VECTOR_DIMS_MAX };
 
 static meshsync_status text_word(const char *word, struct msy_buf *out)
 {
@@ -173,11 +173,67 @@ static void json_string(const meshsync_cell *cell, struct msy_buf *out)
 }
 
 static meshsync_status json_cell(const meshsync_cell *cell, bool exact, int depth,
+                                 struct msy_buf *out);
+
+/* Turns the JSON from `start` on into a string, unless it is one. It has no control characters. */
+static meshsync_status json_quote(size_t start, struct msy_buf *out)
+{
+    size_t more = 2;
+    if (out->data[start] == '"') {
+        return MESHSYNC_OK;
+    }
+    for (size_t i = start; i < out->len; i++) {
+        more += out->data[i] == '"' || out->data[i] == '\\';
+    }
+    const meshsync_status status = msy_buf_reserve(out, more);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    uint8_t *to = out->data + out->len + more;
+    *--to = '"';
+    for (size_t i = out->len; i > start; i--) {
+        *--to = out->data[i - 1];
+        if (*to == '"' || *to == '\\') {
+            *--to = '\\';
+        }
+    }
+    *--to = '"';
+    out->len += more;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status json_members(const meshsync_cell *cell, bool exact, int depth,
+                                    struct msy_buf *out)
+{
+    const bool map = cell->type.kind == MESHSYNC_KIND_MAP;
+    meshsync_status status = text_word("{", out);
+    for (size_t i = 0; i < cell->items_count && status == MESHSYNC_OK; i += map ? 2 : 1) {
+        const meshsync_cell key =
+            map ? cell->items[i] : meshsync_cell_string(NULL, cell->items[i].name);
+        if (exact && (key.type.kind != MESHSYNC_KIND_STR || key.type.lists > 0)) {
+            return MESHSYNC_E_TYPE;
+        }
+        (void)text_word(i > 0 ? "," : "", out);
+        const size_t start = out->len;
+        status = json_cell(&key, exact, depth + 1, out);
+        status = status == MESHSYNC_OK ? json_quote(start, out) : status;
+        status = status == MESHSYNC_OK ? text_word(":", out) : status;
+        if (status == MESHSYNC_OK) {
+            status = json_cell(&cell->items[i + map], exact, depth + 1, out);
+        }
+    }
+    return status == MESHSYNC_OK ? text_word("}", out) : status;
+}
+
+static meshsync_status json_cell(const meshsync_cell *cell, bool exact, int depth,
                                  struct msy_buf *out)
 {
     int32_t kind = cell->type.kind;
     if (depth > TEXT_DEPTH_MAX || msy_cell_check(cell) != NULL) {
         return MESHSYNC_E_INVALID;
+    }
+    if (cell->type.lists == 0 && msy_kind_has_members(kind)) {
+        return json_members(cell, exact, depth, out);
     }
     if (!msy_type_is_scalar(&cell->type)) {
         struct msy_items items;

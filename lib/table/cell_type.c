@@ -1,30 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Validates, names, widens and encodes column types. */
+/* Validates, widens and encodes column types. */
 #include "table/cell_type.h"
 
-#include <stdio.h>
-
-#include "base/error.h"
+#include "table/type_members.h"
 
 _Static_assert(sizeof(meshsync_type) == 24, "msy_type_equal() requires a struct without padding");
 
-static const char type_names[][12] = {"null",    "bool", "i1",          "i2",       "i4",
-                                      "i8",      "u1",   "u2",          "u4",       "u8",
-                                      "f2",      "f4",   "f8",          "",         "",
-                                      "",        "str",  "bytes",       "json",     "time",
-                                      "time_ns", "date", "time_of_day", "duration", "duration_ns",
-                                      "decimal"};
-
-static bool kind_known(int32_t kind)
+uint32_t msy_type_depth(const meshsync_type *type)
 {
-    return kind >= 0 && kind <= MESHSYNC_KIND_DECIMAL && type_names[kind][0] != '\0';
+    const struct msy_members *members = msy_members_of(type);
+    return type->lists + (members != NULL ? members->depth : 0);
 }
 
 bool msy_type_valid(const meshsync_type *type)
 {
-    if (!kind_known(type->kind) || type->kind == MESHSYNC_KIND_NULL ||
-        type->lists > MESHSYNC_LISTS_MAX || type->dims_count > MESHSYNC_VECTOR_DIMS_MAX) {
+    if (!msy_kind_is_known(type->kind) || type->kind == MESHSYNC_KIND_NULL ||
+        type->lists > MESHSYNC_DEPTH_MAX || type->dims_count > MESHSYNC_VECTOR_DIMS_MAX) {
         return false;
+    }
+    if (msy_kind_has_members(type->kind)) {
+        const meshsync_type bare = {
+            .shape = {type->shape[0]}, .kind = type->kind, .lists = type->lists};
+        return msy_type_equal(type, &bare) && msy_members_of(type) != NULL &&
+               msy_type_depth(type) <= MESHSYNC_DEPTH_MAX;
     }
     uint64_t bytes = msy_kind_bytes(type->kind);
     for (uint8_t i = 0; i < MESHSYNC_VECTOR_DIMS_MAX; i++) {
@@ -41,109 +39,6 @@ bool msy_type_valid(const meshsync_type *type)
            type->scale <= type->precision;
 }
 
-/* Consumes `word` and the spaces around it, if it is next. */
-static bool type_word(const char **at, const char *word)
-{
-    const char *start = *at + strspn(*at, " ");
-    size_t len = strlen(word);
-    if (strncmp(start, word, len) != 0) {
-        return false;
-    }
-    *at = start + len + strspn(start + len, " ");
-    return true;
-}
-
-static bool type_number(const char **at, uint32_t max, uint32_t *number)
-{
-    const char *start = *at;
-    for (*number = 0; **at >= '0' && **at <= '9' && *number <= max; *at += 1) {
-        *number = *number * 10 + (uint32_t)(**at - '0');
-    }
-    return *at != start && *number <= max;
-}
-
-static bool type_parse_item(const char **at, meshsync_type *type)
-{
-    size_t len = strspn(*at, "abcdefghijklmnopqrstuvwxyz_0123456789");
-    for (int32_t kind = 1; kind <= MESHSYNC_KIND_DECIMAL && len > 0; kind++) {
-        if (strlen(type_names[kind]) == len && memcmp(type_names[kind], *at, len) == 0) {
-            type->kind = kind;
-        }
-    }
-    *at += len;
-    if (type->kind == MESHSYNC_KIND_DECIMAL) {
-        uint32_t precision = 0;
-        uint32_t scale = 0;
-        bool parsed = type_word(at, "(") && type_number(at, UINT8_MAX, &precision) &&
-                      type_word(at, ",") && type_number(at, UINT8_MAX, &scale);
-        type->precision = (uint8_t)precision;
-        type->scale = (uint8_t)scale;
-        return parsed && type_word(at, ")");
-    }
-    if (!type_word(at, "[")) {
-        return true;
-    }
-    do {
-        if (type->dims_count == MESHSYNC_VECTOR_DIMS_MAX ||
-            !type_number(at, MESHSYNC_VALUE_BYTES_MAX, &type->shape[type->dims_count++])) {
-            return false;
-        }
-    } while (type_word(at, ","));
-    return type_word(at, "]");
-}
-
-meshsync_status meshsync_type_parse(const char *text, meshsync_type *type, meshsync_error *error)
-{
-    if (text == NULL || type == NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "text and type must not be NULL");
-    }
-    meshsync_type parsed = {0};
-    const char *at = text;
-    while (parsed.lists <= MESHSYNC_LISTS_MAX && type_word(&at, "list[")) {
-        parsed.lists += 1;
-    }
-    bool valid = type_parse_item(&at, &parsed);
-    for (uint8_t i = 0; i < parsed.lists; i++) {
-        valid = valid && type_word(&at, "]");
-    }
-    if (!valid || *at != '\0' || !msy_type_valid(&parsed)) {
-        char shown[32];
-        msy_text_escape(text, shown, sizeof shown);
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "'%s' is not a column type; use bool, i1, i2, i4, i8, u1, u2, u4, u8, f2, "
-                        "f4, f8, str, bytes, json, time, time_ns, date, time_of_day, duration, "
-                        "duration_ns, decimal(P,S), a vector such as f4[384], or list[TYPE]",
-                        shown);
-    }
-    *type = parsed;
-    return MESHSYNC_OK;
-}
-
-const char *meshsync_type_format(const meshsync_type *type, char *out)
-{
-    const size_t size = MESHSYNC_TYPE_TEXT_BYTES_MAX;
-    if (out == NULL) {
-        return "";
-    }
-    if (type == NULL || !kind_known(type->kind) || type->lists > MESHSYNC_LISTS_MAX ||
-        type->dims_count > MESHSYNC_VECTOR_DIMS_MAX ||
-        (type->dims_count > 0 && msy_kind_bytes(type->kind) == 0)) {
-        (void)snprintf(out, size, "invalid");
-        return out;
-    }
-    size_t len = (size_t)snprintf(out, size, "%.*s%s", 5 * type->lists, "list[list[list[",
-                                  type_names[type->kind]);
-    if (type->kind == MESHSYNC_KIND_DECIMAL) {
-        len += (size_t)snprintf(out + len, size - len, "(%d,%d)", type->precision, type->scale);
-    }
-    for (uint8_t i = 0; i < type->dims_count; i++) {
-        len += (size_t)snprintf(out + len, size - len, "%c%u", i == 0 ? '[' : ',',
-                                (unsigned)type->shape[i]);
-    }
-    (void)snprintf(out + len, size - len, "%.*s", type->lists + (type->dims_count > 0), "]]]]");
-    return out;
-}
-
 /* Returns the common kind of two different kinds, of which a < b, or NULL if there is none. */
 static int32_t kind_widen(int32_t a, int32_t b)
 {
@@ -158,6 +53,7 @@ static int32_t kind_widen(int32_t a, int32_t b)
     }
     if ((b == MESHSYNC_KIND_JSON && a != MESHSYNC_KIND_BYTES) ||
         (a == MESHSYNC_KIND_TIME && b == MESHSYNC_KIND_TIME_NS) ||
+        (msy_kind_is_local(b) && (a == MESHSYNC_KIND_DATE || msy_kind_is_local(a))) ||
         (a == MESHSYNC_KIND_DURATION && b == MESHSYNC_KIND_DURATION_NS) ||
         (msy_kind_is_integer(a) && b == MESHSYNC_KIND_DECIMAL)) {
         return b;
@@ -176,10 +72,24 @@ static void type_widen_decimal(const meshsync_type *a, const meshsync_type *b, m
     out->precision = (uint8_t)(digits < MSY_DECIMAL_DIGITS_MAX ? digits : MSY_DECIMAL_DIGITS_MAX);
 }
 
+/* Only a type without values widens to a struct or a map. */
+static bool type_widen_members(meshsync_type *type, const meshsync_type *other)
+{
+    const meshsync_type *full = type->kind == MESHSYNC_KIND_NULL ? other : type;
+    const meshsync_type *empty = full == type ? other : type;
+    const bool holds =
+        empty->kind == MESHSYNC_KIND_NULL && empty->lists <= full->lists && msy_type_valid(full);
+    *type = holds ? *full : *type;
+    return holds;
+}
+
 bool msy_type_widen(meshsync_type *type, const meshsync_type *other)
 {
     if (msy_type_equal(type, other)) {
         return true;
+    }
+    if (msy_kind_has_members(type->kind) || msy_kind_has_members(other->kind)) {
+        return type_widen_members(type, other);
     }
     /* Order the two so that `deep` has at least as many levels. */
     bool swap = type->lists + type->dims_count < other->lists + other->dims_count;
@@ -206,7 +116,7 @@ bool msy_type_widen(meshsync_type *type, const meshsync_type *other)
     if (wide.kind == MESHSYNC_KIND_DECIMAL) {
         type_widen_decimal(deep, flat, &wide);
     }
-    if (wide.lists > MESHSYNC_LISTS_MAX) {
+    if (wide.lists > MESHSYNC_LISTS_MAX && wide.lists > deep->lists) {
         return false;
     }
     *type = wide;
@@ -224,9 +134,37 @@ void msy_type_write(const meshsync_type *type, struct msy_buf *out)
         (void)msy_buf_append_u8(out, type->precision);
         (void)msy_buf_append_u8(out, type->scale);
     }
+    const struct msy_members *members = msy_members_of(type);
+    if (members != NULL) {
+        (void)msy_buf_append_varint(out, members->count);
+        (void)msy_buf_append(out, members->encoding.data, members->encoding.len);
+    }
 }
 
-bool msy_type_read(struct msy_cursor *cursor, meshsync_type *type)
+static meshsync_status type_read(struct msy_cursor *cursor, uint32_t depth, meshsync_type *type);
+
+static meshsync_status type_read_members(struct msy_cursor *cursor, uint32_t depth,
+                                         meshsync_type *type)
+{
+    struct msy_members_draft draft;
+    uint64_t count = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_cursor_varint(cursor, &count) || count > MESHSYNC_FIELDS_MAX ||
+        depth == MESHSYNC_DEPTH_MAX) {
+        return MESHSYNC_E_INVALID;
+    }
+    msy_members_begin(&draft, type->kind);
+    for (uint64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        meshsync_type member;
+        const meshsync_bytes name =
+            type->kind == MESHSYNC_KIND_STRUCT ? msy_prefixed_read(cursor) : msy_bytes(NULL, 0);
+        status = type_read(cursor, depth + 1, &member);
+        msy_members_add(&draft, name, &member);
+    }
+    return msy_members_end(&draft, status, type);
+}
+
+static meshsync_status type_read(struct msy_cursor *cursor, uint32_t depth, meshsync_type *type)
 {
     uint8_t kind = 0;
     uint8_t levels = 0;
@@ -242,5 +180,13 @@ bool msy_type_read(struct msy_cursor *cursor, meshsync_type *type)
         (void)msy_cursor_u8(cursor, &type->precision);
         (void)msy_cursor_u8(cursor, &type->scale);
     }
-    return !cursor->failed && msy_type_valid(type);
+    const meshsync_status status =
+        msy_kind_has_members(kind) ? type_read_members(cursor, depth, type) : MESHSYNC_OK;
+    return status != MESHSYNC_OK || (!cursor->failed && msy_type_valid(type)) ? status
+                                                                              : MESHSYNC_E_INVALID;
+}
+
+meshsync_status msy_type_read(struct msy_cursor *cursor, meshsync_type *type)
+{
+    return type_read(cursor, 0, type);
 }

@@ -20,9 +20,37 @@ static inline bool msy_type_equal(const meshsync_type *a, const meshsync_type *b
     return memcmp(a, b, sizeof *a) == 0;
 }
 
+static inline bool msy_kind_has_members(int32_t kind)
+{
+    return kind == MESHSYNC_KIND_STRUCT || kind == MESHSYNC_KIND_MAP;
+}
+
+static inline bool msy_kind_is_local(int32_t kind)
+{
+    return kind == MESHSYNC_KIND_LOCAL_TIME || kind == MESHSYNC_KIND_LOCAL_TIME_NS;
+}
+
+static inline bool msy_kind_is_known(int32_t kind)
+{
+    return (kind >= 0 && kind <= MESHSYNC_KIND_F8) ||
+           (kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_MAP);
+}
+
+/* Returns true for a list, a struct or a map. */
+static inline bool msy_type_has_items(const meshsync_type *type)
+{
+    return type->lists > 0 || msy_kind_has_members(type->kind);
+}
+
 static inline bool msy_type_is_scalar(const meshsync_type *type)
 {
-    return type->lists == 0 && type->dims_count == 0;
+    return type->dims_count == 0 && !msy_type_has_items(type);
+}
+
+/* Returns true for the types that are never inferred. Releases before 0.5 cannot read them. */
+static inline bool msy_type_is_extended(const meshsync_type *type)
+{
+    return type->kind > MESHSYNC_KIND_DECIMAL || type->lists > MESHSYNC_LISTS_MAX;
 }
 
 /* A list without any value has the kind NULL too, as in "list[null]", but it is not missing. */
@@ -61,6 +89,8 @@ static inline size_t msy_type_elements(const meshsync_type *type)
 /* Returns true if a column can have this type. The kind NULL is not valid. A vector has no empty
  * dimension and fits in a value. */
 bool msy_type_valid(const meshsync_type *type);
+/* Returns the number of levels of lists, structs and maps. */
+uint32_t msy_type_depth(const meshsync_type *type);
 
 /*
  * Widens *type, which was inferred from values and starts as all zeros, so that it also holds
@@ -72,9 +102,19 @@ bool msy_type_valid(const meshsync_type *type);
  */
 bool msy_type_widen(meshsync_type *type, const meshsync_type *other);
 
+/* Reads a length as a varint, and that many bytes. They are empty if the cursor fails. */
+static inline meshsync_bytes msy_prefixed_read(struct msy_cursor *cursor)
+{
+    uint64_t len = 0;
+    meshsync_bytes bytes = {NULL, 0};
+    cursor->failed = !msy_cursor_varint(cursor, &len) || len > msy_cursor_left(cursor) ||
+                     !msy_cursor_bytes(cursor, (size_t)len, &bytes);
+    return cursor->failed ? msy_bytes("", 0) : bytes;
+}
+
 /* Appends a type, for use between msy_buf_begin() and msy_buf_end(). */
 void msy_type_write(const meshsync_type *type, struct msy_buf *out);
-/* Reads a type. Returns false unless it is valid. */
-bool msy_type_read(struct msy_cursor *cursor, meshsync_type *type);
+/* Reads a type. Returns E_INVALID unless it is valid, or E_NO_MEMORY. */
+meshsync_status msy_type_read(struct msy_cursor *cursor, meshsync_type *type);
 
 #endif

@@ -26,7 +26,9 @@ static const char *layout_check(meshsync_bytes name, const meshsync_type *type, 
     if (!msy_type_valid(type)) {
         return "the type is not valid";
     }
-    return key && !msy_key_type_valid(type) ? "a key cannot be a vector, a list or json" : NULL;
+    return key && !msy_key_type_valid(type)
+               ? "a key cannot be a vector, a list or json, nor a struct or a map"
+               : NULL;
 }
 
 static meshsync_status layout_fail(meshsync_error *error, meshsync_status status, const char *name,
@@ -44,11 +46,12 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
     uint32_t count = layout->columns_count + layout->key_count;
     char *names = (char *)(columns + count);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t len = 0;
-        meshsync_bytes name;
-        if (!msy_cursor_varint(cursor, &len) || len > MESHSYNC_COLUMN_NAME_BYTES_MAX ||
-            !msy_cursor_bytes(cursor, (size_t)len, &name) ||
-            !msy_type_read(cursor, &columns[i].type) ||
+        const meshsync_bytes name = msy_prefixed_read(cursor);
+        meshsync_status status = msy_type_read(cursor, &columns[i].type);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (name.len > MESHSYNC_COLUMN_NAME_BYTES_MAX ||
             layout_check(name, &columns[i].type, i >= layout->columns_count) != NULL) {
             return MESHSYNC_E_INVALID;
         }
@@ -56,8 +59,7 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
             memcpy(names, name.data, name.len);
         }
         columns[i].name = names;
-        meshsync_status status =
-            msy_name_index_add(&layout->index, layout->alloc, msy_bytes(names, name.len), i);
+        status = msy_name_index_add(&layout->index, layout->alloc, msy_bytes(names, name.len), i);
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_EXISTS
                        ? layout_fail(error, MESHSYNC_E_INVALID, names, "the name is repeated")

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "table/cell_items.h"
 #include "table/number.h"
+#include "table/type_members.h"
 #include "wire/msgpack_check.h"
 
 enum {
@@ -33,8 +34,10 @@ static void row_write_cell(struct row_writer *writer, const meshsync_cell *cell)
         return;
     }
     uint8_t *at = out->data + out->len;
-    if (cell->type.lists > 0) {
-        out->len += msy_put_varint(at, cell->items_count);
+    if (msy_type_has_items(&cell->type)) {
+        if (cell->type.lists > 0 || kind == MESHSYNC_KIND_MAP) {
+            out->len += msy_put_varint(at, cell->items_count);
+        }
         writer->items += cell->items_count;
         row_write_cells(writer, cell->items, cell->items_count);
     } else if (cell->type.dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL) {
@@ -149,6 +152,14 @@ meshsync_status msy_field_encode(const meshsync_cell *cell, struct msy_buf *out,
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_cell_encode(const meshsync_cell *cell, struct msy_buf *out)
+{
+    msy_buf_reset(out);
+    (void)msy_buf_begin(out);
+    row_write_cell(&(struct row_writer){.out = out}, cell);
+    return out->failed;
+}
+
 bool msy_row_open(const meshsync_value *value, uint8_t id[MSY_LAYOUT_ID_BYTES],
                   meshsync_bytes *body)
 {
@@ -191,10 +202,13 @@ static const uint8_t *row_read_bitmap(struct row_reader *reader, size_t count)
 static void row_read_cell(struct row_reader *reader, const meshsync_type *type,
                           meshsync_cell *cell);
 
-static void row_read_list(struct row_reader *reader, meshsync_cell *cell)
+static void row_read_items(struct row_reader *reader, meshsync_cell *cell)
 {
-    uint64_t count = 0;
-    if (!msy_cursor_varint(&reader->cursor, &count) || count > MSY_ROW_ITEMS_MAX - reader->items) {
+    const struct msy_members *members = cell->type.lists == 0 ? msy_members_of(&cell->type) : NULL;
+    const bool named = members != NULL && members->kind == MESHSYNC_KIND_STRUCT;
+    uint64_t count = named ? members->count : 0;
+    if ((!named && !msy_cursor_varint(&reader->cursor, &count)) ||
+        count > MSY_ROW_ITEMS_MAX - reader->items) {
         reader->cursor.failed = true;
         return;
     }
@@ -209,15 +223,22 @@ static void row_read_list(struct row_reader *reader, meshsync_cell *cell)
         return;
     }
     meshsync_type inner = cell->type;
-    inner.lists -= 1;
+    inner.lists = (uint8_t)(inner.lists - (members == NULL));
     for (size_t i = 0; i < count && !reader->cursor.failed; i++) {
         items[i] = (meshsync_cell){0};
         if ((bitmap[i / 8] >> i % 8 & 1) != 0) {
-            row_read_cell(reader, &inner, &items[i]);
+            row_read_cell(reader, members != NULL ? &msy_member_at(members, i)->type : &inner,
+                          &items[i]);
         }
+        items[i].name = named ? members->items[i].name : NULL;
     }
     cell->items = items;
     cell->items_count = (size_t)count;
+    if (members != NULL && !named && !reader->cursor.failed) {
+        const meshsync_status status = msy_map_check(cell, reader->arena);
+        reader->cursor.failed = status != MESHSYNC_OK;
+        reader->out_of_memory = status == MESHSYNC_E_NO_MEMORY;
+    }
 }
 
 /* Reads into a cell that is all zeros. */
@@ -227,8 +248,8 @@ static void row_read_cell(struct row_reader *reader, const meshsync_type *type, 
     int32_t kind = type->kind;
     uint64_t number = 0;
     cell->type = *type;
-    if (type->lists > 0) {
-        row_read_list(reader, cell);
+    if (msy_type_has_items(type)) {
+        row_read_items(reader, cell);
     } else if (type->dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL || msy_kind_has_length(kind)) {
         if (msy_kind_has_length(kind)) {
             (void)msy_cursor_varint(cursor, &number);
@@ -283,7 +304,7 @@ static void row_skip_cell(struct row_reader *reader, const meshsync_type *type)
 {
     struct msy_cursor *cursor = &reader->cursor;
     uint64_t len = 0;
-    if (type->lists > 0 || type->dims_count > 0 || type->kind == MESHSYNC_KIND_DECIMAL) {
+    if (!msy_type_is_scalar(type) || type->kind == MESHSYNC_KIND_DECIMAL) {
         row_read_cell(reader, type, &(meshsync_cell){0});
     } else if (msy_kind_is_float(type->kind)) {
         len = msy_kind_bytes(type->kind);
@@ -325,14 +346,25 @@ bool msy_row_decode_some(const struct msy_layout *layout, meshsync_bytes body,
     return !reader.cursor.failed;
 }
 
+meshsync_status msy_cell_decode(struct msy_cursor *cursor, const meshsync_type *type,
+                                struct msy_arena *arena, meshsync_cell *cell)
+{
+    struct row_reader reader = {.cursor = *cursor, .arena = arena};
+    *cell = (meshsync_cell){0};
+    row_read_cell(&reader, type, cell);
+    *cursor = reader.cursor;
+    return cursor->failed ? row_read_end(&reader) : MESHSYNC_OK;
+}
+
 meshsync_status msy_field_decode(meshsync_bytes data, struct msy_arena *arena, meshsync_cell *cell)
 {
     struct row_reader reader = {.arena = arena};
     meshsync_type type;
     *cell = (meshsync_cell){0};
     msy_cursor_init(&reader.cursor, data);
-    if (!msy_type_read(&reader.cursor, &type)) {
-        return MESHSYNC_E_TYPE;
+    const meshsync_status status = msy_type_read(&reader.cursor, &type);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_INVALID ? MESHSYNC_E_TYPE : status;
     }
     row_read_cell(&reader, &type, cell);
     return row_read_end(&reader);

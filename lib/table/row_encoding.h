@@ -51,6 +51,12 @@ bool msy_row_decode_some(const struct msy_layout *layout, meshsync_bytes body,
                          const uint32_t *picks, uint32_t count, struct msy_arena *arena,
                          meshsync_cell *cells);
 
+/* Replaces the content of `out` with one cell that is not missing, as a row holds it. */
+meshsync_status msy_cell_encode(const meshsync_cell *cell, struct msy_buf *out);
+/* Decodes the next such cell. Returns the same errors as msy_row_decode(). */
+meshsync_status msy_cell_decode(struct msy_cursor *cursor, const meshsync_type *type,
+                                struct msy_arena *arena, meshsync_cell *cell);
+
 /* Encodes a cell as the value of a map field. *value points into the cell's memory or into `out`,
  * whose content is replaced. Integers except u8, floats, bool, str and bytes become plain values,
  * and a missing value becomes NIL. msy_cell_from_value() decodes the result. */

@@ -60,13 +60,13 @@ static int order_vectors(const meshsync_cell *a, const meshsync_cell *b)
     return order != 0 ? order : order_sizes(counts[0], counts[1]);
 }
 
-/* NOLINTNEXTLINE(misc-no-recursion): lists are at most MESHSYNC_LISTS_MAX levels deep. */
+/* NOLINTNEXTLINE(misc-no-recursion): cells are at most MESHSYNC_DEPTH_MAX levels deep. */
 int msy_row_compare(const meshsync_cell *a, const meshsync_cell *b, size_t count)
 {
     int order = 0;
     for (size_t i = 0; i < count && order == 0; i++) {
-        const int left = a[i].type.lists > 0 ? 2 : a[i].type.dims_count > 0;
-        const int right = b[i].type.lists > 0 ? 2 : b[i].type.dims_count > 0;
+        const int left = msy_type_has_items(&a[i].type) ? 2 : a[i].type.dims_count > 0;
+        const int right = msy_type_has_items(&b[i].type) ? 2 : b[i].type.dims_count > 0;
         if (left != right) {
             order = left < right ? -1 : 1;
         } else if (left == 2) {

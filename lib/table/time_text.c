@@ -10,10 +10,13 @@
 
 enum { DAY_SECONDS = 86400, SECOND_NS = 1000000000 };
 
+static const char time_has_zone[] = "it has a time zone; remove it";
+
 struct time_value {
     int64_t seconds;
     int64_t ns; /* 0 to SECOND_NS - 1. */
     bool finer; /* The text had digits beyond nanoseconds. */
+    bool zoned; /* The text had an offset or a Z. */
 };
 
 static int64_t time_modulo(int64_t a, int64_t b)
@@ -28,7 +31,10 @@ static bool time_is_duration(int32_t kind)
 
 static int64_t time_unit_ns(int32_t kind)
 {
-    return kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_DURATION_NS ? 1 : 1000;
+    return kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_LOCAL_TIME_NS ||
+                   kind == MESHSYNC_KIND_DURATION_NS
+               ? 1
+               : 1000;
 }
 
 static struct time_value time_split(int32_t kind, int64_t integer)
@@ -69,6 +75,10 @@ const char *msy_time_convert(int32_t kind, int64_t integer, meshsync_cell *cell)
         time_is_duration(kind) != time_is_duration(cell->type.kind) ||
         (kind == MESHSYNC_KIND_TIME_OF_DAY) != (cell->type.kind == MESHSYNC_KIND_TIME_OF_DAY)) {
         return "";
+    }
+    if (msy_kind_is_local(kind) != msy_kind_is_local(cell->type.kind) &&
+        kind != MESHSYNC_KIND_DATE && cell->type.kind != MESHSYNC_KIND_DATE) {
+        return msy_kind_is_local(kind) ? "it has no time zone; give it one" : time_has_zone;
     }
     return msy_integer_fits(kind, integer) ? time_join(time_split(kind, integer), cell)
                                            : "out of range";
@@ -136,10 +146,11 @@ static void time_parse_instant(struct msy_cursor *text, struct time_value *value
     }
     value->seconds = msy_calendar_days(year, month, day) * DAY_SECONDS;
     if (!time_skip(text, 'T') && !time_skip(text, ' ')) {
-        (void)time_skip(text, 'Z'); /* As XML Schema and Java write a date in UTC. */
+        value->zoned = time_skip(text, 'Z'); /* As XML Schema and Java write a date in UTC. */
         return;
     }
     time_parse_clock(text, value);
+    value->zoned = msy_cursor_left(text) > 0;
     minus = time_skip(text, '-');
     if (minus || time_skip(text, '+')) {
         int64_t offset = time_digits(text, 2, 2, 23) * 3600;
@@ -199,7 +210,9 @@ const char *msy_time_parse(meshsync_bytes text, meshsync_cell *cell)
     } else {
         time_parse_instant(&cursor, &value);
     }
-    return cursor.failed || msy_cursor_left(&cursor) > 0 ? expected : time_join(value, cell);
+    return cursor.failed || msy_cursor_left(&cursor) > 0       ? expected
+           : value.zoned && msy_kind_is_local(cell->type.kind) ? time_has_zone
+                                                               : time_join(value, cell);
 }
 
 static int time_format_date(int64_t days, char *out)
@@ -249,7 +262,7 @@ size_t msy_time_format(const meshsync_cell *cell, bool iso, char out[MSY_TIME_TE
     len += (size_t)snprintf(out + len, MSY_TIME_TEXT_BYTES - len, "%02d:%02d:%02d", clock / 3600,
                             clock / 60 % 60, clock % 60);
     len = time_format_fraction(value.ns, 3, out, len);
-    if (dated && iso) {
+    if (dated && iso && !msy_kind_is_local(kind)) {
         out[len++] = 'Z';
     }
     return len;

@@ -9,7 +9,8 @@ enum { MSY_TIME_TEXT_BYTES = 64 };
 
 static inline bool msy_kind_is_temporal(int32_t kind)
 {
-    return kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS;
+    return (kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS) ||
+           msy_kind_is_local(kind);
 }
 
 /* These two set the value of a cell that has a temporal kind. They return NULL, or the reason why

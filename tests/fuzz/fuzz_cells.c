@@ -148,7 +148,7 @@ static void take_value(struct run *run, int32_t value_type, struct msy_cursor *i
     uint8_t digits[MSY_DECIMAL_BYTES];
     uint8_t id[MSY_LAYOUT_ID_BYTES];
     meshsync_bytes body;
-    if (!msy_type_read(input, &type)) {
+    if (msy_type_read(input, &type) != MESHSYNC_OK) {
         return;
     }
     const meshsync_value value = {{input->at, msy_cursor_left(input)}, .type = value_type};
