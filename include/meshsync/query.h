@@ -69,18 +69,19 @@ MESHSYNC_API void meshsync_query_close(meshsync_query_view *view);
 
 /** How a filter compares a row's cell with its values. */
 typedef enum meshsync_comparison {
-    MESHSYNC_EQUALS = 0,  /**< Equals any of the values, which may be missing or NaN. */
-    MESHSYNC_LESS = 1,    /**< Is less than the value. */
-    MESHSYNC_AT_MOST = 2, /**< Is less than or equal to the value. */
-    MESHSYNC_GREATER = 3, /**< Is greater than the value. */
-    MESHSYNC_AT_LEAST = 4 /**< Is greater than or equal to the value. */
+    MESHSYNC_EQUALS = 0,   /**< Equals any of the values, which may be missing or NaN. */
+    MESHSYNC_LESS = 1,     /**< Is less than the value. */
+    MESHSYNC_AT_MOST = 2,  /**< Is less than or equal to the value. */
+    MESHSYNC_GREATER = 3,  /**< Is greater than the value. */
+    MESHSYNC_AT_LEAST = 4, /**< Is greater than or equal to the value. */
+    MESHSYNC_CONTAINS = 5  /**< Is a list with an item that equals any of the values. Since 0.5. */
 } meshsync_comparison;
 
 /** A condition on one column. This struct will never get more members. */
 typedef struct meshsync_filter {
     const char *column;          /**< A column of the table or its typed key, or else "key". */
     const meshsync_cell *values; /**< Scalars. A float is rounded as a write would round it. */
-    size_t values_count;         /**< Number of values. It must be 1 except for MESHSYNC_EQUALS. */
+    size_t values_count;         /**< Number of values. It must be 1 for a bound. */
     int32_t comparison;          /**< enum meshsync_comparison. */
     int32_t reserved;            /**< Must be 0. */
 } meshsync_filter;
@@ -91,6 +92,7 @@ typedef struct meshsync_query {
     const meshsync_filter *filters; /**< The conditions. */
     size_t filters_count;           /**< Number of conditions. */
     meshsync_bytes prefix;          /**< Select only keys that begin with these bytes. */
+    uint64_t limit;                 /**< Return only the first rows, or all if 0. Since 0.5. */
 } meshsync_query;
 
 /** A row that a query found. This struct will never get more members. */
@@ -151,10 +153,12 @@ typedef struct meshsync_search {
     size_t size;          /**< Set this to the sizeof of the struct. */
     const char *column;   /**< A column of vectors, or of lists of numbers. */
     const double *vector; /**< The elements of the vector to search for, in row-major order. */
-    size_t length;        /**< Number of elements. */
+    size_t length;        /**< Number of elements of one vector. */
     uint64_t k;           /**< Maximum number of rows to return. */
     int32_t metric;       /**< enum meshsync_distance. */
     int32_t reserved;     /**< Must be 0. */
+    uint64_t
+        vectors_count; /**< Number of consecutive vectors at `vector`, or 0 for one. Since 0.5. */
 } meshsync_search;
 
 /**
@@ -162,6 +166,9 @@ typedef struct meshsync_search {
  * exact, and computes distances in double precision. It skips the vectors that have no distance:
  * missing and empty ones, those with NaN or an infinity, and zero vectors for the cosine.
  * Returns the errors of meshsync_query_find(). A wrong length gives MESHSYNC_E_INVALID.
+ *
+ * In a batch, every vector finds the same number of rows. @p matches has those of the first vector,
+ * then those of the second, and so on. `k` and the query's `limit` apply to each vector.
  *
  * @param[in] query  The conditions, or NULL for all rows.
  *

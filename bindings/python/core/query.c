@@ -179,6 +179,9 @@ static int query_filter(struct core_query *self, PyObject *given, meshsync_filte
             hint = &self->table->key_types[i];
         }
     }
+    if (comparison == MESHSYNC_CONTAINS && hint == &type) {
+        type.lists = 0;
+    }
     filter->comparison = comparison;
     filter->reserved = 0;
     filter->values_count = (size_t)PyTuple_Size(values);
@@ -194,15 +197,15 @@ static int query_filter(struct core_query *self, PyObject *given, meshsync_filte
     return cells == NULL ? -1 : 0;
 }
 
-/* Returns a dict from the keys of the matches to their distances or rows. */
-static PyObject *query_result(struct core_query *self, bool distances)
+/* Returns a dict from the keys of some matches to their distances or rows. */
+static PyObject *query_result(struct core_query *self, size_t first, size_t count, bool distances)
 {
     meshsync_table *handle = core_table_borrow(self->table);
     if (handle == NULL) {
         return NULL;
     }
     PyObject *all = PyDict_New();
-    for (size_t i = 0; all != NULL && i < self->matches.count; i++) {
+    for (size_t i = first; all != NULL && i < first + count; i++) {
         const meshsync_match *match = &self->matches.items[i];
         PyObject *value =
             distances ? PyFloat_FromDouble(match->distance) : query_row(self, handle, match->key);
@@ -217,18 +220,34 @@ static PyObject *query_result(struct core_query *self, bool distances)
     return all;
 }
 
+/* Returns a list with the distances for each vector. */
+static PyObject *query_neighbors(struct core_query *self, size_t vectors)
+{
+    PyObject *all = PyList_New(0);
+    for (size_t i = 0; all != NULL && i < vectors; i++) {
+        const size_t each = self->matches.count / vectors;
+        PyObject *found = query_result(self, i * each, each, true);
+        if (found == NULL || PyList_Append(all, found) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(found);
+    }
+    return all;
+}
+
 struct query_request {
     struct core_table *table;
     PyObject *filters; /* NULL to index search.column. */
     PyObject *prefix, *decode;
     PyObject *described; /* NULL, or the columns for which the view was chosen. */
+    unsigned long long limit;
     meshsync_search search;
 };
 
 static PyObject *query_locked(struct core_query *self, const struct query_request *request)
 {
     meshsync_filter filters[MESHSYNC_QUERY_COLUMNS_MAX];
-    meshsync_query query = {.size = sizeof query, .filters = filters};
+    meshsync_query query = {.size = sizeof query, .filters = filters, .limit = request->limit};
     const meshsync_search *search = &request->search;
     meshsync_snapshot *snapshot = self->source->handle;
     meshsync_error error;
@@ -261,9 +280,10 @@ static PyObject *query_locked(struct core_query *self, const struct query_reques
             : meshsync_query_nearest(self->handle, snapshot, &query, search, &self->matches,
                                      &error);
     PyEval_RestoreThread(self->state);
-    return PyErr_Occurred()        ? NULL
-           : status != MESHSYNC_OK ? core_raise(status, &error)
-                                   : query_result(self, search->column != NULL);
+    return PyErr_Occurred()         ? NULL
+           : status != MESHSYNC_OK  ? core_raise(status, &error)
+           : search->column != NULL ? query_neighbors(self, (size_t)search->vectors_count)
+                                    : query_result(self, 0, self->matches.count, false);
 }
 
 static PyObject *query_run(struct core_query *self, const struct query_request *request)
@@ -288,12 +308,12 @@ static PyObject *query_run(struct core_query *self, const struct query_request *
     return result;
 }
 
-/* find(table, filters[, described]): returns None if the columns are no longer those. */
+/* find(table, filters, limit[, described]): returns None if the columns are no longer those. */
 static PyObject *query_find(struct core_query *self, PyObject *args)
 {
     struct query_request request = {.prefix = Py_None};
-    return PyArg_ParseTuple(args, "O!O!|O", core.table, &request.table, &PyTuple_Type,
-                            &request.filters, &request.described)
+    return PyArg_ParseTuple(args, "O!O!K|O", core.table, &request.table, &PyTuple_Type,
+                            &request.filters, &request.limit, &request.described)
                ? query_run(self, &request)
                : NULL;
 }
@@ -307,19 +327,21 @@ static PyObject *query_index(struct core_query *self, PyObject *args)
                : NULL;
 }
 
-/* nearest(table, filters, prefix, column, array of doubles, k, metric[, decode]) */
+/* nearest(table, filters, prefix, column, array of doubles, vectors, k, metric[, decode]) */
 static PyObject *query_nearest(struct core_query *self, PyObject *args)
 {
     struct query_request request = {.search.size = sizeof request.search};
-    unsigned long long k = 0;
+    unsigned long long vectors = 0, k = 0;
     Py_buffer vector;
-    if (!PyArg_ParseTuple(args, "O!O!Osy*Ki|O", core.table, &request.table, &PyTuple_Type,
-                          &request.filters, &request.prefix, &request.search.column, &vector, &k,
-                          &request.search.metric, &request.decode)) {
+    if (!PyArg_ParseTuple(args, "O!O!Osy*KKi|O", core.table, &request.table, &PyTuple_Type,
+                          &request.filters, &request.prefix, &request.search.column, &vector,
+                          &vectors, &k, &request.search.metric, &request.decode)) {
         return NULL;
     }
     request.search.vector = vector.buf;
-    request.search.length = (size_t)vector.len / sizeof(double);
+    request.search.length =
+        vectors > 0 ? (size_t)((size_t)vector.len / sizeof(double) / vectors) : 0;
+    request.search.vectors_count = vectors;
     request.search.k = k;
     PyObject *result = query_run(self, &request);
     PyBuffer_Release(&vector);

@@ -75,7 +75,7 @@ from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
 from ._publish import Published
-from ._query import Neighbor, Range
+from ._query import Contains, Neighbor, Range
 from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
 from ._rules import Quarantined
@@ -100,7 +100,7 @@ __version__ = _core.version
 __all__ = [
     "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
     "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed", "ColdStatus", "ColumnDrift",
-    "ColumnProfile",
+    "ColumnProfile", "Contains",
     "ColumnBatches", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
     "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Dependent",
     "Difference", "DiskFull", "DriftReport", "Elements", "Entry", "Erased", "Error", "Event",

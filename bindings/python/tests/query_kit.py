@@ -14,6 +14,9 @@ def meets(value, wanted):
         return value is not None and all(getattr(operator, how)(value, bound)
                                          for how, bound in vars(wanted).items()
                                          if bound is not None)
+    if isinstance(wanted, ms.Contains):
+        return value is not None and all(any(meets(item, one) for item in value)
+                                         for one in wanted.items)
     if isinstance(wanted, (list, set)):
         return any(meets(value, one) for one in wanted)
     if wanted is None:
@@ -37,11 +40,11 @@ def distance(a, b, metric):
     return -ab if metric == "dot" else 1 - ab / math.sqrt(aa * bb) if aa else None
 
 
-def check_find(table, rows, where):
+def check_find(table, rows, where, limit=None):
     def plain(found):
         return [(key, {name: repr(getattr(value, "tobytes", lambda same=value: same)())
                        for name, value in row.items()}) for key, row in found.items()]
-    assert plain(table.find(where)) == plain(selected(rows, where)), where
+    assert plain(table.find(where, limit)) == plain(selected(rows, where))[:limit], where
 
 
 def check_nearest(table, rows, vector, k, metric, where=None):

@@ -12,7 +12,7 @@ from decimal import Decimal
 
 import pytest
 from federated_kit import Sites
-from query_kit import check_find, check_nearest, rows_read
+from query_kit import check_find, check_nearest, rows_read, selected
 
 import meshsync as ms
 
@@ -58,6 +58,64 @@ def test_every_type_compares_as_in_python(space):
                 for how in ("gt", "ge", "lt", "le") if x == x else ():
                     check_find(table, rows, {"x": ms.Range(**{how: x})})
             table.index("x")
+
+
+def test_a_list_of_every_type_contains_its_items(space):
+    for at, (kind, (stored, others)) in enumerate(VALUES.items()):
+        table = space.table(f"t{at}", {"x": f"list[{kind}]"})
+        lists = [None, [], [None], stored, *([x, x] for x in stored)]
+        rows = {f"{i:02}": {"x": x} for i, x in enumerate(lists)}
+        table.update(rows)
+        for wanted in [*map(ms.Contains, [None, [], stored[::2], *stored, *others]),
+                       ms.Contains(*stored[:2]), None]:
+            assert list(table.find(x=wanted)) == list(selected(rows, {"x": wanted})), wanted
+
+
+def test_contains_refuses_what_it_cannot_search(space):
+    table = space.table("t")
+    table.update(a={"x": [1, 2.5]}, b={"x": ["1"]}, c={"x": []}, d={})
+    assert list(table.find(x=ms.Contains(1))) == ["a"]
+    for value in ("1", [1, "1"], np.ones(2)):
+        table["e"] = {"x": value}
+        with pytest.raises(ms.WrongType, match='key "e", column "x": .* not a list'):
+            table.find(x=ms.Contains(1))
+
+
+@pytest.mark.parametrize("view_bytes", ["1GiB", 1])
+def test_a_limit_keeps_the_first_keys(table, view_bytes):
+    table.limit_view(view_bytes)
+    assert list(table.find(n=1, limit=2)) == [1, 51]
+    del table[1], table[2]
+    table[-1] = {"n": 1}
+    assert list(table.find(n=1, limit=2)) == [-1, 51]
+    assert view_bytes == 1 or rows_read(table) == 0
+    rows = dict(table.items())
+    for limit in (0, 1, 9, 300, 699, 10**30):
+        for where in ({}, {"n": [1, 2]}):
+            check_find(table, rows, where, limit)
+
+
+@pytest.mark.parametrize("schema", [None, {"limit": "i8"}])
+def test_a_column_named_limit_stays_a_condition(space, schema):
+    table = space.table("t", schema)
+    assert table.find(limit=1) == {}
+    table.update(a={"limit": 5}, b={"limit": 1}, c={"limit": 1})
+    with pytest.warns(ms.ArgumentWarning, match="limit= is a condition"):
+        assert list(table.find(limit=1)) == ["b", "c"]
+    assert list(table.find({"limit": 1}, 1)) == ["b"]
+
+
+@pytest.mark.parametrize("metric", ["cosine", "dot", "l2"])
+def test_a_batch_equals_its_single_searches(table, metric):
+    batch = np.random.default_rng(0).normal(size=(35, 3))
+    options = {"k": 3, "metric": metric, "where": {"n": ms.Range(lt=40)}}
+    each = [table.nearest("v", vector, **options) for vector in batch]
+    assert table.nearest("v", batch[:1], **options) == each[0]
+    assert table.nearest("v", vectors=batch[:2], where={"n": -1}) == [[], []]
+    for count in (0, 1, 35):
+        assert table.nearest("v", vectors=batch[:count], **options) == each[:count]
+    table.limit_view(1)
+    assert table.nearest("v", vectors=batch.tolist(), **options) == each
 
 
 def test_a_float_is_found_as_it_was_written(space):
@@ -110,6 +168,13 @@ def test_mistakes_are_named(table):
         (lambda: table.nearest("v", [0, 0, 0]), ms.Invalid, "zero vector"),
         (lambda: table.nearest("v", [0, math.nan, 0]), ms.Invalid, "NaN"),
         (lambda: table.nearest("v", "a text"), TypeError, "vector must be"),
+        (lambda: table.nearest("v"), TypeError, "either a vector"),
+        (lambda: table.nearest("v", np.ones((2, 3))), ms.Invalid, "vectors="),
+        (lambda: table.nearest("v", vectors=one), TypeError, "vector="),
+        (lambda: table.nearest("v", vectors=[one, [1]]), ms.Invalid, r"vectors\[1\] has"),
+        (lambda: table.nearest("v", vectors=[one, [0] * 3]), ms.Invalid, "index 1 .* zero"),
+        (lambda: table.find(s=ms.Contains("0")), ms.WrongType, "str: .* list of scalars"),
+        (lambda: table.find(limit=-1), ms.Invalid, "limit=-1"),
         (lambda: table.nearest("v", one, -1), ms.Invalid, "k=-1"),
         (lambda: table.nearest("v", one, metric="L1"), ms.Invalid, "metric='L1'"),
         (lambda: table.nearest("s", one), ms.WrongType, '"s" has the type str'),

@@ -20,7 +20,7 @@ import meshsync as ms
 pytest.importorskip("numpy")
 FIRST = random.randrange(2**32) if os.environ.get("MESHSYNC_RANDOM") else 0
 SEEDS = range(FIRST, FIRST + int(os.environ.get("MESHSYNC_QUERY_SEEDS", "1")))
-COLUMNS = {"n": "i4", "s": "str", "v": "f4[3]"}
+COLUMNS = {"n": "i4", "s": "str", "v": "f4[3]", "tags": "list[str]"}
 KINDS = {"rows": {"schema": COLUMNS}, "fields": {"schema": COLUMNS, "by_column": True},
          "merged": {"schema": COLUMNS, "merge": "sum"}, "dicts": {}}
 WORDS = [None, "a", "b", "a long text that is not inline"]
@@ -63,6 +63,7 @@ class History(Sites):
     def row(self):
         pick = self.random.choice
         return {"n": pick([None, *range(6)]), "s": pick(WORDS),
+                "tags": pick([None, [], WORDS[:2], WORDS[1:], WORDS[3:]]),
                 "v": pick([None, *[[pick(range(-2, 3)) for _ in range(3)]] * 5])}
 
     def write(self, site, key=None, ttl=None):
@@ -166,12 +167,14 @@ class History(Sites):
     def check(self, table):
         rows, pick = dict(table.items()), self.random.choice
         conditions = {"n": pick([ms.Range(gt=pick(range(3)), le=pick(range(6))), [None, 2]]),
-                      "s": pick(WORDS), "id": ms.Range(ge=self.key())}
+                      "s": pick(WORDS), "id": ms.Range(ge=self.key()),
+                      "tags": ms.Contains(pick(WORDS))}
         for n in [None, *range(6)]:
             check_find(table, rows, {"n": n})
             self.followed += 0 < rows_read(table) < len(rows)
         where = dict(self.random.sample([*conditions.items()], pick([0, 1, 1, 2])))
         check_find(table, rows, where)
+        check_find(table, rows, where, pick([1, 4, 20]))
         check_nearest(table, rows, [pick([-1, 1, 2]) for _ in range(3)], pick([1, 4, 50]),
                       pick(["cosine", "dot", "l2"]), where)
 

@@ -220,7 +220,8 @@ static meshsync_status follow_evaluate(struct msy_query_call *call)
             call->unknown[i - 1] = call->unknown[--call->unknown_count];
         }
     }
-    return call->evaluate(call);
+    /* The query fails, or the table is empty. */
+    return call->view->complete && call->unknown_count > 0 ? MESHSYNC_OK : call->evaluate(call);
 }
 
 /* Opens a scan of the view's columns. Leaves *scan NULL if the snapshot lacks the table. */

@@ -80,9 +80,8 @@ meshsync_status meshsync_query_open(meshsync_space *space, const char *table,
 
 static void query_clear_matches(meshsync_query_view *view)
 {
-    free(view->matches);
-    view->matches = NULL;
-    view->matches_count = view->matches_cap = 0;
+    free(view->matches.items);
+    view->matches = (struct msy_match_list){.items = NULL};
     msy_ml_arena_fini(&view->match_keys);
 }
 
@@ -174,6 +173,13 @@ static meshsync_status query_check_column(const struct msy_query_call *call,
             "column \"%s\" has several types: open the table with the type to read it as",
             msy_query_show(column->name, shown));
     }
+    meshsync_type item;
+    if (column->items && !msy_item_type(type, &item)) {
+        return msy_fail(call->error, MESHSYNC_E_TYPE,
+                        "column \"%s\" has the type %s: look for an item in a list of scalars, "
+                        "such as list[str], or use SQL",
+                        msy_query_show(column->name, shown), meshsync_type_format(type, text));
+    }
     if (column->length == 0 || type->kind == MESHSYNC_KIND_NULL) {
         return MESHSYNC_OK;
     }
@@ -197,7 +203,7 @@ static meshsync_status query_check_column(const struct msy_query_call *call,
 
 /* Finds or adds a column. `length` is that of its vectors, or 0 for terms. */
 static meshsync_status query_use(struct msy_query_call *call, const char *name, uint32_t length,
-                                 struct msy_column **out)
+                                 bool items, struct msy_column **out)
 {
     meshsync_query_view *view = call->view;
     struct msy_column *column = NULL;
@@ -205,7 +211,8 @@ static meshsync_status query_use(struct msy_query_call *call, const char *name, 
         return MESHSYNC_E_INVALID;
     }
     for (size_t i = 1; i < view->count; i++) {
-        if (view->columns[i]->length == length && strcmp(view->columns[i]->name, name) == 0) {
+        if (view->columns[i]->length == length && view->columns[i]->items == items &&
+            strcmp(view->columns[i]->name, name) == 0) {
             column = view->columns[i];
         }
     }
@@ -222,6 +229,7 @@ static meshsync_status query_use(struct msy_query_call *call, const char *name, 
             return msy_ml_no_memory(call->error);
         }
         column->length = length;
+        column->items = items;
         column->stride = length > 0 ? msy_sketch_bytes(length) : sizeof(struct msy_term);
         column->added = true;
         query_resolve(call, column);
@@ -253,7 +261,11 @@ static meshsync_status query_term(struct msy_query_call *call, const struct msy_
                         "the value for column \"%s\" is malformed or longer than any row",
                         msy_query_show(column->name, shown));
     }
-    *term = msy_term_of_cell(cell, &column->type, scratch);
+    meshsync_type type = column->type;
+    if (column->items) {
+        (void)msy_item_type(&column->type, &type);
+    }
+    *term = msy_term_of_cell(cell, &type, scratch);
     if (term->family == MSY_FAMILY_COMPOSITE) {
         return msy_fail(
             call->error, MESHSYNC_E_TYPE,
@@ -261,13 +273,14 @@ static meshsync_status query_term(struct msy_query_call *call, const struct msy_
             msy_query_show(column->name, shown));
     }
     if (term->family == MSY_FAMILY_UNFIT) {
-        return msy_fail(
-            call->error, MESHSYNC_E_TYPE,
-            "column \"%s\" has the type %s, and cannot be compared with this %s: convert the value",
-            msy_query_show(column->name, shown), meshsync_type_format(&column->type, types[0]),
-            meshsync_type_format(&cell->type, types[1]));
+        return msy_fail(call->error, MESHSYNC_E_TYPE,
+                        "column \"%s\" has the type %s, and cannot be compared with this %s: %s",
+                        msy_query_show(column->name, shown),
+                        meshsync_type_format(&column->type, types[0]),
+                        meshsync_type_format(&cell->type, types[1]),
+                        type.lists > 0 ? "use a Contains condition" : "convert the value");
     }
-    return test->comparison == MESHSYNC_EQUALS || term->family > MSY_FAMILY_NAN
+    return test->comparison == MESHSYNC_EQUALS || column->items || term->family > MSY_FAMILY_NAN
                ? MESHSYNC_OK
                : msy_fail(call->error, MESHSYNC_E_INVALID,
                           "a bound for column \"%s\" is missing or NaN: omit the bound",
@@ -277,18 +290,19 @@ static meshsync_status query_term(struct msy_query_call *call, const struct msy_
 static meshsync_status query_filter(struct msy_query_call *call, const meshsync_filter *filter)
 {
     struct msy_column *column = NULL;
-    if (filter->comparison < MESHSYNC_EQUALS || filter->comparison > MESHSYNC_AT_LEAST ||
+    const bool items = filter->comparison == MESHSYNC_CONTAINS;
+    if (filter->comparison < MESHSYNC_EQUALS || filter->comparison > MESHSYNC_CONTAINS ||
         filter->reserved != 0 || (filter->values == NULL && filter->values_count > 0) ||
         filter->values_count > SIZE_MAX / sizeof *filter->values ||
-        (filter->comparison != MESHSYNC_EQUALS && filter->values_count != 1)) {
+        (filter->comparison != MESHSYNC_EQUALS && !items && filter->values_count != 1)) {
         return msy_fail(call->error, MESHSYNC_E_INVALID,
                         "filter %zu is malformed: check its comparison, values and reserved member",
                         call->tests_count);
     }
     struct msy_term *terms =
         msy_ml_arena_alloc(&call->arena, (filter->values_count + 1) * sizeof *terms);
-    meshsync_status status =
-        terms == NULL ? msy_ml_no_memory(call->error) : query_use(call, filter->column, 0, &column);
+    meshsync_status status = terms == NULL ? msy_ml_no_memory(call->error)
+                                           : query_use(call, filter->column, 0, items, &column);
     struct msy_test *test = &call->tests[call->tests_count++];
     *test = (struct msy_test){.column = column, .terms = terms, .comparison = filter->comparison};
     for (size_t i = 0; status == MESHSYNC_OK && i < filter->values_count; i++) {
@@ -307,6 +321,7 @@ static meshsync_status query_filters(struct msy_query_call *call, const meshsync
     status =
         status == MESHSYNC_OK ? msy_ml_check_bytes(query.prefix, "prefix", call->error) : status;
     call->prefix = query.prefix;
+    call->limit = query.limit > 0 && query.limit < call->limit ? query.limit : call->limit;
     if (status != MESHSYNC_OK || query.filters_count == 0) {
         return status;
     }
@@ -384,6 +399,10 @@ static meshsync_status query_run(struct msy_query_call *call)
         call->elements == NULL ? msy_ml_no_memory(call->error) : msy_query_follow(call);
     if (status == MESHSYNC_OK && call->unknown_count > 0 &&
         (call->has_rows || call->info.columns_count + view->declared.columns_count > 0)) {
+        /* Keep what was read, so that asking again whether the column exists reads nothing. */
+        for (size_t i = 1; i < view->count; i++) {
+            view->columns[i]->added &= view->columns[i]->length > 0 || view->columns[i]->indexed;
+        }
         return msy_fail(call->error, MESHSYNC_E_INVALID,
                         "table \"%s\" has no column \"%s\": check the name, or declare the column",
                         view->name, msy_query_show(call->unknown[0]->name, shown));
@@ -398,9 +417,13 @@ static meshsync_status query_end(struct msy_query_call *call, meshsync_status st
     if (call->elements != NULL) {
         sodium_memzero(call->elements, call->elements_count * sizeof *call->elements);
     }
+    for (size_t i = 0; i < call->searchers_count; i++) {
+        msy_probe_fini(&call->searchers[i].probe);
+        free(call->searchers[i].bounds);
+        free(call->searchers[i].matches.items);
+    }
+    free(call->searchers);
     msy_ml_arena_fini(&call->arena);
-    msy_probe_fini(&call->probe);
-    free(call->bounds);
     if (call->held) {
         meshsync_snapshot_let_go(call->snapshot);
     }
@@ -418,35 +441,42 @@ static meshsync_status query_end(struct msy_query_call *call, meshsync_status st
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", call->failure.message);
 }
 
-static int query_order(const void *left, const void *right)
+/* Leaves the final matches in the view. */
+static meshsync_status query_gather(struct msy_query_call *call)
 {
-    const meshsync_match *a = left, *b = right;
-    return a->distance < b->distance   ? -1
-           : a->distance > b->distance ? 1
-                                       : msy_bytes_compare(a->key, b->key);
+    struct msy_match_list *all = &call->view->matches;
+    msy_select_keep_first(all, call->limit);
+    for (size_t i = 0; i < call->searchers_count; i++) {
+        struct msy_match_list *found = &call->searchers[i].matches;
+        msy_select_keep_first(found, call->limit);
+        const meshsync_status status = msy_ml_reserve(
+            &all->items, &all->cap, all->count + found->count, sizeof *all->items, call->error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        for (size_t j = 0; j < found->count; j++) {
+            all->items[all->count++] = found->items[j];
+        }
+    }
+    return MESHSYNC_OK;
 }
 
 static meshsync_status query_answer(struct msy_query_call *call, const meshsync_query *query,
                                     uint64_t count_max, meshsync_matches *matches)
 {
     const meshsync_query_view *view = call->view;
+    call->limit = count_max;
     meshsync_status status = msy_ml_given(matches, "matches", call->error);
     status = status == MESHSYNC_OK ? msy_check_result(matches, "matches", call->error) : status;
     status = status == MESHSYNC_OK ? query_filters(call, query) : status;
     status = status == MESHSYNC_OK ? query_run(call) : status;
+    status = status == MESHSYNC_OK ? query_gather(call) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    for (size_t i = 1; i < view->matches_count; i++) {
-        if (query_order(&view->matches[i - 1], &view->matches[i]) > 0) {
-            qsort(view->matches, view->matches_count, sizeof *view->matches, query_order);
-            break;
-        }
-    }
     const meshsync_matches full = {.size = sizeof full,
-                                   .items = view->matches,
-                                   .count = view->matches_count < count_max ? view->matches_count
-                                                                            : (size_t)count_max,
+                                   .items = view->matches.items,
+                                   .count = view->matches.count,
                                    .rows_read = call->rows_read,
                                    .view_bytes = msy_rows_bytes(view)};
     return msy_check_write_sized(matches, &full, sizeof full, "matches", call->error);
@@ -479,7 +509,7 @@ meshsync_status meshsync_query_index(meshsync_query_view *view, meshsync_snapsho
     struct msy_column *found = NULL;
     char shown[MSY_SHOWN_BYTES];
     meshsync_status status = query_begin(&call, view, snapshot);
-    status = status == MESHSYNC_OK ? query_use(&call, column, 0, &found) : status;
+    status = status == MESHSYNC_OK ? query_use(&call, column, 0, false, &found) : status;
     if (status == MESHSYNC_OK && msy_family_of(&found->type) == MSY_FAMILY_COMPOSITE) {
         status = msy_fail(
             call.error, MESHSYNC_E_TYPE,
@@ -503,15 +533,29 @@ static meshsync_status query_search(struct msy_query_call *call, const meshsync_
                         MESHSYNC_QUERY_ELEMENTS_MAX);
     }
     if (search->vector == NULL || search->metric < MESHSYNC_DISTANCE_COSINE ||
-        search->metric > MESHSYNC_DISTANCE_L2 || search->reserved != 0) {
+        search->metric > MESHSYNC_DISTANCE_L2 || search->reserved != 0 ||
+        search->vectors_count > SIZE_MAX / sizeof(double) / search->length) {
         return msy_fail(call->error, MESHSYNC_E_INVALID,
                         "the search is malformed: check its vector, metric and reserved member");
     }
-    const meshsync_status status =
-        query_use(call, search->column, (uint32_t)search->length, &column);
+    const size_t count = search->vectors_count > 0 ? (size_t)search->vectors_count : 1;
+    call->searchers = calloc(count, sizeof *call->searchers);
+    meshsync_status status =
+        call->searchers == NULL
+            ? msy_ml_no_memory(call->error)
+            : query_use(call, search->column, (uint32_t)search->length, false, &column);
     call->vectors = column;
-    return status == MESHSYNC_OK ? msy_probe_init(&call->probe, search, false, call->error)
-                                 : status;
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_searcher *searcher = &call->searchers[call->searchers_count++];
+        searcher->search = *search;
+        searcher->search.vector += i * search->length;
+        status = msy_probe_init(&searcher->probe, &searcher->search, false, call->error);
+        if (status != MESHSYNC_OK && count > 1) {
+            const meshsync_error cause = *call->error;
+            (void)msy_fail(call->error, status, "at index %zu of the batch, %s", i, cause.message);
+        }
+    }
+    return status;
 }
 
 meshsync_status meshsync_query_nearest(meshsync_query_view *view, meshsync_snapshot *snapshot,

@@ -118,12 +118,18 @@ static bool rows_store(const struct msy_query_call *call, struct msy_column *col
         return true;
     }
     struct msy_term *term = msy_column_at(column, slot);
-    *term = column->key_part > 0 ? rows_key_term(call, column, row->key, scratch)
-            : cell != NULL       ? msy_term_of_cell(cell, &column->type, scratch)
-                                 : (struct msy_term){.family = MSY_FAMILY_MISSING};
+    bool stored = false;
+    if (column->items && cell != NULL) {
+        stored = msy_term_of_items(cell, &column->type, term, &column->bytes);
+    } else {
+        *term = column->key_part > 0 ? rows_key_term(call, column, row->key, scratch)
+                : cell != NULL       ? msy_term_of_cell(cell, &column->type, scratch)
+                                     : (struct msy_term){.family = MSY_FAMILY_MISSING};
+        stored = msy_term_own(term, &column->bytes);
+    }
     term->named = cell != NULL;
     column->unfit += term->family == MSY_FAMILY_UNFIT;
-    return msy_term_own(term, &column->bytes);
+    return stored;
 }
 
 meshsync_status msy_rows_add(struct msy_query_call *call, const meshsync_table_row *row,
@@ -218,14 +224,21 @@ static meshsync_status rows_merge(struct msy_query_call *call, meshsync_table_ro
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_rows_progress(const struct msy_query_call *call)
+{
+    const meshsync_query_options *options = &call->view->options;
+    return options->progress != NULL && options->progress(options->user, call->rows_read) != 0
+               ? msy_fail(call->error, MESHSYNC_E_CANCELLED, "the query was cancelled")
+               : MESHSYNC_OK;
+}
+
 meshsync_status msy_rows_read(struct msy_query_call *call, meshsync_scan *scan,
                               meshsync_table_row *row)
 {
     const meshsync_query_view *view = call->view;
     char shown[MSY_SHOWN_BYTES];
-    if ((call->rows_read + 1) % ROWS_PER_PROGRESS == 0 && view->options.progress != NULL &&
-        view->options.progress(view->options.user, call->rows_read) != 0) {
-        return msy_fail(call->error, MESHSYNC_E_CANCELLED, "the query was cancelled");
+    if ((call->rows_read + 1) % ROWS_PER_PROGRESS == 0 && msy_rows_progress(call) != MESHSYNC_OK) {
+        return MESHSYNC_E_CANCELLED;
     }
     meshsync_snapshot_release(call->snapshot);
     const meshsync_status status =

@@ -17,9 +17,32 @@ static meshsync_bytes select_key(const meshsync_query_view *view, uint32_t slot)
 
 /* ---- Filters ---- */
 
+static bool select_accepts(const struct msy_test *test, const struct msy_term *term)
+{
+    for (size_t low = 0, high = test->count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        const int order = msy_term_compare(term, &test->terms[middle]);
+        if (order == 0) {
+            return true;
+        }
+        low = order > 0 ? middle + 1 : low;
+        high = order < 0 ? middle : high;
+    }
+    return false;
+}
+
 static bool select_passes(const struct msy_test *test, uint32_t slot)
 {
     const struct msy_term *term = msy_column_at(test->column, slot);
+    if (test->comparison == MESHSYNC_CONTAINS) {
+        for (meshsync_bytes items = msy_term_bytes(term); items.len > 0;) {
+            const struct msy_term item = msy_term_next_item(&items);
+            if (select_accepts(test, &item)) {
+                return true;
+            }
+        }
+        return false;
+    }
     if (test->comparison != MESHSYNC_EQUALS || test->count == 1) {
         const int order = msy_term_compare(term, test->terms);
         /* For each comparison, a bit for less, equal and greater. */
@@ -31,16 +54,7 @@ static bool select_passes(const struct msy_test *test, uint32_t slot)
         return term->family == test->terms->family &&
                (accepted[test->comparison] >> ((order >= 0) + (order > 0)) & 1) != 0;
     }
-    for (size_t low = 0, high = test->count; low < high;) {
-        const size_t middle = low + (high - low) / 2;
-        const int order = msy_term_compare(term, &test->terms[middle]);
-        if (order == 0) {
-            return true;
-        }
-        low = order > 0 ? middle + 1 : low;
-        high = order < 0 ? middle : high;
-    }
-    return false;
+    return select_accepts(test, term);
 }
 
 /* Counts the index entries that can pass a test, and copies them unless `slots` is NULL. */
@@ -81,10 +95,11 @@ static meshsync_status select_check_fit(const struct msy_query_call *call,
     for (uint32_t i = 0; column->unfit > 0 && i < call->view->slots; i++) {
         if (((const struct msy_term *)msy_column_at(column, i))->family == MSY_FAMILY_UNFIT) {
             return msy_fail(call->error, MESHSYNC_E_TYPE,
-                            "key \"%s\", column \"%s\": the value has another type than the "
-                            "column: rewrite or delete the row",
+                            "key \"%s\", column \"%s\": the value %s: rewrite or delete the row",
                             msy_rows_show_key(call->view, select_key(call->view, i), shown[0]),
-                            msy_query_show(column->name, shown[1]));
+                            msy_query_show(column->name, shown[1]),
+                            column->items ? "is not a list of one type"
+                                          : "has another type than the column");
         }
     }
     return MESHSYNC_OK;
@@ -97,12 +112,14 @@ static bool select_has_prefix(const struct msy_query_call *call, uint32_t slot)
            memcmp(key.data, call->prefix.data, call->prefix.len) == 0;
 }
 
-static meshsync_status select_rows(const struct msy_query_call *call, struct selection *out)
+/* The selection includes at least the first `limit` rows in key order. */
+static meshsync_status select_rows(const struct msy_query_call *call, uint64_t limit,
+                                   struct selection *out)
 {
     const struct msy_test *best = NULL;
     size_t count = call->view->slots;
     *out = (struct selection){NULL, count};
-    if (call->tests_count == 0 && call->prefix.len == 0) {
+    if (call->tests_count == 0 && call->prefix.len == 0 && limit >= count) {
         return MESHSYNC_OK;
     }
     for (size_t i = 0; i < call->tests_count; i++) {
@@ -124,8 +141,13 @@ static meshsync_status select_rows(const struct msy_query_call *call, struct sel
         return msy_ml_no_memory(call->error);
     }
     count = best != NULL ? select_by_index(call, best, slots) : count;
-    for (uint32_t i = 0; i < count; i++) {
-        const uint32_t slot = best != NULL ? slots[i] : i;
+    const uint32_t *order = best != NULL ? slots : NULL;
+    if (best == NULL && limit < count && call->view->complete) { /* Else the slots are in order. */
+        order = call->view->keys.order;
+        count = call->view->keys.order_count;
+    }
+    for (uint32_t i = 0; i < count && (kept < limit || best != NULL); i++) {
+        const uint32_t slot = order != NULL ? order[i] : i;
         bool passes = call->prefix.len == 0 || select_has_prefix(call, slot);
         for (size_t j = 0; j < call->tests_count && passes; j++) {
             passes = select_passes(&call->tests[j], slot);
@@ -137,29 +159,50 @@ static meshsync_status select_rows(const struct msy_query_call *call, struct sel
     return MESHSYNC_OK;
 }
 
-static meshsync_status select_add(const struct msy_query_call *call, uint32_t slot, double distance)
+static meshsync_status select_add(const struct msy_query_call *call, uint32_t slot, double distance,
+                                  struct msy_match_list *list)
 {
     meshsync_query_view *view = call->view;
     const meshsync_bytes key = select_key(view, slot);
     uint8_t *copy = view->complete ? NULL : msy_ml_arena_alloc(&view->match_keys, key.len + 1);
     if ((!view->complete && copy == NULL) ||
-        msy_ml_reserve(&view->matches, &view->matches_cap, view->matches_count + 1,
-                       sizeof *view->matches, NULL) != MESHSYNC_OK) {
+        msy_ml_reserve(&list->items, &list->cap, list->count + 1, sizeof *list->items, NULL) !=
+            MESHSYNC_OK) {
         return msy_ml_no_memory(call->error);
     }
-    view->matches[view->matches_count++] = (meshsync_match){
+    list->items[list->count++] = (meshsync_match){
         copy == NULL ? key : msy_bytes(memcpy(copy, key.data, key.len), key.len), distance};
     return MESHSYNC_OK;
 }
 
+static int select_order(const void *left, const void *right)
+{
+    const meshsync_match *a = left, *b = right;
+    return a->distance < b->distance   ? -1
+           : a->distance > b->distance ? 1
+                                       : msy_bytes_compare(a->key, b->key);
+}
+
+void msy_select_keep_first(struct msy_match_list *list, uint64_t limit)
+{
+    for (size_t i = 1; i < list->count; i++) {
+        if (select_order(&list->items[i - 1], &list->items[i]) > 0) {
+            qsort(list->items, list->count, sizeof *list->items, select_order);
+            break;
+        }
+    }
+    list->count = list->count < limit ? list->count : (size_t)limit;
+}
+
 meshsync_status msy_select_matches(struct msy_query_call *call)
 {
+    struct msy_match_list *matches = &call->view->matches;
     struct selection rows;
-    meshsync_status status = select_rows(call, &rows);
+    meshsync_status status = select_rows(call, call->limit - matches->count, &rows);
     for (uint32_t i = 0; i < rows.count && status == MESHSYNC_OK; i++) {
         const uint32_t slot = rows.slots != NULL ? rows.slots[i] : i;
         const struct msy_term *key = msy_column_at(&call->view->keys, slot);
-        status = key->family != MSY_FAMILY_FREE ? select_add(call, slot, 0) : status;
+        status = key->family != MSY_FAMILY_FREE ? select_add(call, slot, 0, matches) : status;
     }
     free(rows.slots);
     return status;
@@ -167,47 +210,52 @@ meshsync_status msy_select_matches(struct msy_query_call *call)
 
 /* ---- Vector search ---- */
 
+/* The vectors that share one pass over the sketches. They should fit in the CPU's cache. */
+enum { SELECT_GROUP_VECTORS = 16 };
+
 struct candidate {
     double low;
-    uint32_t slot;
+    uint32_t slot, searcher;
 };
 
 /* Returns a bound that at least k rows do not exceed. */
-static double select_threshold(const struct msy_query_call *call)
+static double select_threshold(const struct msy_searcher *searcher)
 {
-    const uint64_t k = call->probe.search->k;
-    return k == 0 ? -HUGE_VAL : call->bounds_count < k ? HUGE_VAL : call->bounds[0];
+    const uint64_t k = searcher->search.k;
+    return k == 0 ? -HUGE_VAL : searcher->bounds_count < k ? HUGE_VAL : searcher->bounds[0];
 }
 
-static meshsync_status select_note_bound(struct msy_query_call *call, double high)
+static meshsync_status select_note_bound(struct msy_searcher *searcher, double high,
+                                         meshsync_error *error)
 {
     size_t at = 0;
-    if (call->bounds_count < call->probe.search->k) {
-        if (msy_ml_reserve(&call->bounds, &call->bounds_cap, call->bounds_count + 1, sizeof high,
-                           NULL) != MESHSYNC_OK) {
-            return msy_ml_no_memory(call->error);
+    if (searcher->bounds_count < searcher->search.k) {
+        if (msy_ml_reserve(&searcher->bounds, &searcher->bounds_cap, searcher->bounds_count + 1,
+                           sizeof high, NULL) != MESHSYNC_OK) {
+            return msy_ml_no_memory(error);
         }
-        for (at = call->bounds_count++; at > 0 && call->bounds[(at - 1) / 2] < high;
+        for (at = searcher->bounds_count++; at > 0 && searcher->bounds[(at - 1) / 2] < high;
              at = (at - 1) / 2) {
-            call->bounds[at] = call->bounds[(at - 1) / 2];
+            searcher->bounds[at] = searcher->bounds[(at - 1) / 2];
         }
-        call->bounds[at] = high;
-    } else if (high < select_threshold(call)) {
-        for (size_t child = 1; child < call->bounds_count; at = child, child = 2 * at + 1) {
-            child +=
-                child + 1 < call->bounds_count && call->bounds[child + 1] > call->bounds[child];
-            if (call->bounds[child] <= high) {
+        searcher->bounds[at] = high;
+    } else if (high < select_threshold(searcher)) {
+        for (size_t child = 1; child < searcher->bounds_count; at = child, child = 2 * at + 1) {
+            child += child + 1 < searcher->bounds_count &&
+                     searcher->bounds[child + 1] > searcher->bounds[child];
+            if (searcher->bounds[child] <= high) {
                 break;
             }
-            call->bounds[at] = call->bounds[child];
+            searcher->bounds[at] = searcher->bounds[child];
         }
-        call->bounds[at] = high;
+        searcher->bounds[at] = high;
     }
     return MESHSYNC_OK;
 }
 
 /* Adds a row with its exact distance, or reports why its value is unfit. */
-static meshsync_status select_measure(struct msy_query_call *call, uint32_t slot)
+static meshsync_status select_measure(struct msy_query_call *call, struct msy_searcher *searcher,
+                                      uint32_t slot)
 {
     const struct msy_column *column = call->vectors;
     meshsync_table_row row = {.size = sizeof row, .key = select_key(call->view, slot)};
@@ -220,7 +268,8 @@ static meshsync_status select_measure(struct msy_query_call *call, uint32_t slot
     }
     const meshsync_cell *cell = msy_rows_cell(&row, column->name, &place);
     if (msy_vector_read(cell, column->length, call->elements, &squares) == MSY_VECTOR_VALID) {
-        return select_add(call, slot, msy_probe_distance(&call->probe, call->elements, squares));
+        return select_add(call, slot, msy_probe_distance(&searcher->probe, call->elements, squares),
+                          &searcher->matches);
     }
     const size_t length = cell == NULL           ? 0
                           : cell->type.lists > 0 ? cell->items_count
@@ -238,33 +287,56 @@ static meshsync_status select_measure(struct msy_query_call *call, uint32_t slot
                           shown[0], shown[1]);
 }
 
-meshsync_status msy_select_nearest(struct msy_query_call *call)
+static meshsync_status select_group(struct msy_query_call *call, const struct selection *rows,
+                                    struct msy_searcher *group, size_t size)
 {
-    struct selection rows;
     struct candidate *candidates = NULL;
     size_t count = 0, capacity = 0;
-    double threshold = select_threshold(call);
-    meshsync_status status = select_rows(call, &rows);
-    for (uint32_t i = 0; i < rows.count && status == MESHSYNC_OK; i++) {
-        const uint32_t slot = rows.slots != NULL ? rows.slots[i] : i;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < rows->count && status == MESHSYNC_OK; i++) {
+        const uint32_t slot = rows->slots != NULL ? rows->slots[i] : i;
         const struct msy_sketch *sketch = msy_column_at(call->vectors, slot);
-        double low = 0, high = 0;
-        if (sketch->state == MSY_VECTOR_UNFIT) {
-            status = select_measure(call, slot);
-        } else if (msy_probe_bound(&call->probe, sketch, &low, &high) && low <= threshold) {
-            status =
-                msy_ml_reserve(&candidates, &capacity, count + 1, sizeof *candidates, call->error);
-            if (status == MESHSYNC_OK) {
-                candidates[count++] = (struct candidate){low, slot};
-                status = select_note_bound(call, high);
-                threshold = select_threshold(call);
+        for (uint32_t j = 0; j < size && status == MESHSYNC_OK; j++) {
+            double low = 0, high = 0;
+            if (sketch->state == MSY_VECTOR_UNFIT) {
+                status = select_measure(call, &group[j], slot);
+            } else if (msy_probe_bound(&group[j].probe, sketch, &low, &high) &&
+                       low <= select_threshold(&group[j])) {
+                status = msy_ml_reserve(&candidates, &capacity, count + 1, sizeof *candidates,
+                                        call->error);
+                if (status == MESHSYNC_OK) {
+                    candidates[count++] = (struct candidate){low, slot, j};
+                    status = select_note_bound(&group[j], high, call->error);
+                }
             }
         }
     }
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = candidates[i].low <= threshold ? select_measure(call, candidates[i].slot) : status;
+        struct msy_searcher *searcher = &group[candidates[i].searcher];
+        if (candidates[i].low <= select_threshold(searcher)) {
+            status = select_measure(call, searcher, candidates[i].slot);
+        }
+        if (searcher->matches.count / 2 > call->limit) { /* Duplicates pass every bound. */
+            msy_select_keep_first(&searcher->matches, call->limit);
+        }
     }
     free(candidates);
+    return status;
+}
+
+meshsync_status msy_select_nearest(struct msy_query_call *call)
+{
+    struct selection rows;
+    meshsync_status status = select_rows(call, UINT64_MAX, &rows);
+    for (size_t i = 0; i < call->searchers_count && status == MESHSYNC_OK;
+         i += SELECT_GROUP_VECTORS) {
+        const size_t left = call->searchers_count - i;
+        status = i > 0 ? msy_rows_progress(call) : status;
+        if (status == MESHSYNC_OK) {
+            status = select_group(call, &rows, call->searchers + i,
+                                  left < SELECT_GROUP_VECTORS ? left : SELECT_GROUP_VECTORS);
+        }
+    }
     free(rows.slots);
     return status;
 }

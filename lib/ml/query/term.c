@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 enum { TERM_MALLOC_BYTES = 16 }; /* The allocator's typical overhead. */
+enum { TERM_ITEM_HEAD_BYTES = 5 };
 #define TERM_SIGN (UINT64_C(1) << 63)
 
 enum msy_family msy_family_of(const meshsync_type *type)
@@ -185,6 +186,70 @@ bool msy_term_own(struct msy_term *term, uint64_t *bytes)
     *bytes += (uint64_t)term->len + TERM_MALLOC_BYTES;
     /* cppcheck-suppress memleak ; the term holds the pointer. */
     return true;
+}
+
+bool msy_item_type(const meshsync_type *list, meshsync_type *item)
+{
+    *item = *list;
+    item->lists = 0;
+    return msy_family_of(list) == MSY_FAMILY_MISSING ||
+           (list->lists == 1 && msy_family_of(item) != MSY_FAMILY_COMPOSITE);
+}
+
+/* Writes each item's family, length and bytes, unless `out` is NULL. Returns their size, or
+ * SIZE_MAX if an item is unfit. */
+static size_t term_pack_items(const meshsync_cell *list, const meshsync_type *type, uint8_t *out)
+{
+    uint8_t scratch[MSY_TERM_SCRATCH_BYTES];
+    size_t len = 0;
+    for (size_t i = 0; i < list->items_count; i++) {
+        const struct msy_term item = msy_term_of_cell(&list->items[i], type, scratch);
+        if (item.family == MSY_FAMILY_UNFIT) {
+            return SIZE_MAX;
+        }
+        if (out != NULL) {
+            out[len] = item.family;
+            msy_put_be32(out + len + 1, item.len);
+            memcpy(out + len + TERM_ITEM_HEAD_BYTES, msy_term_bytes(&item).data, item.len);
+        }
+        len += TERM_ITEM_HEAD_BYTES + item.len;
+    }
+    return len;
+}
+
+bool msy_term_of_items(const meshsync_cell *cell, const meshsync_type *column,
+                       struct msy_term *term, uint64_t *bytes)
+{
+    meshsync_type type;
+    *term = (struct msy_term){.family = MSY_FAMILY_MISSING};
+    if (msy_family_of(&cell->type) == MSY_FAMILY_MISSING) {
+        return true;
+    }
+    const size_t len = cell->type.lists > 0 && msy_item_type(column, &type)
+                           ? term_pack_items(cell, &type, NULL)
+                           : SIZE_MAX;
+    if (len >= UINT32_MAX) {
+        term->family = MSY_FAMILY_UNFIT;
+        return true;
+    }
+    uint8_t *packed = malloc(len + 1);
+    if (packed == NULL) {
+        return false;
+    }
+    (void)term_pack_items(cell, &type, packed);
+    *term = msy_term_of_bytes(MSY_FAMILY_ITEMS, msy_bytes(packed, len));
+    const bool owned = msy_term_own(term, bytes);
+    sodium_memzero(packed, len);
+    free(packed);
+    return owned;
+}
+
+struct msy_term msy_term_next_item(meshsync_bytes *items)
+{
+    const uint8_t *head = items->data;
+    const meshsync_bytes item = {head + TERM_ITEM_HEAD_BYTES, msy_get_be32(head + 1)};
+    *items = msy_bytes(item.data + item.len, items->len - TERM_ITEM_HEAD_BYTES - item.len);
+    return msy_term_of_bytes(head[0], item);
 }
 
 void msy_term_free(const struct msy_term *term, uint64_t *bytes)

@@ -24,6 +24,7 @@ enum msy_family {
     MSY_FAMILY_TIME_OF_DAY,
     MSY_FAMILY_DURATION,
     MSY_FAMILY_COMPOSITE, /* JSON, a list or a vector. Its value is not kept. */
+    MSY_FAMILY_ITEMS,     /* The terms of a list's items. */
     MSY_FAMILY_UNFIT      /* The value does not fit its column. */
 };
 
@@ -62,6 +63,13 @@ struct msy_term msy_term_of_bytes(enum msy_family family, meshsync_bytes bytes);
  * from the cell or from `scratch`. */
 struct msy_term msy_term_of_cell(const meshsync_cell *cell, const meshsync_type *column,
                                  uint8_t scratch[MSY_TERM_SCRATCH_BYTES]);
+/* Returns false unless the type is a list of scalars, or all zeros. */
+bool msy_item_type(const meshsync_type *list, meshsync_type *item);
+/* Converts the items of a list to one term that owns its bytes, as after msy_term_own(). */
+bool msy_term_of_items(const meshsync_cell *cell, const meshsync_type *column,
+                       struct msy_term *term, uint64_t *bytes);
+/* Takes the first item from the bytes of such a term, which must not be empty. */
+struct msy_term msy_term_next_item(meshsync_bytes *items);
 /* Makes a term own its bytes, and adds their cost to *bytes. If out of memory, empties the term and
  * returns false. */
 bool msy_term_own(struct msy_term *term, uint64_t *bytes);

@@ -22,6 +22,11 @@ struct msy_key_slot {
     };
 };
 
+struct msy_match_list {
+    meshsync_match *items;
+    size_t count, cap;
+};
+
 struct meshsync_query_view {
     atomic_bool busy;
     meshsync_space *space;
@@ -49,8 +54,7 @@ struct meshsync_query_view {
     size_t stale_shown; /* The first keys are current for as long as state.transaction reads. */
     uint64_t stale_bytes;
 
-    meshsync_match *matches; /* The last result. */
-    size_t matches_count, matches_cap;
+    struct msy_match_list matches; /* The last result. */
     struct msy_ml_arena match_keys;
 };
 
@@ -60,6 +64,15 @@ struct msy_test {
     const struct msy_term *terms;
     size_t count;
     int32_t comparison;
+};
+
+/* The search for one vector of a batch. */
+struct msy_searcher {
+    meshsync_search search;
+    struct msy_probe probe;
+    double *bounds; /* A max-heap of the k least upper bounds. */
+    size_t bounds_count, bounds_cap;
+    struct msy_match_list matches;
 };
 
 struct msy_query_call {
@@ -81,13 +94,13 @@ struct msy_query_call {
     struct msy_test *tests;
     size_t tests_count;
     meshsync_bytes prefix;
+    uint64_t limit; /* Of the matches of a lookup, or of each vector. */
 
     /* Evaluates the query on the view's rows: once, or for each part of a table that is too big. */
     meshsync_status (*evaluate)(struct msy_query_call *call);
     const struct msy_column *vectors;
-    struct msy_probe probe;
-    double *bounds; /* A max-heap of the k least upper bounds. */
-    size_t bounds_count, bounds_cap;
+    struct msy_searcher *searchers;
+    size_t searchers_count;
 };
 
 /* ---- rows.c ---- */
@@ -110,6 +123,8 @@ void msy_rows_remove(meshsync_query_view *view, uint32_t slot);
  * with row->is_row set to 0 if there is none. */
 meshsync_status msy_rows_read(struct msy_query_call *call, meshsync_scan *scan,
                               meshsync_table_row *row);
+/* Lets the progress callback cancel the query. */
+meshsync_status msy_rows_progress(const struct msy_query_call *call);
 /* Returns a row's cell, or NULL. *place is the position to try first, and is updated. */
 const meshsync_cell *msy_rows_cell(const meshsync_table_row *row, const char *name, size_t *place);
 /* These two format a name or a key for a message, and return `out`. */
@@ -122,8 +137,11 @@ const char *msy_rows_show_key(const meshsync_query_view *view, meshsync_bytes ke
 /* Brings the view to the state of the snapshot, and calls call->evaluate. */
 meshsync_status msy_query_follow(struct msy_query_call *call);
 
-/* ---- select.c: the values of call->evaluate, which append to view->matches ---- */
+/* ---- select.c ---- */
 
+/* Sorts matches by distance and key, and drops those after the limit. */
+void msy_select_keep_first(struct msy_match_list *list, uint64_t limit);
+/* The values of call->evaluate. They append to the matches of the view and of each searcher. */
 meshsync_status msy_select_matches(struct msy_query_call *call);
 meshsync_status msy_select_nearest(struct msy_query_call *call);
 

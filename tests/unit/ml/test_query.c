@@ -103,11 +103,11 @@ static int table_close(void **state)
 /* A row's distance from the origin is its number, so both kinds of query have the same order. */
 static void check(meshsync_query_view *view, meshsync_snapshot *snapshot, bool searches)
 {
-    const double origin[2] = {0};
+    const double origin[4] = {0};
     const meshsync_cell value = meshsync_cell_int(NULL, 1 + draw(7));
     const meshsync_filter filter = {"n", &value, 1, MESHSYNC_AT_LEAST, 0};
     const meshsync_query query = {.size = sizeof query, .filters = &filter, .filters_count = 1};
-    const meshsync_search search = {sizeof search, "v", origin, 2, 20, MESHSYNC_DISTANCE_L2, 0};
+    const meshsync_search search = {sizeof search, "v", origin, 2, 20, MESHSYNC_DISTANCE_L2, 0, 2};
     meshsync_matches found = {.size = sizeof found};
     size_t count = 0;
     const bool may_fail = countdown > 0;
@@ -126,7 +126,7 @@ static void check(meshsync_query_view *view, meshsync_snapshot *snapshot, bool s
             assert_true(match.distance == (searches ? row : 0));
         }
     }
-    assert_int_equal(found.count, count);
+    assert_int_equal(found.count, searches ? 2 * count : count);
 }
 
 static void test_views_follow_writes(void **state)
@@ -266,7 +266,7 @@ static void test_malformed_filters_are_refused(void **state)
     const meshsync_cell one = meshsync_cell_int(NULL, 1);
     const meshsync_cell text = {.type.kind = MESHSYNC_KIND_STR, .bytes.len = 3};
     const meshsync_filter filters[] = {{NULL, &one, 1, 0, 0}, {"n", NULL, 1, 0, 0},
-                                       {"n", &one, 1, 5, 0},  {"n", &one, 0, 1, 0},
+                                       {"n", &one, 1, 6, 0},  {"n", &one, 0, 1, 0},
                                        {"n", &one, 1, 0, 1},  {"key", &text, 1, 0, 0}};
     meshsync_query_view *view = NULL;
     meshsync_snapshot *snapshot = NULL;
