@@ -62,7 +62,8 @@ struct column {
     uint64_t numbers, words;   /* Number of CSV values that resemble a number, and of others. */
     uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
     struct column_sample ambiguous, mixed, word, amount;
-    struct column_sample padded; /* A number such as 1.10. */
+    struct column_sample encoded; /* In a json column, a string that holds JSON text. */
+    struct column_sample padded;  /* A number such as 1.10. */
     unsigned fractions; /* Bit n: a number has n digits after its point. Bit 0: it is no version. */
     struct text scratch; /* Memory of the last cell. */
     uint8_t digits[16];
@@ -87,6 +88,8 @@ const struct column_sample *column_stray(const struct column *column);
 const struct column_sample *column_amount(const struct column *column);
 /* Returns the first value such as 1.10 in a column of floats that may be versions, or NULL. */
 const struct column_sample *column_version(const struct column *column);
+/* Returns the first string of a json column whose strings all hold JSON text, or NULL. */
+const struct column_sample *column_json_text(const struct column *column);
 /* Returns true if only missing items kept a column of lists from being vectors. */
 bool column_has_gaps(const struct column *column);
 /* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */

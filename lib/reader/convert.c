@@ -220,6 +220,16 @@ static bool convert_base64(struct column *column, const char *text, size_t len, 
     return (bits & ((1U << count) - 1)) == 0 && count < 6;
 }
 
+/* Decodes {"b64":"..."}, as SQL writes bytes and an export writes a binary key. */
+static bool convert_base64_object(struct column *column, const struct field *field,
+                                  meshsync_cell *cell)
+{
+    static const char object[] = "{\"b64\":\"";
+    const size_t start = sizeof object - 1;
+    return field->len >= start + 2 && memcmp(field->text, object, start) == 0 &&
+           convert_base64(column, field->text + start, field->len - start - 2, cell);
+}
+
 static void convert_sink(void *user, const void *data, size_t len)
 {
     struct column *column = user;
@@ -279,12 +289,9 @@ static bool convert_key(struct column *column, const struct field *field, meshsy
 static bool convert_escaped_key(struct column *column, const struct field *field,
                                 meshsync_cell *cell)
 {
-    static const char object[] = "{\"b64\":\"";
-    const size_t start = sizeof object - 1;
     meshsync_cell decoded = *cell;
     if (field->form == FIELD_OBJECT) {
-        return field->len > start + 2 && memcmp(field->text, object, start) == 0 &&
-               convert_base64(column, field->text + start, field->len - start - 2, cell);
+        return convert_base64_object(column, field, cell);
     }
     if (field->form != FIELD_TEXT) {
         return field->form == FIELD_STRING || convert_key(column, field, cell);
@@ -340,7 +347,8 @@ static bool convert_value(struct column *column, const struct notation *notation
             return strncmp(field->text, "b64:", 4) != 0 ||
                    convert_base64(column, field->text + 4, field->len - 4, cell);
         }
-        return text && convert_base64(column, field->text, field->len, cell);
+        return text ? convert_base64(column, field->text, field->len, cell)
+                    : convert_base64_object(column, field, cell);
     case MESHSYNC_KIND_TIME:
     case MESHSYNC_KIND_TIME_NS:
     case MESHSYNC_KIND_DATE: return text && convert_date(column, notation, &trimmed, cell, hint);
@@ -350,6 +358,10 @@ static bool convert_value(struct column *column, const struct notation *notation
         if ((kind == MESHSYNC_KIND_TIME_OF_DAY ? clock_read : duration_read)(trimmed.text,
                                                                              trimmed.len, iso)) {
             return convert_parse(column, iso, strlen(iso), cell);
+        }
+        if (kind != MESHSYNC_KIND_TIME_OF_DAY &&
+            strspn(field->text, "0123456789+-.e") == field->len) {
+            *hint = "it has no unit, so write seconds as 1.5s; in SQL, select \"NAME:text\" || 's'";
         }
         return text && convert_parse(column, trimmed.text, trimmed.len, cell);
     default: return convert_number(column, &trimmed, cell, hint);

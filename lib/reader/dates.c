@@ -226,6 +226,11 @@ bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
     }
     const bool negative = date_take(&at, "-");
     const char *start = at;
+    const int digits = (int)strspn(at, "0123456789.");
+    if (digits > 0 && strcmp(at + digits, "s") == 0) {
+        return snprintf(iso, DATE_TEXT_BYTES, "%sPT%.*sS", negative ? "-" : "", digits, at) <
+               DATE_TEXT_BYTES;
+    }
     if (date_number(&at, &parts.day) > 0 && (date_take(&at, " days") || date_take(&at, " day"))) {
         at += strspn(at, ", +");
     } else {

@@ -26,7 +26,7 @@ struct date_text {
 bool date_read(const char *text, size_t len, enum date_order order, struct date_text *date);
 /* Reads a time of day such as "9:30 PM". */
 bool clock_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES]);
-/* Reads a duration such as "36:00:00" or "1 days 12:00:00". */
+/* Reads a duration such as "36:00:00", "1 days 12:00:00" or "1.5s". */
 bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES]);
 
 #endif

@@ -438,6 +438,22 @@ static void load_note_doubts(struct load *load, const struct column *column)
     }
 }
 
+/* SQL has no JSON type, so its results hold JSON in strings. An export is exact. */
+static void load_note_json_text(struct load *load, const struct column *column)
+{
+    const struct column_sample *text = column_json_text(column);
+    char *warning = load->file->warnings[FILE_WARNING_JSON_TEXT];
+    char shown[CELL_SHOWN_BYTES];
+    if (text != NULL && !load->file->wrapped && warning[0] == '\0') {
+        (void)snprintf(warning, FILE_MESSAGE_BYTES,
+                       "column '%s' has the type json, but '%s' in line %" PRIu64
+                       " is in quotes, so it was stored as a string: if the file is the result of "
+                       "a query, write it as CSV and load that",
+                       cell_show(column->name, strlen(column->name), shown), text->text,
+                       text->line);
+    }
+}
+
 static void load_note_empty(struct load *load, const struct column *column)
 {
     char *warning = load->file->warnings[FILE_WARNING_EMPTY];
@@ -467,6 +483,7 @@ static bool load_decide(struct load *load)
         load_note_stray(load, column);
         load_note_notation(load, column);
         load_note_empty(load, column);
+        load_note_json_text(load, column);
         load_note_doubts(load, column);
         if (load->file->column_fn != NULL) {
             load->file->column_fn(load->file->row_user, column);

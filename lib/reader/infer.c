@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "reader/column.h"
 
 enum trait {
@@ -295,6 +296,16 @@ static void infer_count(struct column *column, const struct field *field, uint64
     }
 }
 
+static void infer_json_text(struct column *column, const struct field *field, uint64_t line)
+{
+    struct msy_json_span text = {field->text, field->len};
+    if (column->others == 0 && msy_json_valid(&text, MSY_JSON_DEPTH_MAX)) {
+        infer_sample(&column->encoded, field, line);
+    } else {
+        column->others++;
+    }
+}
+
 void column_observe(struct column *column, const struct notation *notation,
                     const struct field *field, uint64_t line)
 {
@@ -304,6 +315,10 @@ void column_observe(struct column *column, const struct notation *notation,
         column->has_empty = true;
     } else if (!column->has_text) {
         column->has_text = !field_is_missing(field, notation, false);
+    }
+    if (field->form == FIELD_STRING && column->type.kind == MESHSYNC_KIND_JSON &&
+        column->type.lists == 0) {
+        infer_json_text(column, field, line);
     }
     if ((column->readings == 0 && column->declared) || field_is_missing(field, notation, true)) {
         return;
@@ -498,6 +513,11 @@ const struct column_sample *column_version(const struct column *column)
                    (column->fractions & 1) == 0 && (uneven || named)
                ? &column->padded
                : NULL;
+}
+
+const struct column_sample *column_json_text(const struct column *column)
+{
+    return column->others == 0 && column->encoded.line != 0 ? &column->encoded : NULL;
 }
 
 bool column_has_gaps(const struct column *column)
