@@ -66,6 +66,10 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 		checkConcealed(c, given)
 		inner := given.FieldByIndex(traitsOf(given.Type()).value)
 		return rawCell(c, inner.Interface(), column, depth+1)
+	case column.Kind == raw.KIND_STRUCT && column.Lists == 0:
+		return structCell(c, value, column, depth)
+	case column.Kind == raw.KIND_MAP && column.Lists == 0:
+		return mapCell(c, given, column, depth)
 	case usesValuer(given.Type(), column):
 		value = ownValue(c, given)
 		if text, ok := value.(string); ok && column.Kind == raw.KIND_BYTES {
@@ -106,17 +110,7 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 	case time.Duration:
 		*kind, cell.Integer = raw.KIND_DURATION_NS, int64(v)
 	case time.Time:
-		if column.Kind == raw.KIND_TIME_NS && !time.Unix(0, v.UnixNano()).Equal(v) {
-			if !v.IsZero() { // An unset time is a missing value.
-				c.Failf(raw.E_TYPE, "%v is out of range: %s", v, timeRange)
-			}
-		} else if time.UnixMicro(v.UnixMicro()).Equal(v) {
-			*kind, cell.Integer = raw.KIND_TIME, v.UnixMicro()
-		} else if time.Unix(0, v.UnixNano()).Equal(v) {
-			*kind, cell.Integer = raw.KIND_TIME_NS, v.UnixNano()
-		} else {
-			c.Failf(raw.E_TYPE, "%v is out of range; truncate it to microseconds", v)
-		}
+		*kind, cell.Integer = timeCount(c, v, column.Kind)
 	case []any:
 		items := raw.Make[raw.Cell](c, len(v))
 		column.Lists -= min(column.Lists, 1)
@@ -125,19 +119,51 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 		}
 		cell.Type.Lists, cell.Items, cell.ItemsCount = 1, unsafe.SliceData(items), len(items)
 	default:
-		c.Failf(raw.E_TYPE, "%T needs a column of the type json", value)
+		c.Failf(raw.E_TYPE, "%T needs a column of the type json, struct or map", value)
 	}
 	return cell
 }
 
+func isLocal(kind int32) bool { return kind == raw.KIND_LOCAL_TIME || kind == raw.KIND_LOCAL_TIME_NS }
+
+// timeCount returns the kind and the number of a time's cell.
+func timeCount(c *raw.Call, v time.Time, column int32) (int32, int64) {
+	var coarse, fine int32 = raw.KIND_TIME, raw.KIND_TIME_NS
+	if isLocal(column) {
+		coarse, fine = raw.KIND_LOCAL_TIME, raw.KIND_LOCAL_TIME_NS
+	}
+	switch fitsFine := time.Unix(0, v.UnixNano()).Equal(v); {
+	case isLocal(column) && v.Location() != time.UTC:
+		c.Failf(raw.E_TYPE, "the column has no time zone; give the clock reading in time.UTC")
+	case column == fine && v.IsZero(): // An unset time is a missing value.
+	case column == fine && !fitsFine:
+		c.Failf(raw.E_TYPE, "%v is out of range: %s", v, timeRange)
+	case time.UnixMicro(v.UnixMicro()).Equal(v):
+		return coarse, v.UnixMicro()
+	case fitsFine:
+		return fine, v.UnixNano()
+	default:
+		c.Failf(raw.E_TYPE, "%v is out of range; truncate it to microseconds", v)
+	}
+	return raw.KIND_NULL, 0
+}
+
 // isRounded reports whether a column of this kind lacks digits of a float.
-func isRounded(cell *raw.Cell, kind int32) bool {
+func isRounded(c *raw.Call, cell *raw.Cell, kind int32) bool {
+	items := unsafe.Slice(cell.Items, cell.ItemsCount)
 	switch x := cell.Real; {
+	case cell.Type.Lists > 0:
+		return slices.ContainsFunc(items, func(item raw.Cell) bool { return isRounded(c, &item, kind) })
+	case hasMembers(cell.Type.Kind):
+		members := membersOf(c, cell.Type)
+		for i := range items {
+			if isRounded(c, &items[i], members[i%len(members)].Type.Kind) {
+				return true
+			}
+		}
+		return false
 	case kind != raw.KIND_F4 && kind != raw.KIND_F2, math.IsNaN(x), math.IsInf(x, 0):
 		return false
-	case cell.Type.Lists > 0:
-		return slices.ContainsFunc(unsafe.Slice(cell.Items, cell.ItemsCount),
-			func(item raw.Cell) bool { return isRounded(&item, kind) })
 	case kind == raw.KIND_F4:
 		return float64(float32(x)) != x
 	default: // An f2 has 42 fewer bits in its fraction than an f8, and is a multiple of 2^-24.
@@ -176,9 +202,13 @@ func copyCell(c *raw.Call, cell *raw.Cell) any {
 		return cell.Bytes.Clone()
 	case kind == raw.KIND_JSON:
 		return json.RawMessage(cell.Bytes.Clone())
-	case kind == raw.KIND_TIME:
+	case kind == raw.KIND_STRUCT:
+		return namedCells(c, unsafe.Slice(cell.Items, cell.ItemsCount))
+	case kind == raw.KIND_MAP:
+		return copyMap(c, cell)
+	case kind == raw.KIND_TIME, kind == raw.KIND_LOCAL_TIME:
 		return time.UnixMicro(n).UTC()
-	case kind == raw.KIND_TIME_NS:
+	case kind == raw.KIND_TIME_NS, kind == raw.KIND_LOCAL_TIME_NS:
 		return time.Unix(0, n).UTC()
 	case kind == raw.KIND_DATE:
 		return time.Unix(n*24*60*60, 0).UTC()

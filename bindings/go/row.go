@@ -40,7 +40,7 @@ func usesValuer(t reflect.Type, column raw.Type) bool {
 	kind, is := column.Kind, traitsOf(t)
 	switch {
 	case !is.sql, is.valid != nil, is.time, column.Lists > 0, column.DimsCount > 0,
-		kind == raw.KIND_NULL, kind == raw.KIND_JSON:
+		kind == raw.KIND_NULL, kind == raw.KIND_JSON, hasMembers(kind):
 		return false
 	case is.text, t.Kind() == reflect.String:
 		return kind != raw.KIND_STR && kind < raw.KIND_TIME
@@ -58,6 +58,8 @@ func fromColumn(c *raw.Call, value any, column raw.Type, t reflect.Type) any {
 	t = unwrapped(t)
 	if value == nil || reflect.TypeOf(value) == t {
 		return value
+	} else if column.Kind == raw.KIND_MAP && column.Lists == 0 {
+		return fromMap(c, value, column, t)
 	} else if usesValuer(t, column) {
 		// Scan may only know the type that Value returns.
 		own := reflect.New(ownType(t)).Elem()
@@ -78,6 +80,9 @@ func fromColumn(c *raw.Call, value any, column raw.Type, t reflect.Type) any {
 				v[i] = fromColumn(c, v[i], column, t.Elem())
 			}
 		}
+	case map[string]any:
+		types := memberTypes(c, column)
+		fromColumns(c, v, func(name string) raw.Type { return types[name] }, t)
 	case bool:
 		if numeric || t == numberType {
 			return bit(v)
@@ -126,6 +131,8 @@ func timeText(at time.Time, column raw.Type, t reflect.Type) string {
 	forms := []string{full, strings.TrimSuffix(full, "Z"), strings.TrimSuffix(full, "T00:00:00Z")}
 	if column.Kind == raw.KIND_DATE {
 		slices.Reverse(forms)
+	} else if isLocal(column.Kind) {
+		forms[0], forms[1] = forms[1], forms[0]
 	}
 	for _, text := range forms {
 		if unlocked(func(c *raw.Call) { assign(c, reflect.New(t).Elem(), text) }) == nil {
@@ -137,13 +144,21 @@ func timeText(at time.Time, column raw.Type, t reflect.Type) string {
 
 // assignCells assigns the cells of a row or a key to a struct or a map.
 func (t *table) assignCells(c *raw.Call, to reflect.Value, cells map[string]any) {
+	fromColumns(c, cells, t.typeOf, pointee(to.Type()))
+	assign(c, to, cells)
+}
+
+// fromColumns applies fromColumn to the cells of a row or a struct.
+func fromColumns(
+	c *raw.Call, cells map[string]any, typeOf func(string) raw.Type, record reflect.Type,
+) {
 	convert := func(name string, goType reflect.Type) {
 		if value := cells[name]; value != nil && reflect.TypeOf(value) != goType && c.OK() {
-			cells[name] = fromColumn(c, value, t.typeOf(name), goType)
+			cells[name] = fromColumn(c, value, typeOf(name), goType)
 			locate(c, "field", name)
 		}
 	}
-	if record := pointee(to.Type()); isRecord(record) {
+	if isRecord(record) {
 		for _, f := range fieldsOf(c, record) {
 			convert(f.name, f.goType)
 		}
@@ -152,7 +167,6 @@ func (t *table) assignCells(c *raw.Call, to reflect.Value, cells map[string]any)
 			convert(name, record.Elem())
 		}
 	}
-	assign(c, to, cells)
 }
 
 // rowCells converts the values of a row, which has no key fields left.

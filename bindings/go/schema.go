@@ -23,8 +23,12 @@ type TableOptions struct {
 	Widen bool
 }
 
-// keepsColumn accepts the column that release 0.4 inferred for a struct such as sql.NullString.
+// keepsColumn accepts the column that release 0.4 inferred for a struct such as sql.NullString,
+// and the types that are never inferred.
 func keepsColumn(t reflect.Type, column raw.Type) bool {
+	if hasMembers(column.Kind) || isLocal(column.Kind) || column.Lists > raw.LISTS_MAX {
+		return true
+	}
 	t = pointee(t)
 	for lists := 0; lists < raw.LISTS_MAX && isList(reflect.Zero(t)); lists++ {
 		t = pointee(t.Elem())

@@ -335,11 +335,11 @@ func (t *Table[K, R]) checkSecrets(c *raw.Call, key K, parts []any) {
 }
 
 // warnOfRounding does not refuse the write, because programs of release 0.4 rely on the rounding.
-func (t *Table[K, R]) warnOfRounding(cells []raw.Cell) {
+func (t *Table[K, R]) warnOfRounding(c *raw.Call, cells []raw.Cell) {
 	for i := range cells {
-		if !isRounded(&cells[i], raw.KIND_F2) {
+		if !isRounded(c, &cells[i], raw.KIND_F2) {
 			continue // It fits every float column, so its name need not be copied.
-		} else if name := raw.GoString(cells[i].Name); isRounded(&cells[i], t.columns[name].Kind) {
+		} else if name := raw.GoString(cells[i].Name); isRounded(c, &cells[i], t.columns[name].Kind) {
 			t.values.tx.space.node.warnOnce(fmt.Sprintf("table %q: column %q: the column rounds the "+
 				"float; round it first, or widen the column with TableOptions.Widen", t.values.name, name))
 		}
@@ -408,7 +408,7 @@ func (t *Table[K, R]) put(key K, row any, when Condition) error {
 			Cells: unsafe.SliceData(cells), CellsCount: len(cells), Mode: raw.ROW_UPDATE}
 		t.locked(c, func(tx *Tx) { c.TablePut(t.handle, tx.writer(c), &write) })
 		if c.OK() {
-			t.warnOfRounding(cells)
+			t.warnOfRounding(c, cells)
 		}
 	})
 }

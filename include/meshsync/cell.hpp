@@ -106,12 +106,13 @@ class cell
     /**
      * Converts the cell like value_view::as(). A list converts to a std::vector, and a vector to a
      * flat std::vector of its element type, which is float for "f2". Times, dates and durations
-     * convert to std::chrono types that hold them exactly, and a decimal to its text as a
-     * std::string. A missing value is MESHSYNC_E_NOT_FOUND, unless T is a std::optional.
+     * convert to std::chrono types that hold them exactly, and a decimal or a local time to its text as a std::string. A struct or a map converts to its JSON as a std::string, or to its items as a std::vector<cell>. A missing value is MESHSYNC_E_NOT_FOUND, unless T is a std::optional.
      */
     template <class T> result<T> as() const
     {
-        if constexpr (detail::is_optional<T>) {
+        if constexpr (std::is_same_v<T, cell>) {
+            return *this;
+        } else if constexpr (detail::is_optional<T>) {
             if (missing()) {
                 return T();
             }
@@ -120,8 +121,9 @@ class cell
         } else if (missing()) {
             return detail::words(MESHSYNC_E_NOT_FOUND, "the value is missing");
         } else if constexpr (detail::is_vector<T>) {
-            return raw_.type.lists > 0 ? as_list<typename T::value_type>()
-                                       : as_vector<typename T::value_type>();
+            return raw_.type.lists > 0 || (has_members() && std::is_same_v<T, std::vector<cell>>)
+                       ? as_list<typename T::value_type>()
+                       : as_vector<typename T::value_type>();
         } else if (raw_.type.lists > 0 || raw_.type.dims_count > 0) {
             return detail::other_type(raw_.type);
         } else if constexpr (detail::is_time<T>) {
@@ -139,6 +141,10 @@ class cell
     /* No column has this kind, so the library rejects the cell. */
     static constexpr std::int32_t INVALID = -1;
 
+    bool has_members() const noexcept
+    {
+        return raw_.type.kind == MESHSYNC_KIND_STRUCT || raw_.type.kind == MESHSYNC_KIND_MAP;
+    }
     template <class T> void set(const T &from)
     {
         if constexpr (detail::is_optional<T>) {
@@ -272,13 +278,30 @@ class cell
         }
         return Duration(count);
     }
+    result<std::string> as_json() const
+    {
+        std::string json;
+        std::size_t len = 0;
+        meshsync_status status = MESHSYNC_E_LIMIT;
+        for (int pass = 0; pass < 2 && status == MESHSYNC_E_LIMIT; pass++) {
+            json.resize(len);
+            status = meshsync_cell_json(&raw_, json.data(), &len, nullptr);
+        }
+        if (status != MESHSYNC_OK) {
+            return detail::words(status, meshsync_strerror(status));
+        }
+        return json;
+    }
     template <class T> result<T> as_scalar() const
     {
         const std::int32_t kind = raw_.type.kind;
         if constexpr (std::is_same_v<T, std::string>) {
             char text[64];
             std::size_t len = sizeof text;
-            if (kind == MESHSYNC_KIND_DECIMAL &&
+            if (has_members()) {
+                return as_json();
+            }
+            if (kind >= MESHSYNC_KIND_DECIMAL &&
                 meshsync_cell_text(&raw_, text, &len, nullptr) == MESHSYNC_OK) {
                 return std::string(text, len);
             }

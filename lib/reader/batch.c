@@ -7,12 +7,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "reader/type_name.h"
+
 enum { BATCH_BUFFERS = 3 }; /* Validity, values or offsets, and the bytes of strings. */
+
+enum { BATCH_METADATA_BYTES = 96 }; /* Without the name of the type. */
 
 struct batch_names {
     char format[16];
-    char metadata[96 + MESHSYNC_TYPE_TEXT_BYTES_MAX];
-    char name[];
+    const char *name; /* It follows the metadata. */
+    char metadata[];
 };
 
 struct batch_buffers {
@@ -49,6 +53,8 @@ static const char *batch_format(int32_t kind)
     case MESHSYNC_KIND_BYTES: return "Z";
     case MESHSYNC_KIND_TIME: return "tsu:UTC";
     case MESHSYNC_KIND_TIME_NS: return "tsn:UTC";
+    case MESHSYNC_KIND_LOCAL_TIME: return "tsu:";
+    case MESHSYNC_KIND_LOCAL_TIME_NS: return "tsn:";
     case MESHSYNC_KIND_DATE: return "tdD";
     case MESHSYNC_KIND_TIME_OF_DAY: return "ttu";
     case MESHSYNC_KIND_DURATION: return "tDu";
@@ -57,11 +63,19 @@ static const char *batch_format(int32_t kind)
     }
 }
 
-static void batch_describe(const struct batch_field *field, struct batch_names *names)
+/* Returns NULL if out of memory. */
+static struct batch_names *batch_describe(const struct batch_field *field)
 {
-    char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-    const char *texts[] = {"meshsync.type", meshsync_type_format(&field->type, type),
-                           "ARROW:extension:name", "arrow.json"};
+    char *type = type_name_copy(&field->type);
+    const size_t name_size = strlen(field->name) + 1;
+    struct batch_names *names =
+        type != NULL ? malloc(sizeof *names + BATCH_METADATA_BYTES + strlen(type) + name_size)
+                     : NULL;
+    if (names == NULL) {
+        free(type);
+        return NULL;
+    }
+    const char *texts[] = {"meshsync.type", type, "ARROW:extension:name", "arrow.json"};
     const int32_t pairs = field->kind == MESHSYNC_KIND_JSON ? 2 : field->kind != MESHSYNC_KIND_NULL;
     char *at = mempcpy(names->metadata, &pairs, sizeof pairs);
     for (int32_t i = 0; i < 2 * pairs; i++) {
@@ -74,7 +88,9 @@ static void batch_describe(const struct batch_field *field, struct batch_names *
     } else {
         (void)snprintf(names->format, sizeof names->format, "%s", batch_format(field->kind));
     }
-    memcpy(names->name, field->name, strlen(field->name) + 1);
+    names->name = memcpy(at, field->name, name_size);
+    free(type);
+    return names;
 }
 
 bool batch_schema(const struct batch_field *fields, size_t count, struct ArrowSchema *schema)
@@ -85,13 +101,12 @@ bool batch_schema(const struct batch_field *fields, size_t count, struct ArrowSc
                                    .release = batch_release_schema};
     for (size_t i = 0; schema->children != NULL && i < count; i++) {
         struct ArrowSchema *child = malloc(sizeof *child);
-        struct batch_names *names = malloc(sizeof *names + strlen(fields[i].name) + 1);
+        struct batch_names *names = batch_describe(&fields[i]);
         if (child == NULL || names == NULL) {
             free(child);
             free(names);
             return false;
         }
-        batch_describe(&fields[i], names);
         *child = (struct ArrowSchema){.format = names->format,
                                       .name = names->name,
                                       .metadata = names->metadata,

@@ -6,6 +6,7 @@
 
 #include <meshsync/cell.h>
 
+#include "base/cell_kinds.h"
 #include "reader/dates.h"
 #include "reader/lists.h"
 
@@ -94,7 +95,7 @@ const struct column_sample *column_json_text(const struct column *column);
 bool column_has_gaps(const struct column *column);
 /* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
 bool column_has_serials(const struct column *column);
-/* Converts a field. Lists and vectors become "json" cells; see
+/* Converts a field. Nested values become "json" cells; see
  * column_cell_kind(). The cell is valid until the next call. */
 bool column_convert(struct column *column, const struct notation *notation,
                     const struct field *field, meshsync_cell *cell,

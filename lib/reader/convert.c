@@ -5,6 +5,7 @@
 
 #include "reader/column.h"
 
+#include "base/json_scan.h"
 #include "reader/utf8.h"
 
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed)
@@ -107,8 +108,7 @@ bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell)
 
 int32_t column_cell_kind(const struct column *column)
 {
-    return column->type.lists > 0 || column->type.dims_count > 0 ? MESHSYNC_KIND_JSON
-                                                                 : column->type.kind;
+    return msy_type_is_scalar(&column->type) ? column->type.kind : MESHSYNC_KIND_JSON;
 }
 
 static bool convert_parse(struct column *column, const char *text, size_t len, meshsync_cell *cell)
@@ -176,6 +176,11 @@ static bool convert_date(struct column *column, const struct notation *notation,
             "date-order dmy") " or " OPTION("date-order mdy");
         return false;
     }
+    if (msy_kind_is_local(column->type.kind)) {
+        *hint = date.has_offset ? "the column has no time zone, so remove the offset" : *hint;
+        return !date.has_offset &&
+               convert_parse(column, date.iso, strlen(date.iso) - strlen("+00:00"), cell);
+    }
     if (day && !date.midnight && !column->key) {
         *hint = "correct it, or declare the column as time and set widen";
     }
@@ -238,13 +243,17 @@ static void convert_sink(void *user, const void *data, size_t len)
     }
 }
 
-/* Makes a "json" cell for a json, list or vector column. The library checks and converts it. */
+/* Makes a "json" cell for a json or nested column. The library checks and converts it. */
 static bool convert_json(struct column *column, const struct field *field, meshsync_cell *cell)
 {
     struct list_shape shape;
     const char *text = field->text;
     const size_t len = cell_trim(&text, field->len);
     bool good = true;
+    if (msy_kind_has_members(column->type.kind)) {
+        struct msy_json_span json = {text, len};
+        return msy_json_valid(&json, MSY_JSON_DEPTH_MAX);
+    }
     if (column->type.kind != MESHSYNC_KIND_JSON || column->type.lists > 0) {
         if (!list_read(text, len, &column->scratch, &shape)) {
             return len > 0 && text[0] == '[' && column->type.kind == MESHSYNC_KIND_JSON;
@@ -340,7 +349,11 @@ static bool convert_value(struct column *column, const struct notation *notation
     }
     trimmed.len = cell_trim(&trimmed.text, field->len);
     switch (kind) {
-    case MESHSYNC_KIND_JSON: return convert_json(column, field, cell);
+    case MESHSYNC_KIND_JSON:
+        if (msy_kind_has_members(column->type.kind)) {
+            *hint = "write it as JSON, with NaN in quotes";
+        }
+        return convert_json(column, field, cell);
     case MESHSYNC_KIND_BOOL: return convert_bool(field, cell);
     case MESHSYNC_KIND_BYTES:
         if (field->form == FIELD_TEXT) {
@@ -349,6 +362,8 @@ static bool convert_value(struct column *column, const struct notation *notation
         }
         return text ? convert_base64(column, field->text, field->len, cell)
                     : convert_base64_object(column, field, cell);
+    case MESHSYNC_KIND_LOCAL_TIME:
+    case MESHSYNC_KIND_LOCAL_TIME_NS:
     case MESHSYNC_KIND_TIME:
     case MESHSYNC_KIND_TIME_NS:
     case MESHSYNC_KIND_DATE: return text && convert_date(column, notation, &trimmed, cell, hint);

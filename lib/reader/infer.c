@@ -33,7 +33,8 @@ void column_init(struct column *column, const char *name, const meshsync_type *d
         const bool scalar = declared->lists == 0 && declared->dims_count == 0;
         const bool number =
             (kind >= MESHSYNC_KIND_I1 && kind <= MESHSYNC_KIND_F8) || kind == MESHSYNC_KIND_DECIMAL;
-        const bool date = kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DATE;
+        const bool date =
+            (kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DATE) || msy_kind_is_local(kind);
         column->type = *declared;
         column->readings = !scalar ? 0 : number ? READ_NUMBER : date ? READ_DATE : 0;
     }

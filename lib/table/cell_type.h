@@ -6,6 +6,7 @@
 #include <meshsync/cell.h>
 
 #include "base/buf.h"
+#include "base/cell_kinds.h"
 
 enum { MSY_DECIMAL_BYTES = 16, MSY_DECIMAL_DIGITS_MAX = 38 };
 
@@ -18,33 +19,6 @@ static inline meshsync_type msy_type_of(meshsync_kind kind)
 static inline bool msy_type_equal(const meshsync_type *a, const meshsync_type *b)
 {
     return memcmp(a, b, sizeof *a) == 0;
-}
-
-static inline bool msy_kind_has_members(int32_t kind)
-{
-    return kind == MESHSYNC_KIND_STRUCT || kind == MESHSYNC_KIND_MAP;
-}
-
-static inline bool msy_kind_is_local(int32_t kind)
-{
-    return kind == MESHSYNC_KIND_LOCAL_TIME || kind == MESHSYNC_KIND_LOCAL_TIME_NS;
-}
-
-static inline bool msy_kind_is_known(int32_t kind)
-{
-    return (kind >= 0 && kind <= MESHSYNC_KIND_F8) ||
-           (kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_MAP);
-}
-
-/* Returns true for a list, a struct or a map. */
-static inline bool msy_type_has_items(const meshsync_type *type)
-{
-    return type->lists > 0 || msy_kind_has_members(type->kind);
-}
-
-static inline bool msy_type_is_scalar(const meshsync_type *type)
-{
-    return type->dims_count == 0 && !msy_type_has_items(type);
 }
 
 /* Returns true for the types that are never inferred. Releases before 0.5 cannot read them. */

@@ -12,7 +12,7 @@ STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h", 
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
              "base/byte_size.h", "base/deadline.h", "bucket/protocol.h", "bucket/url.h",
-             "base/duration.h", "base/json_scan.h", "base/utf8.h",
+             "base/duration.h", "base/json_scan.h", "base/utf8.h", "base/cell_kinds.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h",
              "base/internal_collections.h", "base/dead_letter.h", "base/same_data.h")
 # meshnode links the static library, and writes its own files through the same layer.

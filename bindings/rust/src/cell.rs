@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Converts serde values to the cells of the C API, which then checks them against the columns.
 
+use std::ffi::CStr;
+
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess};
 use serde::ser::{self, Serialize, SerializeStruct, Serializer};
 
 use crate::extension::TimestampVisitor;
-use crate::ffi::bytes;
+use crate::ffi::{bytes, slice};
+use crate::field_types::has_offset;
 use crate::nulls::{self, Place};
 use crate::value::{from_msgpack, to_msgpack};
 use crate::{Error, Result, sys};
@@ -34,6 +37,7 @@ pub enum Cell {
     Timestamp(i128),
     /// The others only result from reads.
     Decimal(String),
+    /// A time of day, or a time without a zone.
     Clock(String),
     Json(Vec<u8>),
     Temporal {
@@ -65,10 +69,13 @@ impl Cell {
         fields.iter().find(|field| field.0.as_name() == Some(name)).map(|field| &field.1)
     }
 
-    /// Returns whether a column of this kind lacks digits of a float.
-    pub fn is_rounded_in(&self, kind: i32) -> bool {
-        match (self, kind) {
-            (Self::List(items), _) => items.iter().any(|item| item.is_rounded_in(kind)),
+    /// Returns whether a column of this type lacks digits of a float.
+    pub fn is_rounded_in(&self, column: sys::meshsync_type) -> bool {
+        match (self, column.kind) {
+            (Self::Map(entries), sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP) => entries.iter().any(|(key, value)| {
+                entry_types(column, key).is_ok_and(|[k, v]| key.is_rounded_in(k) || value.is_rounded_in(v))
+            }),
+            (Self::List(items), _) => items.iter().any(|item| item.is_rounded_in(column)),
             (Self::Float(real), _) if !real.is_finite() => false,
             (&Self::Float(real), sys::MESHSYNC_KIND_F4) => f64::from(real as f32) != real,
             // An f2 has 42 fewer bits in its fraction than an f8, and is a multiple of 2^-24.
@@ -90,9 +97,27 @@ impl Cell {
     }
 }
 
+/// Returns the types of the key and the value of an entry in a struct or a map column.
+fn entry_types(column: sys::meshsync_type, key: &Cell) -> Result<[sys::meshsync_type; 2]> {
+    let mut first = std::ptr::null();
+    // SAFETY: the members and their names are valid until the process ends.
+    unsafe {
+        let count = sys::meshsync_type_members(&column, &mut first);
+        let members = slice(first, count);
+        if let (sys::MESHSYNC_KIND_MAP, [key, value]) = (column.kind, members) {
+            return Ok([key.type_, value.type_]);
+        }
+        let name = key.as_name().unwrap_or_default();
+        let member = members.iter().find(|one| CStr::from_ptr(one.name).to_bytes() == name.as_bytes());
+        member.map(|one| [Default::default(), one.type_]).ok_or_else(|| {
+            Error::mismatch(format!("the struct has no member {name:?}; rename or skip the field"))
+        })
+    }
+}
+
 /// Returns the kind and the number of a `SystemTime` or a `Duration`.
 fn temporal(fields: &[(Cell, Cell)]) -> Result<(i32, i64)> {
-    let nested = || Error::mismatch("a nested struct or map needs a column of the type json");
+    let nested = || Error::mismatch("a nested struct or map needs a column of the type json, struct or map");
     let [(Cell::Str(first), Cell::Int(seconds)), (Cell::Str(second), Cell::Int(nanos))] = fields
     else {
         return Err(nested());
@@ -149,6 +174,26 @@ impl Arena {
         bytes(&self.buffers[self.buffers.len() - 1])
     }
 
+    /// Makes a map, which the library also converts to a struct.
+    fn entries(&mut self, cell: Cell, column: sys::meshsync_type) -> Result<sys::meshsync_cell> {
+        let Cell::Map(entries) = cell else {
+            return Err(Error::mismatch("the value must be a struct with named fields, or a map"));
+        };
+        let mut items = Vec::with_capacity(2 * entries.len());
+        for (key, value) in entries {
+            for (type_, cell) in entry_types(column, &key)?.into_iter().zip([key, value]) {
+                if TIME_KINDS.contains(&type_.kind) && has_offset(&cell) {
+                    return Err(Error::mismatch("the time would lose its offset; convert it to UTC"));
+                }
+                items.push(self.raw(cell, type_)?);
+            }
+        }
+        let mut raw = sys::meshsync_cell::default();
+        (raw.type_.kind, raw.items, raw.items_count) = (sys::MESHSYNC_KIND_MAP, items.as_ptr(), items.len());
+        self.lists.push(items);
+        Ok(raw)
+    }
+
     /// The column's type decides where serde is ambiguous: a string may be a time or a decimal,
     /// and a list may be bytes or JSON.
     pub fn raw(&mut self, cell: Cell, column: sys::meshsync_type) -> Result<sys::meshsync_cell> {
@@ -157,8 +202,9 @@ impl Arena {
         let cell = standard_time(&cell, wanted).unwrap_or(cell);
         let cell = match (wanted, &cell) {
             (_, Cell::Null) => cell,
+            (sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP, _) => return self.entries(cell, column),
             (sys::MESHSYNC_KIND_JSON, _)
-            | (sys::MESHSYNC_KIND_TIME..=sys::MESHSYNC_KIND_DECIMAL, Cell::Str(_)) => {
+            | (sys::MESHSYNC_KIND_TIME..=sys::MESHSYNC_KIND_LOCAL_TIME_NS, Cell::Str(_)) => {
                 Cell::Json(serde_json::to_vec(&cell).map_err(Error::mismatch)?)
             }
             (sys::MESHSYNC_KIND_BYTES, Cell::List(_)) => cell.to_bytes().map_or(cell, Cell::Bytes),

@@ -7,7 +7,7 @@ use serde::de::{Deserializer, IntoDeserializer, Visitor};
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::error::MISSING;
 use crate::exact::{WideIntegers, exact, visitor};
-use crate::ffi::slice;
+use crate::ffi::{slice, text_at};
 use crate::padding::{self, Level};
 use crate::{Error, Result, sys};
 
@@ -81,9 +81,23 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
         sys::MESHSYNC_KIND_DURATION => temporal(1000, false)?,
         sys::MESHSYNC_KIND_DURATION_NS => temporal(1, false)?,
         sys::MESHSYNC_KIND_DECIMAL => Cell::Decimal(text()?),
-        sys::MESHSYNC_KIND_TIME_OF_DAY => Cell::Clock(text()?),
+        sys::MESHSYNC_KIND_TIME_OF_DAY | sys::MESHSYNC_KIND_LOCAL_TIME | sys::MESHSYNC_KIND_LOCAL_TIME_NS => Cell::Clock(text()?),
+        // SAFETY: the items are as valid as the cell.
+        sys::MESHSYNC_KIND_STRUCT => unsafe { copy_named(slice(raw.items, raw.items_count)) }?,
+        // SAFETY: as for a struct.
+        sys::MESHSYNC_KIND_MAP => unsafe {
+            let pairs = slice(raw.items, raw.items_count).chunks(2);
+            Cell::Map(pairs.map(|pair| Ok((copy(&pair[0])?, copy(&pair[1])?))).collect::<Result<_>>()?)
+        },
         _ => Cell::Str(text()?),
     })
+}
+
+/// Copies the cells of a row or a struct that the library has just returned.
+pub unsafe fn copy_named(cells: &[sys::meshsync_cell]) -> Result<Cell> {
+    // SAFETY: the caller guarantees it.
+    let cells = cells.iter().map(|cell| unsafe { Ok((Cell::Str(text_at(cell.name)), copy(cell)?)) });
+    cells.collect::<Result<_>>().map(Cell::Map)
 }
 
 /// Catches a field without its `rename`, which would otherwise read as missing.

@@ -130,11 +130,7 @@ unsafe fn copy_row(row: &sys::meshsync_table_row) -> Result<Cell> {
         return Err(Error::mismatch("it holds a plain value; read it with open_collection()"));
     }
     // SAFETY: the caller guarantees it.
-    let cells = unsafe {
-        (slice(row.cells, row.cells_count).iter())
-            .map(|cell| Ok((Cell::Str(text_at(cell.name)), decode::copy(cell)?)))
-    };
-    cells.collect::<Result<_>>().map(Cell::Map)
+    unsafe { decode::copy_named(slice(row.cells, row.cells_count)) }
 }
 
 /// A flattened field serializes as the row's own do, so only a verified table can tell them apart.
@@ -226,7 +222,7 @@ impl Handle {
         let Cell::Map(cells) = row else { return Ok(()) };
         for (name, cell) in cells {
             let name = name.as_name().unwrap_or_default();
-            if self.columns.get(name).is_some_and(|column| cell.is_rounded_in(column.kind)) {
+            if self.columns.get(name).is_some_and(|column| cell.is_rounded_in(*column)) {
                 let message = format!(
                     "column {name:?}: the column rounds the float; round it first, or declare a \
                      wider type and call TableDefinition::widen"

@@ -7,6 +7,7 @@
 #include "compat.h"
 #include "connect/record_store.h"
 #include "connect/source_write.h"
+#include "reader/type_name.h"
 
 /* Without `nodes`, each node has a position, and so a state, of its own. The shared key then serves
  * a node that has none yet, as after a key rotation. Returns the length of that key, a prefix. */
@@ -51,9 +52,9 @@ static meshsync_status kept_add_table(meshsync_space *space, const char *name, j
     const bool typed = count > 0 || (table != NULL && table->key_count > 0);
     bool good = !typed || json_put(all, name, json_object());
     for (size_t i = 0; good && i < count; i++) {
-        char type[MESHSYNC_TYPE_TEXT_BYTES_MAX] = "";
-        (void)meshsync_type_format(&info.columns[i].type, type);
+        char *type = type_name_copy(&info.columns[i].type);
         good = json_put(json_object_get(all, name), info.columns[i].name, json_string(type));
+        free(type);
     }
     *error = tables.error;
     tables_close(&tables);

@@ -5,6 +5,7 @@
 
 #include <meshsync/erase.h>
 
+#include "reader/type_name.h"
 #include "sql/sql.h"
 
 static const char catalog_tables[] = "SELECT table_name AS name FROM information_schema.tables";
@@ -111,13 +112,16 @@ static bool catalog_add_columns(struct sql_query *query, const char *name, bool 
         const struct sql_column *column = &table->columns[i];
         const bool any = column->class == SQL_ANY;
         const bool key = i < table->key_count || i == table->space_column;
-        char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-        good = catalog_execute(
-            query,
-            "INSERT INTO information_schema.columns VALUES ('main', %Q, %Q, %d, %Q, %Q, %Q, %d)",
-            table->name, column->label, i + 1, any ? "ANY" : sql_classes[column->class].affinity,
-            key ? "NO" : "YES", any ? NULL : meshsync_type_format(&column->type, type),
-            key ? i + 1 : 0);
+        char *type = type_name_copy(&column->type);
+        good = type == NULL
+                   ? sql_no_memory(query)
+                   : catalog_execute(query,
+                                     "INSERT INTO information_schema.columns VALUES ('main', %Q, "
+                                     "%Q, %d, %Q, %Q, %Q, %d)",
+                                     table->name, column->label, i + 1,
+                                     any ? "ANY" : sql_classes[column->class].affinity,
+                                     key ? "NO" : "YES", any ? NULL : type, key ? i + 1 : 0);
+        free(type);
     }
     sql_table_free(table);
     return good;

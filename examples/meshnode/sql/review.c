@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cell_kinds.h"
 #include "sql/sql.h"
 
 enum {
@@ -17,7 +18,9 @@ enum {
     FORM_TIME_T = 32, /* A time with a T after the date. */
     FORM_TIME_SPACE = 64,
     FORM_DECIMAL = 128,
-    FORM_NAN = 256
+    FORM_NAN = 256,
+    FORM_ZONED = 512, /* A time with an offset, or from a column in UTC. */
+    FORM_LOCAL = 1024
 };
 enum { AFFINITY_BLOB = 'A', AFFINITY_TEXT = 'B', AFFINITY_MASK = 0x47 /* Higher ones: numbers. */ };
 
@@ -47,7 +50,11 @@ static unsigned review_text(const char *text)
     const size_t len = strspn(text, "0123456789+-.eE ");
     char *end = NULL;
     if (len >= 10 && text[4] == '-' && text[7] == '-') {
-        return FORM_WORDS | (text[10] == 'T' ? FORM_TIME_T : text[10] == ' ' ? FORM_TIME_SPACE : 0);
+        const char zone = text[10 + strspn(text + 10, "T 0123456789:.")];
+        return FORM_WORDS | (zone == 'Z' || zone == '+' || zone == '-' ? FORM_ZONED : 0) |
+               (text[10] == 'T'   ? FORM_TIME_T
+                : text[10] == ' ' ? FORM_TIME_SPACE
+                                  : 0);
     }
     if (text[len] != '\0') {
         return strcmp(text, SQL_NAN) == 0 ? FORM_NAN : FORM_WORDS;
@@ -69,6 +76,9 @@ void sql_review_note(struct sql_column *column, const struct sql_value *value)
             column->digits = digits;
         }
         column->forms |= form;
+        if (column->class == SQL_TIME && column->type.kind != MESHSYNC_KIND_DATE) {
+            column->forms |= msy_kind_is_local(column->type.kind) ? FORM_LOCAL : FORM_ZONED;
+        }
     } else if (value->type == SQLITE_FLOAT && column->type.kind == MESHSYNC_KIND_DECIMAL) {
         column->forms |= FORM_NUMBER | FORM_DECIMAL;
     } else if (value->type != SQLITE_NULL) {
@@ -184,6 +194,10 @@ static void review_compare(struct review *review, struct review_value a, struct 
     } else if (review_meet(a, b, FORM_BYTES, FORM_NUMBER | FORM_TEXT)) {
         review_warn(review, named,
                     "compares bytes with another type; CAST one to the other's type");
+    } else if (review_meet(a, b, FORM_LOCAL, FORM_ZONED)) {
+        review_warn(review, named,
+                    "takes a time without a zone for UTC; omit the offset, or convert it with "
+                    "datetime(x, '-2 hours')");
     } else if (!collated && review_meet(a, b, FORM_TIME_T, FORM_TIME_SPACE)) {
         review_warn(review, named, "compares times of two formats as text; add COLLATE time");
     } else if (ordered && !collated && affinity <= AFFINITY_TEXT &&

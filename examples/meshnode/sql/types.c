@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cell_kinds.h"
 #include "reader/cells.h"
 #include "sql/sql.h"
 
@@ -19,7 +20,7 @@ const struct sql_class_info sql_classes[] = {
 
 enum sql_class sql_class_of(const meshsync_type *type)
 {
-    if (type->lists > 0 || type->dims_count > 0) {
+    if (!msy_type_is_scalar(type)) {
         return SQL_TEXT;
     }
     switch (type->kind) {
@@ -27,6 +28,8 @@ enum sql_class sql_class_of(const meshsync_type *type)
     case MESHSYNC_KIND_STR:
     case MESHSYNC_KIND_JSON: return SQL_TEXT;
     case MESHSYNC_KIND_BYTES: return SQL_BLOB;
+    case MESHSYNC_KIND_LOCAL_TIME:
+    case MESHSYNC_KIND_LOCAL_TIME_NS:
     case MESHSYNC_KIND_TIME:
     case MESHSYNC_KIND_TIME_NS:
     case MESHSYNC_KIND_DATE: return SQL_TIME;
@@ -80,8 +83,7 @@ static bool types_formatted(struct sql_query *query, const meshsync_cell *cell,
 bool sql_of_cell(struct sql_query *query, const meshsync_cell *cell, struct sql_buffer *room,
                  struct sql_value *out)
 {
-    const int32_t kind =
-        cell->type.lists > 0 || cell->type.dims_count > 0 ? MESHSYNC_KIND_JSON : cell->type.kind;
+    const int32_t kind = msy_type_is_scalar(&cell->type) ? cell->type.kind : MESHSYNC_KIND_JSON;
     if (kind < MESHSYNC_KIND_U8 || (kind == MESHSYNC_KIND_U8 && cell->integer >= 0)) {
         *out = (struct sql_value){.type = kind == MESHSYNC_KIND_NULL ? SQLITE_NULL : SQLITE_INTEGER,
                                   .integer = cell->integer};

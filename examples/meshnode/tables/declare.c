@@ -7,6 +7,7 @@
 
 #include "ml/dependents.h"
 #include "print.h"
+#include "reader/type_name.h"
 #include "tables/tables.h"
 
 struct declared {
@@ -21,14 +22,23 @@ bool declare_given(const struct cli_context *ctx)
            cli_given(&ctx->args, CLI_OPT_BY_COLUMN);
 }
 
-/* Returns the length of a type, which may have commas within brackets. */
-static size_t declare_type_len(const char *text)
+/* Returns the end of NAME:TYPE, and finds the colon before the type. A name may have colons, and a
+ * type may have commas, colons and quoted names within brackets. */
+static char *declare_split(char *at, char **colon)
 {
-    size_t len = 0;
-    for (int depth = 0; text[len] != '\0' && (text[len] != ',' || depth > 0); len++) {
-        depth += (text[len] == '[' || text[len] == '(') - (text[len] == ']' || text[len] == ')');
+    bool quoted = false;
+    at += strcspn(at, ",:");
+    for (int depth = 0; *at != '\0' && (*at != ',' || depth > 0); at++) {
+        if (quoted) {
+            quoted = *at != '"';
+            at += *at == '\\' && at[1] != '\0';
+        } else {
+            quoted = *at == '"' && depth > 0;
+            depth += (*at == '[' || *at == '(') - (*at == ']' || *at == ')');
+            *colon = *at == ':' && depth <= 0 ? at : *colon;
+        }
     }
-    return len;
+    return at;
 }
 
 /* Parses NAME:TYPE,... Release *out in any case. */
@@ -46,11 +56,10 @@ static int declare_parse(struct cli_context *ctx, enum cli_option option, struct
     for (char *at = out->text; at != NULL;) {
         meshsync_error error;
         at += strspn(at, " ");
-        const size_t name_len = strcspn(at, ",:");
-        const size_t len = name_len + declare_type_len(at + name_len);
-        char *next = at[len] == ',' ? at + len + 1 : NULL;
-        at[len] = '\0';
-        char *colon = strrchr(at, ':');
+        char *colon = NULL;
+        char *end = declare_split(at, &colon);
+        char *next = *end == ',' ? end + 1 : NULL;
+        *end = '\0';
         if (colon == NULL || colon == at) {
             return cli_usage(ctx, "--%s takes NAME:TYPE,..., as in id:i8, not '%.64s'",
                              cli_option_name(option), at);
@@ -133,19 +142,20 @@ static bool declare_list(struct cli_context *ctx, const char *label, const meshs
     json_t *seen = json_object();
     bool good = true;
     for (size_t i = 0; i < count && good; i++) {
-        char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+        char *type = type_name_copy(&columns[i].type);
         const char *name = columns[i].name;
         const json_t *before = json_object_get(seen, name);
-        (void)meshsync_type_format(&columns[i].type, type);
         good = (!json_is_false(before) || json_array_append_new(clashes, json_string(name)) == 0) &&
                json_put(seen, name, json_boolean(before != NULL)) &&
                json_array_append_new(array, json_pack("{ssss}", "name", name, "type", type)) == 0;
-        if (line == NULL) {
+        if (good && line == NULL) {
             io_printf(&ctx->io, "%s%s%s", i == 0 ? "; " : ",", i == 0 ? label : "",
                       i == 0 ? " " : "");
             print_bytes(ctx, meshsync_bytes_of(name));
-            io_printf(&ctx->io, ":%s", type);
+            io_text(&ctx->io, ":");
+            print_bytes(ctx, meshsync_bytes_of(type));
         }
+        free(type);
     }
     good = good && (line == NULL || count == 0 || json_object_set(line, label, array) == 0);
     json_decref(array);

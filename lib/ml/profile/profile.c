@@ -291,8 +291,7 @@ meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *
 static bool profile_cell_valid(const meshsync_cell *cell)
 {
     const int32_t kind = cell->type.kind;
-    if (cell->name == NULL || kind < 0 || kind > MESHSYNC_KIND_DECIMAL ||
-        (kind > MESHSYNC_KIND_F8 && kind < MESHSYNC_KIND_STR)) {
+    if (cell->name == NULL || !msy_kind_is_known(kind)) {
         return false;
     }
     switch (cell->type.lists == 0 && cell->type.dims_count == 0 ? kind : MESHSYNC_KIND_NULL) {

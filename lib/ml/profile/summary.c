@@ -28,6 +28,8 @@ int32_t msy_summary_type(const meshsync_cell *cell)
     case MESHSYNC_KIND_BOOL: return MESHSYNC_PROFILE_BOOL;
     case MESHSYNC_KIND_STR: return MESHSYNC_PROFILE_STRING;
     case MESHSYNC_KIND_DECIMAL: return MESHSYNC_PROFILE_NUMBER;
+    case MESHSYNC_KIND_LOCAL_TIME:
+    case MESHSYNC_KIND_LOCAL_TIME_NS:
     case MESHSYNC_KIND_TIME:
     case MESHSYNC_KIND_TIME_NS: return MESHSYNC_PROFILE_TIME;
     case MESHSYNC_KIND_DATE: return MESHSYNC_PROFILE_DATE;
@@ -215,7 +217,7 @@ static void summary_add_one(struct msy_summary *summary, const meshsync_cell *ce
             digits = digits << 8 | cell->bytes.data[i - 1];
         }
         summary_add_scaled(summary, (summary_i128)digits, cell->type.scale);
-    } else if (kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_DURATION_NS) {
+    } else if (msy_kind_counts_ns(kind)) {
         summary_add_scaled(summary, cell->integer, 3);
     } else if (kind == MESHSYNC_KIND_U8 && cell->integer < 0) {
         summary_add_scaled(summary, (uint64_t)cell->integer, 0);

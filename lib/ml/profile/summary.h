@@ -5,6 +5,7 @@
 
 #include <math.h>
 
+#include "base/cell_kinds.h"
 #include "ml/profile/frequent.h"
 #include "ml/profile/histogram.h"
 #include "ml/profile/sample.h"

@@ -269,7 +269,7 @@ static meshsync_status query_term(struct msy_query_call *call, const struct msy_
     if (term->family == MSY_FAMILY_COMPOSITE) {
         return msy_fail(
             call->error, MESHSYNC_E_TYPE,
-            "column \"%s\": JSON, lists and vectors cannot be compared: filter by a scalar column",
+            "column \"%s\": JSON and nested values cannot be compared: filter by a scalar column",
             msy_query_show(column->name, shown));
     }
     if (term->family == MSY_FAMILY_UNFIT) {

@@ -23,6 +23,8 @@ enum msy_family msy_family_of(const meshsync_type *type)
     case MESHSYNC_KIND_BYTES: return MSY_FAMILY_BYTES;
     case MESHSYNC_KIND_TIME:
     case MESHSYNC_KIND_TIME_NS: return MSY_FAMILY_TIME;
+    case MESHSYNC_KIND_LOCAL_TIME:
+    case MESHSYNC_KIND_LOCAL_TIME_NS: return MSY_FAMILY_LOCAL_TIME;
     case MESHSYNC_KIND_DATE: return MSY_FAMILY_DATE;
     case MESHSYNC_KIND_TIME_OF_DAY: return MSY_FAMILY_TIME_OF_DAY;
     case MESHSYNC_KIND_DURATION:
@@ -164,8 +166,7 @@ struct msy_term msy_term_of_cell(const meshsync_cell *cell, const meshsync_type 
     if (family == MSY_FAMILY_TEXT || family == MSY_FAMILY_BYTES) {
         return msy_term_of_bytes(family, cell->bytes);
     }
-    const int32_t kind = cell->type.kind;
-    return kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_DURATION_NS
+    return msy_kind_counts_ns(cell->type.kind)
                ? term_pair(family, (uint64_t)(cell->integer / 1000) ^ TERM_SIGN,
                            cell->integer % 1000)
                : term_pair(family, (uint64_t)cell->integer ^ TERM_SIGN, 0);

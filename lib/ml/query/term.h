@@ -7,6 +7,7 @@
 
 #include <meshsync/cell.h>
 
+#include "base/cell_kinds.h"
 #include "ml/common/common.h"
 
 /* Only terms of one family can match each other. */
@@ -20,10 +21,11 @@ enum msy_family {
     MSY_FAMILY_TEXT,
     MSY_FAMILY_BYTES,
     MSY_FAMILY_TIME,
+    MSY_FAMILY_LOCAL_TIME,
     MSY_FAMILY_DATE,
     MSY_FAMILY_TIME_OF_DAY,
     MSY_FAMILY_DURATION,
-    MSY_FAMILY_COMPOSITE, /* JSON, a list or a vector. Its value is not kept. */
+    MSY_FAMILY_COMPOSITE, /* JSON or a nested value. Its value is not kept. */
     MSY_FAMILY_ITEMS,     /* The terms of a list's items. */
     MSY_FAMILY_UNFIT      /* The value does not fit its column. */
 };

@@ -491,6 +491,13 @@ CHECK_APART static meshsync_status check_all_members(struct check *at,
                : status;
 }
 
+/* Returns the steps for finding a rule's members. A struct or a map is searched linearly. */
+static int64_t check_lookup_steps(const struct msy_value_rule *rule, const struct msy_datum *datum)
+{
+    const size_t items = datum->members != NULL ? datum->members->items_count : 0;
+    return (int64_t)(rule->members_count * (1 + items / 16) / 8);
+}
+
 static meshsync_status check_object(struct check *at, const struct msy_value_rule *rule,
                                     const struct msy_datum *datum)
 {
@@ -498,7 +505,7 @@ static meshsync_status check_object(struct check *at, const struct msy_value_rul
     const meshsync_candidate *row = datum->level == 0 ? datum->row : NULL;
     const uint32_t depth = at->depth++;
     at->path[depth].index = CHECK_TEXT_BYTES;
-    at->steps_left -= (int64_t)(rule->members_count / 8);
+    at->steps_left -= check_lookup_steps(rule, datum);
     for (size_t i = 0; i < rule->members_count && status == MESHSYNC_OK; i++) {
         struct msy_member_rule *member = &rule->members[i];
         const struct msy_value_rule *own = member->rule;
@@ -541,7 +548,7 @@ static bool check_may_match(struct check *at, const struct msy_value_rule *rule,
     if (rule == NULL || (rule->types & types) == 0) {
         return rule == NULL;
     }
-    at->steps_left -= (int64_t)(rule->members_count / 8);
+    at->steps_left -= check_lookup_steps(rule, datum);
     for (size_t i = 0; i < rule->members_count && datum->type == MSY_JSON_OBJECT; i++) {
         struct msy_member_rule *member = &rule->members[i];
         if (member->rule == NULL ||
@@ -638,8 +645,9 @@ static int64_t check_size(const meshsync_cell *cells, size_t count)
 {
     int64_t size = (int64_t)count;
     for (size_t i = 0; i < count; i++) {
-        size += cells[i].type.lists > 0 ? check_size(cells[i].items, cells[i].items_count)
-                                        : (int64_t)cells[i].bytes.len;
+        size += msy_type_has_items(&cells[i].type)
+                    ? check_size(cells[i].items, cells[i].items_count)
+                    : (int64_t)cells[i].bytes.len;
     }
     return size;
 }
@@ -733,12 +741,12 @@ static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate 
     const meshsync_cell *found = msy_datum_column(row, set->column, &place);
     meshsync_cell cell = found != NULL ? *found : meshsync_cell_null(NULL);
     const int32_t kind = cell.type.kind;
-    if (kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS) {
+    if ((kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS) ||
+        msy_kind_is_local(kind)) {
         /* Their text does not sort, so compare nanoseconds. */
         const int64_t unit = kind == MESHSYNC_KIND_DATE ? INT64_C(86400000000000)
-                             : kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_DURATION_NS
-                                 ? 1
-                                 : 1000;
+                             : msy_kind_counts_ns(kind) ? 1
+                                                        : 1000;
         cell.real = (double)cell.integer * (double)unit;
         cell.type.kind = __builtin_mul_overflow(cell.integer, unit, &cell.integer)
                              ? MESHSYNC_KIND_F8
@@ -746,7 +754,7 @@ static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate 
     }
     (void)msy_child_read(&(struct msy_child){.cell = &cell}, memory, datum);
     datum->kind = 0; /* Both sides are compared exactly. */
-    datum->list = NULL;
+    datum->list = datum->members = NULL;
 }
 
 int32_t msy_ruleset_compare(const struct msy_ruleset *set, const meshsync_candidate *a,

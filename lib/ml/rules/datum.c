@@ -291,6 +291,38 @@ static meshsync_status cell_read_text(const meshsync_cell *cell, struct msy_cell
                                                     : status;
 }
 
+/* Returns the name that a key other than a string has in JSON, or NULL if out of memory. */
+static json_t *cell_key_name(const meshsync_cell *key)
+{
+    size_t len = 0;
+    char *text = meshsync_cell_json(key, NULL, &len, NULL) == MESHSYNC_E_LIMIT ? malloc(len) : NULL;
+    json_t *name = NULL;
+    if (text != NULL && meshsync_cell_json(key, text, &len, NULL) == MESHSYNC_OK) {
+        const size_t quotes = text[0] == '"';
+        name = json_stringn_nocheck(text + quotes, len - 2 * quotes);
+    }
+    free(text);
+    return name;
+}
+
+static meshsync_status cell_read_members(const meshsync_cell *cell, struct msy_cell_memory *memory,
+                                         struct msy_datum *datum)
+{
+    datum->type = MSY_JSON_OBJECT;
+    datum->members = cell;
+    if (cell->type.kind == MESHSYNC_KIND_STRUCT || cell->items_count == 0 ||
+        (cell->items->type.kind == MESHSYNC_KIND_STR && cell->items->type.lists == 0)) {
+        return MESHSYNC_OK;
+    }
+    datum->json = memory->json = json_array();
+    for (size_t i = 0; i < cell->items_count; i += 2) {
+        if (json_array_append_new(memory->json, cell_key_name(&cell->items[i])) != 0) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 /* The caller releases memory->json. */
 static inline meshsync_status cell_read(const meshsync_cell *cell, struct msy_cell_memory *memory,
                                         struct msy_datum *datum)
@@ -304,6 +336,8 @@ static inline meshsync_status cell_read(const meshsync_cell *cell, struct msy_ce
         datum->list = cell;
     } else if (kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES) {
         datum->type = MSY_JSON_STRING;
+    } else if (msy_kind_has_members(kind)) {
+        return cell_read_members(cell, memory, datum);
     } else if (kind > MESHSYNC_KIND_F8) {
         return cell_read_text(cell, memory, datum);
     } else if (kind >= MESHSYNC_KIND_F2) {
@@ -369,9 +403,40 @@ static struct msy_child child_field(const struct msy_datum *map)
                               .typed = map->row->reserved == 0};
 }
 
+/* Advances to the next member of a struct or a map, even a missing one. */
+static bool walk_member(struct msy_walk *walk)
+{
+    const meshsync_cell *cell = walk->parent->members;
+    const bool map = cell->type.kind == MESHSYNC_KIND_MAP;
+    const size_t at = map ? 2 * walk->next + 1 : walk->next;
+    if (at >= cell->items_count) {
+        return false;
+    }
+    const json_t *name = json_array_get(walk->parent->json, walk->next++);
+    walk->child = (struct msy_child){.cell = &cell->items[at], .typed = !map};
+    walk->name = !map           ? meshsync_bytes_of(cell->items[at].name)
+                 : name != NULL ? msy_bytes(json_string_value(name), json_string_length(name))
+                 : cell->items[at - 1].bytes.len > 0 ? cell->items[at - 1].bytes
+                                                     : msy_bytes("", 0);
+    return true;
+}
+
+static struct msy_child child_member(const struct msy_datum *object, meshsync_bytes name)
+{
+    for (struct msy_walk walk = {.parent = object}; walk_member(&walk);) {
+        if (msy_bytes_equal(walk.name, name)) {
+            return walk.child;
+        }
+    }
+    return (struct msy_child){.cell = NULL};
+}
+
 struct msy_child msy_child_find(const struct msy_datum *object, const char *name, size_t *place)
 {
     const meshsync_candidate *row = object->row;
+    if (object->members != NULL) {
+        return child_member(object, meshsync_bytes_of(name));
+    }
     if (row == NULL) {
         return (struct msy_child){.json = json_object_get(object->json, name)};
     }
@@ -430,6 +495,14 @@ bool msy_walk_next(struct msy_walk *walk)
     const struct msy_datum *parent = walk->parent;
     if (parent->row != NULL) {
         return walk_row(walk, parent->row);
+    }
+    if (parent->members != NULL) {
+        while (walk_member(walk)) {
+            if (msy_child_is_given(&walk->child)) {
+                return true;
+            }
+        }
+        return false;
     }
     if (parent->type == MSY_JSON_OBJECT) {
         const union {

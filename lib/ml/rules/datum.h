@@ -7,6 +7,7 @@
 #include <meshsync/rules.h>
 #include <string.h>
 
+#include "base/cell_kinds.h"
 #include "ml/common/common.h"
 #include "ml/rules/large_json.h"
 
@@ -32,8 +33,9 @@ struct msy_datum {
     int64_t integer;
     double real;                   /* Set for all numbers. NaN has the type NULL. */
     meshsync_bytes text;           /* A string. */
-    const json_t *json;            /* An object or an array, unless `list` or `row` is set. */
+    const json_t *json;            /* An object or an array, unless a pointer below is set. */
     const meshsync_cell *list;     /* A list. */
+    const meshsync_cell *members;  /* A struct or a map. `json` names keys other than strings. */
     const meshsync_candidate *row; /* A row, or the map `level` parts down a field's path. */
     size_t level;
 };
@@ -80,7 +82,7 @@ struct msy_child {
     const struct msy_unparsed *unparsed; /* An item of a large array. */
     const meshsync_candidate *map; /* Set for each part of a field's path. The last has a cell. */
     size_t level;
-    bool typed; /* It belongs to a typed row, where null and absent are the same. */
+    bool typed; /* It belongs to a typed row or a struct, where null and absent are the same. */
 };
 /* The memory that the datum of a cell points to. */
 struct msy_cell_memory {

@@ -47,6 +47,8 @@ static uint32_t review_types(const meshsync_type *type, int depth)
     }
     switch (type->kind) {
     case MESHSYNC_KIND_JSON: return MSY_JSON_ANY;
+    case MESHSYNC_KIND_STRUCT:
+    case MESHSYNC_KIND_MAP: return MSY_JSON_OBJECT;
     case MESHSYNC_KIND_BOOL: return MSY_JSON_BOOLEAN;
     case MESHSYNC_KIND_DECIMAL: return REVIEW_NUMBERS;
     default: return type->kind <= MESHSYNC_KIND_F8 ? REVIEW_NUMBERS : MSY_JSON_STRING;
@@ -87,6 +89,34 @@ static const char *review_mismatch(const struct msy_value_rule *rule, uint32_t t
 }
 
 static const char *review_value(struct review *at, const struct msy_value_rule *rule,
+                                const meshsync_type *type, int depth);
+
+static const char *review_members(struct review *at, const struct msy_value_rule *rule,
+                                  const meshsync_type *type)
+{
+    const meshsync_column *members = NULL;
+    const size_t count = meshsync_type_members(type, &members);
+    const bool map = type->kind == MESHSYNC_KIND_MAP;
+    const char *problem =
+        map && count > 1 ? review_value(at, rule->additional, &members[1].type, 0) : NULL;
+    for (size_t i = 0;
+         i < rule->members_count && problem == NULL && at->steps++ <= REVIEW_STEPS_MAX; i++) {
+        const struct msy_member_rule *member = &rule->members[i];
+        size_t place = map ? 1 : 0;
+        while (!map && place < count && strcmp(members[place].name, member->name) != 0) {
+            place++;
+        }
+        if (place < count) {
+            problem = review_value(at, member->rule, &members[place].type, 0);
+        } else if (member->rule == NULL || member->rule->types != 0) {
+            review_warn(at->out, "the struct has no member", member->name,
+                        "; check the spelling in the rules");
+        }
+    }
+    return problem;
+}
+
+static const char *review_value(struct review *at, const struct msy_value_rule *rule,
                                 const meshsync_type *type, int depth)
 {
     const uint32_t types = review_types(type, depth);
@@ -94,6 +124,9 @@ static const char *review_value(struct review *at, const struct msy_value_rule *
         return NULL;
     }
     const char *problem = review_mismatch(rule, types);
+    if (problem == NULL && types == MSY_JSON_OBJECT) {
+        problem = review_members(at, rule, type);
+    }
     for (int kind = 0; kind <= MSY_APPLY_ONE_OF && problem == NULL; kind++) {
         for (size_t i = 0; i < rule->applied[kind].count; i++) {
             const struct msy_value_rule *part = rule->applied[kind].rules[i];

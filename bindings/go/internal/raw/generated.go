@@ -172,6 +172,8 @@ static meshsync_status go_meshsync_node_alarm(uintptr_t node_, char * message_, 
 { return meshsync_node_alarm((meshsync_node *)node_, (const char *)message_, (meshsync_error *)error_); }
 static void go_meshsync_queue_close(uintptr_t queue_)
 { meshsync_queue_close((meshsync_queue *)queue_); }
+static size_t go_meshsync_type_members(char * type_, void * members_)
+{ return meshsync_type_members((const meshsync_type *)type_, (const meshsync_column **)members_); }
 static meshsync_status go_meshsync_table_open(uintptr_t space_, char * name_, void * options_, char * table_, char * error_)
 { return meshsync_table_open((meshsync_space *)space_, (const char *)name_, (const meshsync_table_options *)options_, (meshsync_table **)table_, (meshsync_error *)error_); }
 static void go_meshsync_table_close(uintptr_t table_)
@@ -292,6 +294,10 @@ const KIND_DATE = 21
 const KIND_DURATION = 23
 const KIND_DURATION_NS = 24
 const KIND_DECIMAL = 25
+const KIND_LOCAL_TIME = 26
+const KIND_LOCAL_TIME_NS = 27
+const KIND_STRUCT = 28
+const KIND_MAP = 29
 const MODE_READ = 1
 const MODE_CLIENT = 2
 const ROW_UPDATE = 1
@@ -863,9 +869,10 @@ type TableInfo struct {
 	UntypedCount   uint64
 	Tentative      *Column
 	TentativeCount int
+	Exact          uint64
 }
 
-var _ [96]int = [unsafe.Sizeof(TableInfo{})]int{}
+var _ [104]int = [unsafe.Sizeof(TableInfo{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableInfo{}.Columns)]int{}
 var _ [16]int = [unsafe.Offsetof(TableInfo{}.ColumnsCount)]int{}
 var _ [24]int = [unsafe.Offsetof(TableInfo{}.Key)]int{}
@@ -877,6 +884,7 @@ var _ [64]int = [unsafe.Offsetof(TableInfo{}.KeyClashes)]int{}
 var _ [72]int = [unsafe.Offsetof(TableInfo{}.UntypedCount)]int{}
 var _ [80]int = [unsafe.Offsetof(TableInfo{}.Tentative)]int{}
 var _ [88]int = [unsafe.Offsetof(TableInfo{}.TentativeCount)]int{}
+var _ [96]int = [unsafe.Offsetof(TableInfo{}.Exact)]int{}
 
 type TableOptions struct {
 	Size         int
@@ -1556,6 +1564,10 @@ func (c *Call) QueueClose(queue_ Queue) {
 	C.go_meshsync_queue_close(C.uintptr_t(queue_))
 }
 
+func (c *Call) TypeMembers(type_ *Type, members_ **Column) int {
+	return int(C.go_meshsync_type_members((*C.char)(unsafe.Pointer(type_)), unsafe.Pointer(members_)))
+}
+
 func (c *Call) TableOpen(space_ Space, name_ *byte, options_ *TableOptions, table_ *Table) bool {
 	if options_ != nil {
 		options_.Size = 64
@@ -1569,7 +1581,7 @@ func (c *Call) TableClose(table_ Table) {
 
 func (c *Call) TableGetInfo(table_ Table, snapshot_ Snapshot, info_ *TableInfo) bool {
 	if info_ != nil {
-		info_.Size = 96
+		info_.Size = 104
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_get_info(C.uintptr_t(table_), C.uintptr_t(snapshot_), unsafe.Pointer(info_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

@@ -15,6 +15,7 @@ pub const MESHSYNC_CONTENT_ID_BYTES: usize = 32;
 pub const MESHSYNC_CONTENT_PATTERN_BYTES_MAX: usize = 254;
 pub const MESHSYNC_CONTENT_RULES_MAX: usize = 64;
 pub const MESHSYNC_CURSOR_BYTES_MAX: usize = 32;
+pub const MESHSYNC_DEPTH_MAX: usize = 15;
 pub const MESHSYNC_DIGEST_BYTES: usize = 32;
 pub const MESHSYNC_DRIFT_AUTO: usize = 65535;
 pub const MESHSYNC_DRIFT_THRESHOLD: f64 = 0.1;
@@ -307,6 +308,10 @@ pub const MESHSYNC_KIND_TIME_OF_DAY: meshsync_kind = 22;
 pub const MESHSYNC_KIND_DURATION: meshsync_kind = 23;
 pub const MESHSYNC_KIND_DURATION_NS: meshsync_kind = 24;
 pub const MESHSYNC_KIND_DECIMAL: meshsync_kind = 25;
+pub const MESHSYNC_KIND_LOCAL_TIME: meshsync_kind = 26;
+pub const MESHSYNC_KIND_LOCAL_TIME_NS: meshsync_kind = 27;
+pub const MESHSYNC_KIND_STRUCT: meshsync_kind = 28;
+pub const MESHSYNC_KIND_MAP: meshsync_kind = 29;
 pub type meshsync_cold_state = i32;
 pub const MESHSYNC_COLD_NONE: meshsync_cold_state = 0;
 pub const MESHSYNC_COLD_DETACHED: meshsync_cold_state = 1;
@@ -553,6 +558,7 @@ pub const MESHSYNC_LESS: meshsync_comparison = 1;
 pub const MESHSYNC_AT_MOST: meshsync_comparison = 2;
 pub const MESHSYNC_GREATER: meshsync_comparison = 3;
 pub const MESHSYNC_AT_LEAST: meshsync_comparison = 4;
+pub const MESHSYNC_CONTAINS: meshsync_comparison = 5;
 pub type meshsync_distance = i32;
 pub const MESHSYNC_DISTANCE_COSINE: meshsync_distance = 0;
 pub const MESHSYNC_DISTANCE_DOT: meshsync_distance = 1;
@@ -1516,7 +1522,7 @@ pub struct meshsync_catch_up {
 }
 default!(meshsync_catch_up, size);
 layout!(meshsync_catch_up 320: size 0, caught_up 8, has_data 12, heard 16, cause 20, route 24, reserved 28, since_ms 32, message 40, unheard 296);
-/// The type of a column or a cell: a scalar such as "f4", a fixed-size vector of numbers or booleans such as "f4\[384\]" or "u1\[28,28\]", or a list of either, such as "list\[str\]" or "list\[f4\[4\]\]". Members that do not apply are 0. This struct will never get more members.
+/// The type of a column or a cell: a scalar such as "f4", a fixed-size vector of numbers or booleans such as "f4\[384\]" or "u1\[28,28\]", a struct, a map, or a list of any type, such as "list\[str\]". Members that do not apply are 0. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_type {
@@ -1539,7 +1545,7 @@ layout!(meshsync_type 24: shape 0, kind 16, dims_count 20, lists 21, precision 2
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_cell {
-    /// The column's name. It is ignored in a list's items.
+    /// The name of the column, or of a struct's member.
     pub name: *const c_char,
     /// Selects the member that holds the value.
     pub type_: meshsync_type,
@@ -1549,9 +1555,9 @@ pub struct meshsync_cell {
     pub real: f64,
     /// See enum meshsync_kind. For a vector, the elements, little-endian and in row-major order. They need not be aligned.
     pub bytes: meshsync_bytes,
-    /// The items of a list, which may be missing values.
+    /// The items of a list, a struct or a map.
     pub items: *const meshsync_cell,
-    /// Number of items of a list.
+    /// Number of items, including missing values.
     pub items_count: usize,
 }
 default!(meshsync_cell);
@@ -2556,9 +2562,11 @@ pub struct meshsync_table_info {
     pub tentative: *const meshsync_column,
     /// Number of tentative columns.
     pub tentative_count: usize,
+    /// 1 if the table keeps the Arrow schema of an exact load.
+    pub exact: u64,
 }
 default!(meshsync_table_info, size);
-layout!(meshsync_table_info 96: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88);
+layout!(meshsync_table_info 104: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88, exact 96);
 /// A row that was read from a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3022,9 +3030,11 @@ pub struct meshsync_arrow_options {
     pub user: *mut c_void,
     /// Called for each row that has siblings, or NULL.
     pub merge: meshsync_row_fn,
+    /// 1 to return the Arrow schema that an exact load kept.
+    pub exact: u64,
 }
 default!(meshsync_arrow_options, size);
-layout!(meshsync_arrow_options 72: size 0, range 8, keys 16, keys_count 24, columns 32, columns_count 40, progress 48, user 56, merge 64);
+layout!(meshsync_arrow_options 80: size 0, range 8, keys 16, keys_count 24, columns 32, columns_count 40, progress 48, user 56, merge 64, exact 72);
 /// Options for meshsync_table_load().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3071,9 +3081,11 @@ pub struct meshsync_load_options {
     pub superseded_len: usize,
     /// 1 to give each row a new text key, which is unique across nodes and sorts by the time of the load and then by the row's position. It excludes `key` and a typed key.
     pub generate_keys: u64,
+    /// 1 to keep the Arrow types and metadata of new columns. In a new table, `key` then becomes a typed key.
+    pub exact: u64,
 }
 default!(meshsync_load_options, size);
-layout!(meshsync_load_options 136: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128);
+layout!(meshsync_load_options 144: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128, exact 136);
 /// The result of a load. It is also set if the load fails.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3564,7 +3576,7 @@ pub struct meshsync_filter {
     pub column: *const c_char,
     /// Scalars. A float is rounded as a write would round it.
     pub values: *const meshsync_cell,
-    /// Number of values. It must be 1 except for MESHSYNC_EQUALS.
+    /// Number of values. It must be 1 for a bound.
     pub values_count: usize,
     /// enum meshsync_comparison.
     pub comparison: i32,
@@ -3585,9 +3597,11 @@ pub struct meshsync_query {
     pub filters_count: usize,
     /// Select only keys that begin with these bytes.
     pub prefix: meshsync_bytes,
+    /// Return only the first rows, or all if 0. Since 0.5.
+    pub limit: u64,
 }
 default!(meshsync_query, size);
-layout!(meshsync_query 40: size 0, filters 8, filters_count 16, prefix 24);
+layout!(meshsync_query 48: size 0, filters 8, filters_count 16, prefix 24, limit 40);
 /// A row that a query found. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3626,7 +3640,7 @@ pub struct meshsync_search {
     pub column: *const c_char,
     /// The elements of the vector to search for, in row-major order.
     pub vector: *const f64,
-    /// Number of elements.
+    /// Number of elements of one vector.
     pub length: usize,
     /// Maximum number of rows to return.
     pub k: u64,
@@ -3634,9 +3648,11 @@ pub struct meshsync_search {
     pub metric: i32,
     /// Must be 0.
     pub reserved: i32,
+    /// Number of consecutive vectors at `vector`, or 0 for one. Since 0.5.
+    pub vectors_count: u64,
 }
 default!(meshsync_search, size);
-layout!(meshsync_search 48: size 0, column 8, vector 16, length 24, k 32, metric 40, reserved 44);
+layout!(meshsync_search 56: size 0, column 8, vector 16, length 24, k 32, metric 40, reserved 44, vectors_count 48);
 /// Selects the devices that try a tag. When a roll-out is widened, a 0 keeps the setting.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4135,10 +4151,12 @@ unsafe extern "C" {
     pub fn meshsync_space_catch_up_get(space: *mut meshsync_space, state: *mut meshsync_catch_up, error: *mut meshsync_error) -> meshsync_status;
     /// Declare that this node has caught up, because the members that could have more are gone forever. Connectors and folders then continue from the history that is here, and peers rely on it.
     pub fn meshsync_space_assume_caught_up(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
-    /// Parse the name of a type, such as "f4\[384\]".
+    /// Parse the name of a type, such as "f4\[384\]" or "list\[struct\[role:str,content:str\]\]". Write a member's name as a JSON string unless it has only ASCII letters, digits and underscores.
     pub fn meshsync_type_parse(text: *const c_char, type_: *mut meshsync_type, error: *mut meshsync_error) -> meshsync_status;
-    /// Write the name of a type to a buffer of MESHSYNC_TYPE_TEXT_BYTES_MAX bytes, and return A type that is NULL or malformed gives "invalid". If is NULL, the result is "".
+    /// Write the name of a type to a buffer of MESHSYNC_TYPE_TEXT_BYTES_MAX bytes, and return A type that is NULL or malformed gives "invalid". If is NULL, the result is "". A name that does not fit ends with "...". meshsync_type_text() writes all of it.
     pub fn meshsync_type_format(type_: *const meshsync_type, out: *mut c_char) -> *const c_char;
+    /// Write the whole name of a type, and return its length without the terminating zero. As with snprintf(), the text is cut to fit bytes. If is NULL, nothing is written.
+    pub fn meshsync_type_text(type_: *const meshsync_type, out: *mut c_char, size: usize) -> usize;
     /// Make a missing value. Any.
     pub fn meshsync_cell_null(name: *const c_char) -> meshsync_cell;
     /// Make a "bool" cell. Any.
@@ -4151,11 +4169,11 @@ unsafe extern "C" {
     pub fn meshsync_cell_string(name: *const c_char, text: *const c_char) -> meshsync_cell;
     /// Make a vector of elements of a numeric If is NULL, the cell is malformed, and a call that reads it returns MESHSYNC_E_INVALID.
     pub fn meshsync_cell_vector(name: *const c_char, kind: meshsync_kind, elements: *const c_void, length: u32) -> meshsync_cell;
-    /// Write a cell as JSON. Times, dates and durations become ISO 8601 strings, decimals and non-finite floats become strings, bytes become base64url, and vectors and lists become arrays. A "json" cell with this text converts back to the same value when it is written to a column of the cell's type.
+    /// Write a cell as JSON. Times, dates and durations become ISO 8601 strings, decimals and non-finite floats become strings, bytes become base64url, and vectors and lists become arrays. A "json" cell with this text converts back to the same value when it is written to a column of the cell's type. Structs and maps become objects. A map's key that is not a string in JSON is put in quotes.
     pub fn meshsync_cell_json(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Write the canonical text of a scalar, which is also its key in a table without a typed key. The integer 7, the float 7.0 and the string "7" all give `7`. Other examples are `True`, `1.50` (a decimal keeps its scale), `2026-07-01` (a date, or a time at midnight), `PT1.5S` and `2026-07-01 12:00:00.250`. Strings and bytes are copied unchanged.
     pub fn meshsync_cell_text(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
-    /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC.
+    /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC. A local time has no offset.
     pub fn meshsync_cell_parse(text: meshsync_bytes, type_: *const meshsync_type, digits: *mut u8, cell: *mut meshsync_cell, error: *mut meshsync_error) -> meshsync_status;
     /// Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before starting the node. The store and its backups record that the node has a tier. While the tier is not attached, files that are only there cannot be read, and erasures fail.
     pub fn meshsync_cold_attach(node: *mut meshsync_node, tier: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
@@ -4437,6 +4455,8 @@ unsafe extern "C" {
     pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
     /// Serve a URL with the application's own functions, until this handle of the node closes. The URL may have any scheme. A listing must show every object whose put has returned.
     pub fn meshsync_storage_register(node: *mut meshsync_node, url: *const c_char, backend: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the members of a struct or a map, or of a list of them, and return their number. A map has the members "key" and "value". Any other type, or NULL, has none.
+    pub fn meshsync_type_members(type_: *const meshsync_type, members: *mut *const meshsync_column) -> usize;
     /// Open a table. This never changes the rows, type or view of a collection that exists, or that another node creates concurrently.
     pub fn meshsync_table_open(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_table_options, table: *mut *mut meshsync_table, error: *mut meshsync_error) -> meshsync_status;
     /// Close a table handle. Passing NULL is a harmless no-op. Closing the node closes its tables.

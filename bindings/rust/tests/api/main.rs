@@ -6,6 +6,7 @@ mod buffered;
 mod collections;
 mod lifetimes;
 mod mesh;
+mod nested;
 mod omitted;
 mod round_trip;
 mod structs;
