@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Collects the cells of a column in Arrow's memory layout, and exports columns through the C data
- * interface. The only error is E_NO_MEMORY, after which a builder can only be freed. */
+ * interface. The errors are E_NO_MEMORY, and E_TYPE for a value that the column's Arrow field cannot
+ * hold. A builder can then only be freed. */
 #ifndef MSY_TABLE_ARROW_BUILDER_H
 #define MSY_TABLE_ARROW_BUILDER_H
 
@@ -26,9 +27,18 @@ struct msy_arrow_builder {
     int64_t length, nulls;
     struct msy_arrow_buffer validity; /* Extends only to the last missing value. */
     struct msy_arrow_buffer offsets, data;
-    struct msy_arrow_builder *items; /* Owned. The items of a list. */
+    struct msy_arrow_builder *items;    /* Owned. The items of a list, or the entries of a map. */
+    struct msy_arrow_builder **members; /* Owned. The members of a struct or of those entries. */
+    uint32_t members_count;
+    enum { MSY_BUILDS_VALUES, MSY_BUILDS_LISTS, MSY_BUILDS_STRUCTS, MSY_BUILDS_INDICES } builds;
+    int64_t fillers; /* Number of missing values that only stand below a missing parent. */
+    const struct msy_arrow_field *field; /* Borrowed from the table's form, or NULL. */
 };
 
+enum { MSY_ARROW_ALIGN_BYTES = 64 };
+
+/* Frees a buffer and leaves it empty. */
+void msy_arrow_drop(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer);
 bool msy_arrow_grow(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer, size_t more);
 
 /* Appends n uninitialized bytes and returns them, or NULL if memory runs out. At least 8 more bytes
@@ -56,8 +66,10 @@ static inline meshsync_status msy_arrow_add_offset(struct msy_arrow_builder *bui
     return MESHSYNC_OK;
 }
 
-/* Returns an empty builder for a valid type, or NULL if memory runs out. */
-struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const meshsync_type *type);
+/* Returns an empty builder for a valid type, or NULL if memory runs out. `field` is NULL or has that
+ * type. */
+struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const meshsync_type *type,
+                                                const struct msy_arrow_field *field);
 /* builder may be NULL. */
 void msy_arrow_builder_free(struct msy_arrow_builder *builder);
 /* Estimates the size of the column once it is padded to `length` values. builder may be NULL. */
@@ -66,14 +78,21 @@ size_t msy_arrow_builder_bytes(const struct msy_arrow_builder *builder, int64_t 
 meshsync_status msy_arrow_builder_add(struct msy_arrow_builder *builder, const meshsync_cell *cell);
 /* Appends missing values until the column has this length. */
 meshsync_status msy_arrow_builder_pad(struct msy_arrow_builder *builder, int64_t length);
+/* Extends the validity bitmap to `length` values, which are marked as present. */
+bool msy_arrow_builder_cover(struct msy_arrow_builder *builder, int64_t length);
+
+/* ---- arrow_output.c ---- */
 
 /* Makes a struct array with `count` children that are still empty. If this or a later call fails,
  * release both results with msy_arrow_release(). */
 meshsync_status msy_arrow_export_struct(struct msy_alloc *alloc, int64_t length, size_t count,
-                                        struct ArrowSchema *schema, struct ArrowArray *array);
-/* Moves a builder's data into an empty child. The builder must still be freed. */
+                                        const char *metadata, struct ArrowSchema *schema,
+                                        struct ArrowArray *array);
+/* Moves a builder's data into an empty child. The builder must still be freed. Unless the schema is
+ * `fixed`, values that their field cannot hold get a wider Arrow type. */
 meshsync_status msy_arrow_export_column(struct msy_arrow_builder *builder, const char *name,
-                                        struct ArrowSchema *schema, struct ArrowArray *array);
+                                        bool fixed, struct ArrowSchema *schema,
+                                        struct ArrowArray *array);
 /* Releases each of the two that is neither NULL nor released. */
 void msy_arrow_release(struct ArrowSchema *schema, struct ArrowArray *array);
 

@@ -9,6 +9,7 @@
 #include "table/name_index.h"
 #include "table/number.h"
 #include "table/row_encoding.h"
+#include "table/type_members.h"
 
 /* Keeps the products of positions and widths far from overflow. */
 #define INPUT_LENGTH_MAX (INT64_C(1) << 48)
@@ -291,6 +292,16 @@ static bool input_resolve(struct input_place *at)
     }
 }
 
+static meshsync_status input_count(struct msy_arrow_reader *reader, int64_t items)
+{
+    if (items > (int64_t)(MSY_ROW_ITEMS_MAX - reader->items)) {
+        return msy_fail(reader->error, MESHSYNC_E_LIMIT,
+                        "the row has more than %d list items: split it", MSY_ROW_ITEMS_MAX);
+    }
+    reader->items += (size_t)items;
+    return MESHSYNC_OK;
+}
+
 /* Gets the range of a list's or map's items in its child array. */
 static meshsync_status input_items(struct msy_arrow_reader *reader, const struct input_place *at,
                                    int64_t *first, int64_t *count)
@@ -313,12 +324,7 @@ static meshsync_status input_items(struct msy_arrow_reader *reader, const struct
     if (*first < 0 || *first > length || *count < 0 || *count > length - *first) {
         return input_malformed(reader);
     }
-    if (*count > (int64_t)(MSY_ROW_ITEMS_MAX - reader->items)) {
-        return msy_fail(reader->error, MESHSYNC_E_LIMIT,
-                        "the row has more than %d list items: split it", MSY_ROW_ITEMS_MAX);
-    }
-    reader->items += (size_t)*count;
-    return MESHSYNC_OK;
+    return input_count(reader, *count);
 }
 
 /* Reads a fixed-size list of numbers as a vector, if possible without a copy. Returns E_END if an
@@ -380,6 +386,39 @@ static meshsync_status input_list(struct msy_arrow_reader *reader, const struct 
     }
     /* Each item is converted by its own type, so the list's kind does not matter. */
     *cell = (meshsync_cell){.type = {.lists = 1}, .items = items, .items_count = (size_t)count};
+    if (at->field->exact && at->field->own.lists > 0) {
+        cell->type = at->field->own;
+    }
+    return status;
+}
+
+/* Reads a struct, or the entries of a map. */
+static meshsync_status input_members(struct msy_arrow_reader *reader, const struct input_place *at,
+                                     meshsync_cell *cell)
+{
+    const struct msy_members *members = msy_members_of(&at->field->own);
+    const bool map = at->field->form == MSY_ARROW_MAP;
+    struct input_place entry = map ? input_child(at, 0, 0) : *at;
+    int64_t count = 1;
+    meshsync_status status = map ? input_items(reader, at, &entry.index, &count) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? input_count(reader, map ? count : members->count) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    cell->type = at->field->own;
+    cell->items_count = (size_t)count * members->count;
+    meshsync_cell *item = msy_arena_take(&reader->arena, cell->items_count * sizeof *item);
+    if (item == NULL) {
+        return input_no_memory(reader);
+    }
+    cell->items = item;
+    for (int64_t i = 0; i < count; i++) {
+        for (uint32_t k = 0; k < members->count && status == MESHSYNC_OK; k++, item++) {
+            status = msy_arrow_read(reader, &entry.field->children[k], entry.array->children[k],
+                                    entry.array->offset + entry.index + i, item);
+            item->name = map ? NULL : members->items[k].name;
+        }
+    }
     return status;
 }
 
@@ -545,7 +584,9 @@ __attribute__((noinline)) static meshsync_status input_read(struct msy_arrow_rea
         return MESHSYNC_OK;
     }
     if (at.field->form >= MSY_ARROW_LIST) {
-        return at.field->json ? input_as_json(reader, &at, cell) : input_list(reader, &at, cell);
+        return at.field->json                    ? input_as_json(reader, &at, cell)
+               : at.field->form >= MSY_ARROW_MAP ? input_members(reader, &at, cell)
+                                                 : input_list(reader, &at, cell);
     }
     cell->type.kind = at.field->kind;
     if (at.field->form == MSY_ARROW_BITS) {

@@ -8,6 +8,13 @@
 #include "table/arena.h"
 #include "table/arrow_builder.h"
 
+enum {
+    /* These bound the recursion. A map takes two levels, and a vector one for each dimension. */
+    MSY_ARROW_DEPTH_MAX = 24,
+    MSY_ARROW_EXACT_DEPTH_MAX = 40,
+    MSY_ARROW_FIELDS_MAX = 1 << 16 /* Counts nested fields too. */
+};
+
 /* The physical layout of an array. */
 enum msy_arrow_form {
     MSY_ARROW_NULL,
@@ -29,7 +36,7 @@ enum msy_arrow_form {
     MSY_ARROW_DICTIONARY
 };
 
-/* A parsed ArrowSchema. It borrows the schema's names. */
+/* A parsed ArrowSchema. It borrows the schema. */
 struct msy_arrow_field {
     const char *name;
     enum msy_arrow_form form;
@@ -40,14 +47,31 @@ struct msy_arrow_field {
     meshsync_type flat; /* The vector type of a fixed-size list of numbers, or all zeros. */
     bool json;          /* True if the values are read as JSON text. */
     bool valueless;     /* True if it can hold only missing values and lists of them. */
+    /* The next members matter only if the field is read exactly. */
+    bool exact;
+    bool required;       /* True if it is not nullable. */
+    bool converts;       /* True if a value may need a conversion to have the type `own`. */
+    bool narrow;         /* True if it cannot hold all values of that type, or has a dictionary. */
+    meshsync_type own;   /* The type that holds its values, whatever its metadata declares. */
+    const char *inexact; /* Why a column cannot return the field unchanged, or NULL. */
+    int64_t least_items; /* Number of scalars or fixed bytes that each value has. */
+    const struct ArrowSchema *schema;
+    struct msy_categories *categories; /* Of a dictionary that belongs to a form. */
     uint32_t children_count;
     struct msy_arrow_field *children; /* For a dictionary, its values. */
 };
 
+/* Returns true if a column keeps its structs, maps, nanoseconds and times without a zone. */
+typedef bool (*msy_arrow_exact_fn)(const void *user, const char *column);
+
 /* Parses the schema of a stream, which must be a struct, into memory from the arena. Returns
- * E_INVALID, E_TYPE or E_LIMIT with a message that names the column, or E_NO_MEMORY. */
+ * E_INVALID, E_TYPE or E_LIMIT with a message that names the column, or E_NO_MEMORY. If `exact`
+ * is NULL, all columns are exact. */
 meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_arena *arena,
+                                msy_arrow_exact_fn exact, const void *user,
                                 struct msy_arrow_field *root, meshsync_error *error);
+/* Returns the size of Arrow metadata, or 0 if it is NULL, malformed or longer than `max`. */
+size_t msy_arrow_metadata_bytes(const char *metadata, size_t max);
 /* Returns true if an array has the buffers, children and lengths that its field requires. */
 bool msy_arrow_check(const struct msy_arrow_field *field, const struct ArrowArray *array);
 /* Returns true if the validity bitmap of a checked array marks a value as missing. */

@@ -3,16 +3,12 @@
  * columns. */
 #include "base/error.h"
 #include "table/arrow_input.h"
-#include "table/name_index.h"
-
-enum {
-    SCHEMA_DEPTH_MAX = 24,      /* Bounds the recursion here and while values are read. */
-    SCHEMA_FIELDS_MAX = 1 << 16 /* Counts nested fields too. */
-};
+#include "table/type_members.h"
 
 struct schema_parser {
     struct msy_arena *arena;
     uint32_t fields;
+    bool exact; /* For the current column. */
     meshsync_error *error;
 };
 
@@ -111,6 +107,15 @@ static bool schema_decimal(struct msy_cursor *text, struct msy_arrow_field *fiel
     field->type.precision = MSY_DECIMAL_DIGITS_MAX;
     field->type.scale = (uint8_t)(field->factor > 0 ? field->factor : 0);
     field->width = bits / 8;
+    if (field->factor < 0 || field->factor > digits ||
+        digits > (bits == 32   ? 9
+                  : bits == 64 ? 18
+                               : MSY_DECIMAL_DIGITS_MAX)) {
+        field->inexact =
+            "a decimal has at most 38 digits, and a scale from 0 to its digits: cast it";
+    } else if (field->exact) {
+        field->type.precision = (uint8_t)digits;
+    }
     return bits == 32 || bits == 64 || bits == 128 || bits == 256;
 }
 
@@ -127,7 +132,8 @@ static bool schema_format(const char *format, struct msy_arrow_field *field)
         field->kind = known->kind;
         field->width = known->width;
         field->factor = known->factor;
-        field->type.kind = known->kind == MESHSYNC_KIND_TIME_NS       ? MESHSYNC_KIND_TIME
+        field->type.kind = field->exact                               ? known->kind
+                           : known->kind == MESHSYNC_KIND_TIME_NS     ? MESHSYNC_KIND_TIME
                            : known->kind == MESHSYNC_KIND_DURATION_NS ? MESHSYNC_KIND_DURATION
                                                                       : known->kind;
         msy_cursor_init(&rest, msy_key_name(format + len));
@@ -135,6 +141,11 @@ static bool schema_format(const char *format, struct msy_arrow_field *field)
             return format[len] == '\0';
         }
         if (field->form == MSY_ARROW_TICKS) {
+            if (field->exact && format[len] == '\0') {
+                field->kind = field->type.kind = known->kind == MESHSYNC_KIND_TIME
+                                                     ? MESHSYNC_KIND_LOCAL_TIME
+                                                     : MESHSYNC_KIND_LOCAL_TIME_NS;
+            }
             return true; /* The time zone does not affect the values, which are in UTC. */
         }
         return (field->form == MSY_ARROW_DECIMAL
@@ -146,6 +157,26 @@ static bool schema_format(const char *format, struct msy_arrow_field *field)
 }
 
 /* ---- Metadata ---- */
+
+size_t msy_arrow_metadata_bytes(const char *metadata, size_t max)
+{
+    int32_t count = -1;
+    size_t at = sizeof count;
+    if (metadata != NULL && max >= at) {
+        memcpy(&count, metadata, sizeof count);
+    }
+    for (int64_t i = 0; i < 2 * (int64_t)count; i++) {
+        int32_t len = -1;
+        if (max - at >= sizeof len) {
+            memcpy(&len, metadata + at, sizeof len);
+        }
+        if (len < 0 || (size_t)len > max - at - sizeof len) {
+            return 0;
+        }
+        at += sizeof len + (size_t)len;
+    }
+    return count >= 0 ? at : 0;
+}
 
 /* Returns the value of a key. It is empty if the key is absent. */
 static meshsync_bytes schema_metadata(const char *metadata, const char *key)
@@ -212,9 +243,17 @@ static bool schema_tensor(meshsync_bytes json, struct msy_arrow_field *field)
         }
         type.shape[i] = (uint32_t)shape[i];
     }
-    field->flat = type;
-    field->type = type;
-    return msy_type_valid(&type) && msy_type_elements(&type) == (size_t)field->width;
+    if (!msy_type_valid(&type) || msy_type_elements(&type) != (size_t)field->width) {
+        return false;
+    }
+    field->flat = field->own = field->type = type;
+    return true;
+}
+
+/* No column has the null type, so a nested one is stored as text that is always missing. */
+static meshsync_type schema_child_type(const struct msy_arrow_field *child)
+{
+    return child->form == MSY_ARROW_NULL ? msy_type_of(MESHSYNC_KIND_STR) : child->own;
 }
 
 /* Marks the strings of a field as JSON text. */
@@ -224,9 +263,11 @@ static void schema_mark_json(struct msy_arrow_field *field)
     if ((field->form == MSY_ARROW_DICTIONARY || field->form == MSY_ARROW_RUNS) &&
         field->children != NULL) {
         schema_mark_json(&field->children[field->children_count - 1]);
+        field->own = schema_child_type(&field->children[field->children_count - 1]);
     } else if (field->kind == MESHSYNC_KIND_STR) {
-        field->kind = MESHSYNC_KIND_JSON;
+        field->kind = field->own.kind = MESHSYNC_KIND_JSON;
     }
+    field->converts = true;
 }
 
 /* Applies an extension type. An unknown one is read as its storage type, as Arrow prescribes. */
@@ -239,15 +280,16 @@ static meshsync_status schema_extension(const char *metadata, struct msy_arrow_f
     } else if (msy_bytes_equal(name, msy_key_name("arrow.uuid")) &&
                field->form == MSY_ARROW_FIXED_BINARY && field->width == 16) {
         field->form = MSY_ARROW_UUID;
-        field->kind = field->type.kind = MESHSYNC_KIND_STR;
+        field->own.kind = field->kind = field->type.kind = MESHSYNC_KIND_STR;
     } else if (msy_bytes_equal(name, msy_key_name("arrow.bool8")) &&
                field->form == MSY_ARROW_NUMBER && field->width == 1) {
-        field->kind = field->type.kind = MESHSYNC_KIND_BOOL;
-    } else if (msy_bytes_equal(name, msy_key_name("pandas.period"))) {
+        field->own.kind = field->kind = field->type.kind = MESHSYNC_KIND_BOOL;
+    } else if (msy_bytes_equal(name, msy_key_name("pandas.period")) && !field->exact) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "periods would become plain numbers: convert them to times or text");
     } else if (msy_bytes_equal(name, msy_key_name("arrow.fixed_shape_tensor")) &&
-               !schema_tensor(schema_metadata(metadata, "ARROW:extension:metadata"), field)) {
+               !schema_tensor(schema_metadata(metadata, "ARROW:extension:metadata"), field) &&
+               !field->exact) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "a tensor must hold numbers in row-major order, in 1 to %d dimensions",
                         MESHSYNC_VECTOR_DIMS_MAX);
@@ -255,30 +297,22 @@ static meshsync_status schema_extension(const char *metadata, struct msy_arrow_f
     return MESHSYNC_OK;
 }
 
-static meshsync_status schema_declared(const char *metadata, struct msy_arrow_field *field,
-                                       meshsync_error *error)
+/* Gets the type in a column's metadata. It is all zeros if there is none. */
+static meshsync_status schema_declared(struct schema_parser *parser, const char *metadata,
+                                       meshsync_type *type)
 {
-    char text[MESHSYNC_TYPE_TEXT_BYTES_MAX] = "";
     const meshsync_bytes declared = schema_metadata(metadata, MSY_ARROW_TYPE_KEY);
-    if (declared.len == 0) {
+    *type = (meshsync_type){.lists = msy_bytes_equal(declared, msy_key_name("list[null]"))};
+    if (declared.len == 0 || type->lists > 0) {
         return MESHSYNC_OK;
     }
-    if (declared.len < sizeof text) {
-        memcpy(text, declared.data, declared.len);
-    }
-    if (strcmp(text, "list[null]") == 0) {
-        field->type = (meshsync_type){.kind = MESHSYNC_KIND_JSON, .lists = 1};
-        field->valueless = true;
-        return MESHSYNC_OK;
-    }
-    if (meshsync_type_parse(text, &field->type, NULL) != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "its metadata \"" MSY_ARROW_TYPE_KEY "\" is not a type: remove it");
-    }
-    if (field->type.kind == MESHSYNC_KIND_JSON && field->type.lists == 0) {
-        schema_mark_json(field);
-    }
-    return MESHSYNC_OK;
+    const char *text = msy_arena_text(parser->arena, declared);
+    const meshsync_status status =
+        text != NULL ? meshsync_type_parse(text, type, NULL) : MESHSYNC_E_NO_MEMORY;
+    return status != MESHSYNC_E_INVALID
+               ? status
+               : msy_fail(parser->error, status,
+                          "its metadata \"" MSY_ARROW_TYPE_KEY "\" is not a type: remove it");
 }
 
 /* ---- Nested types ---- */
@@ -298,6 +332,11 @@ static void schema_list_type(struct msy_arrow_field *field)
             field->flat = field->type = vector;
             return;
         }
+    }
+    if (field->exact) {
+        field->type = schema_child_type(item);
+        field->type.lists += 1;
+        return;
     }
     field->json = item->type.lists == MESHSYNC_LISTS_MAX;
     field->type = item->type;
@@ -341,6 +380,59 @@ static meshsync_status schema_names(struct schema_parser *parser,
     return status;
 }
 
+/* Gives a struct or a map the type whose members are the children of `parent`. */
+static meshsync_status schema_members(struct schema_parser *parser,
+                                      const struct msy_arrow_field *parent, int32_t kind,
+                                      meshsync_type *type)
+{
+    struct msy_members_draft draft;
+    msy_members_begin(&draft, kind);
+    for (uint32_t i = 0; parent->form == MSY_ARROW_STRUCT && i < parent->children_count; i++) {
+        const meshsync_type member = schema_child_type(&parent->children[i]);
+        msy_members_add(&draft, msy_key_name(parent->children[i].name), &member);
+    }
+    const meshsync_status status = msy_members_end(&draft, MESHSYNC_OK, type);
+    return status != MESHSYNC_E_INVALID
+               ? status
+               : msy_fail(parser->error, MESHSYNC_E_TYPE,
+                          "it is nested more than %d levels deep, has a struct of more than %d "
+                          "members, or has a map with JSON keys: flatten it",
+                          MESHSYNC_DEPTH_MAX, MESHSYNC_FIELDS_MAX);
+}
+
+/* Notes how a field and its children differ from the type that holds their values. */
+static void schema_compare(struct msy_arrow_field *field)
+{
+    const enum msy_arrow_form form = field->form;
+    field->converts |= form == MSY_ARROW_DECIMAL || form == MSY_ARROW_INTERVAL;
+    field->narrow = form == MSY_ARROW_NULL || form == MSY_ARROW_FIXED_BINARY ||
+                    form == MSY_ARROW_UUID || form == MSY_ARROW_DICTIONARY ||
+                    (form == MSY_ARROW_TICKS && field->factor > 1) ||
+                    (form == MSY_ARROW_FIXED_LIST && field->flat.dims_count == 0);
+    if (form == MSY_ARROW_INTERVAL || form == MSY_ARROW_RUNS) {
+        field->inexact = form == MSY_ARROW_RUNS
+                             ? "no column keeps a run-end encoding: decode it"
+                             : "no column keeps an interval: cast it to a duration";
+    }
+    /* A missing value takes as much memory as a present one. */
+    const bool fixed = form == MSY_ARROW_FIXED_LIST || form == MSY_ARROW_FIXED_BINARY;
+    int64_t each = form != MSY_ARROW_FIXED_LIST && form != MSY_ARROW_STRUCT;
+    for (uint32_t i = 0, count = each == 0 ? field->children_count : 0; i < count; i++) {
+        each += field->children[i].least_items;
+    }
+    field->least_items = (each > 0 ? each : 1) * (fixed ? field->width : 1);
+    if (field->least_items > MESHSYNC_VALUE_BYTES_MAX) {
+        field->least_items = MESHSYNC_VALUE_BYTES_MAX;
+        field->inexact = "its fixed size exceeds the size of a row: split it";
+    }
+    for (uint32_t i = 0; i < field->children_count && field->flat.dims_count == 0; i++) {
+        const struct msy_arrow_field *child = &field->children[i];
+        field->converts |= child->converts;
+        field->narrow |= child->narrow || child->required;
+        field->inexact = field->inexact != NULL ? field->inexact : child->inexact;
+    }
+}
+
 /* Derives a field's type from its children. */
 static meshsync_status schema_combine(struct schema_parser *parser, struct msy_arrow_field *field)
 {
@@ -352,10 +444,19 @@ static meshsync_status schema_combine(struct schema_parser *parser, struct msy_a
     }
     if (encoded) {
         const bool runs = field->form == MSY_ARROW_RUNS;
-        field->type = first[runs ? 1 : 0].type;
+        field->type = field->exact ? schema_child_type(&first[runs]) : first[runs].type;
         return !runs || (first->form == MSY_ARROW_NUMBER && msy_kind_is_integer(first->kind))
                    ? MESHSYNC_OK
                    : msy_fail(parser->error, MESHSYNC_E_INVALID, "its run ends are not integers");
+    }
+    if (field->exact && field->form == MSY_ARROW_MAP) {
+        return schema_members(parser, first, MESHSYNC_KIND_MAP, &field->type);
+    }
+    if (field->exact && field->form == MSY_ARROW_STRUCT) {
+        status = schema_names(parser, field);
+        return status == MESHSYNC_OK
+                   ? schema_members(parser, field, MESHSYNC_KIND_STRUCT, &field->type)
+                   : status;
     }
     if (field->form == MSY_ARROW_MAP) {
         const meshsync_type text = msy_type_of(MESHSYNC_KIND_STR);
@@ -378,19 +479,20 @@ static meshsync_status schema_combine(struct schema_parser *parser, struct msy_a
                ? status
                : msy_fail(parser->error, MESHSYNC_E_TYPE,
                           "nested values are stored as JSON, which has no bytes, times or "
-                          "decimals: give these their own columns, as pyarrow's flatten() and "
-                          "polars' unnest() do");
+                          "decimals: use create_table() or an exact load, or give these their "
+                          "own columns, as flatten() and unnest() do");
 }
 
 /* Parses a field's own format, and allocates its children. */
 static meshsync_status schema_enter(struct schema_parser *parser, const struct ArrowSchema *schema,
                                     struct msy_arrow_field *field)
 {
-    *field = (struct msy_arrow_field){.name = ""};
+    *field = (struct msy_arrow_field){.name = "", .exact = parser->exact, .schema = schema};
     if (schema == NULL || schema->format == NULL) {
         return msy_fail(parser->error, MESHSYNC_E_INVALID, "its Arrow schema is malformed");
     }
     field->name = schema->name != NULL ? schema->name : "";
+    field->required = (schema->flags & ARROW_FLAG_NULLABLE) == 0;
     if (!schema_format(schema->format, field)) {
         char shown[32];
         msy_text_escape(schema->format, shown, sizeof shown);
@@ -399,6 +501,7 @@ static meshsync_status schema_enter(struct schema_parser *parser, const struct A
                         shown);
     }
     field->valueless = field->form == MSY_ARROW_NULL;
+    field->required = field->required && !field->valueless;
     int64_t count = field->form == MSY_ARROW_STRUCT ? schema->n_children
                     : field->form == MSY_ARROW_RUNS ? 2
                     : field->form >= MSY_ARROW_LIST ? 1
@@ -411,9 +514,9 @@ static meshsync_status schema_enter(struct schema_parser *parser, const struct A
         field->form = MSY_ARROW_DICTIONARY;
         count = 1;
     }
-    if (count > SCHEMA_FIELDS_MAX - parser->fields) {
+    if (count > MSY_ARROW_FIELDS_MAX - parser->fields) {
         return msy_fail(parser->error, MESHSYNC_E_LIMIT, "the input has more than %d fields",
-                        SCHEMA_FIELDS_MAX);
+                        MSY_ARROW_FIELDS_MAX);
     }
     parser->fields += (uint32_t)count;
     field->children_count = (uint32_t)count;
@@ -422,13 +525,19 @@ static meshsync_status schema_enter(struct schema_parser *parser, const struct A
     return field->children != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
+static meshsync_status schema_too_deep(struct schema_parser *parser)
+{
+    return msy_fail(parser->error, MESHSYNC_E_LIMIT, "it is nested more than %d levels deep",
+                    parser->exact ? MESHSYNC_DEPTH_MAX : MSY_ARROW_DEPTH_MAX);
+}
+
 static meshsync_status schema_field(struct schema_parser *parser, const struct ArrowSchema *schema,
                                     uint32_t depth, struct msy_arrow_field *field)
 {
     meshsync_status status = schema_enter(parser, schema, field);
-    if (status == MESHSYNC_OK && depth == SCHEMA_DEPTH_MAX) {
-        return msy_fail(parser->error, MESHSYNC_E_LIMIT, "it is nested more than %d levels deep",
-                        SCHEMA_DEPTH_MAX);
+    if (status == MESHSYNC_OK &&
+        depth == (parser->exact ? MSY_ARROW_EXACT_DEPTH_MAX : MSY_ARROW_DEPTH_MAX)) {
+        return schema_too_deep(parser);
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < field->children_count; i++) {
         status = schema_field(parser,
@@ -436,11 +545,41 @@ static meshsync_status schema_field(struct schema_parser *parser, const struct A
                               depth + 1, &field->children[i]);
     }
     status = status == MESHSYNC_OK ? schema_combine(parser, field) : status;
-    return status == MESHSYNC_OK ? schema_extension(schema->metadata, field, parser->error)
-                                 : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    field->own = field->type;
+    status = msy_type_depth(&field->own) > MESHSYNC_DEPTH_MAX
+                 ? schema_too_deep(parser)
+                 : schema_extension(schema->metadata, field, parser->error);
+    schema_compare(field);
+    return status;
+}
+
+static meshsync_status schema_column(struct schema_parser *parser, const struct ArrowSchema *schema,
+                                     struct msy_arrow_field *field)
+{
+    meshsync_type declared;
+    meshsync_status status =
+        schema_declared(parser, schema != NULL ? schema->metadata : NULL, &declared);
+    parser->exact = parser->exact || msy_type_is_extended(&declared);
+    status = status == MESHSYNC_OK ? schema_field(parser, schema, 0, field) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (declared.kind == MESHSYNC_KIND_JSON && declared.lists == 0) {
+        schema_mark_json(field);
+    } else if (declared.kind != MESHSYNC_KIND_NULL) {
+        field->type = declared;
+    } else if (declared.lists > 0) {
+        field->type = (meshsync_type){.kind = MESHSYNC_KIND_JSON, .lists = 1};
+        field->valueless = true;
+    }
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_arena *arena,
+                                msy_arrow_exact_fn exact, const void *user,
                                 struct msy_arrow_field *root, meshsync_error *error)
 {
     meshsync_error inner = {.message = "out of memory"};
@@ -451,14 +590,13 @@ meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_are
                         "the input is a single array: pass a struct of named columns");
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < root->children_count; i++) {
-        struct msy_arrow_field *field = &root->children[i];
-        status = schema_field(&parser, schema->children[i], 0, field);
-        if (status == MESHSYNC_OK) {
-            status = schema_declared(schema->children[i]->metadata, field, &inner);
-        }
+        const struct ArrowSchema *child = schema->children[i];
+        const char *name = child != NULL && child->name != NULL ? child->name : "";
+        parser.exact = exact == NULL || exact(user, name);
+        status = schema_column(&parser, child, &root->children[i]);
         if (status != MESHSYNC_OK) {
             char shown[48];
-            msy_text_escape(field->name, shown, sizeof shown);
+            msy_text_escape(name, shown, sizeof shown);
             return msy_fail(error, status, "column \"%s\": %s", shown, inner.message);
         }
     }

@@ -8,6 +8,7 @@
 #include "table/number.h"
 #include "table/row_order.h"
 #include "table/time_text.h"
+#include "table/type_members.h"
 
 static const char *cell_check_vector(const meshsync_cell *cell)
 {
@@ -105,6 +106,25 @@ const char *msy_cell_check(const meshsync_cell *cell)
         return "its type is not valid";
     }
     return msy_integer_fits(type->kind, cell->integer) ? NULL : "it is out of its type's range";
+}
+
+bool msy_cell_has_type(const meshsync_cell *cell, const meshsync_type *type,
+                       struct msy_arena *arena)
+{
+    bool has = msy_type_equal(&cell->type, type) && msy_cell_check(cell) == NULL;
+    if (!has || !msy_type_has_items(type)) {
+        return has || msy_cell_is_null(cell);
+    }
+    const struct msy_members *members = type->lists == 0 ? msy_members_of(type) : NULL;
+    const bool map = members != NULL && type->kind == MESHSYNC_KIND_MAP;
+    meshsync_type inner = *type;
+    inner.lists = (uint8_t)(inner.lists - (members == NULL));
+    has = members == NULL || map || cell->items_count == members->count;
+    for (size_t i = 0; has && i < cell->items_count; i++) {
+        has = msy_cell_has_type(&cell->items[i],
+                                members != NULL ? &msy_member_at(members, i)->type : &inner, arena);
+    }
+    return has && (!map || msy_map_check(cell, arena) == MESHSYNC_OK);
 }
 
 bool msy_items_open(struct msy_items *items, const meshsync_cell *cell)

@@ -16,6 +16,11 @@ const char *msy_cell_check(const meshsync_cell *cell);
  * a value, or E_NO_MEMORY. */
 meshsync_status msy_map_check(const meshsync_cell *map, struct msy_arena *arena);
 
+/* Returns true if a cell is missing, or if it and all its items are valid and have exactly this
+ * type. The names of members are not compared. */
+bool msy_cell_has_type(const meshsync_cell *cell, const meshsync_type *type,
+                       struct msy_arena *arena);
+
 /* Copies valid cells with their bytes and items, and adds the size to *bytes. Only the names of
  * members are copied. Returns NULL if memory runs out. */
 meshsync_cell *msy_cells_copy(struct msy_arena *arena, size_t *bytes, const meshsync_cell *cells,

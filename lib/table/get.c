@@ -7,6 +7,7 @@
 #include "api/read.h"
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
+#include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
 
@@ -66,7 +67,8 @@ meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapsho
                                   .key_clashes = keys > 1 ? keys - 1 : 0,
                                   .untyped_count = catalog->untyped_count,
                                   .tentative = catalog->tentative,
-                                  .tentative_count = catalog->tentative_count};
+                                  .tentative_count = catalog->tentative_count,
+                                  .exact = msy_form_exists(catalog)};
     return MESHSYNC_OK;
 }
 

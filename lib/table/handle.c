@@ -5,6 +5,7 @@
 #include <meshsync/validator.h>
 
 #include "base/interrupt.h"
+#include "table/form.h"
 #include "table/records_write.h"
 
 enum { OPEN_POLL_ROWS = 4096 };
@@ -36,6 +37,7 @@ void msy_table_free(meshsync_table *table)
 {
     meshsync_node *node = table->space->node;
     msy_handle_end(table->handle, node->finishing);
+    msy_form_free(table->form);
     msy_buf_fini(&table->packed_key);
     msy_arena_fini(&table->key_arenas[1]);
     msy_arena_fini(&table->key_arenas[0]);

@@ -48,6 +48,9 @@ struct meshsync_table {
     struct msy_buf packed_key;
 
     struct msy_selection selection;
+
+    struct msy_form *form; /* Owned, or NULL. Writes are checked against it. */
+    uint64_t form_build;   /* The build of the catalog from which it was read. */
 };
 
 /* The two halves of msy_table_next(): finding the next row, and reading its cells. */
@@ -83,7 +86,10 @@ meshsync_status msy_table_check_space(const meshsync_table *table, const meshsyn
 /* Adds the record of table->untyped, once, to a transaction object that has written a row. */
 meshsync_status msy_table_record_untyped(meshsync_table *table, meshsync_txn *txn,
                                          meshsync_error *error);
-/* Commits this device's record of table->known. */
+/* Adds this device's record of table->known to a transaction object. */
+meshsync_status msy_table_add_known(meshsync_table *table, meshsync_txn *txn,
+                                    meshsync_error *error);
+/* Commits that record. */
 meshsync_status msy_table_record_known(meshsync_table *table, meshsync_error *error);
 
 #endif

@@ -8,6 +8,7 @@
 
 enum {
     LAYOUT_FORMAT = 1,
+    LAYOUT_FORMAT_WITH_FORM = 2,
     /* This leaves room for the record that holds the encoding. */
     LAYOUT_BYTES_MAX = MESHSYNC_VALUE_BYTES_MAX - 1024
 };
@@ -67,7 +68,10 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
         }
         names += name.len + 1;
     }
-    return msy_cursor_left(cursor) == 0 ? MESHSYNC_OK : MESHSYNC_E_INVALID;
+    const size_t left = msy_cursor_left(cursor);
+    layout->form = msy_bytes(layout->encoding.data + layout->encoding.len - left, left);
+    return (left > 0) == (layout->encoding.data[0] == LAYOUT_FORMAT_WITH_FORM) ? MESHSYNC_OK
+                                                                               : MESHSYNC_E_INVALID;
 }
 
 static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encoding,
@@ -79,7 +83,8 @@ static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encod
     uint64_t count = 0;
     msy_cursor_init(&cursor, encoding);
     if (!msy_cursor_u8(&cursor, &format) || !msy_cursor_varint(&cursor, &count) ||
-        !msy_cursor_u8(&cursor, &key_count) || format != LAYOUT_FORMAT ||
+        !msy_cursor_u8(&cursor, &key_count) ||
+        (format != LAYOUT_FORMAT && format != LAYOUT_FORMAT_WITH_FORM) ||
         count > MSY_LAYOUT_COLUMNS_MAX || count > encoding.len ||
         key_count > MESHSYNC_KEY_COLUMNS_MAX || encoding.len > LAYOUT_BYTES_MAX) {
         return MESHSYNC_E_INVALID;
@@ -179,6 +184,13 @@ meshsync_status msy_layout_new(struct msy_alloc *alloc, struct msy_columns colum
     }
     msy_buf_fini(&encoding);
     return status == MESHSYNC_E_NO_MEMORY ? msy_fail(error, status, "out of memory") : status;
+}
+
+void msy_layout_begin_form(const struct msy_layout *layout, struct msy_buf *out)
+{
+    msy_buf_init(out, layout->alloc, LAYOUT_BYTES_MAX);
+    (void)msy_buf_append_u8(out, LAYOUT_FORMAT_WITH_FORM);
+    (void)msy_buf_append(out, layout->encoding.data + 1, layout->encoding.len - 1);
 }
 
 void msy_layout_free(struct msy_layout *layout)

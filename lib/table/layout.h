@@ -15,7 +15,8 @@ enum { MSY_LAYOUT_ID_BYTES = 16, MSY_LAYOUT_COLUMNS_MAX = MESHSYNC_FIELDS_MAX };
 struct msy_layout {
     uint8_t id[MSY_LAYOUT_ID_BYTES]; /* The hash of `encoding`, with the first bit set. */
     meshsync_bytes encoding;         /* The canonical encoding. It fits in a value. */
-    const meshsync_column *columns;  /* There may be none. */
+    meshsync_bytes form; /* The end of the encoding: a part of the table's form, if any. */
+    const meshsync_column *columns; /* There may be none. */
     const meshsync_column *key;
     uint32_t columns_count;
     uint32_t key_count;
@@ -40,6 +41,8 @@ meshsync_status msy_layout_new(struct msy_alloc *alloc, struct msy_columns colum
  * canonical encoding, or E_NO_MEMORY. */
 meshsync_status msy_layout_parse(struct msy_alloc *alloc, meshsync_bytes encoding,
                                  struct msy_layout **layout);
+/* Initializes `out` with the encoding of a layout that has these columns, up to its form. */
+void msy_layout_begin_form(const struct msy_layout *layout, struct msy_buf *out);
 /* layout may be NULL. */
 void msy_layout_free(struct msy_layout *layout);
 

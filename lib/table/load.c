@@ -12,10 +12,12 @@
 #include "base/path_encoding.h"
 #include "state/read_set.h"
 #include "table/cell_convert.h"
+#include "table/cell_items.h"
 #include "table/cell_text.h"
 #include "table/checker.h"
 #include "table/key_encoding.h"
 #include "table/retype.h"
+#include "table/row_encoding.h"
 #include "table/table.h"
 
 enum {
@@ -239,6 +241,11 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
     if (typed) {
         status = msy_key_encode(load->typed_key, cells, load->key_count, &load->reader.arena,
                                 &load->key, &load->error);
+        if (status == MESHSYNC_OK && load->form != NULL) {
+            status = msy_form_check_key(
+                load->form, (struct msy_columns){load->typed_key, load->key_count},
+                msy_buf_bytes(&load->key), &load->reader.arena, &load->error);
+        }
     } else if (load->key.len > sizeof path / 2 - 2 && /* Encoding at most doubles the length. */
                !msy_path_append(path, &path_len, sizeof path, msy_buf_bytes(&load->key))) {
         status = load_key_too_long(load);
@@ -248,7 +255,8 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
 
 /* ---- Checking rows ---- */
 
-meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i)
+meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i,
+                              bool again)
 {
     meshsync_cell *cell = &load->cells[i];
     if (at.batch == NULL) {
@@ -256,7 +264,9 @@ meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, u
         return MESHSYNC_OK;
     }
     meshsync_status status = load_read(load, at, load->sources[i].input, cell);
-    if (status == MESHSYNC_OK && !load->sources[i].safe) {
+    if (status == MESHSYNC_OK && !load->sources[i].safe &&
+        !(load->sources[i].verbatim &&
+          (again || msy_cell_has_type(cell, &load->columns[i].type, &load->reader.arena)))) {
         status =
             msy_cell_convert(cell, &load->columns[i].type, &load->reader.arena, cell, &load->error);
     }
@@ -267,7 +277,13 @@ meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, u
 /* Returns a lower bound of the stored size of a cell. */
 static size_t load_cell_bytes(const meshsync_cell *cell)
 {
-    size_t bytes = cell->type.kind != MESHSYNC_KIND_DECIMAL ? cell->bytes.len : 0;
+    const int32_t kind = msy_type_is_scalar(&cell->type) ? cell->type.kind : MESHSYNC_KIND_NULL;
+    size_t bytes = cell->bytes.len + (cell->items_count + 7) / 8 +
+                   (msy_kind_is_float(kind) ? msy_kind_bytes(kind) : msy_kind_has_length(kind));
+    for (uint64_t rest = (uint64_t)(cell->integer < 0 ? ~cell->integer : cell->integer); rest > 0;
+         rest >>= 7) {
+        bytes += 1;
+    }
     for (size_t i = 0; i < cell->items_count; i++) {
         bytes += load_cell_bytes(&cell->items[i]);
     }
@@ -378,10 +394,11 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < load->columns_count; i++) {
-        if (load->sources[i].safe && load->checker == NULL) {
+        struct msy_form_column *form = load->sources[i].form;
+        if (load->sources[i].safe && load->checker == NULL && form == NULL) {
             continue;
         }
-        meshsync_status status = msy_load_cell(load, at, i);
+        meshsync_status status = msy_load_cell(load, at, i, false);
         const size_t cell_bytes = status == MESHSYNC_OK ? load_cell_bytes(&load->cells[i]) : 0;
         bytes = cell_bytes + (load->by_column ? 0 : bytes);
         load->cell_bytes += cell_bytes;
@@ -392,6 +409,9 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
         }
         if (status == MESHSYNC_E_TYPE && !load_suggest_widen(load, at, i)) {
             load_suggest_drop(load);
+        }
+        if (status == MESHSYNC_OK && form != NULL) {
+            status = msy_form_check(load->form, form, &load->cells[i], &load->error);
         }
         if (status != MESHSYNC_OK) {
             return msy_load_fail(load, status, at, msy_buf_bytes(&load->key),
@@ -497,8 +517,9 @@ static meshsync_status load_batch(struct msy_load *load)
         return msy_fail(&load->error, MESHSYNC_E_INVALID,
                         "an Arrow batch of the input does not match its schema");
     }
-    if (load->cell_bytes >= LOAD_GROUP_CELL_BYTES_MAX ||
-        load->batches_count > LOAD_GROUP_BATCHES_MAX) {
+    status = msy_load_define(load, array);
+    if (status == MESHSYNC_OK && (load->cell_bytes >= LOAD_GROUP_CELL_BYTES_MAX ||
+                                  load->batches_count > LOAD_GROUP_BATCHES_MAX)) {
         status = load_next_group(load, 0);
     }
     for (int64_t i = 0; i < length && status == MESHSYNC_OK; i++) {
@@ -542,6 +563,9 @@ static meshsync_status load_batches(struct msy_load *load, struct ArrowArrayStre
         }
         meshsync_status status = MESHSYNC_OK;
         if (batch.array.length == 0) {
+            if (msy_arrow_check(&load->input, &batch.array)) {
+                status = msy_load_define(load, &batch.array);
+            }
             msy_arrow_release(NULL, &batch.array);
         } else {
             load->batches[load->batches_count++] = batch;
@@ -589,7 +613,7 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
     }
     load_close_snapshot(load);
     status = status == MESHSYNC_OK ? load_batches(load, stream) : status;
-    if (load->report.rows > 0 && load->options.check_only == 0 &&
+    if ((load->report.rows | load->options.exact) > 0 && load->options.check_only == 0 &&
         msy_table_acquire(handle, &table, NULL) == MESHSYNC_OK) {
         const meshsync_status learned = msy_table_release(
             table, msy_table_learn(table, status == MESHSYNC_OK ? &load->error : NULL));
@@ -623,6 +647,7 @@ static void load_fini(struct msy_load *load)
     }
     msy_txn_free_rules_view(&load->rules_view);
     meshsync_table_close(load->table);
+    msy_form_free(load->form);
     msy_arrow_release(&load->schema, NULL);
     msy_free(load->alloc, load->batches, load->batches_cap * sizeof *load->batches);
     msy_free(load->alloc, load->rows, load->rows_cap * sizeof *load->rows);
@@ -656,7 +681,8 @@ static meshsync_status load_options(const meshsync_load_options *given,
     if ((uint32_t)options->mode > MESHSYNC_ROW_UPDATE ||
         (uint32_t)options->duplicates > MESHSYNC_DUPLICATES_LAST ||
         (uint32_t)(options->skip_missing_keys | options->add_columns | options->check_only) > 1 ||
-        (options->mass | options->rewrite | options->keep_nan | options->generate_keys) > 1 ||
+        (options->mass | options->rewrite | options->keep_nan | options->generate_keys |
+         options->exact) > 1 ||
         options->ack < MESHSYNC_ACK_QUEUED) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: mode, duplicates, ack or a flag is outside its range");

@@ -8,7 +8,7 @@
 #ifndef MSY_TABLE_LOAD_H
 #define MSY_TABLE_LOAD_H
 
-#include "table/arrow_input.h"
+#include "table/form.h"
 #include "table/key_set.h"
 #include "table/layout.h"
 #include "table/load_commit.h"
@@ -17,8 +17,10 @@ enum { MSY_LOAD_STEM_BYTES = 24 };
 
 /* A column that the load stores. */
 struct msy_load_column {
-    uint32_t input; /* Its position in the input. */
-    bool safe;      /* True if every value fits without a conversion. */
+    uint32_t input;               /* Its position in the input. */
+    bool safe;                    /* True if every value fits without a conversion. */
+    bool verbatim;                /* True if every valid value does. */
+    struct msy_form_column *form; /* NULL unless the values must be checked against the form. */
 };
 
 struct msy_load_batch {
@@ -82,6 +84,7 @@ struct msy_load {
         typed_key[MESHSYNC_KEY_COLUMNS_MAX]; /* The first has no name if keys are text. */
     char key_stem[MSY_LOAD_STEM_BYTES];      /* How generated keys begin. */
     uint32_t line_input;                     /* MSY_NAME_ABSENT if there is none. */
+    struct msy_form *form;                   /* Owned. NULL unless the load is exact. */
     bool by_column;
     bool guards; /* True if stored rows must be checked for values that the load would remove. */
     struct msy_view *rules_view; /* Owned, or NULL. */
@@ -112,6 +115,12 @@ struct msy_load_place {
 
 /* Makes the plan from load->schema. The caller has acquired the table (load_plan.c). */
 meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
+/* Adds the input's new columns to load->form, once the plan has the types. `creates` is true if the
+ * table has no columns or rows yet (load_form.c). */
+meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catalog *catalog,
+                                   bool creates);
+/* Gives the form the dictionaries of a checked batch (load_form.c). */
+meshsync_status msy_load_define(struct msy_load *load, const struct ArrowArray *batch);
 /* Chooses load->key_stem while load->snapshot is open, and appends a row's generated key to
  * load->key (load_keys.c). */
 meshsync_status msy_load_choose_stem(struct msy_load *load, const char *table);
@@ -121,8 +130,10 @@ void msy_load_sort(struct msy_load_row *rows, uint32_t count);
 /* Sorts the group, resolves repeated keys, and writes it (load_write.c). */
 meshsync_status msy_load_write(struct msy_load *load, bool last);
 
-/* Reads stored column i of a row into load->cells[i], converted to the column's type. */
-meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i);
+/* Reads stored column i of a row into load->cells[i], converted to the column's type. `again` is
+ * true if an earlier call has validated the cell. */
+meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i,
+                              bool again);
 /* Returns a row's line, or else its position in the input. */
 uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at);
 /* Returns "line" or "row", whichever msy_load_position() counts. */

@@ -95,6 +95,22 @@ static meshsync_status plan_key(struct msy_load *load, const meshsync_table_info
     return MESHSYNC_OK;
 }
 
+/* Makes the key columns of the input the typed key of a new table. */
+static meshsync_status plan_new_key(struct msy_load *load, meshsync_table_info *info)
+{
+    if (load->key_count > MESHSYNC_KEY_COLUMNS_MAX) {
+        return msy_fail(&load->error, MESHSYNC_E_LIMIT, "%u key columns are over the limit of %d",
+                        (unsigned)load->key_count, MESHSYNC_KEY_COLUMNS_MAX);
+    }
+    for (uint32_t i = 0; i < load->key_count; i++) {
+        const struct msy_arrow_field *field = &load->input.children[load->key_inputs[i]];
+        load->typed_key[i] = (meshsync_column){field->name, field->type};
+    }
+    info->key = load->typed_key;
+    info->key_count = load->key_count;
+    return MESHSYNC_OK;
+}
+
 static void plan_store(struct msy_load *load, struct plan_input *inputs, uint32_t input,
                        const meshsync_type *type)
 {
@@ -108,7 +124,9 @@ static void plan_store(struct msy_load *load, struct plan_input *inputs, uint32_
     load->columns[at] = (meshsync_column){field->name, *type};
     load->quoted[at] = type->kind == MESHSYNC_KIND_JSON && field->type.kind == MESHSYNC_KIND_STR;
     load->sources[at] = (struct msy_load_column){
-        .input = input, .safe = field->form <= MSY_ARROW_NUMBER && msy_type_equal(&read, type)};
+        .input = input,
+        .safe = field->form <= MSY_ARROW_NUMBER && msy_type_equal(&read, type),
+        .verbatim = field->exact && !field->converts && msy_type_equal(&field->own, type)};
 }
 
 /* Stores the input columns that are among these columns of the table. They keep the table's order,
@@ -240,6 +258,12 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     meshsync_status status = load->options.generate_keys != 0
                                  ? plan_generated_key(load, info, msy_table_name(table))
                                  : plan_key(load, info, inputs);
+    const bool creates = load->form != NULL && table->catalog.recorded_count == 0 &&
+                         table->catalog.keys_count == 0 &&
+                         !plan_has_rows(load, msy_table_name(table));
+    if (status == MESHSYNC_OK && creates && info->key_count == 0) {
+        status = plan_new_key(load, info);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -270,6 +294,9 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
         status = meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),
                                      &options, &load->table, &load->error);
     }
+    if (status == MESHSYNC_OK && load->form != NULL) {
+        status = msy_load_plan_form(load, &table->catalog, creates);
+    }
     return status == MESHSYNC_OK ? plan_new_untyped(load, inputs) : status;
 }
 
@@ -293,11 +320,39 @@ static meshsync_status plan_info(struct msy_load *load, meshsync_table *table,
     return status;
 }
 
+struct plan_target {
+    const struct msy_load *load;
+    const struct msy_catalog *catalog;
+};
+
+/* An input column is read exactly if the load is exact, or if the type of its column requires it. */
+static bool plan_is_exact(const void *user, const char *name)
+{
+    const struct plan_target *target = user;
+    const meshsync_load_options *options = &target->load->options;
+    const struct msy_layout *key = msy_catalog_key(target->catalog);
+    const uint32_t slot = msy_name_index_find(&target->catalog->index, msy_key_name(name));
+    bool exact = target->load->form != NULL;
+    for (uint32_t i = 0; key != NULL && i < key->key_count; i++) {
+        const char *part = i < options->key_count ? options->key[i] : key->key[i].name;
+        exact |= part != NULL && strcmp(part, name) == 0 && msy_type_is_extended(&key->key[i].type);
+    }
+    return exact || (slot != MSY_NAME_ABSENT && !msy_catalog_is_untyped(target->catalog, slot) &&
+                     msy_type_is_extended(&target->catalog->slots[slot].type));
+}
+
 meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
 {
     meshsync_table_info info = {.size = sizeof info};
-    meshsync_status status =
-        msy_arrow_parse(&load->schema, &load->plan, &load->input, &load->error);
+    const struct plan_target target = {load, &table->catalog};
+    meshsync_status status = plan_info(load, table, &info);
+    if (status == MESHSYNC_OK && (load->options.exact | info.exact) != 0) {
+        status = msy_form_read(&table->catalog, load->alloc, &load->form);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_arrow_parse(&load->schema, &load->plan, plan_is_exact, &target, &load->input,
+                                 &load->error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -328,6 +383,5 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
             return msy_fail(&load->error, MESHSYNC_E_INVALID, "line_column must hold integers");
         }
     }
-    status = status == MESHSYNC_OK ? plan_info(load, table, &info) : status;
     return status == MESHSYNC_OK ? plan_columns(load, table, &info, inputs) : status;
 }

@@ -108,7 +108,7 @@ static meshsync_status write_read_cells(struct msy_load *load, struct msy_load_p
     meshsync_status status = MESHSYNC_OK;
     msy_arrow_reader_reset(&load->reader);
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
-        status = msy_load_cell(load, at, i);
+        status = msy_load_cell(load, at, i, true);
     }
     return status;
 }
@@ -259,6 +259,16 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
     return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, write.key, NULL);
 }
 
+/* Adds the next row. The changes of the form accompany the first row of a group. */
+static meshsync_status write_next(struct write_run *run, meshsync_txn *txn)
+{
+    struct msy_load *load = run->load;
+    const meshsync_status status = write_row(run, txn);
+    return status == MESHSYNC_OK && run->next == 1 && load->form != NULL && load->form->changed
+               ? msy_form_record(load->form, run->table, msy_load_txn(txn, NULL), &load->error)
+               : status;
+}
+
 /* Adds the rows from run->done up to `to` to the report. */
 static void write_count(struct write_run *run, uint32_t to)
 {
@@ -314,7 +324,7 @@ static meshsync_status write_fill(struct write_run *run, meshsync_txn *txn)
     while (status == MESHSYNC_OK && run->next < load->rows_count &&
            run->next - first < WRITE_TXN_OPS && request->intents_count < WRITE_TXN_OPS &&
            request->bytes.len < bytes_max) {
-        status = write_row(run, txn);
+        status = write_next(run, txn);
     }
     status = status == MESHSYNC_OK ? write_record(run, txn, first) : status;
     msy_table_put_pause(txn);
@@ -407,7 +417,7 @@ static meshsync_status write_in_transaction(struct write_run *run)
         status = meshsync_txn_set_ttl(txn, load->options.ttl_ms, &load->error);
     }
     while (status == MESHSYNC_OK && run->next < load->rows_count) {
-        status = write_row(run, txn);
+        status = write_next(run, txn);
     }
     status = status == MESHSYNC_OK ? write_record(run, txn, 0) : status;
     msy_table_put_pause(txn);
@@ -415,6 +425,31 @@ static meshsync_status write_in_transaction(struct write_run *run)
     object->due_ms = due_ms;
     write_count(run, run->next);
     return status == MESHSYNC_OK ? msy_load_progress(load) : status;
+}
+
+/* Creates the table and the columns of an exact load that has no rows. */
+static meshsync_status write_only_columns(struct write_run *run)
+{
+    struct msy_load *load = run->load;
+    meshsync_txn *txn = load->options.txn;
+    meshsync_error *error = &load->error;
+    meshsync_status status = msy_table_create(run->table, error);
+    if (status == MESHSYNC_OK && txn != NULL) {
+        status = write_in_transaction(run);
+    } else if (status == MESHSYNC_OK) {
+        status = meshsync_txn_begin((meshsync_space *)load->space->handle, &txn, error);
+        status = status == MESHSYNC_OK ? write_fill(run, txn) : status;
+    }
+    meshsync_txn *object = status == MESHSYNC_OK ? msy_load_txn(txn, NULL) : NULL;
+    status = status == MESHSYNC_OK ? msy_table_add_known(run->table, object, error) : status;
+    status = status == MESHSYNC_OK ? msy_table_record_untyped(run->table, object, error) : status;
+    status =
+        status == MESHSYNC_OK ? msy_form_record(load->form, run->table, object, error) : status;
+    if (load->options.txn == NULL && status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+    }
+    return load->options.txn == NULL && status == MESHSYNC_OK ? write_commit(run, txn, true)
+                                                              : status;
 }
 
 meshsync_status msy_load_write(struct msy_load *load, bool last)
@@ -427,10 +462,11 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
                                       .rewrite = load->options.rewrite != 0,
                                       .keep_nan = load->options.keep_nan != 0}};
     struct write_repeat repeat = {.first = 0};
-    if (load->rows_count == 0) {
+    if (load->rows_count > 0) {
+        msy_load_sort(load->rows, load->rows_count);
+    } else if (!last || load->options.exact == 0 || !load->form->changed) {
         return MESHSYNC_OK;
     }
-    msy_load_sort(load->rows, load->rows_count);
     meshsync_status status = write_unique(load, last, &repeat);
     if (status == MESHSYNC_OK && repeat.second.key != NULL &&
         load->options.duplicates == MESHSYNC_DUPLICATES_REFUSE) {
@@ -450,6 +486,12 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return msy_table_release(run.table, load->options.txn != NULL ? write_in_transaction(&run)
-                                                                  : write_transactions(&run, last));
+    status = load->rows_count == 0 && last && load->form != NULL && load->form->changed
+                 ? write_only_columns(&run)
+             : load->options.txn != NULL ? write_in_transaction(&run)
+                                         : write_transactions(&run, last);
+    if (load->form != NULL && load->rows_count > 0) {
+        msy_form_settle(load->form);
+    }
+    return msy_table_release(run.table, status);
 }

@@ -3,6 +3,7 @@
  * writes of a transaction if a row changed before the commit. */
 #include "state/read_set.h"
 #include "table/cell_convert.h"
+#include "table/form.h"
 #include "table/records_write.h"
 #include "table/row_write.h"
 #include "table/value_cells.h"
@@ -133,19 +134,26 @@ static meshsync_status put_commit(meshsync_txn *txn, const meshsync_commit_optio
     return status;
 }
 
+meshsync_status msy_table_add_known(meshsync_table *table, meshsync_txn *txn, meshsync_error *error)
+{
+    struct msy_txn_rows *rows = NULL;
+    meshsync_status status = msy_txn_rows_open(txn, &put_hooks, &rows, error);
+    status = status == MESHSYNC_OK ? msy_row_write_record(table, txn, table->known, error) : status;
+    status = status == MESHSYNC_OK ? msy_records_add_types(&table->catalog, txn, NULL, 0, error)
+                                   : status;
+    msy_txn_rows_pause(txn);
+    return status;
+}
+
 meshsync_status msy_table_record_known(meshsync_table *table, meshsync_error *error)
 {
     meshsync_txn *txn = NULL;
-    struct msy_txn_rows *rows = NULL;
     meshsync_status status = msy_node_may_write(table->space->node, error);
     status = status == MESHSYNC_OK ? msy_txn_begin(table->space, &txn, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_txn_rows_open(txn, &put_hooks, &rows, error);
-    status = status == MESHSYNC_OK ? msy_row_write_record(table, txn, table->known, error) : status;
-    status = status == MESHSYNC_OK ? msy_records_add_types(&table->catalog, txn, NULL, 0, error)
-                                   : status;
+    status = msy_table_add_known(table, txn, error);
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);
         return status;
@@ -480,6 +488,7 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
     }
     const struct msy_txn_mark mark = msy_txn_rows_mark(txn);
     status = put_record_types(&write, error);
+    status = status == MESHSYNC_OK ? msy_form_put(&write, error) : status;
     if (status == MESHSYNC_OK) {
         status = type == MESHSYNC_MAP ? put_fields(&write, row, error)
                                       : msy_row_write_value(&write, error);

@@ -35,7 +35,11 @@ void msy_direct_end(struct msy_direct *direct)
     }
     direct->ready = true;
     for (uint32_t i = 0; i < direct->count; i++) {
-        direct->ready = direct->ready && direct->layout->columns[i].type.lists == 0;
+        struct msy_direct_step *step = &direct->steps[i];
+        if (msy_type_has_items(&direct->layout->columns[i].type) ||
+            (step->builder != NULL && step->builder->builds != MSY_BUILDS_VALUES)) {
+            step->kind = MESHSYNC_KIND_NULL;
+        }
     }
 }
 
@@ -100,8 +104,23 @@ static inline meshsync_status direct_bytes(struct msy_arrow_builder *builder, in
     return builder->width == 0 ? msy_arrow_add_offset(builder) : MESHSYNC_OK;
 }
 
+__attribute__((noinline)) static meshsync_status direct_cell(struct msy_arrow_builder *builder,
+                                                             const meshsync_type *type, int64_t row,
+                                                             struct msy_cursor *cursor,
+                                                             struct msy_arena *arena)
+{
+    meshsync_cell cell;
+    msy_arena_reset(arena);
+    meshsync_status status = msy_cell_decode(cursor, type, arena, &cell);
+    if (status != MESHSYNC_OK || builder == NULL) {
+        return status;
+    }
+    status = builder->length <= row ? msy_arrow_builder_pad(builder, row) : MESHSYNC_E_TYPE;
+    return status == MESHSYNC_OK ? msy_arrow_builder_add(builder, &cell) : status;
+}
+
 meshsync_status msy_direct_copy(const struct msy_direct *direct, const meshsync_value *value,
-                                int64_t row)
+                                int64_t row, struct msy_arena *arena)
 {
     const uint32_t columns = direct->layout->columns_count, count = direct->count;
     const struct msy_direct_step *step = direct->steps;
@@ -117,6 +136,16 @@ meshsync_status msy_direct_copy(const struct msy_direct *direct, const meshsync_
         struct msy_arrow_builder *builder = step->builder;
         uint64_t number = step->width;
         if ((bitmap[i / 8] >> i % 8 & 1) == 0) {
+            continue;
+        }
+        if (step->kind == MESHSYNC_KIND_NULL) {
+            struct msy_cursor cursor = {.at = at, .end = end};
+            const meshsync_status status =
+                direct_cell(builder, &direct->layout->columns[i].type, row, &cursor, arena);
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
+            at = cursor.at;
             continue;
         }
         const bool sized = number > 0 || msy_kind_has_length(step->kind);

@@ -11,6 +11,7 @@
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
 #include "table/checker.h"
+#include "table/form.h"
 #include "table/key_encoding.h"
 #include "table/row_encoding.h"
 
@@ -150,6 +151,12 @@ static meshsync_status write_check_key(const struct msy_row_write *write, meshsy
                : msy_row_fail(&table->stored, NULL, status,
                               "the table has a typed key: give a value for each of its columns",
                               error);
+}
+
+static meshsync_status write_check_new(const struct msy_row_write *write, meshsync_error *error)
+{
+    const meshsync_status status = write_check_key(write, error);
+    return status == MESHSYNC_OK ? msy_form_check_new(write, error) : status;
 }
 
 /* Decides what a failure to read the stored row means. A row that cannot be read, or a plain value,
@@ -430,7 +437,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     meshsync_error inner;
     meshsync_status status = value_find_base(write, &base, error);
     if (status == MESHSYNC_OK && !base.exists) {
-        status = write_check_key(write, error);
+        status = write_check_new(write, error);
     }
     if (status == MESHSYNC_OK) {
         status = value_combine(write, &base, &result, error);
@@ -653,7 +660,7 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
         status = write_check_stored(write, status, error);
     } else {
         status = status == MESHSYNC_E_NOT_FOUND
-                     ? write_check_key(write, error)
+                     ? write_check_new(write, error)
                      : msy_row_fail(&table->stored, NULL, status, NULL, error);
     }
     msy_request_init(&batch.request, table->catalog.alloc);

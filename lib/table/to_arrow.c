@@ -12,6 +12,7 @@
 #include "base/dynamic_array.h"
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
+#include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/value_cells.h"
@@ -128,6 +129,9 @@ meshsync_status msy_export_plan(struct msy_exporter *at)
     const struct msy_layout *declared = msy_table_declared(at->table);
     meshsync_table_info info = {.size = sizeof info};
     meshsync_status status = msy_table_info(at->table, at->snapshot, &info, &at->error);
+    if (status == MESHSYNC_OK && at->options.exact != 0 && info.exact != 0) {
+        status = msy_form_read(&at->table->catalog, at->alloc, &at->form);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -188,7 +192,13 @@ static meshsync_status export_fail(struct msy_exporter *at, meshsync_status stat
 static bool export_has_builder(struct msy_exporter *at, struct msy_export_column *column)
 {
     if (column->builder == NULL) {
-        column->builder = msy_arrow_builder_new(&at->result_alloc, &column->type);
+        const meshsync_type untyped = {0}, text = msy_type_of(MESHSYNC_KIND_STR);
+        const struct msy_form_column *kept = msy_form_find(at->form, column->name, &column->type);
+        if (kept == NULL && msy_type_equal(&column->type, &text)) {
+            kept = msy_form_find(at->form, column->name, &untyped);
+        }
+        column->builder = msy_arrow_builder_new(&at->result_alloc, &column->type,
+                                                kept != NULL ? kept->field : NULL);
     }
     return column->builder != NULL;
 }
@@ -467,7 +477,7 @@ static meshsync_status export_step(struct msy_exporter *at, meshsync_scan *scan)
     }
     if (at->direct.ready && !at->inferring && step.entry.siblings_count == 1 &&
         at->snapshot->view.schema.type == MESHSYNC_REGISTER) {
-        status = msy_direct_copy(&at->direct, &step.entry.value, at->rows);
+        status = msy_direct_copy(&at->direct, &step.entry.value, at->rows, &at->scratch);
         if (status != MESHSYNC_E_TYPE) { /* The general reader handles or explains such a row. */
             status = status == MESHSYNC_OK ? export_key(at, step.key) : status;
             return status == MESHSYNC_OK ? export_count_row(at) : status;
@@ -570,28 +580,65 @@ meshsync_status msy_export_check_columns(struct msy_exporter *at)
     return MESHSYNC_OK;
 }
 
+static meshsync_status export_column(struct msy_exporter *at, uint32_t i,
+                                     struct ArrowSchema *schema, struct ArrowArray *array)
+{
+    struct msy_export_column *column = &at->columns[i];
+    meshsync_status status = export_has_builder(at, column)
+                                 ? msy_arrow_builder_pad(column->builder, at->rows)
+                                 : MESHSYNC_E_NO_MEMORY;
+    if (status == MESHSYNC_OK) {
+        status = msy_arrow_export_column(column->builder, column->name, at->fixed, schema, array);
+        schema->flags = i < at->key_count && column->builder->field == NULL ? 0 : schema->flags;
+    }
+    if (status == MESHSYNC_E_TYPE) {
+        char shown[64];
+        msy_text_escape(column->name, shown, sizeof shown);
+        return msy_fail(
+            &at->error, status,
+            "column \"%s\" does not fit its Arrow type: read smaller batches, or, if an "
+            "older release wrote to it, read the table as one array",
+            shown);
+    }
+    return status;
+}
+
+/* Lists the columns of the result: the other keys, the form's leading columns, and the rest. */
+static size_t export_order(const struct msy_exporter *at, uint32_t *order)
+{
+    const uint32_t leading =
+        at->form != NULL && at->options.columns == NULL ? at->form->leading : 0;
+    size_t count = 0;
+    for (uint32_t i = 0; i < at->count; i++) {
+        const meshsync_bytes name = msy_key_name(at->columns[i].name);
+        if (export_keeps(&at->columns[i]) &&
+            (leading == 0 || msy_name_index_find(&at->form->index, name) >= leading)) {
+            order[count++] = i;
+        }
+        for (uint32_t k = 0; i + 1 == at->key_count && k < leading; k++) {
+            order[count] = msy_name_index_find(&at->index, msy_key_name(at->form->columns[k].name));
+            count += order[count] != MSY_NAME_ABSENT;
+        }
+    }
+    return count;
+}
+
 meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *schema,
                                   struct ArrowArray *array)
 {
-    size_t count = 0;
-    for (uint32_t i = 0; i < at->count; i++) {
-        count += export_keeps(&at->columns[i]) ? 1 : 0;
+    msy_arena_reset(&at->scratch);
+    uint32_t *order = msy_arena_take(&at->scratch, (at->count + 1) * sizeof *order);
+    if (order == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
     }
+    const size_t count = export_order(at, order);
     meshsync_status status =
-        msy_arrow_export_struct(&at->result_alloc, at->rows, count, schema, array);
-    for (uint32_t i = 0, child = 0; i < at->count && status == MESHSYNC_OK; i++) {
-        struct msy_export_column *column = &at->columns[i];
-        if (!export_keeps(column)) {
-            continue;
-        }
-        status = export_has_builder(at, column) ? msy_arrow_builder_pad(column->builder, at->rows)
-                                                : MESHSYNC_E_NO_MEMORY;
-        if (status == MESHSYNC_OK) {
-            status = msy_arrow_export_column(column->builder, column->name, schema->children[child],
-                                             array->children[child]);
-            schema->children[child++]->flags = i < at->key_count ? 0 : ARROW_FLAG_NULLABLE;
-        }
+        msy_arrow_export_struct(&at->result_alloc, at->rows, count,
+                                at->form != NULL ? at->form->metadata : NULL, schema, array);
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = export_column(at, order[i], schema->children[i], array->children[i]);
     }
+    status = status == MESHSYNC_OK ? msy_form_revert(at->form) : status;
     if (status != MESHSYNC_OK) {
         msy_arrow_release(schema, array);
     }
@@ -611,6 +658,7 @@ void msy_export_init(struct msy_exporter *at, struct msy_alloc *alloc)
 void msy_export_fini(struct msy_exporter *at)
 {
     export_discard_rows(at);
+    msy_form_free(at->form);
     msy_direct_fini(&at->direct, at->alloc);
     msy_free(at->alloc, at->columns, at->cap * sizeof *at->columns);
     msy_free(at->alloc, at->places, at->places_cap * sizeof *at->places);
@@ -668,6 +716,9 @@ meshsync_status msy_export_options(const meshsync_arrow_options *given,
     }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (options->exact > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "options: exact must be 0 or 1");
     }
     if ((options->keys == NULL && options->keys_count > 0) ||
         (options->columns == NULL && options->columns_count > 0)) {

@@ -39,8 +39,9 @@ struct msy_exporter {
     bool inferring; /* True once a type has widened. The rest of the pass only infers types. */
     bool fixed;     /* True once the schema can no longer change. */
     struct msy_direct direct;
-    int64_t rows_max; /* A read of a range pauses after this many rows, unless it is 0, */
-    size_t bytes_max; /* or once the columns have this size, unless it is 0. */
+    struct msy_form *form; /* Owned. NULL unless the read is exact. */
+    int64_t rows_max;      /* A read of a range pauses after this many rows, unless it is 0, */
+    size_t bytes_max;      /* or once the columns have this size, unless it is 0. */
     uint8_t next[MESHSYNC_PATH_BYTES_MAX]; /* The key before which the last read paused. */
     size_t next_len;                       /* 0 if it reached the end. */
     meshsync_error error;

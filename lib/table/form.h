@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The form of a table: the Arrow schema that exact loads gave it (docs/internals/table-format.md).
+ * Column types decide how rows are stored. The form adds what only Arrow distinguishes, such as
+ * units, zones, dictionaries and metadata. form.c reads it, and form_write.c checks and extends it.
+ */
+#ifndef MSY_TABLE_FORM_H
+#define MSY_TABLE_FORM_H
+
+#include "table/arrow_input.h"
+#include "table/categories.h"
+#include "table/layout.h"
+
+struct msy_catalog;
+struct msy_row_write;
+
+/* The bits that a stored field has besides the ARROW_FLAG_ bits. */
+enum { MSY_FORM_ARROW_FLAGS = 7, MSY_FORM_DICTIONARY = 8, MSY_FORM_OPEN = 16 };
+
+struct msy_form_column {
+    const char *name;
+    struct msy_arrow_field *field;
+    bool applies;  /* True if the field has the column's type. */
+    bool disputed; /* True if nodes concurrently gave the column different fields. */
+    bool in_key;
+    bool changed; /* True if the field or some of its categories are not recorded. */
+};
+
+struct msy_form {
+    struct msy_arena arena;
+    struct msy_arena added; /* Holds the categories that were added after reading. */
+    struct msy_form_column *columns;
+    uint32_t count, cap;
+    uint32_t leading; /* This many columns come first in Arrow, in this order. */
+    struct msy_name_index index;
+    const char *metadata; /* Of the schema, or NULL. */
+    struct msy_categories *categories;
+    size_t category_bytes;
+    uint32_t parts; /* Number of layouts that have a part of the form. */
+    uint32_t rank;  /* The rank for the next one. */
+    bool changed, has_required, has_narrow_key;
+};
+
+/* ---- form.c ---- */
+
+bool msy_form_exists(const struct msy_catalog *catalog);
+/* Reads a form, which is empty if the table has none. It does not depend on the catalog afterwards.
+ * Returns E_NO_MEMORY or OK. Free *out in either case. */
+meshsync_status msy_form_read(const struct msy_catalog *catalog, struct msy_alloc *alloc,
+                              struct msy_form **out);
+/* form may be NULL. */
+void msy_form_free(struct msy_form *form);
+/* Returns the column if it has a field for this type, or for any if `type` is NULL. form may be
+ * NULL. */
+struct msy_form_column *msy_form_find(const struct msy_form *form, const char *name,
+                                      const meshsync_type *type);
+/* Gives a column a field, which is borrowed. The result is valid until the next call, and is NULL
+ * if memory runs out. */
+struct msy_form_column *msy_form_set(struct msy_form *form, const char *name,
+                                     struct msy_arrow_field *field);
+/* Removes the categories that are not recorded. form may be NULL. */
+meshsync_status msy_form_revert(struct msy_form *form);
+/* Takes all changes as recorded. */
+void msy_form_settle(struct msy_form *form);
+
+/* ---- form_write.c ---- */
+
+/* Parses the canonical text of a UUID. */
+bool msy_form_uuid(meshsync_bytes text, uint8_t out[16]);
+/* Checks a cell that is missing or has the field's type, and adds its new categories. The message
+ * names neither row nor column. */
+meshsync_status msy_form_check(struct msy_form *form, struct msy_form_column *column,
+                               const meshsync_cell *cell, meshsync_error *error);
+/* Does the same for the parts of an encoded key. */
+meshsync_status msy_form_check_key(struct msy_form *form, struct msy_columns columns,
+                                   meshsync_bytes key, struct msy_arena *arena,
+                                   meshsync_error *error);
+/* Takes the values of the dictionaries in a checked array, if the load defines them. `input` has
+ * the type of the column. */
+meshsync_status msy_form_define(struct msy_form *form, struct msy_form_column *column,
+                                const struct msy_arrow_field *input, const struct ArrowArray *array,
+                                struct msy_arrow_reader *reader);
+/* Adds the record of the changes to a transaction object. */
+meshsync_status msy_form_record(const struct msy_form *form, const meshsync_table *table,
+                                meshsync_txn *txn, meshsync_error *error);
+/* Checks a write against the form of its table, and records its new categories. */
+meshsync_status msy_form_put(const struct msy_row_write *write, meshsync_error *error);
+/* Fails if a write that creates a row omits a column that is not nullable. */
+meshsync_status msy_form_check_new(const struct msy_row_write *write, meshsync_error *error);
+
+#endif

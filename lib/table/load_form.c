@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Extends the form of a table by the fields and the dictionaries of an exact load's input. */
+#include "table/handle.h"
+#include "table/load.h"
+
+static meshsync_status load_field_failed(struct msy_load *load, meshsync_status status,
+                                         const struct msy_arrow_field *field, const char *cause)
+{
+    char shown[48];
+    msy_text_escape(field->name, shown, sizeof shown);
+    return msy_fail(&load->error, status, "column \"%s\": %s", shown, cause);
+}
+
+static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_field *field,
+                                       bool creates)
+{
+    const struct msy_layout *known =
+        msy_table_known(msy_handle_object(load->table, MSY_HANDLE_TABLE));
+    const uint32_t at = msy_name_index_find(&known->index, msy_key_name(field->name));
+    const bool in_key = at != MSY_NAME_ABSENT && at >= known->columns_count;
+    if (at == MSY_NAME_ABSENT ? field->type.kind != MESHSYNC_KIND_NULL : in_key && !creates) {
+        return MESHSYNC_OK; /* It only supplies the key. */
+    }
+    struct msy_form_column *column = msy_form_set(load->form, field->name, field);
+    if (column == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    field->required = field->required && creates; /* Earlier rows have no value. */
+    column->applies = field->exact && at != MSY_NAME_ABSENT &&
+                      msy_type_equal(&field->own, &known->columns[at].type);
+    column->changed = load->form->changed = true;
+    load->form->has_narrow_key |= in_key && field->narrow;
+    return column->applies && field->inexact != NULL
+               ? load_field_failed(load, MESHSYNC_E_TYPE, field, field->inexact)
+               : MESHSYNC_OK;
+}
+
+meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catalog *catalog,
+                                   bool creates)
+{
+    struct msy_form *form = load->form;
+    meshsync_status status = MESHSYNC_OK;
+    if (form->parts == 0) {
+        form->metadata = load->schema.metadata;
+        form->changed = true;
+    }
+    for (uint32_t i = 0; i < load->input.children_count && status == MESHSYNC_OK; i++) {
+        struct msy_arrow_field *field = &load->input.children[i];
+        const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(field->name));
+        const bool stays_untyped =
+            slot != MSY_NAME_ABSENT && field->type.kind == MESHSYNC_KIND_NULL;
+        if (slot >= catalog->recorded_count && (creates || !stays_untyped) &&
+            i != load->line_input) {
+            status = load_keep_field(load, field, creates);
+        }
+    }
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        struct msy_form_column *column =
+            msy_form_find(form, load->columns[i].name, &load->columns[i].type);
+        if (column != NULL && (column->field->narrow || column->field->required)) {
+            load->sources[i].form = column;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_load_define(struct msy_load *load, const struct ArrowArray *batch)
+{
+    const bool any = load->form != NULL && load->form->categories != NULL;
+    for (uint32_t i = 0; any && i < load->input.children_count; i++) {
+        const struct msy_arrow_field *field = &load->input.children[i];
+        struct msy_form_column *column = msy_form_find(load->form, field->name, &field->own);
+        const meshsync_status status =
+            column != NULL
+                ? msy_form_define(load->form, column, field, batch->children[i], &load->reader)
+                : MESHSYNC_OK;
+        if (status != MESHSYNC_OK) {
+            const meshsync_error cause = load->error;
+            return load_field_failed(load, status, field, cause.message);
+        }
+    }
+    return MESHSYNC_OK;
+}
