@@ -45,6 +45,9 @@ void core_batch_release(struct core_batch *batch)
                 node->children[i]->release(node->children[i]);                                     \
             }                                                                                      \
         }                                                                                          \
+        if (node->dictionary != NULL && node->dictionary->release != NULL) {                       \
+            node->dictionary->release(node->dictionary);                                           \
+        }                                                                                          \
         free(node->children);                                                                      \
         core_batch_release(node->private_data);                                                    \
         node->release = NULL;                                                                      \
@@ -55,6 +58,7 @@ void core_batch_release(struct core_batch *batch)
     {                                                                                              \
         const size_t count = (size_t)from->n_children;                                             \
         *out = *from;                                                                              \
+        out->dictionary = NULL;                                                                    \
         out->n_children = 0;                                                                       \
         out->children = calloc(count + 1, sizeof *out->children + sizeof **out->children);         \
         out->release = name##_release;                                                             \
@@ -64,6 +68,10 @@ void core_batch_release(struct core_batch *batch)
             out->children[i] = (struct tag *)(void *)(out->children + count) + i;                  \
             out->n_children += 1;                                                                  \
             name##_share(batch, from->children[i], out->children[i], failed);                      \
+        }                                                                                          \
+        if (*failed == 0 && from->dictionary != NULL) {                                            \
+            out->dictionary = (struct tag *)(void *)(out->children + count) + count;               \
+            name##_share(batch, from->dictionary, out->dictionary, failed);                        \
         }                                                                                          \
         if (*failed != 0) {                                                                        \
             name##_release(out);                                                                   \

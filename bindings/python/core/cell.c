@@ -6,10 +6,23 @@
 #include <string.h>
 
 /* A list of vectors can be given as lists that are nested this deep. */
-enum { CELL_DEPTH_MAX = MESHSYNC_LISTS_MAX + MESHSYNC_VECTOR_DIMS_MAX };
+enum { CELL_DEPTH_MAX = MESHSYNC_DEPTH_MAX + MESHSYNC_VECTOR_DIMS_MAX };
 
 #define CELL_YEAR_1_US INT64_C(-62135596800000000)
 #define CELL_YEAR_10000_US INT64_C(253402300800000000)
+
+PyObject *core_type_text(const meshsync_type *type)
+{
+    const size_t len = meshsync_type_text(type, NULL, 0);
+    char *text = PyMem_Malloc(len + 1);
+    if (text == NULL) {
+        return PyErr_NoMemory();
+    }
+    (void)meshsync_type_text(type, text, len + 1);
+    PyObject *result = PyUnicode_FromString(text);
+    PyMem_Free(text);
+    return result;
+}
 
 /* ---- Python to library ---- */
 
@@ -96,12 +109,68 @@ static int cell_from_list(PyObject *object, const meshsync_type *hint, struct co
             cell->type = items[i].type;
         }
     }
-    if (cell->type.lists < MESHSYNC_LISTS_MAX) {
+    if (cell->type.lists < (hinted ? MESHSYNC_DEPTH_MAX : MESHSYNC_LISTS_MAX)) {
         cell->type.lists += 1;
     }
     cell->items = items;
     cell->items_count = count;
     Py_XDECREF(fixed);
+    return failed;
+}
+
+/* Converts one member of a struct. The library refuses a name that the type lacks. */
+static int cell_from_member(PyObject *pair, const meshsync_type *type, struct core_cells *arena,
+                            meshsync_cell *cell, int depth)
+{
+    const meshsync_column *members = NULL;
+    const meshsync_type *hint = NULL;
+    const char *name = NULL;
+    PyObject *value = NULL;
+    if (!PyArg_ParseTuple(pair, "sO;the names of a struct's members must be str", &name, &value)) {
+        return -1;
+    }
+    for (size_t i = meshsync_type_members(type, &members); hint == NULL && i-- > 0;) {
+        hint = strcmp(members[i].name, name) == 0 ? &members[i].type : NULL;
+    }
+    const int failed = cell_from(value, hint, arena, cell, depth);
+    cell->name = name;
+    return failed;
+}
+
+/* Converts one key of a map and its value to two cells. */
+static int cell_from_entry(PyObject *pair, const meshsync_type *type, struct core_cells *arena,
+                           meshsync_cell *cells, int depth)
+{
+    const meshsync_column *members = NULL;
+    (void)meshsync_type_members(type, &members);
+    int failed = 0;
+    for (int i = 0; failed == 0 && i < 2; i++) {
+        failed = cell_from(PyTuple_GetItem(pair, i), &members[i].type, arena, &cells[i], depth);
+    }
+    return failed;
+}
+
+/* Converts a dict to a struct or a map, or a sequence of pairs to a map. */
+static int cell_from_pairs(PyObject *object, const meshsync_type *type, struct core_cells *arena,
+                           meshsync_cell *cell, int depth)
+{
+    const bool map = type->kind == MESHSYNC_KIND_MAP;
+    PyObject *pairs = PyDict_Check(object)
+                          ? PyDict_Items(object)
+                          : PyObject_CallMethod(core.cells, "pairs_of", "(O)", object);
+    const bool kept = pairs != NULL && core_cells_keep(arena, pairs) == 0;
+    const size_t count = kept ? (size_t)PyList_Size(pairs) : 0;
+    meshsync_cell *items = kept ? core_cells_new(arena, map ? 2 * count : count) : NULL;
+    int failed = items == NULL ? -1 : 0;
+    for (size_t i = 0; failed == 0 && i < count; i++) {
+        PyObject *pair = PyList_GetItem(pairs, (Py_ssize_t)i);
+        failed = map ? cell_from_entry(pair, type, arena, &items[2 * i], depth + 1)
+                     : cell_from_member(pair, type, arena, &items[i], depth + 1);
+    }
+    cell->type.kind = type->kind;
+    cell->items = items;
+    cell->items_count = map ? 2 * count : count;
+    Py_XDECREF(pairs);
     return failed;
 }
 
@@ -159,9 +228,13 @@ static int cell_from(PyObject *object, const meshsync_type *hint, struct core_ce
         cell->type.kind = PyBytes_Check(object) ? MESHSYNC_KIND_BYTES : MESHSYNC_KIND_STR;
         return cell_borrow(object, arena, cell);
     }
-    return PyList_Check(object) || PyTuple_Check(object)
-               ? cell_from_list(object, hint, arena, cell, depth)
-               : cell_from_other(object, hint, arena, cell, depth);
+    const bool listed = PyList_Check(object) || PyTuple_Check(object);
+    if (wanted == MESHSYNC_KIND_MAP ? listed || PyDict_Check(object)
+                                    : wanted == MESHSYNC_KIND_STRUCT && PyDict_Check(object)) {
+        return cell_from_pairs(object, hint, arena, cell, depth);
+    }
+    return listed ? cell_from_list(object, hint, arena, cell, depth)
+                  : cell_from_other(object, hint, arena, cell, depth);
 }
 
 int core_cell_from(PyObject *object, const meshsync_type *hint, struct core_cells *arena,
@@ -173,7 +246,8 @@ int core_cell_from(PyObject *object, const meshsync_type *hint, struct core_cell
 /* Returns the first kind of a group of kinds whose values can convert to one another. */
 static int cell_group(int kind)
 {
-    if (kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_DURATION_NS) {
+    if (kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_DURATION_NS ||
+        kind == MESHSYNC_KIND_LOCAL_TIME_NS) {
         return kind - 1;
     }
     const bool number = kind > MESHSYNC_KIND_BOOL && kind <= MESHSYNC_KIND_F8;
@@ -232,6 +306,19 @@ static PyObject *cell_to_list(const meshsync_cell *cell)
     return list;
 }
 
+static PyObject *cell_to_dict(const meshsync_cell *cell)
+{
+    PyObject *dict = PyDict_New();
+    for (size_t i = 0; dict != NULL && i < cell->items_count; i++) {
+        PyObject *item = core_cell_to(&cell->items[i]);
+        if (item == NULL || PyDict_SetItemString(dict, cell->items[i].name, item) != 0) {
+            Py_CLEAR(dict);
+        }
+        Py_XDECREF(item);
+    }
+    return dict;
+}
+
 PyObject *core_cell_to(const meshsync_cell *cell)
 {
     const meshsync_type *type = &cell->type;
@@ -253,6 +340,9 @@ PyObject *core_cell_to(const meshsync_cell *cell)
     case MESHSYNC_KIND_F8: return PyFloat_FromDouble(cell->real);
     case MESHSYNC_KIND_STR: return core_text(cell->bytes);
     case MESHSYNC_KIND_BYTES: return PyBytes_FromStringAndSize(data, len);
+    case MESHSYNC_KIND_STRUCT: return cell_to_dict(cell);
+    case MESHSYNC_KIND_MAP:
+        return PyObject_CallMethod(core.cells, "map_of", "(N)", cell_to_list(cell));
     case MESHSYNC_KIND_JSON:
     case MESHSYNC_KIND_DECIMAL:
         return PyObject_CallMethod(core.cells, "decode", "iy#i", (int)type->kind, data, len,

@@ -15,6 +15,9 @@ enum { COLUMNS_BRIEF_KEYS = 4096 };
 /* Equal texts of up to this size share an object, if a cache of this many still has it. */
 enum { COLUMNS_SHARED_BYTES = 32, COLUMNS_SHARED_TEXTS = 8192 };
 
+/* The Arrow layouts that a caller can ask for. They are the same unless the table is exact. */
+enum { COLUMNS_PLAIN = 1, COLUMNS_EXACT = 2 };
+
 struct core_columns {
     PyObject_HEAD struct core_batch *batch;
 };
@@ -118,7 +121,8 @@ static int64_t *columns_order(const struct columns_read *read, const struct Arro
 {
     const struct core_table *table = read->table;
     PyObject *names = PyTuple_GetItem(table->described, CORE_DESCRIBED_NAMES);
-    const int64_t known = read->options.columns == NULL ? PyTuple_Size(names) : 0;
+    const int64_t known =
+        read->options.columns == NULL && read->options.exact == 0 ? PyTuple_Size(names) : 0;
     const int64_t count = schema->n_children;
     const int64_t keys = table->key_count > 0 ? (int64_t)table->key_count : 1;
     PyObject *places = PyDict_New();
@@ -155,16 +159,12 @@ static int64_t *columns_order(const struct columns_read *read, const struct Arro
 }
 
 /* Fills the batch, or opens the stream and fills only the schema. The snapshot is locked. */
-static int columns_fill(struct columns_read *read, PyObject *wanted, struct core_batch *batch,
+static int columns_fill(struct columns_read *read, struct core_batch *batch,
                         struct ArrowArrayStream *stream)
 {
     struct core_table *table = read->table;
     meshsync_error error = {.status = 0};
-    const bool gather = PyList_Check(wanted);
-    if (core_table_refresh(table, read->source) < 0 ||
-        (gather ? columns_keys(read, wanted) : core_range_from(wanted, &read->range)) != 0) {
-        return -1;
-    }
+    const bool gather = read->keys != NULL;
     meshsync_table *handle = core_table_borrow(table);
     if (handle == NULL) {
         return -1;
@@ -206,11 +206,11 @@ static struct core_columns *columns_new(void)
 }
 
 /* Returns a Columns object or the capsule of a stream. The snapshot is locked. */
-static PyObject *columns_result(struct columns_read *read, PyObject *wanted)
+static PyObject *columns_result(struct columns_read *read)
 {
     struct ArrowArrayStream stream = {.release = NULL};
     struct core_columns *self = columns_new();
-    int64_t *swaps = self == NULL || columns_fill(read, wanted, self->batch, &stream) != 0
+    int64_t *swaps = self == NULL || columns_fill(read, self->batch, &stream) != 0
                          ? NULL
                          : columns_order(read, &self->batch->schema);
     if (swaps != NULL && stream.release == NULL) {
@@ -225,16 +225,37 @@ static PyObject *columns_result(struct columns_read *read, PyObject *wanted)
     return swaps == NULL ? NULL : core_stream_new(read->table->space->node, &stream, swaps);
 }
 
-/* columns(table, part, names) and stream(table, part, names, batch_rows): `part` is a range tuple
- * or a list of keys, and `names` is a tuple or None. */
+/* Returns the results in the plain and the exact layout. Both are one object if one suffices. */
+static PyObject *columns_results(struct columns_read *read, PyObject *wanted, int layouts)
+{
+    if (core_table_refresh(read->table, read->source) < 0 ||
+        (PyList_Check(wanted) ? columns_keys(read, wanted)
+                              : core_range_from(wanted, &read->range)) != 0) {
+        return NULL;
+    }
+    layouts = read->table->exact ? layouts : COLUMNS_PLAIN;
+    read->options.exact = layouts == COLUMNS_EXACT;
+    PyObject *first = columns_result(read);
+    if (first == NULL) {
+        return NULL;
+    }
+    read->options.exact = 1;
+    return Py_BuildValue("NN", first,
+                         layouts == (COLUMNS_PLAIN | COLUMNS_EXACT) ? columns_result(read)
+                                                                    : Py_NewRef(first));
+}
+
+/* columns(table, part, names, layouts) and stream(table, part, names, layouts, batch_rows): `part`
+ * is a range tuple or a list of keys, and `names` is a tuple or None. */
 static PyObject *columns_read(PyObject *module, PyObject *args)
 {
     struct columns_read read = {
         .options = {.size = sizeof read.options, .progress = columns_progress, .user = &read},
         .batch_rows = -1};
     PyObject *wanted = NULL, *names = NULL, *result = NULL;
+    int layouts = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!OO|L", core.table, &read.table, &wanted, &names,
+    if (!PyArg_ParseTuple(args, "O!OOi|L", core.table, &read.table, &wanted, &names, &layouts,
                           &read.batch_rows)) {
         return NULL;
     }
@@ -242,7 +263,7 @@ static PyObject *columns_read(PyObject *module, PyObject *args)
         read.source = core_table_source(read.table, false);
     }
     if (read.source != NULL && core_snapshot_lock_long(read.source) == 0) {
-        result = columns_result(&read, wanted);
+        result = columns_results(&read, wanted, layouts);
         core_snapshot_unlock(read.source);
     }
     Py_XDECREF((PyObject *)read.source);
@@ -290,49 +311,46 @@ static int memory_buffer(PyObject *object, Py_buffer *view, int flags)
                              0, flags);
 }
 
-/* Returns the array of a column, or its descendant at this depth. */
-static const struct ArrowArray *columns_array(const struct core_columns *self, int column,
-                                              int depth)
+/* Returns a column, or its descendant. `path` has the position of the child at each depth. */
+static const struct ArrowArray *columns_array(const struct core_columns *self, PyObject *path)
 {
     const struct ArrowArray *array = &self->batch->array;
-    for (int i = -1; i < depth; i++) {
-        const int child = i < 0 ? column : 0;
+    for (Py_ssize_t i = 0; i < PyTuple_Size(path); i++) {
+        const long child = PyLong_AsLong(PyTuple_GetItem(path, i));
         if (child < 0 || child >= array->n_children) {
-            PyErr_Format(PyExc_IndexError, "there is no column %d of depth %d", column, depth);
+            PyErr_Format(PyExc_IndexError, "there is no column %R", path);
             return NULL;
         }
         array = array->children[child];
     }
-    return array;
+    return PyErr_Occurred() ? NULL : array;
 }
 
-/* node(column, depth): returns (length, number of missing values, number of children). */
+/* node(*path): returns (length, number of missing values, number of children). */
 static PyObject *columns_node(struct core_columns *self, PyObject *args)
 {
-    int column = 0, depth = 0;
-    const struct ArrowArray *array =
-        PyArg_ParseTuple(args, "ii", &column, &depth) ? columns_array(self, column, depth) : NULL;
+    const struct ArrowArray *array = columns_array(self, args);
     return array == NULL
                ? NULL
                : Py_BuildValue("LLL", (long long)array->length, (long long)array->null_count,
                                (long long)array->n_children);
 }
 
-/* buffer(column, depth, index, size): returns an object with the buffer protocol. Arrow does not
+/* buffer(path, index, size): returns an object with the buffer protocol. Arrow does not
  * record the sizes of buffers, so the caller derives the size from the type. */
 static PyObject *columns_buffer(struct core_columns *self, PyObject *args)
 {
-    int column = 0, depth = 0, index = 0;
+    PyObject *path = NULL;
+    int index = 0;
     Py_ssize_t len = 0;
-    const struct ArrowArray *array = PyArg_ParseTuple(args, "iiin", &column, &depth, &index, &len)
-                                         ? columns_array(self, column, depth)
-                                         : NULL;
+    const struct ArrowArray *array =
+        PyArg_ParseTuple(args, "Oin", &path, &index, &len) ? columns_array(self, path) : NULL;
     if (array == NULL) {
         return NULL;
     }
     if (index < 0 || index >= array->n_buffers || len < 0 ||
         (len > 0 && array->buffers[index] == NULL)) {
-        return PyErr_Format(PyExc_IndexError, "column %d has no buffer %d", column, index);
+        return PyErr_Format(PyExc_IndexError, "column %R has no buffer %d", path, index);
     }
     allocfunc allocate = (allocfunc)PyType_GetSlot(core.memory, Py_tp_alloc);
     struct core_memory *memory = (struct core_memory *)allocate(core.memory, 0);
@@ -349,7 +367,7 @@ static PyObject *columns_texts(struct core_columns *self, PyObject *args)
 {
     int column = 0;
     const struct ArrowArray *array =
-        PyArg_ParseTuple(args, "i", &column) ? columns_array(self, column, 0) : NULL;
+        PyArg_ParseTuple(args, "i", &column) ? columns_array(self, args) : NULL;
     if (array == NULL || array->n_buffers != 3) {
         return array == NULL ? NULL
                              : PyErr_Format(PyExc_TypeError, "column %d is not text", column);

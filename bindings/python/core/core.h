@@ -92,6 +92,7 @@ struct core_table {
     /* The table's columns and key, as of the last core_table_refresh(). */
     PyObject *described; /* A _cells.Described. */
     bool has_columns, by_column;
+    bool exact; /* True if the table keeps the Arrow schema of its source. */
     size_t key_count;
     meshsync_type key_types[MESHSYNC_KEY_COLUMNS_MAX];
     uint64_t revision; /* The revision that `handle` reported, if revision_known. */
@@ -250,6 +251,10 @@ int core_cell_from(PyObject *object, const meshsync_type *hint, struct core_cell
 /* Raises TypeError or OverflowError, in Python's terms, for the commonest cells that do not fit. */
 int core_cell_check(PyObject *object, const meshsync_cell *cell, const meshsync_type *type);
 PyObject *core_cell_to(const meshsync_cell *cell);
+/* Converts a tuple of (name, type) pairs. The names are borrowed. */
+int core_columns_parse(PyObject *pairs, meshsync_column *columns);
+/* Returns the whole name of a type. */
+PyObject *core_type_text(const meshsync_type *type);
 /* Adds the table, key and column to the current exception. `column` is NULL for a bad key. */
 void core_cell_blame(const char *table, PyObject *key, const char *column);
 

@@ -20,7 +20,9 @@ struct load_call {
     meshsync_table *handle;
     PyThreadState *state;
     PyObject *progress, *key_function, *warnings;
-    PyObject *key; /* The last result of key_function. */
+    PyObject *columns; /* A list that receives the description of each column of a file. */
+    PyObject *take;    /* Receives the batches that are read instead of being loaded. */
+    PyObject *key;     /* The last result of key_function. */
     struct core_cells key_cells;
     meshsync_load_options options;
     meshsync_lineage lineage;
@@ -134,6 +136,52 @@ static ssize_t load_read_at(void *user, void *data, size_t len, uint64_t offset)
     return (ssize_t)len;
 }
 
+/* See _load.FileColumn for the members of the tuple. */
+static void load_column(void *user, const struct column *column)
+{
+    struct load_call *call = user;
+    PyEval_RestoreThread(call->state);
+    PyObject *item =
+        PyErr_Occurred()
+            ? NULL
+            : Py_BuildValue("sNiii", column->name,
+                            column->type.kind == MESHSYNC_KIND_NULL
+                                ? PyUnicode_FromString(column->type.lists > 0 ? "list" : "")
+                                : core_type_text(&column->type),
+                            column->has_zoned, column->has_local,
+                            column->forms == 1U << FIELD_NUMBER);
+    if (item != NULL) {
+        (void)PyList_Append(call->columns, item);
+        Py_DECREF(item);
+    }
+    call->state = PyEval_SaveThread();
+}
+
+/* Passes each batch to call->take as a stream of its own. The last stream is empty. */
+static bool load_take(void *user, struct ArrowArrayStream *stream)
+{
+    struct load_call *call = user;
+    bool good = true;
+    for (bool more = true; good && more;) {
+        struct core_batch *batch = calloc(1, sizeof *batch);
+        if (batch == NULL) {
+            return false;
+        }
+        batch->refs = 1;
+        good = stream->get_schema(stream, &batch->schema) == 0 &&
+               stream->get_next(stream, &batch->array) == 0;
+        more = batch->array.release != NULL;
+        PyEval_RestoreThread(call->state);
+        if (good && !PyErr_Occurred()) {
+            Py_XDECREF(PyObject_CallFunction(call->take, "N", core_batch_stream(batch)));
+        }
+        good = good && !PyErr_Occurred();
+        call->state = PyEval_SaveThread();
+        core_batch_release(batch);
+    }
+    return good;
+}
+
 /* See _load_file.TextFile for the members of the tuple. */
 static bool load_parse_file(struct load_call *call, PyObject *source)
 {
@@ -146,10 +194,11 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
     const char *spool_key = NULL;
     Py_ssize_t key_len = 0;
     size_t count = 0;
-    if (!PyArg_ParseTuple(source, "iz#LippzzssLOsppOiOp", &input->fd, &spool_key, &key_len,
+    if (!PyArg_ParseTuple(source, "iz#LippzzssLOsppOiOpO!", &input->fd, &spool_key, &key_len,
                           &spool_size, &format, &tabs, &sheet, &input->encoding, &input->list,
                           &separator, &decimal, &skip_lines, &comments, &quote, &short_rows,
-                          &spreadsheet, &missing, &order, &call->key_function, &exported)) {
+                          &spreadsheet, &missing, &order, &call->key_function, &exported,
+                          &PyList_Type, &call->columns)) {
         return false;
     }
     input->spool_key = (meshsync_bytes){(const uint8_t *)spool_key, (size_t)key_len};
@@ -177,6 +226,9 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
                           .missing = missing == Py_None ? NULL : load_texts(call, missing, &count)};
     call->file.key_fn = call->key_function == Py_None ? NULL : load_key;
     call->file.exported = exported;
+    call->file.column_fn = load_column;
+    call->file.stream_fn = call->take == NULL ? NULL : load_take;
+    call->file.row_user = call;
     input->format = (enum file_format)format;
     input->spelling = SPELLING_KEYWORDS;
     input->sheet = sheet;
@@ -240,8 +292,10 @@ static void load_file(struct load_call *call)
     if (description == NULL) {
         return;
     }
-    call->file.chosen = call->table->options.columns;
-    call->file.chosen_count = call->table->options.columns_count;
+    if (call->take == NULL) {
+        call->file.chosen = call->table->options.columns;
+        call->file.chosen_count = call->table->options.columns_count;
+    }
     call->file.table.size = sizeof call->file.table;
     call->state = core_release_gil(space->node);
     meshsync_status status = call->txn != NULL
@@ -259,7 +313,7 @@ static void load_file(struct load_call *call)
     (void)load_raise(status, &error, described ? call->file.message : error.message);
     csv_notes_warn(&call->file.notes, load_warn, call->warnings);
     for (int i = 0; i < FILE_WARNINGS; i++) {
-        if (call->file.warnings[i][0] != '\0') {
+        if (call->file.warnings[i][0] != '\0' && (i != FILE_WARNING_GAPS || call->take == NULL)) {
             load_warn(call->warnings, call->file.warnings[i]);
         }
     }
@@ -340,7 +394,7 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
 }
 
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
- *      check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports, warnings,
+ *      exact, line_column, check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports, warnings,
  *      superseded)
  * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
  * is appended to `reports` even if the load fails. */
@@ -352,23 +406,25 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     PyObject *source = NULL, *key = NULL, *inputs = NULL, *notes = NULL, *reports = NULL;
     PyObject *superseded = NULL;
     unsigned long long ttl_ms = 0;
+    int exact = 0;
     (void)module;
     *options = (meshsync_load_options){.size = sizeof *options,
                                        .lineage = &call.lineage,
                                        .progress = load_progress,
                                        .user = &call};
-    if (!PyArg_ParseTuple(args, "O!OO(iippIIpK)(zzzOO)OO!O!Y", core.table, &call.table, &source,
+    if (!PyArg_ParseTuple(args, "O!OO(iippIIpzpK)(zzzOO)OO!O!Y", core.table, &call.table, &source,
                           &key, &options->mode, &options->duplicates, &options->skip_missing_keys,
-                          &options->add_columns, &options->rewrite, &options->keep_nan,
-                          &options->check_only, &ttl_ms, &call.lineage.why, &call.lineage.job,
-                          &call.lineage.run, &inputs, &notes, &call.progress, &PyList_Type,
-                          &reports, &PyList_Type, &call.warnings, &superseded) ||
+                          &options->add_columns, &options->rewrite, &options->keep_nan, &exact,
+                          &options->line_column, &options->check_only, &ttl_ms, &call.lineage.why,
+                          &call.lineage.job, &call.lineage.run, &inputs, &notes, &call.progress,
+                          &PyList_Type, &reports, &PyList_Type, &call.warnings, &superseded) ||
         core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
         return NULL;
     }
     options->superseded = (uint8_t *)PyByteArray_AsString(superseded);
     options->superseded_len = (size_t)PyByteArray_Size(superseded);
     options->ttl_ms = ttl_ms;
+    options->exact = exact != 0;
     options->key = load_texts(&call, key, &options->key_count);
     options->key = options->key_count > 0 ? options->key : NULL;
     options->generate_keys = options->key_count == 0;
@@ -391,6 +447,54 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     Py_XDECREF(call.key);
     Py_XDECREF((PyObject *)call.txn);
     return PyErr_Occurred() ? NULL : Py_BuildValue("");
+}
+
+/* read_file(table, file, key, types, warnings, take): passes the rows of a text file to `take`.
+ * `types` has (name, type) pairs for the columns whose types are not inferred. */
+static PyObject *load_read_file(PyObject *module, PyObject *args)
+{
+    struct load_call call = {.options.size = sizeof call.options};
+    PyObject *file = NULL, *key = NULL, *types = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!O!OO!O!O", core.table, &call.table, &PyTuple_Type, &file, &key,
+                          &PyTuple_Type, &types, &PyList_Type, &call.warnings, &call.take)) {
+        return NULL;
+    }
+    call.file.chosen_count = (size_t)PyTuple_Size(types);
+    meshsync_column *chosen = PyMem_Calloc(call.file.chosen_count + 1, sizeof *chosen);
+    if (chosen == NULL) {
+        return PyErr_NoMemory();
+    }
+    call.file.chosen = chosen;
+    call.options.key = load_texts(&call, key, &call.options.key_count);
+    call.options.generate_keys = call.options.key_count == 0;
+    if (call.options.key != NULL && core_columns_parse(types, chosen) == 0 &&
+        load_parse_file(&call, file)) {
+        load_file(&call);
+    }
+    for (size_t i = 0; i < call.texts_count; i++) {
+        PyMem_Free(call.texts[i]);
+    }
+    PyMem_Free(call.window);
+    PyMem_Free(chosen);
+    return PyErr_Occurred() ? NULL : Py_BuildValue("");
+}
+
+/* export(schema, batches, take): passes the tuples of core_load_stream() on as Arrow streams. */
+static PyObject *load_export(PyObject *module, PyObject *args)
+{
+    struct load_call call = {.take = NULL};
+    struct core_load_stream source = {.state = &call.state};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!OO", &PyTuple_Type, &source.schema, &source.batches,
+                          &call.take)) {
+        return NULL;
+    }
+    struct ArrowArrayStream stream = core_load_stream(&source);
+    call.state = PyEval_SaveThread();
+    const bool good = load_take(&call, &stream);
+    PyEval_RestoreThread(call.state);
+    return good ? Py_BuildValue("") : PyErr_Occurred() ? NULL : PyErr_NoMemory();
 }
 
 /* Returns the 64-bit Arrow offsets of a list of strings, bytes objects or sequences. */
@@ -420,6 +524,8 @@ static PyObject *load_offsets(PyObject *module, PyObject *values)
 }
 
 static PyMethodDef load_methods[] = {
+    {"export", load_export, METH_VARARGS, NULL},
+    {"read_file", load_read_file, METH_VARARGS, NULL},
     {"offsets", load_offsets, METH_O, NULL},
     {"load", load_run, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -57,6 +57,10 @@ static bool stream_schema_of(PyObject *tuple, struct ArrowSchema *schema)
             (void)stream_schema_of(PyTuple_GetItem(children, i), schema->children[i]);
         }
     }
+    if (!PyErr_Occurred() && strcmp(schema->format, "+m") == 0 && schema->n_children == 1 &&
+        schema->children[0]->n_children == 2) { /* Entries and keys are never missing. */
+        schema->children[0]->flags = schema->children[0]->children[0]->flags = 0;
+    }
     return !PyErr_Occurred();
 }
 

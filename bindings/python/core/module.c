@@ -122,7 +122,6 @@ static PyObject *module_for_python(PyObject *self, PyObject *args)
 /* column_type(text): returns the canonical name of a column type. */
 static PyObject *module_column_type(PyObject *self, PyObject *args)
 {
-    char name[MESHSYNC_TYPE_TEXT_BYTES_MAX];
     const char *text = NULL;
     meshsync_type type;
     meshsync_error error = {.status = 0};
@@ -131,8 +130,7 @@ static PyObject *module_column_type(PyObject *self, PyObject *args)
         return NULL;
     }
     const meshsync_status status = meshsync_type_parse(text, &type, &error);
-    return status == MESHSYNC_OK ? PyUnicode_FromString(meshsync_type_format(&type, name))
-                                 : core_raise(status, &error);
+    return status == MESHSYNC_OK ? core_type_text(&type) : core_raise(status, &error);
 }
 
 static PyObject *module_statuses(PyObject *self, PyObject *args)

@@ -245,6 +245,13 @@ static PyObject *table_name(PyObject *self, void *unused)
     return PyUnicode_FromString(((struct core_table *)self)->name);
 }
 
+static PyObject *table_is_exact(PyObject *object, PyObject *args)
+{
+    struct core_table *self = (struct core_table *)object;
+    (void)args;
+    return core_table_refresh_now(self) < 0 ? NULL : PyBool_FromLong(self->exact);
+}
+
 /* _describe(forget=False): returns (the current _cells.Described, by_column). With `forget`, the
  * object then knows the table's current columns, as if it had just been opened. */
 static PyObject *table_describe(PyObject *object, PyObject *args)
@@ -325,6 +332,7 @@ static PyMethodDef table_methods[] = {
     {"_scan", table_scan, METH_VARARGS, NULL},
     {"_count", table_count, METH_O, NULL},
     {"_describe", table_describe, METH_VARARGS, NULL},
+    {"_is_exact", table_is_exact, METH_NOARGS, NULL},
     {"_pack", table_pack, METH_VARARGS, NULL},
     {"_unpack", table_unpack, METH_O, NULL},
     {"_source", table_source_method, METH_NOARGS, NULL},

@@ -5,8 +5,7 @@
 
 #include <string.h>
 
-/* Converts a tuple of (name, type) pairs. The names are borrowed. */
-static int handle_parse(PyObject *pairs, meshsync_column *columns)
+int core_columns_parse(PyObject *pairs, meshsync_column *columns)
 {
     for (Py_ssize_t i = 0; i < PyTuple_Size(pairs); i++) {
         const char *type = NULL;
@@ -39,8 +38,8 @@ int core_table_init(struct core_table *table, PyObject *given)
         (void)PyErr_NoMemory();
         return -1;
     }
-    if (handle_parse(columns, table->parsed) != 0 ||
-        handle_parse(key, table->parsed + count) != 0) {
+    if (core_columns_parse(columns, table->parsed) != 0 ||
+        core_columns_parse(key, table->parsed + count) != 0) {
         return -1;
     }
     table->options = (meshsync_table_options){.size = sizeof table->options,
@@ -122,13 +121,12 @@ int core_table_writable(const struct core_table *table)
 /* Returns a tuple of (name, type text, bytes of the meshsync_type). */
 static PyObject *handle_columns(const meshsync_column *columns, size_t count)
 {
-    char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
     PyObject *all = PyTuple_New((Py_ssize_t)count);
     for (size_t i = 0; all != NULL && i < count; i++) {
         const meshsync_type *type = &columns[i].type;
-        PyObject *one = Py_BuildValue("Nsy#", PyUnicode_InternFromString(columns[i].name),
-                                      meshsync_type_format(type, text), (const char *)type,
-                                      (Py_ssize_t)sizeof *type);
+        PyObject *one =
+            Py_BuildValue("NNy#", PyUnicode_InternFromString(columns[i].name), core_type_text(type),
+                          (const char *)type, (Py_ssize_t)sizeof *type);
         if (one == NULL || PyTuple_SetItem(all, (Py_ssize_t)i, one) != 0) {
             Py_CLEAR(all);
         }
@@ -167,6 +165,7 @@ static int handle_describe(struct core_table *table, const meshsync_table_info *
     PyObject *before = table->described;
     table->described = described;
     table->has_columns = given->columns_count + info->columns_count > 0;
+    table->exact = info->exact != 0;
     table->key_count = key_count;
     for (size_t i = 0; i < key_count; i++) {
         table->key_types[i] = key[i].type;

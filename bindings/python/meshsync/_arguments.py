@@ -36,6 +36,10 @@ class ArgumentWarning(UserWarning):
     """An argument had no effect, or was converted from the wrong type. The call still ran."""
 
 
+class ConversionWarning(UserWarning):
+    """load() gave a new column or key another type than its source has. See create_table()."""
+
+
 class _Default:
     def __repr__(self) -> str:
         return "..."
@@ -45,13 +49,13 @@ DEFAULT: Any = _Default()
 """The default of a parameter for which omitting the argument differs from passing any value."""
 
 
-def warn(message: str) -> None:
-    """Issue an ArgumentWarning, attributed to the user's line that called the package."""
+def warn(message: str, category: type[Warning] = ArgumentWarning) -> None:
+    """Issue a warning, attributed to the user's line that called the package."""
     frame: FrameType | None = sys._getframe()
     level = 1
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] in _LIBRARIES:
         frame, level = frame.f_back, level + 1
-    warnings.warn(escaped(message), ArgumentWarning, stacklevel=level)
+    warnings.warn(escaped(message), category, stacklevel=level)
 
 
 def frame_library() -> str | None:

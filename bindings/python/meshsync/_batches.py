@@ -8,7 +8,7 @@ from typing import Self
 
 from . import _core
 from ._arguments import frame_library
-from ._columns import Columns
+from ._columns import BOTH, EXACT, Columns
 from ._errors import WrongState
 
 
@@ -19,9 +19,10 @@ class ColumnBatches(Iterator[Columns]):
     then takes a new snapshot, as it does for the table itself.
     """
 
-    def __init__(self, table: _core.Table, open_stream: Callable[[], object]) -> None:
+    def __init__(self, table: _core.Table,
+                 open_stream: Callable[[int], tuple[object, object]]) -> None:
         self._open = open_stream
-        self._stream = open_stream()
+        self._stream: tuple[object, object] | None = open_stream(BOTH)
         self._name, self._key = table.name, table._describe()[0].key
         self._used = False
 
@@ -36,16 +37,17 @@ class ColumnBatches(Iterator[Columns]):
         stream = self._stream
         if stream is None:
             raise WrongState("the batches were closed or passed on: call batches() again")
-        batch = _core.stream_read(stream, True)
+        batch = _core.stream_read(stream[0], True)
+        exact = batch if stream[1] is stream[0] else _core.stream_read(stream[1], True)
         if len(batch) == 0:
             raise StopIteration
-        return Columns(batch, self._name, self._key)
+        return Columns(batch, self._name, self._key, exact)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         if self._used:
             raise WrongState("the batches were closed or partly read: call batches() again")
         self._stream = None
-        return self._open()
+        return self._open(EXACT)[1]
 
     def close(self) -> None:
         """Release the snapshot. Reaching the end or dropping the object also does this."""

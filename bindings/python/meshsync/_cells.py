@@ -6,10 +6,11 @@ from __future__ import annotations
 import json
 import operator
 from collections.abc import Callable, Mapping
-from datetime import date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any, NamedTuple, NoReturn
+from uuid import UUID
 
 from ._errors import Error, Invalid
 from ._escape import escaped
@@ -20,7 +21,7 @@ _Columns = tuple[tuple[str, str, bytes], ...]  # Name, type and the bytes of the
 
 # The values of the library's enum meshsync_kind for the types that decode() converts.
 KINDS = {"json": 18, "time": 19, "time_ns": 20, "date": 21, "time_of_day": 22, "duration": 23,
-         "duration_ns": 24, "decimal": 25}
+         "duration_ns": 24, "decimal": 25, "local_time": 26, "local_time_ns": 27}
 _DIGITS_MAX = 38
 _VECTOR_DIMS_MAX = 4
 _EPOCH_DAY = date(1970, 1, 1).toordinal()
@@ -198,7 +199,8 @@ def _numpy_time(value: Any, hint: str) -> tuple[str | None, Any]:
         return "date", ns // _DAY_NS
     if not instant and hint == "time_of_day" and ns % 1000 == 0 and 0 <= ns < _DAY_NS:
         return hint, ns // 1000
-    return _counted("time" if instant else "duration", ns, hint, value)
+    kind = "local_time" if hint.startswith("local_time") else "time"
+    return _counted(kind if instant else "duration", ns, hint, value)
 
 
 def _array(value: Any, hint: str) -> tuple[str | None, Any]:
@@ -267,6 +269,16 @@ def encode(value: Any, hint: str) -> tuple[str | None, Any]:
         return None, None
     if hint == "json" or not hint and isinstance(value, dict):
         return _json(value)
+    if isinstance(value, Mapping) and hint.startswith(("struct", "map")):
+        return None, dict(value)
+    if isinstance(value, UUID) and hint == "str":
+        return None, str(value)
+    if isinstance(value, datetime) and hint.startswith("local_time"):
+        if value.tzinfo is not None:
+            raise ValueError(f"{value!r} has a time zone, but the column has none: use "
+                             "value.replace(tzinfo=None)")
+        ns = to_us(datetime.combine(value, value.time(), UTC)) * 1000
+        return _counted("local_time", ns + getattr(value, "nanosecond", 0), hint, value)
     if isinstance(value, datetime):
         if hasattr(value, "to_datetime64") and value.tzinfo is not None:  # pandas.Timestamp
             return _numpy_time(value.to_datetime64(), "time" if hint == "date" else hint)
@@ -289,7 +301,27 @@ def encode(value: Any, hint: str) -> tuple[str | None, Any]:
     return _number(value, hint)
 
 
+def pairs_of(value: Any) -> list[tuple[Any, Any]]:
+    """Return the entries of a map, which pyarrow gives as pairs and polars as dicts."""
+    if isinstance(value, Mapping):
+        return list(value.items())
+    pairs = [(one["key"], one["value"]) if isinstance(one, dict) and one.keys() == {"key", "value"}
+             else one for one in value]
+    if not all(isinstance(one, (list, tuple)) and len(one) == 2 for one in pairs):
+        raise TypeError("a map takes a dict, or a list of (key, value) pairs")
+    return list(map(tuple, pairs))
+
+
 # Library to Python.
+
+def map_of(flat: list[Any]) -> dict[Any, Any] | list[tuple[Any, Any]]:
+    """Return alternating keys and values as a dict, or as pairs if no dict can hold the keys."""
+    pairs = list(zip(flat[::2], flat[1::2]))
+    try:
+        return found if len(found := dict(pairs)) == len(pairs) else pairs
+    except TypeError:
+        return pairs
+
 
 def decode(kind: int, content: Any, scale: int = 0) -> Any:
     """Convert the integer or the bytes of a cell whose kind is in KINDS."""
@@ -331,6 +363,8 @@ def _nanoseconds(name: str) -> Callable[[int], Any]:
 _DECODERS: dict[int, Callable[[Any], Any]] = {
     KINDS["json"]: _from_json, KINDS["time"]: from_us, KINDS["date"]: _date,
     KINDS["time_of_day"]: lambda us: from_us(us).time(), KINDS["duration"]: lambda us: us * _US,
+    KINDS["local_time"]: lambda us: from_us(us).replace(tzinfo=None),
+    KINDS["local_time_ns"]: _nanoseconds("datetime64"),
     KINDS["time_ns"]: _nanoseconds("datetime64"), KINDS["duration_ns"]: _nanoseconds("timedelta64")}
 
 

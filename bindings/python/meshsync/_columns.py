@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import math
 from collections.abc import Iterator
 from datetime import UTC
@@ -15,12 +16,16 @@ from ._buffers import DTYPES as DTYPES
 from ._buffers import Buffers, buffers_of, split_kind
 from ._errors import Invalid, NotFound
 from ._escape import escaped
+from ._exact_pandas import exact_series
 from ._messages import counted
 
 if TYPE_CHECKING:
     import numpy as np
     import pandas
     import polars
+
+# The Arrow layouts of a read. numpy needs the plain one, and an exact table also has its source's.
+PLAIN, EXACT, BOTH = 1, 2, 3
 
 
 def _fits(values: np.ndarray[Any, Any], dtype: np.dtype[Any]) -> bool:
@@ -62,8 +67,10 @@ class Columns:
     object through the Arrow C stream interface, without copying.
     """
 
-    def __init__(self, core: _core.Columns, table: str, key: _cells.Schema) -> None:
+    def __init__(self, core: _core.Columns, table: str, key: _cells.Schema,
+                 exact: _core.Columns | None = None) -> None:
         self._core = core
+        self._exact = core if exact is None else exact
         self._table = table
         self._at = {name: (index, kind) for index, (name, kind) in enumerate(core.kinds)}
         self._typed_key = bool(key)
@@ -88,9 +95,15 @@ class Columns:
             raise NotFound(f"there is no column {name!r}: the columns are {self.keys()}")
         return self._at[name][1]
 
+    def _plain(self) -> Columns:
+        """Return the same rows, with the plain layout in Arrow too."""
+        plain = copy.copy(self)
+        plain._exact = self._core
+        return plain
+
     def _buffers(self, name: str) -> Buffers:
         kind = self.kind(name)
-        return buffers_of(self._core, self._at[name][0], kind)
+        return buffers_of(self._core, (self._at[name][0],), kind)
 
     def _objects(self, name: str) -> np.ndarray[Any, Any]:
         # Keys are text as in keys(), even if they are not UTF-8.
@@ -107,7 +120,7 @@ class Columns:
         base = split_kind(self.kind(name))[0]
         if base not in DTYPES or base == "time_of_day":
             return self._objects(name)
-        kind, missing, _, values, _, _ = self._buffers(name)
+        kind, missing, _, values, *_ = self._buffers(name)
         if missing and base[0] != "f":
             raise ValueError(f"column {escaped(name)} has {counted(missing, 'missing value')}, "
                              f"which a numpy array of {kind} cannot represent: use "
@@ -122,7 +135,7 @@ class Columns:
         """Return a column with its missing values replaced by `value`."""
         import numpy as np
 
-        kind, missing, present, values, _, _ = self._buffers(name)
+        kind, missing, present, values, *_ = self._buffers(name)
         base, shape = split_kind(kind)
         if values is None or base not in DTYPES or base == "time_of_day":
             return _object_array([one if there else value
@@ -163,7 +176,7 @@ class Columns:
         return out
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self._core.stream()
+        return self._exact.stream()
 
     def to_polars(self) -> polars.DataFrame:
         """Convert to a polars DataFrame."""
@@ -201,11 +214,11 @@ class Columns:
                 if base == "str":
                     return pandas.Series(objects)
             return pandas.Series(objects, dtype=object)
-        _, missing, present, found, _, _ = self._buffers(name)
+        _, missing, present, found, *_ = self._buffers(name)
         values = cast("np.ndarray[Any, Any]", found)
         if values.dtype.kind in "Mm":
             series = pandas.Series(np.where(present, values, np.array("NaT", values.dtype)))
-            return series.dt.tz_localize("UTC") if values.dtype.kind == "M" else series
+            return series.dt.tz_localize("UTC") if base in ("time", "time_ns") else series
         if not missing or base[0] == "f":
             return pandas.Series(values, copy=False)
         nullable = pandas.arrays.BooleanArray if base == "bool" else pandas.arrays.IntegerArray
@@ -218,9 +231,11 @@ class Columns:
         """
         import pandas
 
-        frame = pandas.DataFrame({name: self._series(name) for name in self
+        found = {} if self._exact is self._core else exact_series(self)
+        series = {name: found[name] if name in found else self._series(name) for name in self}
+        frame = pandas.DataFrame({name: series[name] for name, _ in self._exact.kinds
                                   if name not in self.key_names}, pandas.RangeIndex(self.rows))
-        index = pandas.DataFrame({name: self._series(name) for name in self.key_names})
+        index = pandas.DataFrame({name: series[name] for name in self.key_names})
         frame.index = index.set_index(list(self.key_names)).index
         return frame
 

@@ -40,7 +40,7 @@ class _Range(NamedTuple):
 def _frame(batch: Columns, schema: Any, names: Sequence[str]) -> Any:
     """Convert to Arrow-backed dtypes, which are exact and do not depend on a partition's rows."""
     pyarrow, pandas = require("pyarrow", "to_dask()"), require("pandas", "to_dask()")
-    rows = pyarrow.table(batch)
+    rows = pyarrow.table(batch._plain())
     return pandas.DataFrame({name: pandas.arrays.ArrowExtensionArray(
         rows[name].cast(schema.field(name).type)) for name in names}, pandas.RangeIndex(batch.rows))
 
@@ -151,8 +151,10 @@ def to_dask(source: Tagged, replica: Replica | None, rows: int | None,
     frames = require("dask.dataframe", "to_dask()", '"dask[dataframe]"')
     table, sample = source.table, source.sample
     node = table.space.node
-    schema = pyarrow.schema((field.name, _plain(pyarrow, field.type))
-                            for field in pyarrow.table(sample).schema)
+    zoned = {field.name: field.type for field in pyarrow.table(sample).schema
+             if pyarrow.types.is_timestamp(field.type)}
+    schema = pyarrow.schema((field.name, zoned.get(field.name) or _plain(pyarrow, field.type))
+                            for field in pyarrow.table(sample._plain()).schema)
     kinds = tuple((name, sample.kind(name)) for name in sample if name not in sample.key_names)
     ranges = list(_ranges(source, rows))
     source.check_tag()

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Any
 
 from . import _core
 from ._buffers import DTYPES, Buffers
-from ._columns import Columns
+from ._columns import PLAIN, Columns
 from ._temporary import check_destination
 from ._directories import sync_directory
 from ._errors import Error, Invalid, NotFound, Unsupported, WrongType
 from ._frozen import TEXTS, Frozen
 from ._frozen_folders import FORMAT, _evict, prefix_of, staging, sweep
 from ._space_base import SnapshotBase
-from ._table import TableBase
+from ._table import TableBase, _range
 from ._user_paths import expanded
 
 if TYPE_CHECKING:
@@ -44,17 +44,19 @@ def _hash(value: object) -> str:
 
 def _after(column: Buffers, skip: int) -> Buffers:
     """Remove the first rows of a column."""
-    kind, _, present, values, offsets, items = column
+    kind, _, present, values, offsets, items, members = column
     first = skip if offsets is None else int(offsets[skip])
     return Buffers(kind, int((~present[skip:]).sum()), present[skip:],
                    None if values is None else values[first:],
                    None if offsets is None else offsets[skip:] - first,
-                   None if items is None else _after(items, first))
+                   None if items is None else _after(items, first),
+                   tuple(_after(member, skip) for member in members))
 
 
 def _size(column: Buffers) -> int:
     return (sum(part.nbytes for part in (column.present, column.values, column.offsets)
-                if part is not None) + (0 if column.items is None else _size(column.items)))
+                if part is not None) + (0 if column.items is None else _size(column.items))
+            + sum(map(_size, column.members)))
 
 
 def _key_names(table: TableBase) -> list[str]:
@@ -72,7 +74,7 @@ def _slices(table: TableBase) -> Iterator[_Slice]:
     """Read all rows. Each read starts at the last key of the previous one, and drops that row."""
     start, limit, skip = None, _FIRST_SLICE_ROWS, 0
     while True:
-        columns = table.columns(start=start, limit=limit + skip)
+        columns = table._columns(_range(table, None, start, None, False, limit + skip), None, PLAIN)
         found = {name: _after(column, skip) for name, column in _slice_of(columns).items()}
         if columns.rows > skip or not skip:
             yield found
@@ -137,9 +139,10 @@ class _Export:
         def feed(what: str, data: Any) -> None:
             # Each array has its own hash, so that the digest does not depend on the slices.
             hashes = self._hashes.setdefault(name, {})
-            hashes.setdefault(f"{stem.count('.')} {what}", hashlib.sha256()).update(data)
+            place = stem.partition(".")[2] if ".member" in stem else stem.count(".")
+            hashes.setdefault(f"{place} {what}", hashlib.sha256()).update(data)
 
-        kind, missing, present, values, offsets, items = column
+        kind, missing, present, values, offsets, items, members = column
         feed("present", present.tobytes())
         if missing and not self._missing[stem]:
             self._append(f"{stem}.present", np.ones(self._rows[stem], bool))
@@ -158,6 +161,8 @@ class _Export:
             feed("lengths", np.diff(offsets).tobytes())
         if items is not None:
             self._add_column(name, f"{stem}.items", items)
+        for at, member in enumerate(members):
+            self._add_column(name, f"{stem}.member{at}", member)
         if values is None:
             return
         if values.dtype.kind == "f":  # NaN has many representations.

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._buffers import DTYPES, Buffers, split_kind
+from ._buffers import DTYPES, NESTED, Buffers, item_of, members_of, split_kind
 from ._columns import _fits
 from ._errors import Error, Invalid
 from ._frozen_folders import Folder
@@ -49,7 +49,7 @@ class Frozen(Mapping[str, Any]):
     """A table exported by Snapshot.freeze(), as a mapping from column names to numpy arrays.
 
     Numeric columns, such as `frozen["delay"]`, are memory-mapped rather than read into memory. A
-    vector column has the shape (rows, *shape). Text, JSON, decimals and lists are objects.
+    vector column has the shape (rows, *shape). Text, JSON, decimals and nested values are objects.
 
     A missing float is NaN, and a missing object is None. Any other column that has missing values
     is a masked array.
@@ -123,12 +123,19 @@ class Frozen(Mapping[str, Any]):
         if kind in TEXTS:
             return Buffers(kind, missing, present, array(f"{stem}.bytes"), array(f"{stem}.ends"),
                            None)
-        if split_kind(kind)[0] != "list":
+        if split_kind(kind)[0] not in NESTED:
             return Buffers(kind, missing, present, array(f"{stem}.values"), None, None)
+
+        def child(kind: str, name: str, rows: int) -> Buffers:
+            gaps = f"{stem}.{name}.present" in self._folder.names
+            return self._load(_Column(kind, -1, gaps, f"{stem}.{name}"), rows)
+
+        if kind.startswith("struct"):
+            return Buffers(kind, missing, present, None, None, None, tuple(
+                child(one, f"member{at}", rows) for at, one in enumerate(members_of(kind).values())))
         ends = array(f"{stem}.ends")
-        gaps = f"{stem}.items.present" in self._folder.names
-        items = _Column(kind[len("list["):-1], -1, gaps, f"{stem}.items")
-        return Buffers(kind, missing, present, None, ends, self._load(items, int(ends[-1])))
+        return Buffers(kind, missing, present, None, ends,
+                       child(item_of(kind), "items", int(ends[-1])))
 
     def matrix(self, kind: str) -> np.ndarray[Any, Any]:
         """Return all columns of one numeric type as an array of shape (rows, columns)."""
@@ -240,5 +247,5 @@ def _same(one: Buffers, other: Buffers) -> bool:
 
     pairs: Any = zip((one.present, one.values, one.offsets),
                      (other.present, other.values, other.offsets))
-    return one.kind == other.kind and one.items is None and all(
+    return one.kind == other.kind and one.items is None and not one.members and all(
         a is None or np.array_equal(a, b, equal_nan=a.dtype.kind == "f") for a, b in pairs)

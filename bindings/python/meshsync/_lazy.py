@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from . import _core
-from ._columns import Columns
+from ._columns import BOTH, EXACT, Columns
 from ._errors import WrongType
 from ._key_ranges import ALL_KEYS, KeyRange, key_ranges
 
@@ -39,9 +39,9 @@ class LazySource:
 
     def __init__(self, table: Any, part: tuple[Any, ...]) -> None:
         self._prefix, self._start, self._stop = map(_stored, part[1:4])
-        header = _core.stream_read(table._stream(part, None, 1), False)
+        header, exact = (_core.stream_read(one, False) for one in table._stream(part, None, 1, BOTH))
         self._key = table.key_kinds or ()
-        empty = Columns(header, table.name, self._key)
+        empty = Columns(header, table.name, self._key, exact)
         self._empty, self._kinds = empty.to_polars(), set(header.kinds)
         self.schema = self._empty.schema
         self._key_types = {name: self.schema[name] for name in empty.key_names}
@@ -82,7 +82,7 @@ class LazySource:
         for start, stop in ranges:
             part = (None, self._prefix, max(start, self._start),
                     min(stop or self._stop, self._stop or stop), False, limit or 0)
-            stream = context.run(table._stream, part, names, 0)
+            stream = context.run(table._stream, part, names, 0, EXACT)[1]
             while len(batch := _core.stream_read(stream, True)):
                 frame = Columns(batch, table.name, self._key).to_polars()
                 yield frame if self._kinds.issuperset(batch.kinds) else self._conform(frame)

@@ -7,9 +7,9 @@ import pickle
 import reprlib
 import sys
 import tempfile
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import chain, islice
 from numbers import Number
@@ -26,6 +26,17 @@ Slice = tuple[int, dict[str, Any]]
 _SLICE_ROWS = 16384
 _SLICE_CELLS = 2**19  # Bounds the memory of a slice of a wide frame, or of one with embeddings.
 _SPOOL_BYTES = 2**24  # An iterator that yields more than this is buffered on disk.
+
+
+class FileColumn(NamedTuple):
+    """What the C reader found in a column of a text file."""
+
+    name: str
+    kind: str
+    """The type. It is "" without values, and "list" for lists without items."""
+    has_zoned: bool
+    has_local: bool
+    is_json_number: bool
 
 
 @dataclass
@@ -45,6 +56,34 @@ class Target:
     node: str
     """The node's folder."""
     forbids_nan: Callable[[str], bool]
+    exact: bool
+    """Whether new columns keep the types of the input."""
+    creates: bool
+    """Whether the input also gives the table its typed key."""
+    is_blank: bool
+    """Whether the table has neither columns nor rows."""
+    conversions: list[str] = field(default_factory=list)
+    """How the table differs from the input, where create_table() would not."""
+    file_columns: list[tuple[Any, ...]] = field(default_factory=list)
+    """Receives the members of a FileColumn for each column of a text file."""
+
+    @property
+    def has_text_key(self) -> bool:
+        """Whether the key columns are converted to text."""
+        return not (self.key_kinds or self.creates)
+
+    def note_type(self, name: str, *, is_text: bool, is_nested: bool, is_local: bool) -> None:
+        """Note what a new column or key loses. Later loads find its type, and say nothing."""
+        if self.exact or name in self.columns:
+            return
+        if name in self.key:
+            if self.has_text_key and self.is_blank and not is_text and self.function is None:
+                self.conversions.append(f"the key {name!r} became text")
+        elif is_nested:
+            self.conversions.append(f"column {name!r} became JSON")
+        elif is_local:
+            self.conversions.append(f"the times of column {name!r} have no zone, and were taken "
+                                    "for UTC")
 
     def shows_nan(self, name: str, series: Any) -> bool:
         """Return whether the rules must see a pandas column's NaN, which is otherwise missing."""
@@ -61,12 +100,12 @@ class Target:
 
     def check_names(self, names: Iterable[str]) -> None:
         """Refuse an input that would give the table no columns at all."""
-        if self.key and not (self.columns or self.key_kinds) and set(names) == set(self.key):
+        if self.key and self.has_text_key and not self.columns and set(names) == set(self.key):
             raise Invalid("the input needs at least one column besides the key")
 
     def note_scale(self, name: str, scale: int) -> None:
         """Warn about a decimal key. It keeps its trailing zeros, as it did in release 0.2."""
-        if scale > 0 and name in self.key and not self.key_kinds:
+        if scale > 0 and name in self.key and self.has_text_key:
             self.warnings.append(
                 f"the keys from column {name!r} keep the trailing zeros of its decimals, so 1.5 "
                 "from another source is not the key 1.50: give the table a typed key, or convert "
@@ -94,6 +133,13 @@ class Target:
         return {name: [key[at] for key in keys] for at, name in enumerate(self.key)}
 
 
+class Rows(NamedTuple):
+    """pyarrow's record batches, which can be read several times."""
+
+    schema: Any
+    batches: Callable[[], Iterator[Any]]
+
+
 class Source(NamedTuple):
     """Input for the loader."""
 
@@ -102,6 +148,9 @@ class Source(NamedTuple):
     total: int | None = None
     check: bool = False
     """Whether to read the input once more, to check all of it before anything is written."""
+    rows: Rows | None = None
+    """The same input for pyarrow, if it has read it."""
+    line_column: str | None = None
 
 
 def slice_rows(cells: int) -> int:
@@ -114,8 +163,12 @@ def _cells(row: Iterable[Any]) -> int:
                else len(value) // 16 + 1 if isinstance(value, (str, bytes)) else 1 for value in row)
 
 
-def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Source:
-    """Infer the types from all slices, and return a source that encodes them."""
+def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
+                 zoned: Container[str] = ()) -> Source:
+    """Infer the types from all slices, and return a source that encodes them.
+
+    The columns in `zoned` had a time zone before they became numpy arrays.
+    """
     columns: dict[str, Column] = {}
     keys: list[dict[str, list[Any]]] = []
     total = 0
@@ -128,7 +181,7 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Sourc
         for name, part in values.items():
             if name not in columns:
                 columns[name] = _column(name, target)
-                columns[name].gaps = total > 0
+                columns[name].gaps, columns[name].in_utc = total > 0, name in zoned
             columns[name].observe(part, range(total, total + count))
         for name in columns.keys() - values.keys():
             columns[name].gaps = True
@@ -137,6 +190,8 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target) -> Sourc
     for column in columns.values():
         column.decide()
         target.note_scale(column.name, column.scale)
+        target.note_type(column.name, is_text=column.first.keys() <= {"str", "bytes"},
+                         is_nested=column.kind == "json", is_local="local" in column.leaf().zones)
         if column.is_vector_with_gaps():
             target.note_gaps(column.name)
 
@@ -160,7 +215,8 @@ def _column(name: Any, target: Target) -> Column:
         raise Invalid(f"the column name {name!r} contains a zero byte: rename the column")
     key = name in target.key
     declared = dict(zip(target.key, target.key_kinds)).get(name) or target.columns.get(name, "")
-    return Column(name, declared, key=key, text_key=key and not declared)
+    return Column(name, declared, key=key, text_key=key and not declared and target.has_text_key,
+                  exact=target.exact)
 
 
 def _holds_strings(series: Any) -> bool:
@@ -212,8 +268,12 @@ def _pandas_reader(series: Any) -> Callable[[slice], Any]:
     return lambda rows: _pandas_values(series.iloc[rows])
 
 
-def from_pandas(frame: Any, target: Target) -> Source:
-    """Read a DataFrame. Its index counts as columns if it has names."""
+def _zoned(columns: Iterable[tuple[str, Any]]) -> set[str]:
+    return {name for name, one in columns if getattr(getattr(one, "dtype", None), "tz", None)}
+
+
+def pandas_columns(frame: Any) -> dict[str, Any]:
+    """Return the Series of a DataFrame. Its index counts as columns if it has names."""
     frame = frame.to_frame() if frame.ndim == 1 else frame
     if not all(isinstance(name, (str, type(None))) for name in [*frame.columns,
                                                                  *frame.index.names]):
@@ -222,22 +282,28 @@ def from_pandas(frame: Any, target: Target) -> Source:
     if frame.columns.has_duplicates:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
-    step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
-    readers = {name: _with_nan(series).__getitem__ if target.shows_nan(name, series) else
-               _pandas_reader(series) for name, series in frame.items()}
     if any(frame.index.names):
         index = frame.iloc[:, :0].reset_index()
         for name in index.columns.intersection(frame.columns):  # As after set_index(drop=False).
             if not index[name].equals(frame[name].reset_index(drop=True)):
                 raise Invalid(f"the index and a column are both named {name!r}, but differ: rename "
                               "or drop one")
-        readers = {name: _pandas_reader(series) for name, series in index.items()} | readers
+        return dict(index.items()) | dict(frame.items())
+    return dict(frame.items())
+
+
+def from_pandas(frame: Any, target: Target) -> Source:
+    """Read a DataFrame."""
+    columns = pandas_columns(frame)
+    step = slice_rows(_cells(one.iloc[0] for one in columns.values()) if len(frame) else 1)
+    readers = {name: _with_nan(series).__getitem__ if target.shows_nan(name, series) else
+               _pandas_reader(series) for name, series in columns.items()}
 
     def slices() -> Iterator[Slice]:
         for start in range(0, len(frame), step):
             rows = slice(start, min(start + step, len(frame)))
             yield rows.stop - start, {name: read(rows) for name, read in readers.items()}
-    return _from_slices(slices, target)
+    return _from_slices(slices, target, _zoned(columns.items()))
 
 
 def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
@@ -261,11 +327,11 @@ def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
     step = slice_rows(_cells(next(iter(column), None) for column in columns.values()))
 
     def slices() -> Iterator[Slice]:
-        for start in range(0, total, step):
+        for start in range(0, total or target.creates, step):
             yield min(step, total - start), {
                 name: _pandas_values(column.iloc[start:start + step]) if hasattr(column, "iloc")
                 else column[start:start + step] for name, column in columns.items()}
-    return _from_slices(slices, target)
+    return _from_slices(slices, target, _zoned(columns.items()))
 
 
 def _row_slices(rows: Iterable[Any]) -> Iterator[Slice]:

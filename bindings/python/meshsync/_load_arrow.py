@@ -8,19 +8,22 @@ times keep their nanoseconds if they have any.
 
 from __future__ import annotations
 
+import json
+import os
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
-from typing import Any
+from typing import IO, Any
 
 from ._errors import Invalid, Unsupported
-from ._load import Source, Target, slice_rows
+from ._load import Rows, Source, Target, slice_rows
 from ._load_column import is_number, key_text, key_value
 from ._optional import require
 from ._portable import restored_field
 
 # pandas and Dask store an index without a name under these names. A DataFrame's is not loaded.
 _UNNAMED_INDEX = re.compile(r"__index_level_\d+__|__null_dask_index__")
+ARROW_STREAM = b"\xff" * 4  # The start of the .arrow files that `datasets` writes.
 _READ_BYTES = 1 << 20  # Parquet columns are read in pieces, because a row group may be huge.
 
 
@@ -35,6 +38,9 @@ def from_polars(frame: Any, target: Target) -> Source:
     """Read a polars DataFrame or LazyFrame."""
     polars = require("polars", "a polars frame")
     frame = frame.collect() if hasattr(frame, "collect") else frame
+    if target.exact and polars.Object not in frame.dtypes:
+        require("pyarrow", "a polars frame in a table from create_table()")
+        return from_arrow(frame.to_arrow(), target)
     target.check_names(frame.columns)
     precise = False
     for name, dtype in frame.schema.items():
@@ -44,6 +50,12 @@ def from_polars(frame: Any, target: Target) -> Source:
         if dtype == polars.Boolean and is_number(target.columns.get(name, "")):
             frame = frame.with_columns(column.cast(polars.UInt8))
         target.note_scale(name, getattr(dtype, "scale", None) or 0)
+        inner = dtype
+        while hasattr(inner, "inner"):
+            inner = inner.inner
+        target.note_type(name, is_nested=inner == polars.Struct,
+                         is_text=dtype in (polars.String, polars.Binary, polars.Categorical, polars.Enum),
+                         is_local=getattr(inner, "time_zone", "") is None)
         if name in target.columns:
             continue
         if isinstance(dtype, polars.List) and dtype.inner.is_float():
@@ -70,7 +82,7 @@ def _open_choices(schema: Any, target: Target) -> list[str]:
     """Return the columns whose type depends on their values."""
     types = require("pyarrow", "Arrow data").types
     return [field.name for field in schema if field.name not in target.columns and
-            b"meshsync.type" not in (field.metadata or {}) and (
+            not target.exact and b"meshsync.type" not in (field.metadata or {}) and (
         ((types.is_list(field.type) or types.is_large_list(field.type)) and
          types.is_floating(field.type.value_type)) or
         ((types.is_timestamp(field.type) or types.is_duration(field.type)) and
@@ -87,7 +99,7 @@ def _lost_nan(schema: Any, target: Target) -> dict[str, Any]:
         "columns", ()) if column.get("numpy_type") == "object"}
     return {field.name: field.type for field in schema if field.name in objects and
             types.is_list(field.type) and types.is_floating(field.type.value_type) and
-            (field.type.value_type.bit_width < 64 or
+            (field.type.value_type.bit_width < 64 and not target.exact or
              re.match(r"f\d\[", target.columns.get(field.name, "")))}
 
 
@@ -150,7 +162,7 @@ def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: 
     if not isinstance(index, dict) or index.get("kind") != "range":
         return schema, batches
     name, values = index["name"], range(index["start"], index["stop"], index["step"])
-    wanted = name in target.key or name in target.columns or not target.columns
+    wanted = name in target.key or name in target.columns or not target.columns or target.creates
     # Another length means that rows were removed after pandas wrote the metadata.
     if not isinstance(name, str) or name in schema.names or not wanted or len(values) != total:
         return schema, batches
@@ -165,6 +177,51 @@ def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: 
     return extended, indexed
 
 
+def _note_type(field: Any, target: Target) -> None:
+    types, kind = require("pyarrow", "Arrow data").types, field.type
+    while hasattr(kind, "value_type") and not types.is_map(kind):
+        kind = kind.value_type
+    if b"meshsync.type" not in (field.metadata or {}) or field.name in target.key:
+        target.note_type(field.name, is_text=bool(re.search("string|binary", str(kind))),
+                         is_nested=types.is_nested(kind),
+                         is_local=types.is_timestamp(kind) and not kind.tz)
+
+
+def _lasting_metadata(schema: Any) -> dict[bytes, bytes] | None:
+    """Return the schema's metadata without the parts that hold only for its present rows."""
+    metadata = dict(schema.metadata or {})
+    described = schema.pandas_metadata or {}
+    match described.get("index_columns"):
+        case [{"name": str(name)}] if name in schema.names:
+            record = {"name": name, "field_name": name, "pandas_type": "int64",
+                      "numpy_type": "int64", "metadata": None}
+            known = any(one.get("field_name") == name for one in described["columns"])
+            metadata[b"pandas"] = json.dumps(described | ({"index_columns": []} if known else {
+                "index_columns": [name], "columns": [*described["columns"], record]})).encode()
+        case [{"kind": "range"} as index] if (index["name"], index["start"], index["step"]) != (None, 0, 1):
+            metadata[b"pandas"] = json.dumps(described | {"index_columns": []}).encode()
+    if b'"fingerprint"' in metadata.get(b"huggingface", b""):  # It selects cached results.
+        described = json.loads(metadata[b"huggingface"])
+        described.pop("fingerprint", None)
+        metadata[b"huggingface"] = json.dumps(described).encode()
+    return metadata or None
+
+
+def spooled(schema: Any, batches: Iterable[Any], spool: IO[bytes]) -> Rows:
+    """Append batches to a temporary file, from which they can be read several times."""
+    ipc, start = require("pyarrow.ipc", "Arrow data"), spool.seek(0, os.SEEK_END)
+    with ipc.new_stream(spool, schema) as writer:
+        for batch in batches:
+            writer.write_batch(batch)
+    return Rows(schema, partial(unspooled, spool, start))
+
+
+def unspooled(spool: IO[bytes], start: int) -> Iterator[Any]:
+    """Read the stream at a place in a temporary file."""
+    spool.seek(start)
+    yield from require("pyarrow.ipc", "Arrow data").open_stream(spool)
+
+
 def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
                  target: Target) -> Source:
     """Read record batches. They are read twice if a type depends on the values."""
@@ -176,6 +233,7 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
     target.check_names(schema.names)
     for field in schema:
         target.note_scale(field.name, getattr(field.type, "scale", 0))
+        _note_type(field, target)
     if lists := _lost_nan(schema, target):
         batches = partial(lambda read: (_with_nan(batch, lists) for batch in read()), batches)
     seen: dict[str, set[int]] = {name: set() for name in _open_choices(schema, target)}
@@ -197,16 +255,19 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
                 f"read such items as NaN, declare the column as f8[{-min(observed)}]")
     computed = {name: pyarrow.array(part) for name, part in keys.items()}
     fields = [restored_field(_annotated(field, seen.get(field.name, set()))) for field in schema
-              if field.name in target.key or not _UNNAMED_INDEX.fullmatch(field.name)]
+              if field.name in target.key or not _UNNAMED_INDEX.fullmatch(field.name)
+              or target.creates or target.exact and field.name in target.columns]
     fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
               is_number(target.columns.get(field.name, "")) else field for field in fields]
     # Without a total, the batches may be readable only once.
-    empty = _only_nan(schema, batches, target) if total and schema.pandas_metadata else set()
+    empty = (_only_nan(schema, batches, target)
+             if total and schema.pandas_metadata and not target.exact else set())
     fields = [pyarrow.field(field.name, pyarrow.null(), metadata={"meshsync.type": "f8"})
               if field.name in empty else field for field in fields]
-    result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())])
+    result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())],
+                            _lasting_metadata(schema) if target.exact else None)
 
-    def capsules() -> Iterator[Any]:
+    def converted() -> Iterator[Any]:
         start = 0
         for batch in batches():
             arrays = [array if (array := batch[field.name]).type == field.type else
@@ -214,21 +275,24 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
                       array.cast(field.type) for field in fields]
             arrays += [part.slice(start, len(batch)) for part in computed.values()]
             start += len(batch)
-            yield pyarrow.RecordBatch.from_arrays(arrays, schema=result).__arrow_c_array__()[1]
+            yield pyarrow.RecordBatch.from_arrays(arrays, schema=result)
 
     if not hasattr(result, "__arrow_c_schema__"):
         raise Unsupported("loading Arrow data needs pyarrow 14 or later: run 'pip install -U "
                           "pyarrow'")
-    return Source(lambda: (result.__arrow_c_schema__(), capsules()), total)
+    return Source(lambda: (result.__arrow_c_schema__(),
+                           (batch.__arrow_c_array__()[1] for batch in converted())),
+                  total, rows=Rows(result, converted))
 
 
 def from_arrow(data: Any, target: Target) -> Source:
     """Read any object with Arrow's stream or array interface."""
     streams = hasattr(data, "__arrow_c_stream__")
     try:
-        pyarrow = require("pyarrow", "a key function for Arrow data")
+        pyarrow = require("pyarrow", "create_table() from Arrow data" if target.creates else
+                          "a key function for Arrow data")
     except Unsupported:
-        if target.function is not None:
+        if target.function is not None or target.creates:
             raise
         if streams:
             return Source(data.__arrow_c_stream__)
@@ -247,17 +311,9 @@ def from_arrow(data: Any, target: Target) -> Source:
         return from_batches(data.schema, lambda: iter(data.to_batches(step)), len(data), target)
     reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
               pyarrow.RecordBatchReader.from_stream(data))
-    if target.function is None and not _open_choices(reader.schema, target):
+    if target.function is None and not target.creates and not _open_choices(reader.schema, target):
         return from_batches(reader.schema, lambda: iter(reader), None, target)
-    spool = target.spool()
-    with pyarrow.ipc.new_stream(spool, reader.schema) as writer:
-        for batch in reader:
-            writer.write_batch(batch)
-
-    def batches() -> Iterator[Any]:
-        spool.seek(0)
-        yield from pyarrow.ipc.open_stream(spool)
-    return from_batches(reader.schema, batches, None, target)
+    return from_batches(*spooled(reader.schema, reader, target.spool()), None, target)
 
 
 def _counts(batch: Any) -> Any:
@@ -323,7 +379,13 @@ def from_parquet(file: Any, target: Target) -> Source:
 
 def from_feather(file: Any, target: Target) -> Source:
     """Read a file in Arrow's own format."""
-    reader = require("pyarrow.ipc", "an Arrow file").open_file(file)
+    ipc = require("pyarrow.ipc", "an Arrow file")
+    is_stream = file.read(len(ARROW_STREAM)) == ARROW_STREAM
+    file.seek(0)
+    if is_stream:
+        return from_batches(ipc.open_stream(file).schema, partial(unspooled, file, 0), None,
+                            target)._replace(check=True)
+    reader = ipc.open_file(file)
 
     def batches() -> Iterator[Any]:
         return map(reader.get_batch, range(reader.num_record_batches))

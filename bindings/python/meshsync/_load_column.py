@@ -19,6 +19,8 @@ from typing import Any
 from uuid import UUID
 
 from . import _core
+from ._buffers import item_of, members_of
+from ._cells import pairs_of
 from ._errors import Invalid, WrongType
 
 Field = tuple[bytes, bytes, bytes | None, tuple[Any, ...]]
@@ -28,6 +30,9 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _DECIMAL_DIGITS = 38
 _LISTS_MAX = 3
+_DEPTH_MAX = 15  # MESHSYNC_DEPTH_MAX
+_MEMBERS_MAX = 256  # Dicts with more names than this use them as data, and stay JSON.
+_TOO_DEEP = "is nested too deeply: declare the column as json"
 _DATETIME_US = range(-62135596800 * 10**6, 253402300800 * 10**6)  # The years 1 to 9999.
 _FLOAT_DIGITS = {2: 11, 4: 24, 8: 53}  # The binary digits of a float of each size.
 # Arrow's format for each numpy type, and struct's code for each format of a fixed width.
@@ -110,10 +115,6 @@ def _bitmap(flags: Any) -> bytes:
     return int(digits or b"0", 2).to_bytes((len(digits) + 7) // 8, "little")
 
 
-def _offsets(values: Sequence[Any]) -> bytes:
-    return _core.offsets(values if isinstance(values, list) else list(values))
-
-
 def _metadata(name: str, text: str) -> bytes:
     return struct.pack(f"=ii{len(name)}si{len(text)}s", 1, len(name), name.encode(), len(text),
                        text.encode())
@@ -153,6 +154,10 @@ def _plain(value: Any) -> Any:
 
 def _json(value: Any) -> str:
     return json.dumps(_plain(value), ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+def _entries(value: Any) -> list[dict[str, Any]]:
+    return [{"key": key, "value": item} for key, item in pairs_of(value)]
 
 
 def key_text(value: Any) -> bytes:
@@ -201,12 +206,19 @@ class Column:
         declared: Its type in the table, or "".
         text_key: Whether it is only a part of an untyped key, so that its types may be mixed.
         key: Whether it is a part of the key.
+        exact: Whether dicts become structs or maps, and times may lack a zone.
     """
 
     def __init__(self, name: str, declared: str = "", *, text_key: bool = False, key: bool = False,
-                 depth: int = 0) -> None:
+                 depth: int = 0, exact: bool = False) -> None:
         self.name, self.declared, self.text_key, self.key = name, declared, text_key, key
         self.depth = depth
+        self.exact = exact or any(part in declared for part in ("struct[", "map[", "local_time"))
+        self.members: dict[str, Column] = {}
+        self.is_map = declared.startswith("map")
+        self.zones: dict[str, tuple[int, Any]] = {}  # The first "local" and "zoned" time.
+        self.zone_names: set[str] = set()
+        self.in_utc = False  # Whether numpy's times had a zone.
         self.dates = "date" in declared
         self.first: dict[str, tuple[int, Any]] = {}  # The first row and value of each kind.
         self.dtypes: set[str] = set()  # numpy's type of each number, or "" for Python's.
@@ -249,6 +261,7 @@ class Column:
         classes = set(map(type, values))
         for cls in classes:
             kind = _kind(cls)
+            kind = "json" if kind == "list" and self.declared.startswith("map") else kind
             if kind == "missing":
                 self.gaps = True
                 continue
@@ -258,7 +271,7 @@ class Column:
                 count = len(places)
                 places = [at for at in places if values[at] == values[at]]
                 self.nan = self.nan or (kind == "float" and len(places) < count)
-            if self.dates and cls.__name__ == "datetime64" and all(
+            if (self.dates or self.exact) and cls.__name__ == "datetime64" and all(
                     values[at].dtype == "M8[D]" for at in places):
                 kind, self.gaps = "date", True  # As read from a year that datetime.date lacks.
             if kind in ("int", "float") and (places or kind == "float"):
@@ -270,7 +283,8 @@ class Column:
                                    [rows[at] for at in places])
 
     def _is_native(self, values: Any) -> bool:
-        return (is_array(values) and self.declared != "json" and self.kind != "text" and
+        return (is_array(values) and self.declared != "json" and self.kind not in ("text", "json")
+                and not (self.exact and values.dtype == "M8[D]") and
                 (values.dtype.str[1:] in _FORMATS or
                  (values.dtype.kind in "Mm" and values.ndim == 1)))
 
@@ -284,9 +298,46 @@ class Column:
         if kind not in self.first or row < self.first[kind][0]:
             self.first[kind] = (row, value)
 
+    def _part(self, declared: str, row: int, value: Any) -> Column:
+        if self.depth > 2 * _DEPTH_MAX:  # A map takes two levels. The library has the exact limit.
+            raise self.error(row, value, _TOO_DEEP)
+        return Column(self.name, declared, depth=self.depth + 1, exact=True)
+
+    def _observe_dicts(self, values: Sequence[Any], rows: Sequence[int]) -> None:
+        names = {} if self.is_map else dict.fromkeys(chain.from_iterable(values))
+        if not all(isinstance(name, str) for name in names):
+            if self.members or any(isinstance(name, str) for name in names):
+                raise self.error(rows[0], values[0], "is among dicts whose keys are only partly "
+                                 "str: convert the keys to one type")
+            self.is_map = True
+        if self.is_map:
+            self._each(pairs_of, values, rows)
+            self._child(rows[0], values[0]).observe(
+                list(chain.from_iterable(map(_entries, values))),
+                [row for row, value in zip(rows, values) for _ in value])
+            return
+        declared = members_of(self.declared) if self.declared.startswith("struct") else {}
+        for name in names:
+            if len(self.members) > _MEMBERS_MAX + len(declared):
+                return
+            if name not in self.members:
+                self.members[name] = self._part(declared.get(name, ""), rows[0], values[0])
+                self.members[name].gaps = True
+            self.members[name].observe([value.get(name) for value in values], rows)
+
+    def _observe_zones(self, values: Sequence[Any], rows: Sequence[int]) -> None:
+        for row, value in zip(rows, values):
+            zone = getattr(value, "tzinfo", UTC if self.in_utc else None)
+            self.zones.setdefault("local" if zone is None else "zoned", (row, value))
+            self.zone_names.add(getattr(zone, "key", None) or getattr(zone, "zone", None) or "UTC")
+
     def _child(self, row: int, value: Any) -> Column:
+        if self.exact:
+            listed = self.declared.startswith(("list", "map"))
+            self.items = self.items or self._part(item_of(self.declared) if listed else "", row, value)
+            return self.items
         if self.depth > _LISTS_MAX:
-            raise self.error(row, value, "is nested too deeply: declare the column as json")
+            raise self.error(row, value, _TOO_DEEP)
         self.items = self.items or Column(self.name, "list" if self.declared else "",
                                           depth=self.depth + 1)
         self.items.dates = self.dates
@@ -304,6 +355,8 @@ class Column:
             self._child(rows[0], values[0]).observe(numpy.zeros(1, values.dtype), rows)
             return
         self._note(_NUMPY_KINDS[values.dtype.kind], rows[0], values[0])
+        if values.dtype.kind == "M":
+            self._observe_zones(values[:1], rows)
         self.dtypes.add(values.dtype.str[1:])
         if values.dtype.kind in "Mm":
             self.nanoseconds = self.nanoseconds or not self._holds(values, "us").all()
@@ -333,7 +386,11 @@ class Column:
 
     def _observe_kind(self, kind: str, values: Sequence[Any], rows: Sequence[int]) -> None:
         self._note(kind, rows[0], values[0])
-        if self.declared == "json" or kind == "json":
+        if kind == "time":
+            self._observe_zones(values, rows)
+        if kind == "json" and self.exact and self.declared != "json":
+            self._observe_dicts(values, rows)
+        elif self.declared == "json" or kind == "json":
             self._each(_json, values, rows)
         elif kind == "other":
             raise self.error(rows[0], values[0], f"is a {type(values[0]).__name__}, which no "
@@ -372,7 +429,7 @@ class Column:
         elif isinstance(value, time):
             if value.tzinfo is not None:
                 raise ValueError("has a time zone, which a time of day cannot keep")
-        elif type(value) is datetime and value.tzinfo is None and not self.key:
+        elif type(value) is datetime and value.tzinfo is None and not (self.key or self.exact):
             raise ValueError("has no time zone: use value.replace(tzinfo=timezone.utc), or "
                              "value.astimezone() for local time")
         else:
@@ -380,6 +437,12 @@ class Column:
 
     def _observe_lists(self, values: Sequence[Any], rows: Sequence[int]) -> None:
         child = self._child(rows[0], values[0])
+        if self.exact and isinstance(values[0], (list, tuple)):
+            self.only_arrays = False
+            self.shapes.update((len(value),) for value in values)
+            child.observe(list(chain.from_iterable(values)),
+                          [row for row, value in zip(rows, values) for _ in value])
+            return
         for row, value in zip(rows, values):
             value = value if isinstance(value, (list, tuple)) or is_array(value) else (
                 value.__array__())
@@ -399,8 +462,14 @@ class Column:
         kinds = set(self.first)
         if not kinds:
             return "float" if self.nan else "missing"
-        if self.declared == "json" or (self.items is not None and "json" in self.items.first):
+        if self.declared == "json" or (
+                not self.exact and self.items is not None and "json" in self.items.first):
             return "json"
+        if self.exact and kinds == {"json"}:
+            is_struct = self.declared.startswith("struct") or 0 < len(self.members) <= _MEMBERS_MAX
+            return "map" if self.is_map else "struct" if is_struct else "json"
+        if self.exact and self.nan and not self.declared and (self.depth or kinds == {"int"}):
+            kinds.add("float")  # NaN is a value here, and not pandas' mark for a gap.
         if is_number(self.declared) and "bool" in kinds:
             kinds = kinds - {"bool"} | {"int"}
         if self.declared[:1] == "f" and "decimal" in kinds:
@@ -422,6 +491,8 @@ class Column:
                            "written")
         if kinds in ({"int", "float"}, {"int", "decimal"}, {"str", "uuid"}):
             kinds -= {"int", "str"}
+        if len(kinds) > 1 and self.exact and self.depth and not self.declared:
+            return "json"  # For example, the content of a message is a text or a list of parts.
         if len(kinds) > 1:
             (row, value), other, *_ = sorted(self.first.values(), key=lambda first: first[0])
             raise self.error(*other, f"has another type than {reprlib.repr(value)} in row {row}: "
@@ -438,6 +509,15 @@ class Column:
             self.format = _FORMATS.get(only, usual) if set(self.first) <= {self.kind} else usual
             if self.all_masked and not (self.declared or self.depth):
                 self.format = "n"  # pandas gives any empty column floats, so the type is tentative.
+        elif self.kind == "time" and self.exact:
+            self.format = f"ts{unit}:{self._zone()}"
+        elif self.kind == "struct":
+            self.format = "+s"
+            for member in self.members.values():
+                member.decide()
+        elif self.kind == "map" and self.items is not None:
+            self.format = "+m" if self.items.first else "+l"
+            self.items.decide()
         elif self.kind in ("time", "duration"):
             self.format = f"ts{unit}:UTC" if self.kind == "time" else f"tD{unit}"
         elif self.kind == "decimal":
@@ -446,35 +526,54 @@ class Column:
             self.items.decide()
             shape = next(iter(self.shapes))
             floats = self.items.kind == "float" and not self.items.gaps and shape[0] > 1
-            fixed = len(self.shapes) == 1 and 0 not in shape and (self.only_arrays or floats)
+            fixed = len(self.shapes) == 1 and 0 not in shape and (
+                self.only_arrays and (not self.depth or len(shape) > 1) if self.exact else
+                self.only_arrays or floats)
             self.shape = shape if fixed and not self.declared.startswith("list") else ()
             self.format = "+w" if self.shape else "+L"
         else:
             self.format = "Z" if self.kind == "text" else _PLAIN_FORMATS[self.kind]
+        if self.exact and self.format in ("U", "Z", "+L"):
+            self.format = self.format.lower()  # pyarrow would choose 32-bit offsets too.
+
+    def _zone(self) -> str:
+        if len(self.zones) > 1:
+            raise self.error(*self.zones["local"], "has no time zone, unlike the time in row "
+                             f"{self.zones['zoned'][0]}: give all of them a zone, or none")
+        if "local" in self.zones:
+            # numpy has no zones, and a read gives the times of any column in UTC.
+            from_numpy = not isinstance(self.zones["local"][1], datetime)
+            return "UTC" if from_numpy and self.declared.startswith("time") else ""
+        return min(self.zone_names) if len(self.zone_names) == 1 else "UTC"
 
     def is_vector_with_gaps(self) -> bool:
         """Return whether only missing items kept a new column from being vectors."""
         return (self.format == "+L" and not self.declared and self.items is not None and
                 self.items.kind == "float" and len(self.shapes) == 1 and min(self.shapes)[0] > 1)
 
-    def _leaf(self) -> Column:
-        return self if self.items is None else self.items._leaf()
+    def leaf(self) -> Column:
+        """Return the innermost items of a list, or else the column itself."""
+        return self if self.items is None else self.items.leaf()
 
-    def field(self) -> Field:
+    def field(self, label: str | None = None) -> Field:
         """Return the Arrow field."""
-        name = self.name.encode()
+        name = (self.name if label is None else label).encode()
         if self.shape:
-            field = self._leaf().field()
+            field = self.leaf().field("item")
             for length in reversed(self.shape):
-                field = (f"+w:{length}".encode(), name, None, (field,))
-            return field
-        children = (self.items.field(),) if self.items is not None and self.kind == "list" else ()
+                field = (f"+w:{length}".encode(), b"item", None, (field,))
+            return (field[0], name, *field[2:])
+        children: tuple[Field, ...] = ()
+        if self.kind == "struct":
+            children = tuple(member.field(label) for label, member in self.members.items())
+        elif self.kind in ("list", "map") and self.items is not None:
+            children = (self.items.field("item" if self.kind == "list" else "entries"),)
         metadata = None
         if self.kind == "json":
             metadata = _metadata("ARROW:extension:name", "arrow.json")
         elif self.kind == "float" and self.format == "n":
             metadata = _metadata("meshsync.type", max(self.dtypes))
-        elif (leaf := self._leaf()).nanoseconds and self.depth == 0:
+        elif (leaf := self.leaf()).nanoseconds and self.depth == 0 and not self.exact:
             metadata = _metadata("meshsync.type",
                                  f"{'list[' * leaf.depth}{leaf.kind}_ns{']' * leaf.depth}")
         return (self.format.encode(), name, metadata, children)
@@ -482,6 +581,8 @@ class Column:
     # The second pass.
 
     def _nan_is_missing(self) -> bool:
+        if self.exact and self.depth and self.kind == "json":
+            return False
         return self.kind != "float" or (self.declared[:1] not in ("", "f") and not self.depth)
 
     def encode(self, values: Any, first_row: int) -> Array:
@@ -491,7 +592,7 @@ class Column:
             return (count, count, (), ())
         if self._is_native(values) and (values.ndim == 1 or self.shape):
             return self._encode_array(values)
-        if isinstance(values, ArrowStrings) and self.kind in ("str", "text"):
+        if isinstance(values, ArrowStrings) and self.format in ("U", "Z") and self.kind != "json":
             return values.encode()
         values = self._objects(values)
         present = None
@@ -502,17 +603,26 @@ class Column:
                        (kind in kept or bool(value == value)) for value in values]
         try:
             buffers, children = self._encode_objects(values, present, first_row)
-        except (UnicodeError, TypeError, struct.error):
+        except (ValueError, TypeError, struct.error):
+            if self.exact and self.depth:  # Only the column itself knows the row.
+                raise
             for at, value in enumerate(values):
                 try:
                     self._encode_objects([value], present and present[at:at + 1], first_row)
-                except (UnicodeError, TypeError, struct.error) as error:
-                    cls = {UnicodeEncodeError: Invalid, TypeError: WrongType}.get(type(error))
+                except (ValueError, TypeError, struct.error) as error:
+                    if isinstance(error, Invalid) and not isinstance(error, WrongType):
+                        raise
+                    cls = {UnicodeEncodeError: Invalid, ValueError: Invalid,
+                           TypeError: WrongType}.get(type(error))
                     raise (cls or Overflow)(f"row {first_row + at}, column {self.name!r}: "
                                             f"{reprlib.repr(value)}: {error}") from None
             raise
         nulls = 0 if present is None else count - sum(present)
         return (count, nulls, (_bitmap(present) if nulls else None, *buffers), children)
+
+    def _offsets(self, values: Sequence[Any]) -> bytes:
+        wide = _core.offsets(values if isinstance(values, list) else list(values))
+        return struct.pack(f"{len(values) + 1}i", *memoryview(wide).cast("q")) if self.exact else wide
 
     def _encode_array(self, values: Any) -> Array:
         numpy = sys.modules["numpy"]
@@ -533,7 +643,7 @@ class Column:
 
     def _encode_vectors(self, data: Any) -> tuple[Array]:
         """Encode the elements of a numpy array of vectors."""
-        leaf = self._leaf()
+        leaf = self.leaf()
         flat = data.reshape(-1)
         elements = (_bitmap(flat) if leaf.format == "b" else
                     flat.astype(_CODES[leaf.format], copy=False).tobytes())
@@ -552,25 +662,30 @@ class Column:
 
         if self.shape and self.only_arrays:
             numpy = sys.modules["numpy"]
-            zeros = numpy.zeros(self.shape, _CODES.get(self._leaf().format, "?"))
+            zeros = numpy.zeros(self.shape, _CODES.get(self.leaf().format, "?"))
             return (), self._encode_vectors(numpy.array(converted(numpy.asarray, zeros)))
-        if self.kind == "list" and self.items is not None:
-            lists = converted(lambda value: value if isinstance(value, (list, tuple)) else
+        if self.kind == "struct":
+            dicts = converted(None, {})
+            return (), tuple(member.encode([one.get(name) for one in dicts], first_row)
+                             for name, member in self.members.items())
+        if self.kind in ("list", "map") and self.items is not None:
+            lists = converted(_entries if self.kind == "map" else
+                              lambda value: value if isinstance(value, (list, tuple)) else
                               self._objects(value.__array__() if not is_array(value) else value),
                               [0.0] * self.shape[0] if self.shape else ())
             items = self.items.encode(list(chain.from_iterable(lists)), first_row)
-            return () if self.shape else (_offsets(lists),), (items,)
+            return () if self.shape else (self._offsets(lists),), (items,)
         if self.kind in ("str", "text") and set(self.first) == {"str"}:
             strings = converted(None, "")
             if (joined := "".join(strings)).isascii():  # Each character is then one byte.
-                return (_offsets(strings), joined.encode()), ()
-        if self.format in ("U", "Z"):
+                return (self._offsets(strings), joined.encode()), ()
+        if self.format in ("U", "Z", "u", "z"):
             encoders: dict[str, Callable[[Any], bytes]] = {
                 "str": str.encode, "bytes": bytes, "uuid": lambda value: str(value).encode(),
                 "text": key_text if set(self.first) != {"str"} else _key_bytes,
                 "json": lambda value: _json(value).encode()}
             texts = converted(encoders[self.kind], b"")
-            return (_offsets(texts), b"".join(texts)), ()
+            return (self._offsets(texts), b"".join(texts)), ()
         if self.kind == "bool":
             return (_bitmap(converted(bool, False)),), ()
         if self.kind == "decimal":

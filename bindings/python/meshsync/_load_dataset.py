@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from ._errors import Conflict, FileNotFound, Invalid, WrongType
+from ._hugging_face import check_classes
 from ._load import Source, Target
 from ._load_arrow import from_arrow, from_batches, open_parquet, parquet_batches
 from ._optional import require, require_release
@@ -161,12 +162,20 @@ def _incompatible(name: str, path: str, kind: object, before: object) -> Invalid
                    f"{before} in the files before it; load them one by one")
 
 
-def _common_schema(schemas: dict[str, Any]) -> Any:
+def _nullable_if_absent(common: Any, schemas: dict[str, Any]) -> Any:
+    for at, field in enumerate(common):
+        if not field.nullable and any(field.name not in one.names for one in schemas.values()):
+            common = common.set(at, field.with_nullable(True))
+    return common
+
+
+def common_schema(schemas: dict[str, Any]) -> Any:
     """Combine the schemas of files. A column may differ in width and layout, but not in kind."""
     pyarrow = require("pyarrow", "a Parquet folder")
     _check_marks(schemas)
+    check_classes(schemas)
     with suppress(pyarrow.ArrowException):
-        return pyarrow.unify_schemas(list(schemas.values()))
+        return _nullable_if_absent(pyarrow.unify_schemas(list(schemas.values())), schemas)
     fields: dict[str, Any] = {}
     for path, schema in schemas.items():
         if len(set(schema.names)) < len(schema.names):
@@ -185,22 +194,25 @@ def _common_schema(schemas: dict[str, Any]) -> Any:
             if merged is None:
                 raise _incompatible(field.name, path, field.type, known.type)
             fields[field.name] = merged.field(0)
-    return pyarrow.schema(fields.values(), next(iter(schemas.values())).metadata)
+    return _nullable_if_absent(
+        pyarrow.schema(fields.values(), next(iter(schemas.values())).metadata), schemas)
 
 
 class ParquetFiles:
-    """All Parquet files below a place, as Spark, Dask, DuckDB and pandas write a data set."""
+    """All or the chosen Parquet files below a place, as Spark, Dask and DuckDB write them."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: Place, chosen: list[str] | None = None) -> None:
         self.place = place
         self.notes: dict[str, str] = {}
         is_file = place.stamp("") is not None
-        tree = [""] if is_file else place.tree()
-        names = list(filter(is_data, tree))
+        tree = [""] if is_file else chosen or place.tree()
+        names = chosen or list(filter(is_data, tree))
         other = [PurePosixPath(name).name for name in names if not name.endswith(_SUFFIXES)]
         if not names and place.url.startswith("s3://"):
             raise FileNotFound("there are no files at this URL: check the bucket and the prefix")
-        if not is_file and (other or not names):
+        if chosen and DELTA_LOG in place.names():
+            tree = [*tree, f"{DELTA_LOG}/"]
+        if not (is_file or chosen) and (other or not names):
             raise IsADirectoryError(f"{place.url} is a folder that holds {other[:3] or 'nothing'}: "
                                     "pass a file, or a folder that holds only Parquet files")
         self._markers = {folder: f"{place.url}/{path.partition(f'{folder}/')[0]}{folder}"
@@ -214,7 +226,7 @@ class ParquetFiles:
         for name in names:
             with self._open(name) as file:
                 self._schemas[name], self._rows[name] = file.schema_arrow, file.metadata.num_rows
-        self.schema = _common_schema(self._schemas)
+        self.schema = common_schema(self._schemas)
 
     @contextmanager
     def _open(self, name: str) -> Iterator[Any]:
@@ -259,7 +271,7 @@ class ParquetFiles:
     def _schema(self, indexes: dict[str, tuple[str, range]]) -> Any:
         """Return the columns that files hold."""
         pyarrow = require("pyarrow", "a Parquet folder")
-        schema = _common_schema(self._schemas | {
+        schema = common_schema(self._schemas | {
             path: self._schemas[path].append(pyarrow.field(name, pyarrow.int64()))
             for path, (name, _) in indexes.items()})
         in_folders = {name for partition in self._partitions.values() for name in partition}

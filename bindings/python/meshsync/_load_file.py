@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import codecs
+import glob
 import importlib
 import os
 import re
@@ -13,14 +14,14 @@ from collections.abc import Mapping, Sequence
 from typing import IO, Any, Literal, NamedTuple, TypedDict
 
 from . import _arguments
-from ._errors import Invalid
+from ._errors import FileNotFound, Invalid
 from ._load import Source, Target
-from ._load_arrow import from_feather, from_parquet
+from ._load_arrow import ARROW_STREAM, from_feather, from_parquet
 from ._load_column import key_text
 from ._load_dataset import DataSet, DeltaVersion, ParquetFiles
 from ._load_sheet import write_csv
 from ._local_files import open_local
-from ._places import DELTA_LOG, is_url, place_of
+from ._places import DELTA_LOG, Directory, is_url, place_of
 from ._temporary import describe
 
 
@@ -66,6 +67,7 @@ class TextFile(NamedTuple):
     date_order: int
     key_function: Any
     exported: bool
+    columns: list[tuple[Any, ...]]
 
 
 _VALUES = {"decimal", "date_order", "missing"}
@@ -78,8 +80,10 @@ _OPTIONS = {  # The options of each format. The C reader numbers the first three
 _EXTENSIONS = {"csv": "csv", "tsv": "csv", "tab": "csv", "json": "json", "jsonl": "jsonl",
                "ndjson": "jsonl"}
 _ZIP = b"PK\3\4"
-_SIGNATURES = {b"PAR1": "parquet", b"ARROW1": "arrow", _ZIP: "xlsx", b"\xd0\xcf\x11\xe0": "xlsx"}
+_SIGNATURES = {b"PAR1": "parquet", b"ARROW1": "arrow", ARROW_STREAM: "arrow", _ZIP: "xlsx",
+               b"\xd0\xcf\x11\xe0": "xlsx"}
 _COMPRESSIONS = {rb"\x1f\x8b": "gzip", rb"BZh\d1AY": "bz2", rb"\xfd7zXZ\0": "lzma"}
+_GLOB = re.compile(r"[*?[]")
 _COPY_BYTES = 2**20
 _COMMENTS_MAX, _COMMENT_BYTES_MAX = 64, 255  # The limits of reader/csv_table.h.
 
@@ -223,7 +227,7 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions,
         None if missing is None else tuple(_arguments.texts("missing", missing)),
         choice("date_order", options.get("date_order"), (None, "dmy", "mdy")),
         None if target.function is None else key,
-        target.default_key and found in ("json", "jsonl"))
+        target.default_key and found in ("json", "jsonl"), target.file_columns)
 
 
 def _check_options(options: FileOptions, found: str) -> None:
@@ -233,8 +237,39 @@ def _check_options(options: FileOptions, found: str) -> None:
             raise Invalid(f"{name} does not apply to the format {found}: leave it out")
 
 
+def files_of(source: Any) -> tuple[str, list[str]] | None:
+    """Return the folder and the paths of a glob or a list of files, or None for another source."""
+    is_list = isinstance(source, (list, tuple))
+    given = source if is_list else [source]
+    if not given or not all(isinstance(one, (str, os.PathLike)) for one in given):
+        return None
+    folders, paths = [], []
+    for one in given:
+        path = os.path.expanduser(one)
+        is_glob = not is_url(one) and bool(_GLOB.search(path)) and not os.path.lexists(path)
+        if not (is_list or is_glob):
+            return None
+        found = sorted(filter(os.path.isfile, glob.glob(path, recursive=True) if is_glob else [path]))
+        if not found:
+            raise FileNotFound(f"no local file matches {name_of(one)!r}: check the path")
+        folders.append(os.path.abspath(os.path.dirname(_GLOB.split(path)[0] if is_glob else path)))
+        paths += map(os.path.abspath, found)
+    return os.path.commonpath(folders), list(dict.fromkeys(paths))
+
+
+def _is_parquet(path: str) -> bool:
+    with open_local(path) as file:
+        return _SIGNATURES.get(file.read(4)) == "parquet"
+
+
 def open_data_set(source: Any, options: FileOptions) -> DataSet | None:
-    """Open a folder or a URL. Returns None for any other source."""
+    """Open a folder or a URL, or several Parquet files. Returns None for any other source."""
+    if (files := files_of(source)) is not None:
+        folder, paths = files
+        if options.get("format") not in (None, "parquet") or not all(map(_is_parquet, paths)):
+            return None
+        _check_options(options, "parquet")
+        return ParquetFiles(Directory(folder), [os.path.relpath(path, folder) for path in paths])
     if not isinstance(source, (str, os.PathLike)) and not callable(getattr(source, "read", None)):
         return None
     asked = options.get("format")

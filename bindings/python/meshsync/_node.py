@@ -27,6 +27,7 @@ from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
+from ._create_table import CreateTableMixin
 from ._erasure import ErasureMixin, dependents, log_notes
 from ._errors import (
     Error,
@@ -289,7 +290,7 @@ def _missing_merge(name: str, merge: str, wanted: int) -> Merge:
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
             BundlesMixin, FoldersMixin, BranchMixin, RulesMixin, ProfileMixin, RolloutMixin,
-            FederatedMixin, LineageMixin, StorageMixin, _access.AccessMixin):
+            FederatedMixin, LineageMixin, StorageMixin, CreateTableMixin, _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node

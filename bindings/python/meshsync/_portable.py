@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ._buffers import split_kind
+from ._buffers import item_of, members_of, split_kind
 from ._optional import require
 
 TYPE_KEY = b"meshsync.type"
@@ -18,22 +18,28 @@ _NATIVE = {"bool": "bool", "i1": "int8", "i2": "int16", "i4": "int32", "i8": "in
            "u1": "uint8", "u2": "uint16", "u4": "uint32", "u8": "uint64", "f2": "halffloat",
            "f4": "float", "f8": "double", "str": "string", "bytes": "binary", "json": "string",
            "date": "date32", "time_of_day": "time64[us]", "duration": "duration[us]",
-           "duration_ns": "duration[ns]"}
+           "duration_ns": "duration[ns]", "local_time": "timestamp[us]",
+           "local_time_ns": "timestamp[ns]"}
 _PORTABLE = {"u1": "i2", "u2": "i4", "u4": "i8", "u8": "decimal(20,0)", "f2": "f4", "json": "str",
-             "time_ns": "time", "time_of_day": "i8", "duration": "i8", "duration_ns": "i8"}
+             "time_ns": "time", "time_of_day": "i8", "duration": "i8", "duration_ns": "i8",
+             "local_time_ns": "local_time"}
 
 
-def _item_field(pyarrow: Any, kind: str, portable: bool) -> Any:
+def _child(pyarrow: Any, name: str, kind: str, portable: bool) -> Any:
     # The loader needs the mark to tell JSON text from a string.
     marked = kind == "json" and not portable
-    return pyarrow.field("item", _arrow_type(pyarrow, kind, portable),
+    return pyarrow.field(name, _arrow_type(pyarrow, kind, portable),
                          metadata={"ARROW:extension:name": "arrow.json"} if marked else None)
 
 
 def _arrow_type(pyarrow: Any, kind: str, portable: bool) -> Any:
     base, shape = split_kind(kind)
     if base == "list":
-        return pyarrow.list_(_item_field(pyarrow, kind[len("list["):-1], portable))
+        return pyarrow.list_(_child(pyarrow, "item", item_of(kind), portable))
+    if base in ("struct", "map"):
+        fields = [_child(pyarrow, *member, portable) for member in members_of(kind).items()]
+        return (pyarrow.struct(fields) if base == "struct" else
+                pyarrow.map_(fields[0].with_nullable(False), fields[1]))
     if shape:  # Lists of any length stand for vectors, because Delta has no others.
         found = _arrow_type(pyarrow, base, portable)
         for _ in shape:
@@ -60,24 +66,51 @@ def portable_field(name: str, kind: str, key_position: int | None) -> Any:
     return pyarrow.field(name, _arrow_type(pyarrow, kind, True), metadata=marks)
 
 
-def _outline(pyarrow: Any, found: Any) -> tuple[int, str]:
-    """Return the depth of lists and the items' type. Readers choose among layouts of the same."""
-    types, depth = pyarrow.types, 0
-    while types.is_list(found) or types.is_large_list(found):
-        found, depth = found.value_type, depth + 1
-    return depth, str(found).removeprefix("large_").removesuffix("_view")
+def _parquet_type(pyarrow: Any, found: Any) -> Any:
+    """Replace the views, which not every release of pyarrow can write."""
+    def child(field: Any) -> Any:
+        return field.with_type(_parquet_type(pyarrow, field.type))
+
+    types = pyarrow.types
+    if types.is_struct(found):
+        return pyarrow.struct(map(child, found))
+    if types.is_map(found):
+        return pyarrow.map_(child(found.key_field), child(found.item_field), found.keys_sorted)
+    if types.is_large_list(found):
+        return pyarrow.large_list(child(found.value_field))
+    if types.is_list(found) or types.is_fixed_size_list(found):
+        return pyarrow.list_(child(found.value_field), getattr(found, "list_size", -1))
+    return {"string_view": pyarrow.large_string(),
+            "binary_view": pyarrow.large_binary()}.get(str(found), found)
+
+
+def exact_field(field: Any, kind: str, key_position: int | None) -> Any:
+    """Return the field as which a column of an exact table is published in Parquet."""
+    field = field.with_type(_parquet_type(require("pyarrow", "Arrow data"), field.type))
+    return field if key_position is None else field.with_metadata(
+        {**(field.metadata or {}), TYPE_KEY: kind, KEY_KEY: str(key_position)})
+
+
+def _outline(found: Any) -> Any:
+    """Return a type without its layout, which each reader chooses."""
+    if found.num_fields and not hasattr(found, "list_size"):
+        return [_outline(found.field(at).type) for at in range(found.num_fields)]
+    return str(found).removeprefix("large_").removesuffix("_view")
 
 
 def restored_field(field: Any) -> Any:
     """Give a published field the Arrow type of its column. Any other field stays as it is."""
     pyarrow = require("pyarrow", "Arrow data")
+    if KEY_KEY in (field.metadata or {}):  # The next table may have another key.
+        field = field.with_metadata({name: text for name, text in field.metadata.items()
+                                     if name != KEY_KEY})
     try:
         kind = (field.metadata or {})[TYPE_KEY].decode()
         portable, native = (_arrow_type(pyarrow, kind, flag) for flag in (True, False))
     except (KeyError, ValueError, TypeError):  # The loader judges a mark that is not a type.
         return field
     changes = not portable.equals(native, check_metadata=True)
-    is_published = _outline(pyarrow, field.type) == _outline(pyarrow, portable)
+    is_published = _outline(field.type) == _outline(portable)
     return field.with_type(native) if changes and is_published else field
 
 

@@ -14,7 +14,7 @@ from ._errors import Conflict, Invalid, ReadOnly, Refused, WrongType
 from ._freeze import RowDigest
 from ._optional import require_release
 from ._places import Directory, Place
-from ._portable import portable_field
+from ._portable import exact_field, portable_field
 from ._publish_formats import FORMATS, Publication
 from ._tagged import Tagged, key_at
 
@@ -54,16 +54,17 @@ def _check_label(space: Any, label: str | None) -> None:
                       "and leave label out")
 
 
-def _converted(pyarrow: Any, batch: Columns, schema: Any) -> Any:
+def _converted(pyarrow: Any, batch: Columns, schema: Any, exact: bool) -> Any:
     """Return a batch with the published types, or name a value that they would change."""
     def cast(array: Any, field: Any) -> Any:
         try:
-            return array.cast(field.type)
+            return array if array.type == field.type else array.cast(field.type)
         except pyarrow.ArrowInvalid:
             return None
 
     arrays = []
-    for array, field in zip(pyarrow.table(batch).columns, schema, strict=True):
+    for array, field in zip(pyarrow.table(batch if exact else batch._plain()).columns, schema,
+                            strict=True):
         arrays.append(cast(array, field))
         if arrays[-1] is None:
             row = next(at for at in range(len(array)) if cast(array.take([at]), field) is None)
@@ -143,11 +144,15 @@ def publish(source: Tagged, place: Place, format: str, label: str | None,
     positions = {name: at for at, (name, _) in enumerate(table.key_kinds or ())}
     schema = pyarrow.schema(portable_field(name, sample.kind(name), positions.get(name))
                             for name in sample)
+    if exact := format == "parquet" and table._is_exact():
+        own = pyarrow.table(sample).schema
+        schema = pyarrow.schema((exact_field(one, sample.kind(one.name), positions.get(one.name))
+                                 for one in own), own.metadata)
 
     def read(digest: RowDigest) -> Iterator[Any]:
         for batch in source.batches():
             digest.add(batch)
-            yield _converted(pyarrow, batch, schema)
+            yield _converted(pyarrow, batch, schema, exact)
         source.check_tag()
 
     def read_again() -> Iterator[Any]:

@@ -167,9 +167,11 @@ class DeltaTarget:
         if self._table is None:
             _check_names(self._place, lambda name: name == DELTA_LOG or _DELTA_FILE.fullmatch(name))
             return False
+        protocol = self._table.protocol()
         # A later protocol allows deletion vectors and renamed columns, which leave the file intact.
         if (len(self._files) != 1 or not _DELTA_FILE.fullmatch(self._files[0])
-                or self._table.protocol().min_reader_version > 1):
+                or (protocol.min_reader_version > 1
+                    and protocol.reader_features != ["timestampNtz"])):
             raise Exists(
                 f"{self._place.url} holds version {self.version} of a Delta table, which publish() "
                 "did not write: publish to another URL; if it is a rewritten copy with erased "

@@ -16,7 +16,7 @@ from . import _arguments, _core
 from ._arguments import flag, warn
 from ._batches import ColumnBatches
 from ._buffers import split_kind
-from ._columns import Columns
+from ._columns import BOTH, EXACT, PLAIN, Columns
 from ._errors import Conflict, Error, Invalid, NotFound, Unsupported, WrongType
 from ._history import HistoryMixin, converter, stored_prefix
 from ._lazy import LazySource
@@ -352,14 +352,16 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
                 error.args = (f"{error.args[0]} (the table has no schema)",)
             raise
 
-    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None) -> Columns:
+    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None,
+                 layouts: int = BOTH) -> Columns:
         with self._noting_schema():
-            found = _core.columns(self, part, _names("names", names))
-        return Columns(found, self.name, self._describe()[0].key)
+            found, exact = _core.columns(self, part, _names("names", names), layouts)
+        return Columns(found, self.name, self._describe()[0].key, exact)
 
-    def _stream(self, part: _Range, names: Iterable[str] | None, rows: int) -> object:
+    def _stream(self, part: _Range, names: Iterable[str] | None, rows: int,
+                layouts: int) -> tuple[object, object]:
         with self._noting_schema():
-            return _core.stream(self, part, _names("names", names), rows)
+            return _core.stream(self, part, _names("names", names), layouts, rows)
 
     def columns(self, *, names: Iterable[str] | None = None, prefix: Key = None, start: Key = None,
                 stop: Key = None, limit: int | None = None) -> Columns:
@@ -389,7 +391,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
             described = self._describe()[0]
             width = sum(math.prod(split_kind(kind)[1]) for _, kind in described.kinds)
             names = described.known if math.prod(out.shape[1:]) < width else None
-        found = self._columns(_arguments.items("keys", keys), names)
+        found = self._columns(_arguments.items("keys", keys), names, BOTH if out is None else PLAIN)
         return found if out is None else found._copy_into(out)
 
     def batches(self, rows: int | None = None, *, names: Iterable[str] | None = None,
@@ -414,12 +416,12 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         """
         part = _range(self, prefix, start, stop, False, None)
         if self._snapshot is None and self.space._in_txn():
-            return self._columns(part, None).to_polars().lazy()
+            return self._columns(part, None, EXACT).to_polars().lazy()
         return LazySource(self, part).frame()
 
     def to_polars(self, columns: Iterable[str] | None = None) -> polars.DataFrame:
         """Return all rows as a polars DataFrame, with the key and all or the given columns."""
-        return self.columns(names=_names("columns", columns)).to_polars()
+        return self._columns(_EVERYTHING, _names("columns", columns), EXACT).to_polars()
 
     def to_pandas(self, columns: Iterable[str] | None = None) -> pandas.DataFrame:
         """Return all rows as a pandas DataFrame, indexed by key, with all or the given columns."""
@@ -430,7 +432,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         names = _names("columns", columns)
         import pyarrow
 
-        return pyarrow.table(self.columns(names=names))
+        return pyarrow.table(self._columns(_EVERYTHING, names, EXACT))
 
     def __iter__(self) -> Iterator[Any]:
         # These constructors prefer a mapping to its Arrow stream, and offer no hook to change that.
@@ -442,7 +444,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         # Programs may read this stream after closing the node, as release 0.3 allowed.
-        return _core.stream_keep(self._stream(_EVERYTHING, None, 0))
+        return _core.stream_keep(self._stream(_EVERYTHING, None, 0, EXACT)[1])
 
     def clear(self) -> None:
         """Delete all keys that currently exist, including those in quarantine."""

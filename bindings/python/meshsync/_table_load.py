@@ -12,11 +12,14 @@ from typing import Any, Literal, Self, Unpack, cast
 from . import _arguments, _core
 from ._arguments import flag
 from ._errors import Error, Invalid, ReadOnly, WrongType
-from ._load import KeyFunction, Source, Target, from_columns, from_pandas, from_rows
-from ._load_arrow import from_arrow, from_polars
+from ._hugging_face import check_classes, hugging_face_rows, is_hugging_face
+from ._load import FileColumn, KeyFunction, Source, Target, from_columns, from_pandas, from_rows
+from ._load_arrow import from_arrow, from_batches, from_polars
 from ._load_column import Overflow
 from ._load_dataset import DataSet
-from ._load_file import FileOptions, choice, from_file, name_of, open_data_set
+from ._load_exact import from_exact_columns, from_exact_pandas, has_arrow_type
+from ._load_file import FileOptions, choice, files_of, from_file, name_of, open_data_set
+from ._load_files import from_files
 from ._policy import Span
 from ._portable import typed_key
 from ._schema import Schema
@@ -96,17 +99,25 @@ def _hides_nan(frame: Any) -> bool:
     return hasattr(frame, "reset_index") and not _is_arrow_backed(frame)
 
 
-def _source(frame: Any, options: FileOptions, target: Target) -> Source:
+def _source(frame: Any, options: FileOptions, target: Target, table: Any, adds: bool) -> Source:
+    if (files := files_of(frame)) is not None:
+        return from_files(files[1], options, target, table)
+    if _is_file(frame) and target.exact and adds:
+        return from_files([frame], options, target, table)
     if _is_file(frame):
         return from_file(frame, options, target)
     for name, value in options.items():
         if value is not None and value is not False:
             raise Invalid(f"{name} applies only to a file: leave it out")
+    if target.exact and is_hugging_face(frame):
+        return from_batches(*hugging_face_rows(frame, target), None, target)
     if hasattr(frame, "reset_index"):
         if not (target.key or any(frame.index.names) or frame.empty
                 or frame.index.dtype.kind in "iu"):
             raise Invalid("generate_keys=True would lose the labels of the unnamed index: keep "
                           "them with reset_index(), or discard them with reset_index(drop=True)")
+        if target.exact:
+            return from_exact_pandas(frame, target)
         if _is_arrow_backed(frame):
             return from_arrow(sys.modules["pyarrow"].Table.from_pandas(
                 frame, preserve_index=any(frame.index.names)), target)
@@ -118,6 +129,8 @@ def _source(frame: Any, options: FileOptions, target: Target) -> Source:
         return from_arrow(frame, target)
     if getattr(getattr(frame, "dtype", None), "names", None):
         frame = {name: frame[name] for name in frame.dtype.names}
+    if target.exact and isinstance(frame, Mapping) and any(map(has_arrow_type, frame.values())):
+        return from_exact_columns(frame, target)
     return from_columns(frame, target) if isinstance(frame, Mapping) else from_rows(frame, target)
 
 
@@ -133,6 +146,17 @@ def _explain(error: Error, frame: Any) -> None:
         error.__class__ = Overflow
 
 
+def _warn_of_conversions(table: str, target: Target) -> None:
+    for column in map(FileColumn._make, target.file_columns):
+        target.note_type(column.name, is_text=not column.is_json_number,
+                         is_nested=column.kind == "json",
+                         is_local=column.has_local and column.kind in ("time", "time_ns"))
+    if target.conversions:
+        _arguments.warn(f"table {table}: {'; '.join(dict.fromkeys(target.conversions))}: to keep "
+                        "the types of the input, use space.create_table(name, data, key=...)",
+                        _arguments.ConversionWarning)
+
+
 class LoadMixin(_core.Table):
     """Adds load() to Table."""
 
@@ -140,7 +164,7 @@ class LoadMixin(_core.Table):
     _snapshot: SnapshotBase | None
 
     def _target(self, key: str | Sequence[str] | KeyFunction | None, generate: bool,
-                cleanup: ExitStack) -> Target:
+                cleanup: ExitStack, creates: bool) -> Target:
         table = cast(Any, self)
         typed: Schema = table.key_kinds or ()
         if isinstance(key, (set, frozenset)) and len(key) > 1:
@@ -160,7 +184,8 @@ class LoadMixin(_core.Table):
         return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
                       not generate and (key is None or names == tuple(name for name, _ in typed)),
-                      [], table.space.node.path, table.space._forbids_nan(self.name))
+                      [], table.space.node.path, table.space._forbids_nan(self.name),
+                      creates or self._is_exact(), creates, not (described.names or table))
 
     def _keyed_like(self, data_set: DataSet) -> LoadMixin:
         """Return this table, with the typed key of a published table if it is still blank."""
@@ -197,6 +222,7 @@ class LoadMixin(_core.Table):
             frame: A pandas or polars frame, Arrow data, a dict of columns, an iterable of dicts, or
                 a CSV, JSON, xlsx or Parquet file, given as a path or as an open file. A folder or
                 an s3:// URL is read as Parquet files or a Delta table, and is added to `inputs`.
+                A glob or a list of paths names several files.
             key: The name of the key column, a list of columns, or a function that returns the key
                 of a row. Without a typed key, several columns are joined with "/". The default is
                 the columns of the typed key, or the column "key". Key columns are stored as
@@ -218,15 +244,25 @@ class LoadMixin(_core.Table):
                 `spreadsheet`, `list` and `sheet`, as in the guide to loading data. For a Delta
                 table, `version`. For an s3:// URL, `storage_options`, as in publish().
         """
+        return self._load(frame, key, options, mode=mode, duplicates=duplicates,
+                          missing_keys=missing_keys, add_columns=add_columns, progress=progress,
+                          ttl=ttl, rewrite=rewrite, generate_keys=generate_keys)
+
+    def _load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None, options: LoadArgs, *,
+              duplicates: str, missing_keys: str, add_columns: bool, progress: Progress,
+              ttl: Span | None, generate_keys: bool, mode: str = "update", rewrite: bool = False,
+              creates: bool = False) -> LoadResult:
         if self._snapshot is not None or self.space.node.read_only:
             raise ReadOnly("cannot load into a snapshot or a read-only node: use space.table(name) "
                            "on a writable node")
         if unknown := options.keys() - LoadArgs.__annotations__.keys():
-            raise TypeError(f"load() got an unexpected keyword argument {min(unknown)!r}")
+            raise TypeError(f"{'create_table' if creates else 'load'}() got an unexpected keyword "
+                            f"argument {min(unknown)!r}")
         rules = (choice("mode", mode, ("replace", "update")),
                  choice("duplicates", duplicates, ("error", "first", "last")),
                  choice("missing_keys", missing_keys, ("error", "skip")),
-                 flag("add_columns", add_columns), flag("rewrite", rewrite), _hides_nan(frame))
+                 flag("add_columns", add_columns), flag("rewrite", rewrite), _hides_nan(frame),
+                 creates)
         progress = progress if callable(progress) else flag("progress", progress)
         said: dict[str, Any] = dict(options)
         of_file = cast(FileOptions, {name: said.pop(name) for name in options
@@ -239,9 +275,18 @@ class LoadMixin(_core.Table):
                 generate = flag("generate_keys", generate_keys)
                 data_set = open_data_set(frame, of_file)
                 lineage = self._lineage(txn, data_set)
-                into = self._keyed_like(data_set) if data_set and not (key or generate) else self
-                target = into._target(key, generate, cleanup)
-                source = data_set.source(target) if data_set else _source(frame, of_file, target)
+                into = self
+                if data_set and not (key or generate):
+                    if creates:
+                        key = tuple(typed_key(data_set.schema)) or None
+                    else:
+                        into = self._keyed_like(data_set)
+                target = into._target(key, generate, cleanup, creates)
+                source = (data_set.source(target) if data_set else
+                          _source(frame, of_file, target, into, rules[3]))
+                if source.rows and source.rows.schema.metadata and not creates:
+                    own = sys.modules["pyarrow"].table(cast(Any, self).gather([])).schema
+                    check_classes({"the table": own, "the input": source.rows.schema})
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
@@ -249,9 +294,10 @@ class LoadMixin(_core.Table):
                 # rows. An input of known length can be read twice.
                 marks = duplicates == "last" and bool(self)
                 superseded = bytearray(source.total // 8 + 1 if marks and source.total else 0)
-                passes = (True, False) if source.check or superseded else (False,)
-                for check in () if source.total == 0 else passes:
-                    _core.load(into, source.open(), target.key, (*rules, check, txn._ttl_ms or 0),
+                passes = (True, False) if source.check or superseded or creates else (False,)
+                for check in () if source.total == 0 and not creates else passes:
+                    _core.load(into, source.open(), target.key,
+                               (*rules, source.line_column, check, txn._ttl_ms or 0),
                                lineage, bool if check else report, [] if check else reports,
                                [] if check else target.warnings, superseded)
                 result = LoadResult(*reports[0]) if reports else LoadResult()
@@ -267,6 +313,8 @@ class LoadMixin(_core.Table):
             raise
         cast(Any, self)._columns_added()
         cast(Any, self.space)._review_rules(self)
+        if result:
+            _warn_of_conversions(self.name, target)
         for warning in dict.fromkeys(target.warnings):
             _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
                             warning)

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Space.create_table(): makes a table that keeps the names, types and values of its source."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Literal, Unpack, cast
+
+from . import _arguments, _schema
+from ._errors import Exists
+from ._policy import Span
+from ._table import ByColumnBase, TableBase
+from ._table_load import LoadArgs, Progress
+
+if TYPE_CHECKING:
+    from ._node import Table
+
+
+class CreateTableMixin:
+    """Adds create_table() to Space."""
+
+    def create_table(self, name: str, data: Any, key: str | Sequence[str] | None = None, *,
+                     schema: Mapping[str, Any] | None = None, by_column: bool = False,
+                     duplicates: Literal["error", "first", "last"] = "error",
+                     missing_keys: Literal["error", "skip"] = "error", progress: Progress = False,
+                     ttl: Span | None = None, generate_keys: bool = False,
+                     **options: Unpack[LoadArgs]) -> Table:
+        """Create a table whose to_arrow() returns the names, types and values of `data`.
+
+        The rows come back in key order. All of them are checked before the first is written. Add
+        more with Table.load(), which converts them to the table's types.
+
+        Args:
+            name: The name of the new table.
+            data: Anything that Table.load() reads, or a Hugging Face data set. Files and frames
+                need pyarrow.
+            key: The column or columns that identify a row. The default is the named index of a
+                pandas frame, the key of a published table, or else the column "key".
+            schema: Other types for some columns, as in Space.table(), such as {"zip": "str"}.
+            by_column: As in Space.table().
+            duplicates: As in Table.load().
+            missing_keys: As in Table.load().
+            progress: As in Table.load().
+            ttl: As in Table.load().
+            generate_keys: For data without a key, add a column "key" that keeps the rows' order.
+            **options: The lineage and the options for files, as in Table.load().
+
+        Raises:
+            Exists: The name belongs to a table that has rows or columns.
+            WrongType: The table could not return a column unchanged. The message names it.
+        """
+        space = cast(Any, self)
+        if callable(key) or isinstance(key, Mapping):
+            raise TypeError("key takes the names of columns: add a computed key to the data, and "
+                            "choose its type with schema=")
+        if key is None and not generate_keys and hasattr(data, "reset_index"):
+            key = list(data.index.names) if all(data.index.names) else None
+        by_column = _arguments.flag("by_column", by_column)
+        if space._collection(_arguments.text("name", name)) is not None:
+            found = space.table(name)
+            if found or found.columns_kinds or found.key_kinds:
+                raise Exists(f"table {name} already exists: add rows with "
+                             f"space.table({name!r}).load(data), or call space.drop({name!r}) first")
+        kinds = {} if schema is None else dict(_schema.columns_of(schema))
+        names = () if key is None else _arguments.texts("key", key)
+        typed = tuple((one, kinds.pop(one)) for one in names if one in kinds)
+        if 0 < len(typed) < len(names):
+            raise TypeError(f"schema has only a part of the key {names}: give all its types")
+        table = (ByColumnBase if by_column else TableBase)._make(
+            space, name, None, None, tuple(kinds.items()), typed)
+        table._load(data, key, options, duplicates=duplicates, missing_keys=missing_keys,
+                    add_columns=True, progress=progress, ttl=ttl, generate_keys=generate_keys,
+                    creates=True)
+        return cast("Table", space.table(name))
