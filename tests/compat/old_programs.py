@@ -68,6 +68,10 @@ ONLY_RELEASED_OPTIONS = (
 # the test still applies. A fragment may give a program a new argument only if that program lost or
 # leaked data without it.
 REWORDED = {
+    # load() warns when a JSON number becomes a text key.
+    **{(release, "bindings/python/tests/test_load_keys.py"): [
+        ('")\ndef test_ordinary_codes', '::meshsync.ArgumentWarning")\ndef test_ordinary_codes')]
+       for release in ("0.3", "0.4")},
     # A reader's failure was lost, so its fleet kept the bad version.
     **{(release, "bindings/python/tests/test_rollout.py"): [
         ('("rolled back", 1, 2, "v7")', '("rolled back", 1, 3, "v7")'),

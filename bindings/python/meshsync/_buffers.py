@@ -69,6 +69,12 @@ class Buffers(NamedTuple):
     members: tuple[Buffers, ...] = ()
     """For structs, each member of all rows."""
 
+    @property
+    def nbytes(self) -> int:
+        """The size of all arrays."""
+        parts = (self.present, self.values, self.offsets, self.items, *self.members)
+        return sum(part.nbytes for part in parts if part is not None)
+
     def objects(self, rows: Iterable[int] | None = None) -> list[Any]:
         """Return the Python values of all rows or of the given ones, with None if missing."""
         import numpy as np

@@ -53,12 +53,6 @@ def _after(column: Buffers, skip: int) -> Buffers:
                    tuple(_after(member, skip) for member in members))
 
 
-def _size(column: Buffers) -> int:
-    return (sum(part.nbytes for part in (column.present, column.values, column.offsets)
-                if part is not None) + (0 if column.items is None else _size(column.items))
-            + sum(map(_size, column.members)))
-
-
 def _key_names(table: TableBase) -> list[str]:
     return [name for name, _ in table.key_kinds or ()] or ["key"]
 
@@ -82,7 +76,8 @@ def _slices(table: TableBase) -> Iterator[_Slice]:
             return
         key = tuple(found[name].objects([-1])[0] for name in columns.key_names)
         start, skip = key if len(key) > 1 else key[0], 1
-        limit = max(1, min(8 * limit, limit * _SLICE_BYTES // sum(map(_size, found.values()))))
+        size = sum(column.nbytes for column in found.values())
+        limit = max(1, min(8 * limit, limit * _SLICE_BYTES // size))
 
 
 def _with_all_columns(table: TableBase) -> TableBase:

@@ -99,7 +99,10 @@ class Target:
         return self.cleanup.enter_context(temporary_file(self.node))
 
     def check_names(self, names: Iterable[str]) -> None:
-        """Refuse an input that would give the table no columns at all."""
+        """Refuse an input that would give the table no columns at all, or lacks declared ones."""
+        if self.creates and (absent := self.columns.keys() - set(names)):
+            raise Invalid(f"schema has the column {min(absent)!r}, but the data does not: correct "
+                          "the name, or add the column later with space.table()")
         if self.key and self.has_text_key and not self.columns and set(names) == set(self.key):
             raise Invalid("the input needs at least one column besides the key")
 

@@ -48,7 +48,8 @@ def _column(name: str, values: Any, target: Target) -> Any:
     """Return a table of one column."""
     pyarrow = require("pyarrow", PURPOSE)
     if not has_arrow_type(values):
-        alone = replace(target, function=None, creates=True)
+        alone = replace(target, function=None, creates=True,
+                        columns={name: target.columns[name]} if name in target.columns else {})
         return to_pyarrow(*from_columns({name: values}, alone).open())
     if not hasattr(values, "iloc"):
         return pyarrow.table({name: values.to_arrow() if hasattr(values, "to_arrow") else values})

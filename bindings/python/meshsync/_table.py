@@ -40,6 +40,8 @@ _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
 _UPDATE = 1
 _BATCH_ROWS_MAX = 2**32 - 1
+_BATCH_BYTES, _SAMPLE_ROWS = 4 << 20, 32
+_EXACT_BATCH_ROWS_MAX = 4096  # Later rows may be larger than those of the sample.
 _LAST_MS = 253402300799999  # The end of the year 9999, the limit of datetime.
 _WRITE_OPTIONS = {"inputs", "job", "mass", "notes", "peers", "run", "ttl", "why"}
 _Range = tuple[Any, Any, Any, Any, bool, int]
@@ -400,12 +402,17 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         """Read what columns() would return in batches, so that a table need not fit in memory.
 
         All batches have the same columns, and show the table as it is at this call. `rows` is the
-        size of each batch but the last. By default, batches start small and grow to about 4 MiB.
+        size of each batch but the last. By default, batches have up to about 4 MiB.
         Inside a transaction, the call reads all batches at once.
         """
         size = 0 if rows is None else _arguments.integer("rows", rows, 1, _BATCH_ROWS_MAX)
         part = _range(self, prefix, start, stop, False, limit)
-        return ColumnBatches(self, partial(self._stream, part, _names("names", names), size))
+        names = _names("names", names)
+        if not size and self._is_exact():  # The batches of its two layouts must have equal lengths.
+            first = self._columns(_range(self, prefix, start, stop, False, _SAMPLE_ROWS), names, PLAIN)
+            used = sum(first._buffers(name).nbytes for name in first)
+            size = min(_BATCH_BYTES * first.rows // (used + 1) + 1, _EXACT_BATCH_ROWS_MAX)
+        return ColumnBatches(self, partial(self._stream, part, names, size))
 
     def lazy(self, *, prefix: Key = None, start: Key = None, stop: Key = None) -> polars.LazyFrame:
         """Return a polars LazyFrame that reads only the columns and keys that a query needs.

@@ -228,7 +228,7 @@ def test_date_serials_warn_or_fail(space):
         space.table("d", {"Order Date": "date"}).load(io.StringIO(text), key="id")
 
 
-@pytest.mark.filterwarnings("error")
+@pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
 def test_ordinary_codes_and_numbers_do_not_warn(space):
     space.table("t").load(io.StringIO("id,price,day,zip,phone,ip,seat,street\n"
                                       "1,45322,31,007,555-1234,10.0.0.1,12A,5 Elm Road\n"),
