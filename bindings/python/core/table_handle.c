@@ -164,7 +164,7 @@ static int handle_describe(struct core_table *table, const meshsync_table_info *
     }
     PyObject *before = table->described;
     table->described = described;
-    table->has_columns = given->columns_count + info->columns_count > 0;
+    table->has_columns = given->columns_count + info->columns_count > 0 || info->exact != 0;
     table->exact = info->exact != 0;
     table->key_count = key_count;
     for (size_t i = 0; i < key_count; i++) {

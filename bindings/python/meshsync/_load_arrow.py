@@ -178,8 +178,9 @@ def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: 
 
 
 def _note_type(field: Any, target: Target) -> None:
-    types, kind = require("pyarrow", "Arrow data").types, field.type
-    while hasattr(kind, "value_type") and not types.is_map(kind):
+    types = require("pyarrow", "Arrow data").types
+    kind = field.type
+    while hasattr(kind := getattr(kind, "storage_type", kind), "value_type") and not types.is_map(kind):
         kind = kind.value_type
     if b"meshsync.type" not in (field.metadata or {}) or field.name in target.key:
         target.note_type(field.name, is_text=bool(re.search("string|binary", str(kind))),
@@ -308,7 +309,10 @@ def from_arrow(data: Any, target: Target) -> Source:
         except pyarrow.ArrowTypeError:  # Some versions of pyarrow cannot measure view types.
             size = data.get_total_buffer_size()
         step = slice_rows(size // 8 // max(1, len(data)))
-        return from_batches(data.schema, lambda: iter(data.to_batches(step)), len(data), target)
+        parts = data.to_batches(step)
+        if not len(data) and all(column.num_chunks for column in data.columns):  # Keep categories.
+            parts = [pyarrow.record_batch([one.chunk(0) for one in data.columns], schema=data.schema)]
+        return from_batches(data.schema, lambda: iter(parts), len(data), target)
     reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
               pyarrow.RecordBatchReader.from_stream(data))
     if target.function is None and not target.creates and not _open_choices(reader.schema, target):

@@ -295,7 +295,8 @@ class ParquetFiles:
                 for field in schema:
                     name, text = field.name, partition.get(field.name)
                     if name in own:
-                        arrays.append(own[name].cast(field.type))
+                        same = own[name].type == field.type  # pyarrow damages lists of nulls.
+                        arrays.append(own[name] if same else own[name].cast(field.type))
                         if name in partition:
                             _check_agreement(path, name, text, arrays[-1])
                     elif name in constants:

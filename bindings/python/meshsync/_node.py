@@ -419,7 +419,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             return ByColumn if asked else Table
         described, stored = (converter(self, name)._describe()
                              if existing["type"] in (_REGISTER, _MAP) else (None, False))
-        if stored and described is not None and described.names:
+        if stored and described is not None and (described.names or described.key):
             if asked is False:
                 warn(f"by_column=False has no effect: table {name!r} is stored by column")
             return ByColumn

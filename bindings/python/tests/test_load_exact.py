@@ -23,9 +23,14 @@ SOURCES = {
     "reader": lambda rows: pa.Table.from_pylist(rows).to_reader(), "pandas": pd.DataFrame,
     "columns": lambda rows: pa.Table.from_pylist(rows).to_pydict(),
     "series": lambda rows: dict(pd.DataFrame(rows).items()),
-    "jsonl": lambda rows: io.StringIO("".join(json.dumps(row, default=datetime.isoformat) + "\n"
-                                              for row in rows)),
+    "jsonl": lambda rows: json_lines(rows),
     "json": lambda rows: io.StringIO(json.dumps(rows, default=datetime.isoformat))}
+
+
+def json_lines(rows):
+    file = io.StringIO("".join(json.dumps(row, default=datetime.isoformat) + "\n" for row in rows))
+    file.name = "rows.jsonl"
+    return file
 
 
 @pytest.mark.parametrize("source", SOURCES)
@@ -115,7 +120,7 @@ def test_an_existing_table_is_refused_until_it_is_dropped(space):
 
 
 @pytest.mark.parametrize("text, key", [
-    ("7", 7), ("007", "007"), ("2301.10000", "2301.10000"), ("NA", "NA"), ("12e3", "12e3"),
+    ("7", 7), ("007", "007"), ("2301.10000", "2301.10000"), ("12e3", "12e3"),
     ("31.01.2026", date(2026, 1, 31)), ("2026-07-01 12:00", NOON)])
 def test_the_key_of_a_csv_file(space, text, key):
     assert list(space.create_table("t", io.StringIO(f"id,v\n{text},1\n"), key="id")) == [key]

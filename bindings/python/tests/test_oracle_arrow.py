@@ -6,8 +6,10 @@ MESHSYNC_SEEDS=first:last chooses other seeds.
 
 import os
 import random
+from datetime import datetime
 from decimal import Decimal
 
+import duckdb
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -137,6 +139,29 @@ def test_the_python_values_of_random_tables_can_be_written_back(space):
         check(table.to_arrow(), source, seed)
         loaded = table.load({"id": key, **row} for key, row in rows.items())
         assert loaded.unchanged == len(source), seed
+
+
+def test_other_engines_read_nested_values_and_local_times(space, tmp_path):
+    late = datetime(2026, 1, 1, 1, 30)
+    source = pa.table({
+        "turns": pa.array([[{"n": 200, "at": late}], None], pa.list_(
+            pa.struct({"n": pa.uint8(), "at": pa.timestamp("ns")}))),
+        "id": [1, 2], "sold": [late, None], "kind": pa.array(["b", "a"]).dictionary_encode(),
+        "tags": pa.array([{"a": 1}, {}], pa.map_(pa.string(), pa.uint64())),
+        "zoned": pa.array([0, 1], pa.timestamp("s", "Asia/Tokyo"))})
+    table = space.create_table("t", source, key="id")
+    with duckdb.connect(config={"autoinstall_known_extensions": False}) as engine:
+        engine.sql("SET TimeZone = 'America/New_York'")
+        found, expected = (pa.table(engine.from_arrow(one).select("*, sold::DATE"))
+                           for one in (table, source))
+    assert found.equals(expected) and table.load(found.select(range(6))).unchanged == 2
+    space.tag("v1")
+    assert pa.table(table.to_dask(tag="v1").compute()).to_pylist() == source.to_pylist()
+    table.publish(tmp_path / "delta", "delta", tag="v1", columns=["tags"])
+    for written in True, False:
+        assert table.publish(tmp_path / "delta", "delta", tag="v1").written == written
+    again = space.create_table("again", tmp_path / "delta")
+    assert again.columns_kinds == table.columns_kinds and dict(again) == dict(table)
 
 
 def test_random_tables_are_published_as_their_source_would_be(space, tmp_path):
