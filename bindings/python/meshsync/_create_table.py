@@ -53,7 +53,7 @@ class CreateTableMixin:
         if callable(key) or isinstance(key, Mapping):
             raise TypeError("key takes the names of columns: add a computed key to the data, and "
                             "choose its type with schema=")
-        if key is None and not generate_keys and hasattr(data, "reset_index"):
+        if key is None and generate_keys is False and hasattr(data, "reset_index"):
             key = list(data.index.names) if all(data.index.names) else None
         by_column = _arguments.flag("by_column", by_column)
         if space._collection(_arguments.text("name", name)) is not None:

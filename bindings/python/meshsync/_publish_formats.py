@@ -200,6 +200,13 @@ class DeltaTarget:
         return _columns(self._deltalake.Schema.from_arrow(written)) == _columns(
             self._table.schema())
 
+    def _check_protocol(self, schema: Any) -> None:
+        """deltalake enables local times only in a new table, and would make another unreadable."""
+        if (self._table is not None and not self._table.protocol().reader_features
+                and '"timestamp_ntz"' in self._deltalake.Schema.from_arrow(schema).to_json()):
+            raise Exists(f"the Delta table {self._place.url} was created without support for "
+                         "local times: publish to another URL, or omit them with columns=")
+
     def _commit(self, added: Any, rows: Publication) -> None:
         """Write the version after the one that has() saw, or fail."""
         module = self._deltalake.transaction
@@ -219,6 +226,7 @@ class DeltaTarget:
         self._place.sync(f"{DELTA_LOG}/{self.version:020}.json")
 
     def write(self, rows: Publication) -> bool:
+        self._check_protocol(rows.schema)
         name = f"meshsync-{uuid.uuid4().hex}.parquet"
         _write(self._place, name, rows)
         if (stamp := self._place.stamp(name)) is None:  # VACUUM deletes uncommitted files.
@@ -244,6 +252,7 @@ class DeltaTarget:
                     unused.callback(self._place.delete, name)
                     if self.has(rows.record):
                         return False
+                    self._check_protocol(rows.schema)
                     unused.pop_all()
         self._place.delete(name)
         raise Busy(f"other writers keep changing {self._place.url}: publish again later")

@@ -13,6 +13,9 @@ import duckdb
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
+import pytest
+
+import meshsync as ms
 
 SEEDS = range(*map(int, os.environ.get("MESHSYNC_SEEDS", "0:40").split(":")))
 NAMES = ["a", "A", "role", "é 日本", 'q"[,:]\\', "a.b", "value", "0", "x" * 90]
@@ -157,7 +160,9 @@ def test_other_engines_read_nested_values_and_local_times(space, tmp_path):
     assert found.equals(expected) and table.load(found.select(range(6))).unchanged == 2
     space.tag("v1")
     assert pa.table(table.to_dask(tag="v1").compute()).to_pylist() == source.to_pylist()
-    table.publish(tmp_path / "delta", "delta", tag="v1", columns=["tags"])
+    table.publish(tmp_path / "older", "delta", tag="v1", columns=["tags"])
+    with pytest.raises(ms.Exists, match="local times"):
+        table.publish(tmp_path / "older", "delta", tag="v1")
     for written in True, False:
         assert table.publish(tmp_path / "delta", "delta", tag="v1").written == written
     again = space.create_table("again", tmp_path / "delta")
@@ -171,8 +176,9 @@ def test_random_tables_are_published_as_their_source_would_be(space, tmp_path):
     space.tag("v1")
     for seed, source in sources.items():
         space.table(f"t{seed}").publish(tmp_path / str(seed), tag="v1")
-        pq.write_table(source, tmp_path / "source")
-        found, expected = pq.read_table(tmp_path / str(seed)), pq.read_table(tmp_path / "source")
-        assert found.to_pylist() == expected.to_pylist(), seed
-        assert found.schema == expected.schema or "_view" in str(source.schema.types), seed
+        found = pq.read_table(tmp_path / str(seed))
+        assert found.to_pylist() == source.to_pylist(), seed
+        if "_view" not in str(source.schema.types):  # pyarrow cannot write nested views.
+            pq.write_table(source, tmp_path / "source")
+            assert found.schema == pq.read_schema(tmp_path / "source"), seed
         assert space.create_table(f"u{seed}", tmp_path / str(seed)).to_arrow().equals(found), seed

@@ -276,6 +276,10 @@ CALLS = {
     "Node.merge": lambda w: dict(name="union", version=1),
     "Space.table": lambda w: dict(name="new", schema={"n": int}, key={"id": int}, merge="max",
                                   by_column=False, widen=False),
+    "Space.create_table": lambda w: dict(
+        name="new", data=[{"id": 1, "n": 1}], key="id", schema={"n": "i4"}, by_column=False,
+        duplicates="error", missing_keys="error", progress=False, ttl=HOUR, generate_keys=False,
+        options=REASON),
     "Space.drop": lambda w: dict(name="t", why="w", mass=False),
     "Space.counters": lambda w: dict(name="new"),
     "Space.sets": lambda w: dict(name="new"),
