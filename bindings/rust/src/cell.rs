@@ -72,9 +72,12 @@ impl Cell {
     /// Returns whether a column of this type lacks digits of a float.
     pub fn is_rounded_in(&self, column: sys::meshsync_type) -> bool {
         match (self, column.kind) {
-            (Self::Map(entries), sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP) => entries.iter().any(|(key, value)| {
-                entry_types(column, key).is_ok_and(|[k, v]| key.is_rounded_in(k) || value.is_rounded_in(v))
-            }),
+            (Self::Map(entries), sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP) => {
+                entries.iter().any(|(key, value)| {
+                    entry_types(column, key)
+                        .is_ok_and(|[k, v]| key.is_rounded_in(k) || value.is_rounded_in(v))
+                })
+            }
             (Self::List(items), _) => items.iter().any(|item| item.is_rounded_in(column)),
             (Self::Float(real), _) if !real.is_finite() => false,
             (&Self::Float(real), sys::MESHSYNC_KIND_F4) => f64::from(real as f32) != real,
@@ -108,7 +111,8 @@ fn entry_types(column: sys::meshsync_type, key: &Cell) -> Result<[sys::meshsync_
             return Ok([key.type_, value.type_]);
         }
         let name = key.as_name().unwrap_or_default();
-        let member = members.iter().find(|one| CStr::from_ptr(one.name).to_bytes() == name.as_bytes());
+        let member =
+            members.iter().find(|one| CStr::from_ptr(one.name).to_bytes() == name.as_bytes());
         member.map(|one| [Default::default(), one.type_]).ok_or_else(|| {
             Error::mismatch(format!("the struct has no member {name:?}; rename or skip the field"))
         })
@@ -117,7 +121,8 @@ fn entry_types(column: sys::meshsync_type, key: &Cell) -> Result<[sys::meshsync_
 
 /// Returns the kind and the number of a `SystemTime` or a `Duration`.
 fn temporal(fields: &[(Cell, Cell)]) -> Result<(i32, i64)> {
-    let nested = || Error::mismatch("a nested struct or map needs a column of the type json, struct or map");
+    let nested =
+        || Error::mismatch("a nested struct or map needs a column of the type json, struct or map");
     let [(Cell::Str(first), Cell::Int(seconds)), (Cell::Str(second), Cell::Int(nanos))] = fields
     else {
         return Err(nested());
@@ -183,13 +188,16 @@ impl Arena {
         for (key, value) in entries {
             for (type_, cell) in entry_types(column, &key)?.into_iter().zip([key, value]) {
                 if TIME_KINDS.contains(&type_.kind) && has_offset(&cell) {
-                    return Err(Error::mismatch("the time would lose its offset; convert it to UTC"));
+                    return Err(Error::mismatch(
+                        "the time would lose its offset; convert it to UTC",
+                    ));
                 }
                 items.push(self.raw(cell, type_)?);
             }
         }
         let mut raw = sys::meshsync_cell::default();
-        (raw.type_.kind, raw.items, raw.items_count) = (sys::MESHSYNC_KIND_MAP, items.as_ptr(), items.len());
+        (raw.type_.kind, raw.items, raw.items_count) =
+            (sys::MESHSYNC_KIND_MAP, items.as_ptr(), items.len());
         self.lists.push(items);
         Ok(raw)
     }
@@ -202,7 +210,9 @@ impl Arena {
         let cell = standard_time(&cell, wanted).unwrap_or(cell);
         let cell = match (wanted, &cell) {
             (_, Cell::Null) => cell,
-            (sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP, _) => return self.entries(cell, column),
+            (sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP, _) => {
+                return self.entries(cell, column);
+            }
             (sys::MESHSYNC_KIND_JSON, _)
             | (sys::MESHSYNC_KIND_TIME..=sys::MESHSYNC_KIND_LOCAL_TIME_NS, Cell::Str(_)) => {
                 Cell::Json(serde_json::to_vec(&cell).map_err(Error::mismatch)?)

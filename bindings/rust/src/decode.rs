@@ -81,13 +81,21 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
         sys::MESHSYNC_KIND_DURATION => temporal(1000, false)?,
         sys::MESHSYNC_KIND_DURATION_NS => temporal(1, false)?,
         sys::MESHSYNC_KIND_DECIMAL => Cell::Decimal(text()?),
-        sys::MESHSYNC_KIND_TIME_OF_DAY | sys::MESHSYNC_KIND_LOCAL_TIME | sys::MESHSYNC_KIND_LOCAL_TIME_NS => Cell::Clock(text()?),
+        sys::MESHSYNC_KIND_TIME_OF_DAY
+        | sys::MESHSYNC_KIND_LOCAL_TIME
+        | sys::MESHSYNC_KIND_LOCAL_TIME_NS => Cell::Clock(text()?),
         // SAFETY: the items are as valid as the cell.
         sys::MESHSYNC_KIND_STRUCT => unsafe { copy_named(slice(raw.items, raw.items_count)) }?,
         // SAFETY: as for a struct.
         sys::MESHSYNC_KIND_MAP => unsafe {
+            // A missing member may be omitted for its field's default, but an entry must stay.
+            let kept = |cell| if cell == Cell::Null { Cell::Json(b"null".into()) } else { cell };
             let pairs = slice(raw.items, raw.items_count).chunks(2);
-            Cell::Map(pairs.map(|pair| Ok((copy(&pair[0])?, copy(&pair[1])?))).collect::<Result<_>>()?)
+            Cell::Map(
+                pairs
+                    .map(|pair| Ok((copy(&pair[0])?, kept(copy(&pair[1])?))))
+                    .collect::<Result<_>>()?,
+            )
         },
         _ => Cell::Str(text()?),
     })
@@ -96,7 +104,8 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
 /// Copies the cells of a row or a struct that the library has just returned.
 pub unsafe fn copy_named(cells: &[sys::meshsync_cell]) -> Result<Cell> {
     // SAFETY: the caller guarantees it.
-    let cells = cells.iter().map(|cell| unsafe { Ok((Cell::Str(text_at(cell.name)), copy(cell)?)) });
+    let cells =
+        cells.iter().map(|cell| unsafe { Ok((Cell::Str(text_at(cell.name)), copy(cell)?)) });
     cells.collect::<Result<_>>().map(Cell::Map)
 }
 

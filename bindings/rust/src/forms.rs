@@ -68,7 +68,9 @@ fn other_form(cell: &Cell, form: usize) -> Option<Cell> {
             }
         }
         // A local time takes only the forms without an offset.
-        (Cell::Clock(text), 1 | 3 | 4 | 9 | 10 | 12) if text.contains('T') => Cell::Str(time_form(text, form)?),
+        (Cell::Clock(text), 1 | 3 | 4 | 9 | 10 | 12) if text.contains('T') => {
+            Cell::Str(time_form(text, form)?)
+        }
         (Cell::Clock(text), 0) => Cell::Str(with_fraction(text)),
         (Cell::Clock(text), 1) => Cell::Str(text.strip_suffix(":00")?.into()),
         (Cell::Temporal { text, is_time: true, .. }, _) => Cell::Str(time_form(text, form)?),

@@ -119,6 +119,28 @@ fn superseded(read: Read, cells: &[(Cell, Cell)], field: &str, error: &Error) ->
     unset.filter(|_| cleared.map_or(true, has_value))
 }
 
+/// Omits the missing values at the path with which a message starts, in all items of lists.
+fn omit_named(cells: &mut Vec<(Cell, Cell)>, message: &str) -> bool {
+    fn within(cell: &mut Cell, message: &str) -> bool {
+        match cell {
+            Cell::List(items) => {
+                items.iter_mut().fold(false, |any, item| any | within(item, message))
+            }
+            Cell::Map(cells) => omit_named(cells, message),
+            _ => false,
+        }
+    }
+    let mut any = false;
+    cells.retain_mut(|(name, cell)| {
+        let place = name.as_name().map(|name| format!("column {name:?}: ")).unwrap_or_default();
+        let Some(rest) = message.strip_prefix(&place) else { return true };
+        let is_omitted = *cell == Cell::Null && !place.is_empty() && !rest.starts_with("column \"");
+        any |= is_omitted || within(cell, rest);
+        !is_omitted
+    });
+    any
+}
+
 /// Changes the cells that a read has refused, and returns whether there were any.
 /// `#[serde(default)]` applies only to absent fields, so a refused null is omitted.
 fn adapt(read: Read, cells: &mut Vec<(Cell, Cell)>, last: &Attempt) -> bool {
@@ -126,12 +148,7 @@ fn adapt(read: Read, cells: &mut Vec<(Cell, Cell)>, last: &Attempt) -> bool {
     if let (Err(error), Some(Refusal::Duplicate(field))) = (result, refusals.last()) {
         return superseded(read, cells, field, error).map(|at| cells.remove(at)).is_some();
     }
-    let is_named = |(name, cell): &(Cell, Cell)| match (name, cell, result) {
-        (Cell::Str(name), Cell::Null, Err(error)) => error.is_in_column(name),
-        _ => false,
-    };
-    if let Some(at) = cells.iter().position(is_named) {
-        cells.remove(at);
+    if result.as_ref().is_err_and(|error| omit_named(cells, &error.to_string())) {
         return true;
     } else if refusals.is_empty() {
         return false;

@@ -32,8 +32,10 @@ struct Chat {
 
 #[test]
 fn nested_values_read_back() -> Outcome {
-    let at: NaiveDateTime = "2026-07-01T01:30:00.5".parse()?;
-    let turn = |role, tools| Some(Turn { role, image: vec![255], sent: SystemTime::now(), score: f32::NAN, tools });
+    let at: NaiveDateTime = "2026-07-01T01:30:00.5".parse().unwrap();
+    let turn = |role, tools| {
+        Some(Turn { role, image: vec![255], sent: SystemTime::now(), score: f32::NAN, tools })
+    };
     let chat = Chat {
         turns: vec![turn(Some("user".into()), vec![]), None, turn(None, vec!["search".into()])],
         votes: [(-1, None), (7, Some(One { x: at }))].into(),
@@ -52,12 +54,17 @@ fn nothing_is_guessed() -> Outcome {
     let (_folder, space) = lab(offline())?;
     let kind = "struct[x:f8,at:time]";
     assert_eq!(through::<Json>(&space, kind, One { x: 0.1 })?, json!({"x": 0.1, "at": null}));
-    fails(through::<One<f32>>(&space, kind, One { x: 0.1 }), Type, "0.1");
+    fails(through::<One<f32>>(&space, kind, One { x: 0.1 }), Type, "rounded");
     fails(through::<One<f64>>(&space, kind, json!({})), Type, "missing");
     fails(through::<Json>(&space, kind, json!({"y": 1})), Type, "no member \"y\"");
     fails(through::<Json>(&space, kind, json!({"at": "2026-07-01T01:30+02:00"})), Type, "offset");
     fails(through::<Json>(&space, "local_time", SystemTime::UNIX_EPOCH), Type, "local_time");
     fails(through::<DateTime<Utc>>(&space, "local_time", "2026-07-01T01:30"), Type, "column \"x\"");
+    fails(
+        through::<BTreeMap<String, i64>>(&space, "map[str,i8]", json!({"a": null})),
+        Type,
+        "null",
+    );
 
     let narrow = TableDefinition::<String, One<One<f64>>>::new("narrow");
     let txn = space.begin_write()?;
