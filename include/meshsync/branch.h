@@ -80,7 +80,7 @@ typedef struct meshsync_branch_report {
 } meshsync_branch_report;
 
 /**
- * Apply the changes of a branch to its target, with its new and widened columns. The target keeps
+ * Apply the changes of a branch to its target, with its changes of columns. The target keeps
  * its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are
  * checked before the first write. The merged state of the branch is the base of the next merge.
  *
@@ -99,6 +99,26 @@ typedef struct meshsync_branch_report {
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_branch_merge(
     meshsync_space *space, const char *name, const meshsync_branch_merge_options *options,
+    meshsync_branch_report *report, meshsync_error *error);
+
+/**
+ * Merge the concurrent values of a table's rows cell by cell, as for a branch. The base is the row
+ * that both writers had. A row stays a conflict if they changed one cell differently, if its base
+ * is no longer in the history, or if the result would break the rules.
+ *
+ * @param[in]  options  The options, or NULL. `prefer` and `mass` must be 0. `conflict` receives the
+ *                      conflicts that remain.
+ * @param[out] report   Counts the merged rows in `changes`. Also written if the call fails.
+ *
+ * @retval MESHSYNC_OK           Even if conflicts remain.
+ * @retval MESHSYNC_E_NOT_FOUND  The table does not exist.
+ * @retval MESHSYNC_E_TYPE       The collection is a counter or a set.
+ * @retval MESHSYNC_E_BUSY       A row changed during the call. Merge again.
+ * @threads Any. Blocks on the disk, and reads all keys of the table.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_conflicts_merge(
+    meshsync_space *space, const char *table, const meshsync_branch_merge_options *options,
     meshsync_branch_report *report, meshsync_error *error);
 
 /**

@@ -49,6 +49,13 @@ typedef struct meshsync_column {
 MESHSYNC_API size_t meshsync_type_members(const meshsync_type *type,
                                           const meshsync_column **members);
 
+/** A name of a renamed or dropped column. This struct will never get more members. */
+typedef struct meshsync_column_name {
+    const char *name;    /**< A name that the column has or had. */
+    const char *current; /**< Its present name, or NULL if it was dropped. */
+    const char *stored;  /**< Its first name, which stored rows and earlier releases use. */
+} meshsync_column_name;
+
 /** Options for meshsync_table_open(). */
 typedef struct meshsync_table_options {
     size_t size;                    /**< Set this to the sizeof of the struct. */
@@ -69,6 +76,7 @@ typedef struct meshsync_table_options {
     uint64_t widen;                 /**< 1 to let `columns` give existing columns wider types, such
                                          as f8 for i8. The call then reads all rows, and fails if a
                                          value does not fit exactly. No row is rewritten. */
+    uint64_t stored_names;          /**< 1 to ignore renames and drops of columns. Since 0.5. */
 } meshsync_table_options;
 
 /**
@@ -119,6 +127,11 @@ typedef struct meshsync_table_info {
                                            lists. A load or a declaration may change their types. */
     size_t tentative_count;           /**< Number of tentative columns. */
     uint64_t exact; /**< 1 if the table keeps the Arrow schema of an exact load. */
+    const meshsync_column_name *names; /**< All names of the renamed and dropped columns. A name
+                                            refers to its first entry. Since 0.5. */
+    size_t names_count;                /**< Number of names. Since 0.5. */
+    uint64_t conflicts_read; /**< Number of rows that this handle has read in which the last
+                                  writer's value hid a different one. Since 0.5. */
 } meshsync_table_info;
 
 /**
@@ -146,8 +159,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_inspect(meshsync_
 
 /**
  * Add the columns and the key that a table has in a snapshot to another table of the space, and
- * commit. Unlike a declaration, this preserves untyped, tentative and widened columns, so stored
- * rows can be copied unchanged. A name that has another type in the target becomes a clash. The
+ * commit. Unlike a declaration, this preserves untyped, tentative, widened, renamed and dropped
+ * columns, so stored rows can be copied unchanged. A name that has another type in the target becomes a clash. The
  * schemas of releases before 0.3 are not copied.
  *
  * @retval MESHSYNC_OK
@@ -327,6 +340,88 @@ typedef struct meshsync_drop_options {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_table_drop(meshsync_space *space, const char *name, const meshsync_drop_options *options,
                     meshsync_token *token, meshsync_error *error);
+
+/**
+ * Drop a column, and commit. No row is rewritten and nothing is erased: tags and nodes of earlier
+ * releases keep the column, and an undo brings it back. Declaring it does not. A handle that
+ * declares it can still write it, but no handle reads it.
+ *
+ * @param[in]  lineage  The lineage of the commit, or NULL.
+ * @param[out] token    Receives the version of the commit. May be NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The table has no such column.
+ * @retval MESHSYNC_E_INVALID    The column belongs to the key, or is the only one.
+ * @retval MESHSYNC_E_REFUSED    This device may not delete.
+ * @threads One at a time per table. Blocks on the disk.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_drop_column(
+    meshsync_table *table, const char *column, const meshsync_lineage *lineage,
+    meshsync_token *token, meshsync_error *error);
+
+/**
+ * Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the
+ * old name. A handle that declares the old name can still write it, but reads the new one.
+ *
+ * @param[in]  lineage  The lineage of the commit, or NULL.
+ * @param[out] token    Receives the version of the commit. May be NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The table has no such column.
+ * @retval MESHSYNC_E_EXISTS     A column has the new name.
+ * @retval MESHSYNC_E_INVALID    The column belongs to the key, or the new name is not valid.
+ * @threads One at a time per table. Blocks on the disk.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_rename_column(
+    meshsync_table *table, const char *column, const char *name, const meshsync_lineage *lineage,
+    meshsync_token *token, meshsync_error *error);
+
+/**
+ * Add a column without values, and commit. Unlike a declaration, this can reuse the name of a
+ * dropped or renamed column.
+ *
+ * @param[in]  lineage  The lineage of the commit, or NULL.
+ * @param[out] token    Receives the version of the commit. May be NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The table does not exist.
+ * @retval MESHSYNC_E_EXISTS     A column has this name.
+ * @threads One at a time per table. Blocks on the disk.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_add_column(
+    meshsync_table *table, const meshsync_column *column, const meshsync_lineage *lineage,
+    meshsync_token *token, meshsync_error *error);
+
+/** Maximum number of concurrent values that meshsync_table_ancestors() takes or returns. */
+#define MESHSYNC_ANCESTORS_MAX 32
+
+/** The arguments and the result of meshsync_table_ancestors(). */
+typedef struct meshsync_ancestry {
+    size_t size;                      /**< Set this to the sizeof of the struct. */
+    meshsync_bytes key;               /**< The key of a row. */
+    const meshsync_sibling *siblings; /**< At least two of its concurrent values. */
+    size_t siblings_count;            /**< Number of siblings. */
+    const meshsync_value *ancestors;  /**< Receives the ancestors. */
+    size_t ancestors_count;           /**< Receives their number, which is 0 if nodes created the
+                                           row independently. */
+} meshsync_ancestry;
+
+/**
+ * Find the bases of a three-way merge: the latest values from which both the last of some siblings
+ * and one of the others descend. They are valid until the next write or such call on the handle.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_FORGOTTEN  An ancestor was compacted or erased, or a node deleted the row.
+ * @retval MESHSYNC_E_LIMIT      There are too many siblings or ancestors.
+ * @threads One at a time per table and snapshot. Reads the store.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_table_ancestors(meshsync_table *table, meshsync_snapshot *snapshot,
+                         meshsync_ancestry *ancestry, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -45,7 +45,7 @@ typedef struct meshsync_undo_selection {
 
 /**
  * The result of an undo, or the predicted result of a dry run. Each key, set element and map field
- * counts as one path.
+ * counts as one path, and so does each rename or drop of a column.
  */
 typedef struct meshsync_undo_report {
     size_t size;       /**< Set this to the sizeof of the struct. */

@@ -17,8 +17,7 @@
 #ifndef MESHSYNC_VALIDATOR_H
 #define MESHSYNC_VALIDATOR_H
 
-#include <meshsync/cell.h>
-#include <meshsync/read.h>
+#include <meshsync/table.h>
 
 MESHSYNC_BEGIN_DECLS
 
@@ -72,6 +71,13 @@ typedef int32_t (*meshsync_checker_compare_fn)(void *checker, const meshsync_can
 typedef int32_t (*meshsync_checker_unlisted_fn)(void *checker, const uint8_t *device);
 
 /**
+ * Receives the names of a table's renamed and dropped columns, which are valid until the next call.
+ * Candidates have the current names, and no dropped columns.
+ */
+typedef void (*meshsync_checker_follow_fn)(void *checker, const meshsync_column_name *names,
+                                           size_t count);
+
+/**
  * The functions of a validator. They run on the threads that read and write, must be deterministic,
  * and must not call functions that take a handle. A node reuses a checker for as long as the rules
  * stay the same, on one thread at a time.
@@ -85,6 +91,7 @@ typedef struct meshsync_validator {
     void (*close)(void *checker);          /**< Frees a checker. */
     meshsync_checker_unlisted_fn unlisted; /**< May be NULL. Since 0.4. */
     double nan_as;                         /**< NaN inside JSON cells; 0: null. Since 0.4. */
+    meshsync_checker_follow_fn follow; /**< If NULL, cells have their stored names. Since 0.5. */
 } meshsync_validator;
 
 /**

@@ -29,20 +29,12 @@ static meshsync_status rejoin_find(struct rejoin *at, meshsync_node *handle, mes
 }
 
 /* The columns stay, because this device has not seen the members' rows. */
-static meshsync_status rejoin_keep_columns(const struct msy_undone *undone, meshsync_error *error)
-{
-    (void)undone;
-    (void)error;
-    return MESHSYNC_OK;
-}
-
 static meshsync_status rejoin_undo_values(struct rejoin *at, meshsync_error *error)
 {
     const meshsync_undo_selection selection = {
         .size = sizeof selection, .device = at->self, .why = "joined again as a reader", .mass = 1};
     meshsync_undo_report report = {.size = sizeof report};
-    const meshsync_status status =
-        msy_api_undo(at->space, &selection, rejoin_keep_columns, &report, error);
+    const meshsync_status status = msy_api_undo(at->space, &selection, NULL, &report, error);
     at->values = report.changed;
     return status;
 }

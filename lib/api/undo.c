@@ -23,7 +23,9 @@ enum { UNDO_TRIES_MAX = 64, UNDO_NOTE_BYTES_MAX = 2048 };
 struct undo_run {
     meshsync_space *space;
     meshsync_undo_selection selection;
-    msy_undone_fn finish;
+    const struct msy_undo_hooks *hooks;
+    bool extended;       /* True once this pass has made the writes of hooks->extend. */
+    uint64_t extensions; /* What they reverted. */
     struct msy_undo_filter choice;
     struct msy_key_chain keys; /* Of selection.device. */
     struct msy_cut cut; /* The version given by the field selection.to, as a set of changes. */
@@ -277,6 +279,13 @@ static uint64_t undo_count_missing(const struct undo_run *run, const struct msy_
     return count;
 }
 
+static bool undo_includes(const void *user, uint64_t lsn)
+{
+    const struct msy_undo *undo = (const struct msy_undo *)user;
+    return undo->pinned != NULL ? lsn > undo->last
+                                : (msy_undo_flags(undo, lsn) & MSY_UNDO_SELECTED) != 0;
+}
+
 /* Computes and commits the next part of the undo. Sets *more to true if there may be more to do.
  * Returns E_CONFLICT if another writer changed the data in the meantime. */
 static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_error *error)
@@ -288,6 +297,15 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
         return status;
     }
     status = undo_fill(run, txn, error);
+    const struct msy_undone undone = {run->space, &run->selection, undo_includes, &run->undo};
+    const bool extends = run->hooks != NULL && !run->extended &&
+                         run->undo.place == run->undo.places_count &&
+                         txn->work.request.intents_count < MESHSYNC_TXN_OPS_MAX / 2 &&
+                         txn->work.request.bytes.len < MESHSYNC_TXN_BYTES_MAX / 4;
+    if (status == MESHSYNC_OK && extends) {
+        run->extensions = 0;
+        status = run->hooks->extend(&undone, txn, &run->extensions, error);
+    }
     if (status == MESHSYNC_OK) {
         status = undo_explain(run, txn, error);
     }
@@ -314,6 +332,7 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     }
     if (status == MESHSYNC_OK) {
         msy_undo_done(&run->undo);
+        run->extended |= extends;
         run->report.files_missing += missing;
     }
     return status;
@@ -374,17 +393,10 @@ static meshsync_status undo_passes(struct undo_run *run, meshsync_error *error)
     if (dry_run) {
         return run->removals.len > 0 ? undo_check_guard(run, error) : MESHSYNC_OK;
     }
-    run->counting = false;
+    run->counting = run->extended = false;
     run->report.files_missing = 0;
     msy_undo_restart(&run->undo);
     return undo_steps(run, error);
-}
-
-static bool undo_includes(const void *user, uint64_t lsn)
-{
-    const struct msy_undo *undo = (const struct msy_undo *)user;
-    return undo->pinned != NULL ? lsn > undo->last
-                                : (msy_undo_flags(undo, lsn) & MSY_UNDO_SELECTED) != 0;
 }
 
 static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
@@ -399,17 +411,19 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = msy_captured_warn(&undone, &run->undo, &run->changed, &run->report, error);
     }
-    if (status == MESHSYNC_OK && !run->cancelled && run->selection.dry_run == 0) {
-        status = run->finish(&undone, error);
+    if (status == MESHSYNC_OK && run->hooks != NULL && !run->cancelled &&
+        run->selection.dry_run == 0) {
+        status = run->hooks->finish(&undone, error);
     }
     if (run->cancelled) {
         status = msy_fail(error, MESHSYNC_E_CANCELLED,
                           "the undo was cancelled after %llu commits; repeat it to complete it",
                           (unsigned long long)run->report.commits);
     }
-    run->report.changes = told->changes;
-    run->report.changed = told->changed;
-    run->report.restored = told->restored;
+    const uint64_t columns = run->extended ? run->extensions : 0;
+    run->report.changes = told->changes + columns;
+    run->report.changed = told->changed + columns;
+    run->report.restored = told->restored + columns;
     run->report.left = told->left;
     run->report.lost = told->lost;
     run->report.added = told->added;
@@ -451,7 +465,7 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
 }
 
 meshsync_status msy_api_undo(meshsync_space *space, const meshsync_undo_selection *selection,
-                             msy_undone_fn finish, meshsync_undo_report *report,
+                             const struct msy_undo_hooks *hooks, meshsync_undo_report *report,
                              meshsync_error *error)
 {
     meshsync_status status = msy_check_space(space, &space, error);
@@ -469,7 +483,7 @@ meshsync_status msy_api_undo(meshsync_space *space, const meshsync_undo_selectio
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     run->space = space;
-    run->finish = finish;
+    run->hooks = hooks;
     run->selection.size = sizeof run->selection;
     run->report.size = sizeof run->report;
     status =

@@ -4,10 +4,11 @@
 #define MSY_API_UNDO_H
 
 #include <meshsync/undo.h>
+#include <meshsync/write.h>
 
 #include <stdbool.h>
 
-/* An undo that has committed all its steps. */
+/* An undo that has selected its changes. */
 struct msy_undone {
     meshsync_space *space; /* The object, not the application's handle. */
     const meshsync_undo_selection *selection;
@@ -15,11 +16,17 @@ struct msy_undone {
     const void *user;
 };
 
-typedef meshsync_status (*msy_undone_fn)(const struct msy_undone *undone, meshsync_error *error);
+struct msy_undo_hooks {
+    /* Adds writes to the transaction object of one step, and counts what they revert. */
+    meshsync_status (*extend)(const struct msy_undone *undone, meshsync_txn *txn, uint64_t *count,
+                              meshsync_error *error);
+    /* Runs after a successful undo that is not a dry run. */
+    meshsync_status (*finish)(const struct msy_undone *undone, meshsync_error *error);
+};
 
-/* Like meshsync_undo(). Calls `finish` after a successful undo that is not a dry run. */
+/* Like meshsync_undo(). `hooks` may be NULL. */
 meshsync_status msy_api_undo(meshsync_space *space, const meshsync_undo_selection *selection,
-                             msy_undone_fn finish, meshsync_undo_report *report,
+                             const struct msy_undo_hooks *hooks, meshsync_undo_report *report,
                              meshsync_error *error);
 
 #endif

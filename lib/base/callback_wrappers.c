@@ -101,6 +101,12 @@ int32_t msy_call_rules_unlisted(const meshsync_validator *validator, void *check
     return validator->unlisted != NULL ? validator->unlisted(checker, device) : 0;
 }
 
+void msy_call_rules_follow(const meshsync_validator *validator, void *checker,
+                           const meshsync_column_name *names, size_t count)
+{
+    validator->follow(checker, names, count);
+}
+
 meshsync_status msy_call_cold_put(const meshsync_cold_tier *tier, const char *name,
                                   meshsync_bytes bytes, meshsync_error *error)
 {

@@ -49,6 +49,8 @@ int32_t msy_call_rules_compare(const meshsync_validator *validator, void *checke
                                const meshsync_candidate *a, const meshsync_candidate *b);
 int32_t msy_call_rules_unlisted(const meshsync_validator *validator, void *checker,
                                 const uint8_t *device);
+void msy_call_rules_follow(const meshsync_validator *validator, void *checker,
+                           const meshsync_column_name *names, size_t count);
 meshsync_status msy_call_cold_put(const meshsync_cold_tier *tier, const char *name,
                                   meshsync_bytes bytes, meshsync_error *error);
 meshsync_status msy_call_cold_get(const meshsync_cold_tier *tier, const char *name, uint64_t offset,

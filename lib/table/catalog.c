@@ -2,7 +2,6 @@
 /* Reads the records that define a table, and merges their columns. */
 #include "table/catalog.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
@@ -19,6 +18,8 @@ static _Atomic uint64_t catalog_stamps;
 void msy_catalog_init(struct msy_catalog *catalog, struct msy_alloc *alloc, const char *name)
 {
     *catalog = (struct msy_catalog){.alloc = alloc, .name = name, .layouts.alloc = alloc};
+    msy_alterations_init(&catalog->alterations, alloc);
+    msy_arena_init(&catalog->names.arena, alloc);
     msy_old_schemas_init(&catalog->python, alloc, false);
     msy_old_schemas_init(&catalog->fields, alloc, true);
     msy_buf_init(&catalog->signature, alloc, SIZE_MAX / 2);
@@ -34,6 +35,8 @@ void msy_catalog_fini(struct msy_catalog *catalog)
     msy_free(alloc, catalog->slots, catalog->slots_cap * sizeof *catalog->slots);
     msy_free(alloc, (void *)catalog->keys, catalog->keys_cap * sizeof *catalog->keys);
     msy_free(alloc, catalog->tentative, catalog->tentative_cap * sizeof *catalog->tentative);
+    msy_names_clear(&catalog->names, alloc);
+    msy_alterations_fini(&catalog->alterations);
     msy_buf_fini(&catalog->description);
     msy_buf_fini(&catalog->scratch);
     msy_buf_fini(&catalog->signature);
@@ -51,7 +54,7 @@ static void catalog_invalidate(struct msy_catalog *catalog)
 
 void msy_catalog_declare(struct msy_catalog *catalog, const struct msy_layout *declared)
 {
-    catalog->declared = declared;
+    catalog->given = declared;
     catalog_invalidate(catalog);
 }
 
@@ -390,37 +393,6 @@ static meshsync_status build_old_schemas(struct catalog_build *build, struct cat
     return status;
 }
 
-bool msy_catalog_same_key(const struct msy_layout *a, const struct msy_layout *b)
-{
-    const uint32_t count = a == NULL ? 0 : a->key_count;
-    bool same = count == (b == NULL ? 0 : b->key_count);
-    for (uint32_t i = 0; i < count && same; i++) {
-        same = strcmp(a->key[i].name, b->key[i].name) == 0 &&
-               msy_type_equal(&a->key[i].type, &b->key[i].type);
-    }
-    return same;
-}
-
-bool msy_catalog_moves_key(const struct msy_layout *a, const struct msy_layout *b)
-{
-    bool moves = false;
-    for (uint32_t i = 0; a != NULL && b != NULL && i < a->key_count; i++) {
-        for (uint32_t k = 0; k < b->key_count; k++) {
-            moves = moves || (i != k && strcmp(a->key[i].name, b->key[k].name) == 0);
-        }
-    }
-    return moves;
-}
-
-static bool catalog_has_key(const struct msy_catalog *catalog, const struct msy_layout *layout)
-{
-    bool has = false;
-    for (uint32_t i = 0; i < catalog->keys_count && !has; i++) {
-        has = msy_catalog_same_key(catalog->keys[i], layout);
-    }
-    return has;
-}
-
 static meshsync_status build_layout(struct catalog_build *build, const struct msy_layout *layout)
 {
     struct msy_catalog *catalog = build->catalog;
@@ -429,7 +401,7 @@ static meshsync_status build_layout(struct catalog_build *build, const struct ms
         status = build_column(build, &layout->columns[i], false);
     }
     catalog->has_plain_keys = catalog->has_plain_keys || layout->key_count == 0;
-    if (status != MESHSYNC_OK || layout->key_count == 0 || catalog_has_key(catalog, layout)) {
+    if (status != MESHSYNC_OK || layout->key_count == 0 || msy_catalog_has_key(catalog, layout)) {
         return status;
     }
     if (!msy_array_grow(catalog->alloc, (void *)&catalog->keys, &catalog->keys_cap,
@@ -473,6 +445,7 @@ static meshsync_status build_leaf(struct catalog_read *read, meshsync_bytes rest
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < read->leaf.entries_count && status == MESHSYNC_OK; i++) {
         struct msy_drop_record drop;
+        struct msy_alteration altered = {.lsn = read->leaf.entries[i].lsn};
         meshsync_bytes payload;
         status = msy_control_payload(read->at.view->txn, &read->leaf.entries[i], &payload);
         if (status == MESHSYNC_OK && msy_layout_path_id(rest, id)) {
@@ -481,6 +454,11 @@ static meshsync_status build_leaf(struct catalog_read *read, meshsync_bytes rest
             status = omitted ? status : build_record(catalog, id, payload);
             if (omitted) {
                 msy_layout_path_device(rest, catalog->omitted_device);
+            }
+        } else if (status == MESHSYNC_OK && msy_alteration_path_id(rest, altered.id)) {
+            if (msy_alteration_read(payload, &altered) &&
+                altered.generation >= catalog->first_generation) {
+                status = msy_alterations_add(&catalog->alterations, altered);
             }
         } else if (status == MESHSYNC_OK && rest.len == 0 && msy_drop_record_read(payload, &drop)) {
             const uint64_t first = read->has_rows ? drop.previous : drop.generation;
@@ -583,56 +561,6 @@ static meshsync_status build_tentative(struct msy_catalog *catalog)
 
 /* ---- The declared columns ---- */
 
-bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_field *slot,
-                          const meshsync_type *type)
-{
-    bool has = false;
-    for (uint32_t i = 0; i < slot->types_count && !has; i++) {
-        has = msy_type_equal(&catalog->columns[slot->first + i].type, type);
-    }
-    return has;
-}
-
-const struct msy_layout *msy_catalog_key(const struct msy_catalog *catalog)
-{
-    if (catalog->declared != NULL && catalog->declared->key_count > 0) {
-        return catalog->declared;
-    }
-    return catalog->keys_count > 0 ? catalog->keys[0] : NULL;
-}
-
-static void declared_mismatch(struct msy_catalog *catalog, const char *what,
-                              const meshsync_column *column, const char *instead)
-{
-    char name[64];
-    char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-    msy_text_escape(column->name, name, sizeof name);
-    (void)msy_fail(
-        &catalog->mismatch, MESHSYNC_E_TYPE,
-        "table \"%s\": %s \"%s\" cannot be %s, because %s; leave it out or drop the table",
-        catalog->name, what, name, meshsync_type_format(&column->type, type), instead);
-}
-
-static void declared_check_key(struct msy_catalog *catalog)
-{
-    const struct msy_layout *declared = catalog->declared;
-    char text[64 + MESHSYNC_TYPE_TEXT_BYTES_MAX + 64] = "its keys are strings";
-    if (declared->key_count == 0 || catalog_has_key(catalog, declared) ||
-        (catalog->keys_count == 0 && !catalog->has_plain_keys)) {
-        return;
-    }
-    if (catalog->keys_count > 0) {
-        char name[32];
-        char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-        const struct msy_layout *key = catalog->keys[0];
-        msy_text_escape(key->key[0].name, name, sizeof name);
-        (void)snprintf(text, sizeof text, "its key is %s: %s%s", name,
-                       meshsync_type_format(&key->key[0].type, type),
-                       key->key_count > 1 ? " and more" : "");
-    }
-    declared_mismatch(catalog, "the key", &declared->key[0], text);
-}
-
 /* Adds the declared names that the table lacks. */
 static meshsync_status declared_add(struct catalog_build *build)
 {
@@ -647,33 +575,11 @@ static meshsync_status declared_add(struct catalog_build *build)
         }
         const uint32_t at = key == NULL ? MSY_NAME_ABSENT : msy_name_index_find(&key->index, name);
         if (at != MSY_NAME_ABSENT && at >= key->columns_count) {
-            declared_mismatch(catalog, "column", column, "it belongs to the key");
+            msy_catalog_mismatch(catalog, "column", column, "it belongs to the key");
         }
         status = build_column(build, column, false);
     }
     return status;
-}
-
-static void declared_apply(struct msy_catalog *catalog)
-{
-    for (uint32_t i = 0; i < catalog->declared->columns_count; i++) {
-        const meshsync_column *column = &catalog->declared->columns[i];
-        struct msy_field *slot =
-            &catalog->slots[msy_name_index_find(&catalog->index, msy_key_name(column->name))];
-        /* A program that knows a column from before it was widened keeps working. */
-        if (!msy_catalog_has_type(catalog, slot, &column->type) &&
-            !(slot->retyped && msy_retype_widens(&column->type, &slot->type))) {
-            char text[48 + MESHSYNC_TYPE_TEXT_BYTES_MAX];
-            char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-            (void)snprintf(
-                text, sizeof text, "its type is %s%s", meshsync_type_format(&slot->type, type),
-                msy_retype_widens(&slot->type, &column->type) ? " (set widen to change it)" : "");
-            declared_mismatch(catalog, "column", column, text);
-        }
-        slot->declared = true;
-        slot->type = column->type;
-    }
-    declared_check_key(catalog);
 }
 
 /* ---- Rebuilding ---- */
@@ -705,6 +611,12 @@ static meshsync_status catalog_revise(struct msy_catalog *catalog)
     (void)msy_buf_append_varint(out, catalog->untyped_count);
     describe_columns(catalog->tentative, catalog->tentative_count, out);
     describe_columns(key == NULL ? NULL : key->key, key == NULL ? 0 : key->key_count, out);
+    for (uint32_t i = 0; i < catalog->names.count; i++) {
+        const meshsync_column_name *item = &catalog->names.items[i];
+        (void)msy_buf_append(out, item->name, strlen(item->name) + 1);
+        (void)msy_buf_append(out, item->stored, strlen(item->stored) + 1);
+        (void)msy_buf_append_u8(out, item->current != NULL);
+    }
     const meshsync_status status = msy_buf_end(out, start);
     if (status == MESHSYNC_OK &&
         !msy_bytes_equal(msy_buf_bytes(out), msy_buf_bytes(&catalog->description))) {
@@ -714,24 +626,18 @@ static meshsync_status catalog_revise(struct msy_catalog *catalog)
     return status;
 }
 
-static meshsync_status catalog_build(struct catalog_read *read)
+/* Merges the columns of the records that were read with the declared ones. */
+static meshsync_status catalog_merge(struct catalog_read *read)
 {
     struct msy_catalog *catalog = read->catalog;
     struct catalog_build build = {.catalog = catalog};
     msy_name_index_fini(&catalog->index, catalog->alloc);
-    catalog->builds += 1;
-    catalog->type = read->schema.type;
-    catalog->exists =
-        catalog->type != 0 && ((read->schema.flags & MSY_SCHEMA_DROPPED) == 0 || read->has_rows);
-    catalog->generation = catalog->first_generation = 0;
     catalog->columns_count = catalog->slots_count = catalog->keys_count = catalog->clashes = 0;
     catalog->has_plain_keys = catalog->has_moved_key = catalog->has_undone = false;
-    catalog->mismatch.status = MESHSYNC_OK;
-    catalog->has_marks = catalog->has_tentative = catalog->has_retyped = false;
+    catalog->has_tentative = catalog->has_retyped = false;
     catalog->has_retyping = false;
     catalog->tentative_count = 0;
-    meshsync_status status = build_records(read);
-    status = status == MESHSYNC_OK ? build_old_schemas(&build, read) : status;
+    meshsync_status status = build_old_schemas(&build, read);
     status = status == MESHSYNC_OK ? build_layouts(&build) : status;
     catalog->recorded_count = catalog->slots_count;
     if (status == MESHSYNC_OK && catalog->declared != NULL) {
@@ -740,11 +646,41 @@ static meshsync_status catalog_build(struct catalog_read *read)
     status = status == MESHSYNC_OK ? build_untyped(&build) : status;
     status = status == MESHSYNC_OK ? build_group(&build) : status;
     if (status == MESHSYNC_OK && catalog->declared != NULL) {
-        declared_apply(catalog);
+        msy_catalog_apply_declared(catalog);
     }
     status = status == MESHSYNC_OK ? build_tentative(catalog) : status;
     msy_free(catalog->alloc, build.chains, build.chains_cap * sizeof *build.chains);
+    return status;
+}
+
+static meshsync_status catalog_build(struct catalog_read *read)
+{
+    struct msy_catalog *catalog = read->catalog;
+    catalog->builds += 1;
+    catalog->type = read->schema.type;
+    catalog->exists =
+        catalog->type != 0 && ((read->schema.flags & MSY_SCHEMA_DROPPED) == 0 || read->has_rows);
+    catalog->generation = catalog->first_generation = 0;
+    catalog->mismatch.status = MESHSYNC_OK;
+    catalog->has_marks = catalog->translates = false;
+    catalog->alterations.count = 0;
+    catalog->declared = NULL;
+    msy_names_clear(&catalog->names, catalog->alloc);
+    meshsync_status status = build_records(read);
+    status = status == MESHSYNC_OK ? msy_alterations_evaluate(&catalog->alterations) : status;
+    /* The meaning of a declared name depends on the recorded columns. */
+    if (status == MESHSYNC_OK && catalog->alterations.count > 0) {
+        status = catalog_merge(read);
+        status = status == MESHSYNC_OK ? msy_names_resolve(catalog) : status;
+    }
+    catalog->declared = catalog->given;
+    if (status == MESHSYNC_OK && catalog->translates && catalog->given != NULL) {
+        status = msy_names_declare(catalog, &catalog->mismatch);
+    }
+    status = status == MESHSYNC_OK ? catalog_merge(read) : status;
+    status = status == MESHSYNC_OK ? msy_names_finish(catalog) : status;
     if (status != MESHSYNC_OK) {
+        catalog->translates = false;
         catalog->columns_count = catalog->slots_count = catalog->keys_count = 0;
         catalog->untyped_count = 0;
         return status;

@@ -9,7 +9,7 @@
 #ifndef MSY_TABLE_CATALOG_H
 #define MSY_TABLE_CATALOG_H
 
-#include "table/layout_records.h"
+#include "table/column_names.h"
 #include "table/old_schemas.h"
 
 /* A view, and the transaction whose uncommitted layouts it shows. `txn` may be NULL. */
@@ -20,11 +20,14 @@ struct msy_table_view {
 
 /* One column name. Its position is that of its cell in a row. */
 struct msy_field {
-    const char *name;
+    const char *name;   /* As it is stored. */
+    const char *shown;  /* The name that the handle returns, or NULL if it hides the column. */
+    uint32_t place;     /* Its position in the rows that the handle returns, or MSY_NAME_ABSENT. */
     meshsync_type type; /* The declared type, or else the first one. */
     uint32_t first;     /* Position of the name's first type in msy_catalog.columns. */
     uint32_t types_count;
     bool declared;
+    bool altered, dropped; /* Scratch for msy_names_resolve(). */
     bool tentative; /* True if a load chose the type without a value, and none was written since. */
     bool retyped;   /* True if some layout has a type that was replaced. */
     bool retyping;  /* True if the declared type replaces one, and that is not recorded yet. */
@@ -33,9 +36,13 @@ struct msy_field {
 
 struct msy_catalog {
     struct msy_alloc *alloc;
-    const char *name; /* Borrowed. */
-    const struct msy_layout
-        *declared; /* Borrowed, or NULL. Its columns are added to the table's. */
+    const char *name;                  /* Borrowed. */
+    const struct msy_layout *given;    /* Borrowed, or NULL. Columns to add to the table's. */
+    const struct msy_layout *declared; /* The same with their stored names. */
+    bool uses_current_names;           /* False if the handle uses the stored names. */
+    bool translates;                   /* True if it does not, and the names may differ. */
+    struct msy_alterations alterations;
+    struct msy_column_names names;
     bool (*omits)(const void *user,
                   uint64_t lsn); /* True to ignore a layout record. May be NULL. */
     const void *omits_user;
@@ -116,5 +123,13 @@ static inline bool msy_catalog_was_retyped(const struct msy_catalog *catalog)
 /* Returns true if a slot's name has this type in the table. */
 bool msy_catalog_has_type(const struct msy_catalog *catalog, const struct msy_field *slot,
                           const meshsync_type *type);
+bool msy_catalog_has_key(const struct msy_catalog *catalog, const struct msy_layout *layout);
+/* Describes in catalog->mismatch why a declared column contradicts the table. */
+void msy_catalog_mismatch(struct msy_catalog *catalog, const char *what,
+                          const meshsync_column *column, const char *instead);
+/* Gives the slots their declared types, and checks those and the key. */
+void msy_catalog_apply_declared(struct msy_catalog *catalog);
+/* Returns the position in a returned row for a position among the stored cells. */
+uint32_t msy_catalog_shown_place(const struct msy_catalog *catalog, uint32_t place);
 
 #endif

@@ -24,7 +24,7 @@ struct checker_writer {
 /* A decoded value. */
 struct checker_slot {
     struct msy_row_reader reader;
-    struct msy_arena nearest; /* Holds the JSON of a value that has no exact cells. */
+    struct msy_arena nearest; /* Holds renamed cells, and the JSON of a value without exact ones. */
     double nan_as;
     meshsync_candidate candidate;
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
@@ -42,6 +42,7 @@ struct checker {
     uint32_t space;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct msy_catalog catalog;
+    uint64_t followed; /* The build of the catalog whose names the validator has. */
     struct checker_slot slots[2];
     struct checker_writer writers[CHECKER_WRITERS_MAX]; /* A ring, valid for one view. */
     size_t writers_count;
@@ -101,6 +102,7 @@ static meshsync_status checker_new(struct checker_port *port, const struct msy_v
         memcpy(checker->rules, rules.data, rules.len);
     }
     msy_catalog_init(&checker->catalog, port->alloc, checker->name);
+    checker->catalog.uses_current_names = port->validator.follow != NULL;
     for (int i = 0; i < 2; i++) {
         msy_row_reader_init(&checker->slots[i].reader, &checker->catalog);
         checker->slots[i].reader.as_written = true;
@@ -259,6 +261,7 @@ static meshsync_status checker_decode(struct checker_slot *slot, struct msy_tabl
                                       meshsync_bytes path, const meshsync_sibling *value,
                                       meshsync_error *reason)
 {
+    msy_arena_reset(&slot->nearest);
     meshsync_status status = checker_decode_exact(slot, at, path, value, reason);
     if (status != MESHSYNC_E_REFUSED || value->value.type != MESHSYNC_VALUE_MSGPACK) {
         return status;
@@ -268,7 +271,6 @@ static meshsync_status checker_decode(struct checker_slot *slot, struct msy_tabl
     if (msy_row_open(&value->value, id, &nearest.value.bytes)) {
         return status;
     }
-    msy_arena_reset(&slot->nearest);
     status = msy_msgpack_nearest_json(value->value.bytes, slot->nan_as, &slot->nearest,
                                       &nearest.value.bytes);
     return status == MESHSYNC_OK            ? checker_decode_exact(slot, at, path, &nearest, reason)
@@ -278,8 +280,40 @@ static meshsync_status checker_decode(struct checker_slot *slot, struct msy_tabl
 
 /* ---- Stored values ---- */
 
+/* Gives a candidate the current names. Returns E_END for the field of a dropped column. */
+static meshsync_status checker_show(struct checker *checker, struct checker_slot *slot)
+{
+    struct msy_catalog *catalog = &checker->catalog;
+    meshsync_candidate *candidate = &slot->candidate;
+    if (checker->followed != catalog->builds && catalog->uses_current_names) {
+        checker->followed = catalog->builds;
+        msy_call_rules_follow(checker->validator, checker->compiled, catalog->names.items,
+                              catalog->names.count);
+    }
+    if (!catalog->translates) {
+        return MESHSYNC_OK;
+    }
+    if (candidate->form != MESHSYNC_CANDIDATE_VALUE) {
+        return msy_names_show_cells(catalog, &slot->nearest, &candidate->cells,
+                                    &candidate->cells_count);
+    }
+    const uint32_t at = candidate->fields.parts_count > 0
+                            ? msy_name_index_find(&catalog->index, slot->parts[1])
+                            : MSY_NAME_ABSENT;
+    if (at != MSY_NAME_ABSENT && catalog->slots[at].shown == NULL) {
+        return MESHSYNC_E_END;
+    }
+    slot->parts[1] =
+        at != MSY_NAME_ABSENT ? msy_key_name(catalog->slots[at].shown) : slot->parts[1];
+    return MESHSYNC_OK;
+}
+
 static meshsync_status checker_call(struct checker *checker, meshsync_error *reason)
 {
+    const meshsync_status status = checker_show(checker, &checker->slots[0]);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
     if (reason != NULL) {
         reason->message[0] = '\0';
     }
@@ -340,6 +374,9 @@ static meshsync_status checker_compare(struct msy_checker *base, struct msy_view
     for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         status =
             checker_decode(&slots[i], (struct msy_table_view){view, NULL}, path, &pair[i], NULL);
+        if (status == MESHSYNC_OK && checker_show(checker, &slots[i]) == MESHSYNC_E_NO_MEMORY) {
+            status = MESHSYNC_E_NO_MEMORY;
+        }
         memcpy(slots[i].device, pair[i].device, sizeof slots[i].device);
         status = status == MESHSYNC_OK ? checker_listed_id(checker, view, slots[i].device) : status;
         slots[i].candidate.device = slots[i].device;
@@ -368,6 +405,11 @@ static meshsync_status checker_load(meshsync_space *space, struct msy_view *view
         return status;
     }
     status = msy_filter_load(view);
+    if (status == MESHSYNC_OK && view->checker != NULL) {
+        view->stamp = 0;
+        return msy_catalog_refresh(&((struct checker *)(void *)view->checker)->catalog,
+                                   (struct msy_table_view){view, NULL}, error);
+    }
     return status == MESHSYNC_OK ? status : msy_filter_fail(view, status, error);
 }
 
@@ -450,17 +492,30 @@ meshsync_status msy_checker_check_row(struct msy_checker *checker,
     struct checker *own = (struct checker *)(void *)checker;
     struct checker_slot *slot = &own->slots[0];
     meshsync_candidate *candidate = &slot->candidate;
-    *candidate = (meshsync_candidate){.cells = row->cells,
+    msy_arena_reset(&slot->nearest);
+    const meshsync_cell *cells = row->cells;
+    if (row->writer != NULL && row->writer->translates) {
+        meshsync_cell *stored = msy_arena_take(&slot->nearest, (row->count + 1) * sizeof *stored);
+        if (stored == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        for (uint32_t i = 0; i < row->count; i++) { /* The write reports a former name. */
+            stored[i] = cells[i];
+            (void)msy_names_for_write(row->writer, cells[i].name, &stored[i].name, NULL);
+        }
+        cells = stored;
+    }
+    *candidate = (meshsync_candidate){.cells = cells,
                                       .cells_count = row->count,
                                       .form = row->partial ? MESHSYNC_CANDIDATE_COLUMNS
                                                            : MESHSYNC_CANDIDATE_ROW};
     checker_set_key(slot, row->key_layout, row->key);
     meshsync_status status = row->by_column ? MESHSYNC_OK : checker_call(own, error);
     for (uint32_t i = 0; row->by_column && i < row->count && status == MESHSYNC_OK; i++) {
-        slot->parts[0] = msy_key_name(row->cells[i].name);
+        slot->parts[1] = msy_key_name(cells[i].name);
         candidate->form = MESHSYNC_CANDIDATE_VALUE;
-        candidate->fields = (meshsync_path){slot->parts, 1};
-        candidate->cells = &row->cells[i];
+        candidate->fields = (meshsync_path){slot->parts + 1, 1};
+        candidate->cells = &cells[i];
         candidate->cells_count = 1;
         status = checker_call(own, error);
     }

@@ -22,6 +22,8 @@ meshsync_status msy_checker_current(meshsync_space *space, struct msy_view **vie
 struct msy_checked_row {
     meshsync_bytes key;
     const struct msy_layout *key_layout; /* Names the cells of a typed key. May be NULL. */
+    const struct msy_catalog
+        *writer; /* Translates the names of the cells. NULL if they are stored. */
     const meshsync_cell *cells;
     uint32_t count;
     bool partial;   /* True if the row may have other cells. */

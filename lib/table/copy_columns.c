@@ -46,6 +46,16 @@ static meshsync_status copy_commit(const struct msy_catalog *from, meshsync_tabl
             status = copy_layout(txn, &target->catalog, from->layouts.items[i], error);
         }
     }
+    for (uint32_t i = 0; i < from->alterations.count && status == MESHSYNC_OK; i++) {
+        const struct msy_alteration *record = &from->alterations.items[i];
+        const bool deletes =
+            record->kind == MSY_ALTER_DROP && record->active &&
+            msy_name_index_find(&target->catalog.index, record->subject) != MSY_NAME_ABSENT;
+        if (!msy_alterations_has(&target->catalog.alterations, record->id)) {
+            status = msy_records_copy_alteration(txn, target->name, *record,
+                                                 target->catalog.generation, deletes, error);
+        }
+    }
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);
         return status;

@@ -24,9 +24,8 @@ static struct msy_table_view get_view(meshsync_snapshot *snapshot)
             : NULL};
 }
 
-/* Acquires a table and a snapshot of its space. */
-static meshsync_status get_enter(meshsync_table **table, meshsync_snapshot **snapshot,
-                                 meshsync_error *error)
+meshsync_status msy_table_enter(meshsync_table **table, meshsync_snapshot **snapshot,
+                                meshsync_error *error)
 {
     meshsync_status status = msy_table_acquire(*table, table, error);
     if (status != MESHSYNC_OK) {
@@ -54,21 +53,25 @@ meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapsho
         return status;
     }
     const struct msy_layout *key = msy_catalog_key(catalog);
+    const meshsync_table_info *shown = &catalog->names.info;
     const uint32_t keys = catalog->keys_count + (catalog->has_plain_keys ? 1 : 0);
     *info = (meshsync_table_info){.size = sizeof *info,
-                                  .columns = catalog->columns,
-                                  .columns_count = catalog->columns_count,
+                                  .columns = shown->columns,
+                                  .columns_count = shown->columns_count,
                                   .key = key == NULL ? NULL : key->key,
                                   .key_count = key == NULL ? 0 : key->key_count,
-                                  .clashes = catalog->clashes,
+                                  .clashes = shown->clashes,
                                   .revision = catalog->revision,
                                   .by_column = catalog->type == 0 ? table->by_column
                                                                   : catalog->type == MESHSYNC_MAP,
                                   .key_clashes = keys > 1 ? keys - 1 : 0,
-                                  .untyped_count = catalog->untyped_count,
-                                  .tentative = catalog->tentative,
-                                  .tentative_count = catalog->tentative_count,
-                                  .exact = msy_form_exists(catalog)};
+                                  .exact = msy_form_exists(catalog),
+                                  .untyped_count = shown->untyped_count,
+                                  .names = catalog->names.items,
+                                  .names_count = catalog->names.count,
+                                  .conflicts_read = table->conflicts_read,
+                                  .tentative = shown->tentative,
+                                  .tentative_count = shown->tentative_count};
     return MESHSYNC_OK;
 }
 
@@ -77,7 +80,7 @@ meshsync_status meshsync_table_get_info(meshsync_table *table, meshsync_snapshot
 {
     meshsync_table_info full;
     meshsync_status status = msy_check_given(info, "info", error);
-    status = status == MESHSYNC_OK ? get_enter(&table, &snapshot, error) : status;
+    status = status == MESHSYNC_OK ? msy_table_enter(&table, &snapshot, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -133,11 +136,15 @@ static meshsync_status get_finish(meshsync_table *table, meshsync_status status,
     if (status != MESHSYNC_OK || !reader->is_row) {
         return status;
     }
-    if (get_revise(table) != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
-    }
     row->cells = reader->cells;
     row->cells_count = reader->count;
+    if (get_revise(table) != MESHSYNC_OK ||
+        (table->catalog.translates &&
+         msy_names_show_cells(&table->catalog, &table->reader.arena, &row->cells,
+                              &row->cells_count) != MESHSYNC_OK)) {
+        row->cells_count = 0;
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
     row->revision = table->row_revision;
     row->is_row = 1;
     return MESHSYNC_OK;
@@ -169,6 +176,7 @@ static meshsync_status get_entry(meshsync_table *table, struct msy_table_view at
     status = status == MESHSYNC_OK ? msy_row_begin(&table->reader, row->key, error) : status;
     status = status == MESHSYNC_OK ? msy_row_from_entry(&table->reader, at, entry, error) : status;
     status = status == MESHSYNC_OK ? get_check_key_order(table, lookup, error) : status;
+    table->conflicts_read += status == MESHSYNC_OK && table->reader.hides;
     return get_finish(table, status, entry, row, error);
 }
 
@@ -294,7 +302,7 @@ meshsync_status meshsync_table_get(meshsync_table *table, meshsync_snapshot *sna
 {
     meshsync_table_row full;
     meshsync_status status = get_check_row(row, error);
-    status = status == MESHSYNC_OK ? get_enter(&table, &snapshot, error) : status;
+    status = status == MESHSYNC_OK ? msy_table_enter(&table, &snapshot, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -376,7 +384,8 @@ static meshsync_status get_decode(meshsync_table *table, meshsync_snapshot *snap
         }
         status = get_finish(table, status, &entry, row, error);
         if (status == MESHSYNC_OK) {
-            row->cells += place;
+            const uint32_t shown = msy_catalog_shown_place(&table->catalog, place);
+            row->cells = shown != MSY_NAME_ABSENT ? row->cells + shown : reader->cells + place;
             row->cells_count = 1;
             row->revision = ++table->row_revision;
             table->row_build = 0;
@@ -415,8 +424,8 @@ meshsync_status meshsync_table_decode(meshsync_table *table, meshsync_snapshot *
     const bool current = snapshot == NULL;
     meshsync_status status = get_check_decode(path, value, row, error);
     if (status == MESHSYNC_OK) {
-        status =
-            current ? msy_table_acquire(table, &table, error) : get_enter(&table, &snapshot, error);
+        status = current ? msy_table_acquire(table, &table, error)
+                         : msy_table_enter(&table, &snapshot, error);
     }
     if (status != MESHSYNC_OK) {
         return status;

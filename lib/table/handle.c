@@ -38,6 +38,9 @@ void msy_table_free(meshsync_table *table)
     meshsync_node *node = table->space->node;
     msy_handle_end(table->handle, node->finishing);
     msy_form_free(table->form);
+    if (table->past_stamp != 0) {
+        msy_pathlog_fini(&table->past);
+    }
     msy_buf_fini(&table->packed_key);
     msy_arena_fini(&table->key_arenas[1]);
     msy_arena_fini(&table->key_arenas[0]);
@@ -91,7 +94,7 @@ const char *msy_table_name(const meshsync_table *table)
 
 const struct msy_layout *msy_table_declared(const meshsync_table *table)
 {
-    return table->declared;
+    return table->catalog.translates ? table->catalog.names.shown_declared : table->declared;
 }
 
 const struct msy_layout *msy_table_known(const meshsync_table *table)
@@ -128,7 +131,8 @@ static bool known_includes(const meshsync_table *table, const struct msy_field *
     const struct msy_layout *key = msy_catalog_key(&table->catalog);
     const meshsync_bytes name = msy_key_name(slot->name);
     const uint32_t at = key == NULL ? MSY_NAME_ABSENT : msy_name_index_find(&key->index, name);
-    if ((at != MSY_NAME_ABSENT && at >= key->columns_count) || strcmp(slot->name, "key") == 0) {
+    if ((at != MSY_NAME_ABSENT && at >= key->columns_count) || strcmp(slot->name, "key") == 0 ||
+        slot->shown == NULL) {
         return false;
     }
     if (table->declared != NULL && table->declared->columns_count > 0) {
@@ -342,6 +346,7 @@ static meshsync_status open_table(meshsync_table *table, const meshsync_table_op
     meshsync_status status = MESHSYNC_OK;
     table->by_column = options->by_column != 0;
     table->catalog.widens = options->widen != 0;
+    table->catalog.uses_current_names = options->stored_names == 0;
     if (options->columns_count > 0 || options->key_count > 0) {
         status = table_refresh_now(table, NULL, error);
         status = status == MESHSYNC_OK ? open_declare(table, options, error) : status;
@@ -388,6 +393,9 @@ static meshsync_status open_options(const meshsync_table_options *given,
         ((uint32_t)(full->create | full->by_column | full->missing_ok) | full->widen) > 1) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "table options: create, by_column, missing_ok and widen must be 0 or 1");
+    }
+    if (status == MESHSYNC_OK && full->stored_names > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "table options: stored_names must be 0 or 1");
     }
     return status;
 }
@@ -443,6 +451,7 @@ meshsync_table *msy_table_open_reader(const meshsync_table *table)
         msy_table_free(made);
         return NULL;
     }
+    made->catalog.uses_current_names = table->catalog.uses_current_names;
     made->catalog.widens = table->catalog.widens;
     msy_catalog_declare(&made->catalog, made->declared);
     made->owned.release = table_release_owned;

@@ -49,8 +49,11 @@ struct meshsync_table {
 
     struct msy_selection selection;
 
-    struct msy_form *form; /* Owned, or NULL. Writes are checked against it. */
-    uint64_t form_build;   /* The build of the catalog from which it was read. */
+    struct msy_form *form;   /* Owned, or NULL. Writes are checked against it. */
+    uint64_t form_build;     /* The build of the catalog from which it was read. */
+    uint64_t conflicts_read; /* See meshsync_table_info. */
+    struct msy_pathlog past; /* Caches the changes in which ancestors were found. */
+    uint64_t past_stamp;     /* Of the view that they were read from, or 0 if `past` is unused. */
 };
 
 /* The two halves of msy_table_next(): finding the next row, and reading its cells. */
@@ -64,6 +67,10 @@ meshsync_status msy_table_step(meshsync_table *table, meshsync_scan *scan,
 meshsync_status msy_table_read_step(meshsync_table *table, meshsync_scan *scan,
                                     struct msy_table_step *step, meshsync_table_row *row,
                                     meshsync_error *error);
+
+/* Acquires a table and a snapshot of its space. */
+meshsync_status msy_table_enter(meshsync_table **table, meshsync_snapshot **snapshot,
+                                meshsync_error *error);
 
 /* Opens a handle that reads as `table` does, and must not write. Returns NULL without memory. */
 meshsync_table *msy_table_open_reader(const meshsync_table *table);

@@ -117,7 +117,11 @@ static meshsync_status inspect_report(struct inspect *at, meshsync_table_info *i
         } while (i != 0);
     }
     info->key_clashes = info->key_clashes == 0 && at->other_keys ? 1 : info->key_clashes;
-    return MESHSYNC_OK;
+    info->untyped_count = catalog->untyped_count;
+    info->tentative = catalog->tentative;
+    info->tentative_count = catalog->tentative_count;
+    return catalog->translates ? msy_names_show_info(catalog, &at->table->write_arena, info)
+                               : MESHSYNC_OK;
 }
 
 static meshsync_status inspect_table(struct inspect *at, meshsync_scan *scan,

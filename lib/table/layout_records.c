@@ -44,8 +44,7 @@ void msy_layout_path_device(meshsync_bytes rest, uint8_t device[MESHSYNC_NODE_ID
     }
 }
 
-/* Starts reading a record of version 1 that has at least `least` elements. */
-static bool record_open(meshsync_bytes payload, uint32_t least, struct msy_cursor *cursor)
+bool msy_table_record_open(meshsync_bytes payload, uint32_t least, struct msy_cursor *cursor)
 {
     meshsync_bytes array;
     uint32_t count = 0;
@@ -62,7 +61,8 @@ bool msy_layout_record_read(meshsync_bytes payload, struct msy_layout_record *re
 {
     struct msy_cursor cursor;
     record->rank = MSY_RANK_UNLISTED;
-    return record_open(payload, 4, &cursor) && msy_mp_uint(&cursor, &record->generation) &&
+    return msy_table_record_open(payload, 4, &cursor) &&
+           msy_mp_uint(&cursor, &record->generation) &&
            (msy_mp_nil(&cursor) || msy_mp_uint(&cursor, &record->rank)) &&
            msy_mp_bin(&cursor, &record->encoding);
 }
@@ -83,8 +83,9 @@ meshsync_status msy_layout_record_write(const struct msy_layout_record *record,
 bool msy_drop_record_read(meshsync_bytes payload, struct msy_drop_record *record)
 {
     struct msy_cursor cursor;
-    return record_open(payload, 3, &cursor) && msy_mp_uint(&cursor, &record->generation) &&
-           msy_mp_uint(&cursor, &record->previous) && record->previous < record->generation;
+    return msy_table_record_open(payload, 3, &cursor) &&
+           msy_mp_uint(&cursor, &record->generation) && msy_mp_uint(&cursor, &record->previous) &&
+           record->previous < record->generation;
 }
 
 meshsync_status msy_drop_record_write(const struct msy_drop_record *record, struct msy_buf *array)

@@ -37,6 +37,8 @@ bool msy_layout_path_id(meshsync_bytes rest, uint8_t id[MSY_LAYOUT_ID_BYTES]);
 /* Gets the device from the same part. Leaves `device` unchanged if the path has none. */
 void msy_layout_path_device(meshsync_bytes rest, uint8_t device[MESHSYNC_NODE_ID_BYTES]);
 
+/* Starts reading a record of version 1 that has at least `least` elements. */
+bool msy_table_record_open(meshsync_bytes payload, uint32_t least, struct msy_cursor *cursor);
 /* The readers take the payload of an op, and the writers append the record's array. */
 bool msy_layout_record_read(meshsync_bytes payload, struct msy_layout_record *record);
 meshsync_status msy_layout_record_write(const struct msy_layout_record *record,

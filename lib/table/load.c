@@ -15,6 +15,7 @@
 #include "table/cell_items.h"
 #include "table/cell_text.h"
 #include "table/checker.h"
+#include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/retype.h"
 #include "table/row_encoding.h"
@@ -379,6 +380,7 @@ static meshsync_status load_check_rules(struct msy_load *load, struct msy_load_p
     const struct msy_checked_row row = {
         .key = msy_buf_bytes(&load->key),
         .key_layout = msy_table_known(msy_handle_object(load->table, MSY_HANDLE_TABLE)),
+        .writer = &((meshsync_table *)msy_handle_object(load->table, MSY_HANDLE_TABLE))->catalog,
         .cells = load->cells,
         .count = load->columns_count,
         .partial = load->options.mode == MESHSYNC_ROW_UPDATE,

@@ -146,6 +146,39 @@ static void plan_known(struct msy_load *load, struct plan_input *inputs, struct 
     }
 }
 
+/* Applies renames to the input, if the handle declares the former names. */
+static meshsync_status plan_renamed(struct msy_load *load, const struct msy_catalog *catalog,
+                                    const struct plan_input *inputs)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < load->input.children_count && status == MESHSYNC_OK; i++) {
+        const char *name = load->input.children[i].name;
+        if (catalog->translates && !inputs[i].in_key && i != load->line_input) {
+            status = msy_names_for_write(catalog, name, &name, &load->error);
+            name = msy_names_current(catalog, name);
+            if (name != NULL && msy_name_index_add(&load->input_names, load->alloc,
+                                                   msy_key_name(name), i) == MESHSYNC_E_NO_MEMORY) {
+                status = MESHSYNC_E_NO_MEMORY;
+            }
+        }
+    }
+    return status;
+}
+
+/* Stores the declared input columns that were dropped. */
+static void plan_dropped(struct msy_load *load, const struct msy_catalog *catalog,
+                         struct plan_input *inputs)
+{
+    const struct msy_layout *given = catalog->translates ? catalog->given : NULL;
+    for (uint32_t i = 0; given != NULL && i < given->columns_count; i++) {
+        const meshsync_column *column = &given->columns[i];
+        const uint32_t input = msy_name_index_find(&load->input_names, msy_key_name(column->name));
+        if (input != MSY_NAME_ABSENT && input != load->line_input && !inputs[input].stored) {
+            plan_store(load, inputs, input, &column->type);
+        }
+    }
+}
+
 /* Gives tentative columns the types of the input. Numbers stay floats, as in release 0.2. */
 static void plan_tentative(struct msy_load *load, struct plan_input *inputs,
                            const meshsync_table_info *info)
@@ -264,6 +297,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     if (status == MESHSYNC_OK && creates && info->key_count == 0) {
         status = plan_new_key(load, info);
     }
+    status = status == MESHSYNC_OK ? plan_renamed(load, &table->catalog, inputs) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -273,6 +307,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     plan_known_untyped(load, inputs, info);
     plan_tentative(load, inputs, info);
     plan_known(load, inputs, given, true);
+    plan_dropped(load, &table->catalog, inputs);
     /* The rows of a table without columns may hold anything. */
     if (info->columns_count == 0 && load->options.mode == MESHSYNC_ROW_REPLACE &&
         plan_has_rows(load, msy_table_name(table))) {
@@ -289,6 +324,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
                                             .key_count = info->key_count,
                                             .by_column = load->by_column ? 1 : 0,
                                             .missing_ok = 1,
+                                            .stored_names = !table->catalog.uses_current_names,
                                             .widen = table->catalog.widens};
     if (status == MESHSYNC_OK) {
         status = meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),

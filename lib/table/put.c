@@ -293,12 +293,22 @@ static meshsync_status put_cells(struct msy_row_write *write, const meshsync_tab
                 msy_row_fail(&table->stored, NULL, MESHSYNC_E_INVALID, "a cell has no name", error);
             break;
         }
+        const meshsync_cell *cell = &row->cells[i];
+        meshsync_cell renamed;
+        if (table->catalog.translates) {
+            if ((status = msy_names_for_write(&table->catalog, name, &name, error)) !=
+                MESHSYNC_OK) {
+                break;
+            }
+            renamed = *cell;
+            renamed.name = name;
+            cell = &renamed;
+        }
         const bool in_order =
             i < layout->columns_count &&
             (name == layout->columns[i].name || strcmp(name, layout->columns[i].name) == 0);
-        status =
-            put_cell(write, &row->cells[i],
-                     in_order ? i : msy_layout_find(layout, msy_key_name(name)), &others, &inner);
+        status = put_cell(write, cell, in_order ? i : msy_layout_find(layout, msy_key_name(name)),
+                          &others, &inner);
         status = status == MESHSYNC_OK
                      ? status
                      : msy_row_fail(&table->stored, name, status, inner.message, error);
@@ -322,7 +332,8 @@ static bool put_typed_cells(struct msy_row_write *write)
     meshsync_table *table = write->table;
     const struct msy_layout *layout = table->known;
     struct msy_typed_cells *typed = write->typed;
-    if (typed == NULL || table->known_clashes || layout->columns_count == 0) {
+    if (typed == NULL || table->known_clashes || table->catalog.translates ||
+        layout->columns_count == 0) {
         return false;
     }
     if (memcmp(typed->id, layout->id, sizeof layout->id) != 0) {

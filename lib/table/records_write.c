@@ -3,6 +3,7 @@
 #include "table/records_write.h"
 
 #include "base/path_encoding.h"
+#include "secure/crypto.h"
 #include "table/txn_rows.h"
 
 /* Writes `array`, which was encoded with the status `encoded`, and empties it. */
@@ -97,6 +98,45 @@ meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catal
         msy_layout_free(layout);
     }
     return status;
+}
+
+meshsync_status msy_records_copy_alteration(meshsync_txn *txn, const char *table,
+                                            struct msy_alteration record, uint64_t generation,
+                                            bool deletes, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    const struct msy_intent remove = {.type = MSY_INTENT_DELETE,
+                                      .path = msy_alteration_path(path, table, record.id)};
+    struct msy_buf array;
+    record.generation = generation;
+    msy_buf_init(&array, &txn->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    meshsync_status status = deletes ? msy_txn_add(txn, &remove, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status =
+            records_add(txn, remove.path, &array, msy_alteration_write(&record, &array), error);
+    }
+    msy_buf_fini(&array);
+    return status;
+}
+
+meshsync_status msy_records_add_alteration(meshsync_txn *txn, const struct msy_catalog *catalog,
+                                           struct msy_alteration record, meshsync_error *error)
+{
+    const struct msy_alterations *all = &catalog->alterations;
+    record.sequence = all->count > 0 ? all->items[0].sequence + 1 : 1;
+    if (record.sequence == 0) {
+        return msy_fail(
+            error, MESHSYNC_E_LIMIT,
+            "the columns of \"%s\" have changed too often: copy the rows to a new table",
+            catalog->name);
+    }
+    const uint64_t numbers[] = {catalog->generation, record.sequence, record.kind, record.name.len};
+    const meshsync_bytes parts[] = {
+        msy_bytes(txn->space->node->id, MESHSYNC_NODE_ID_BYTES), msy_bytes(numbers, sizeof numbers),
+        msy_bytes(catalog->name, strlen(catalog->name) + 1), record.name, record.subject};
+    msy_hash(record.id, sizeof record.id, parts, sizeof parts / sizeof *parts);
+    return msy_records_copy_alteration(txn, catalog->name, record, catalog->generation,
+                                       record.kind == MSY_ALTER_DROP, error);
 }
 
 static bool records_has_value(const meshsync_cell *cell)

@@ -28,6 +28,13 @@ meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catal
 meshsync_status msy_records_add_types(const struct msy_catalog *catalog, meshsync_txn *txn,
                                       const meshsync_cell *cells, size_t count,
                                       meshsync_error *error);
+/* Adds the record of an alteration to a generation. `deletes` makes it need that right. */
+meshsync_status msy_records_copy_alteration(meshsync_txn *txn, const char *table,
+                                            struct msy_alteration record, uint64_t generation,
+                                            bool deletes, meshsync_error *error);
+/* Adds an alteration, of which the kind, subject and name are set, after those of the catalog. */
+meshsync_status msy_records_add_alteration(meshsync_txn *txn, const struct msy_catalog *catalog,
+                                           struct msy_alteration record, meshsync_error *error);
 /* Adds this device's record of a load that changed no row, so that the commit is not empty. */
 meshsync_status msy_records_add_load(meshsync_txn *txn, const char *table, meshsync_error *error);
 

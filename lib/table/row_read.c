@@ -2,6 +2,8 @@
 /* Decodes stored rows, objects, old rows and map fields, and matches their columns by name. */
 #include "table/row_read.h"
 
+#include <math.h>
+
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/path_encoding.h"
@@ -36,7 +38,7 @@ meshsync_status msy_row_fail(const struct msy_row_reader *reader, const char *co
         return status;
     }
     if (column != NULL) {
-        msy_text_escape(column, name, sizeof name);
+        msy_text_escape(msy_names_label(reader->catalog, column), name, sizeof name);
     }
     return msy_fail(error, status, "table %s, key \"%s\"%s%s%s: %s%s", reader->catalog->name,
                     msy_key_describe(reader->key, key), column != NULL ? ", column \"" : "", name,
@@ -73,6 +75,7 @@ meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
     reader->count = catalog->slots_count;
     reader->layout = NULL;
     reader->is_row = true;
+    reader->hides = false;
     reader->indexed = reader->from_fields = reader->expires = reader->conflicts = false;
     return MESHSYNC_OK;
 }
@@ -107,6 +110,10 @@ meshsync_status msy_row_place(struct msy_row_reader *reader, meshsync_bytes name
 
 static bool read_wants(const struct msy_row_reader *reader, const char *name)
 {
+    name = reader->catalog->translates ? msy_names_current(reader->catalog, name) : name;
+    if (name == NULL) {
+        return reader->as_written; /* A write must not lose the cell of a dropped column. */
+    }
     return reader->wanted == NULL ||
            msy_name_index_find(reader->wanted, msy_key_name(name)) != MSY_NAME_ABSENT;
 }
@@ -456,6 +463,43 @@ meshsync_status msy_row_from_value(struct msy_row_reader *reader, struct msy_tab
     return MESHSYNC_OK;
 }
 
+/* Notes whether the siblings of the view's last entry differ. */
+static meshsync_status read_note_siblings(struct msy_row_reader *reader, struct msy_view *view,
+                                          meshsync_error *error)
+{
+    if (view->checker != NULL) { /* The rules may prefer one. */
+        meshsync_sibling unused;
+        meshsync_status status = msy_view_sibling(view, 0, &unused, error); /* Sorts them. */
+        const uint32_t all = view->siblings_count;
+        if (status == MESHSYNC_OK && (status = msy_merge_prefer(view)) != MESHSYNC_OK) {
+            (void)msy_row_fail(reader, NULL, status, NULL, error);
+        }
+        const uint32_t preferred = view->siblings_count;
+        view->ordered = view->ordered && preferred == all;
+        view->siblings_count = all;
+        if (status != MESHSYNC_OK || preferred == 1) {
+            return status;
+        }
+    }
+    meshsync_value first = {.type = 0};
+    for (uint32_t i = 0; i < view->leaf.entries_count && view->schema.view == MESHSYNC_VIEW_LWW;
+         i++) {
+        meshsync_bytes payload;
+        meshsync_value value = {.type = 0};
+        const meshsync_status status =
+            msy_control_payload(view->txn, &view->leaf.entries[i], &payload);
+        if (status != MESHSYNC_OK) {
+            return msy_row_fail(reader, NULL, status, NULL, error);
+        }
+        (void)msy_value_decode_timed(payload, &value);
+        first = i == 0 ? value : first;
+        reader->hides |= value.integer != first.integer || islessgreater(value.real, first.real) ||
+                         isunordered(value.real, 0.0) != isunordered(first.real, 0.0) ||
+                         !msy_bytes_equal(value.bytes, first.bytes);
+    }
+    return MESHSYNC_OK;
+}
+
 /* ---- Fields ---- */
 
 /* A plain field does not say which of a name's types it was written with. It keeps the type of the
@@ -519,7 +563,7 @@ meshsync_status msy_row_from_field(struct msy_row_reader *reader, meshsync_bytes
     return read_untyped(reader, place, error);
 }
 
-static meshsync_status read_field_entry(struct msy_row_reader *reader, const struct msy_view *view,
+static meshsync_status read_field_entry(struct msy_row_reader *reader, struct msy_view *view,
                                         meshsync_entry *entry, meshsync_error *error)
 {
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
@@ -542,8 +586,15 @@ static meshsync_status read_field_entry(struct msy_row_reader *reader, const str
             return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         }
     }
-    return msy_row_from_field(reader, name,
-                              rest.len == 0 && entry->kind <= 1 ? &entry->value : NULL, error);
+    const meshsync_status status = msy_row_from_field(
+        reader, name, rest.len == 0 && entry->kind <= 1 ? &entry->value : NULL, error);
+    if (status != MESHSYNC_OK || entry->siblings_count <= 1 || entry->kind != 0) {
+        return status;
+    }
+    const uint32_t at = msy_name_index_find(&reader->catalog->index, name);
+    return at == MSY_NAME_ABSENT || read_wants(reader, reader->catalog->slots[at].name)
+               ? read_note_siblings(reader, view, error)
+               : status;
 }
 
 static meshsync_status read_fields(struct msy_row_reader *reader, struct msy_view *view,
@@ -662,8 +713,9 @@ static meshsync_status read_value_entry(struct msy_row_reader *reader, struct ms
         return read;
     }
     uint64_t lsn = 0;
-    meshsync_status status = MESHSYNC_OK;
-    if (entry->siblings_count > 1 &&
+    meshsync_status status =
+        entry->siblings_count > 1 ? read_note_siblings(reader, view, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && entry->siblings_count > 1 &&
         (view->schema.view == MESHSYNC_VIEW_MAX || view->schema.view == MESHSYNC_VIEW_MIN)) {
         status = read_extreme(reader, at, entry, error);
     }

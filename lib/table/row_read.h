@@ -26,6 +26,7 @@ struct msy_row_reader {
     bool is_row;
     bool from_fields;
     bool expires;   /* True if a field has an expiry time. */
+    bool hides;     /* True if a value hides a different one only because it is later. */
     bool conflicts; /* True if a field has siblings. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* The encoded key. */

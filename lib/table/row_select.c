@@ -15,10 +15,16 @@ void msy_selection_clear(struct msy_selection *selection, struct msy_alloc *allo
     msy_arena_init(&selection->arena, alloc);
 }
 
+static const char *selection_name(const struct msy_catalog *catalog, const char *stored)
+{
+    return catalog->translates ? msy_names_current(catalog, stored) : stored;
+}
+
 void msy_selection_plan(struct msy_selection *selection, const struct msy_row_reader *reader)
 {
     const struct msy_layout *layout = reader->layout;
-    if (layout == NULL || reader->last->converts) {
+    if (layout == NULL || reader->last->converts ||
+        (reader->catalog->translates && reader->last->extras > 0)) {
         return;
     }
     selection->layout = layout;
@@ -26,8 +32,9 @@ void msy_selection_plan(struct msy_selection *selection, const struct msy_row_re
     selection->count = 0;
     for (uint32_t i = 0; i < layout->columns_count && selection->count < selection->names.count;
          i++) {
-        if (msy_name_index_find(&selection->names, msy_key_name(layout->columns[i].name)) !=
-            MSY_NAME_ABSENT) {
+        const char *name = selection_name(reader->catalog, layout->columns[i].name);
+        if (name != NULL &&
+            msy_name_index_find(&selection->names, msy_key_name(name)) != MSY_NAME_ABSENT) {
             selection->picks[selection->count++] = i;
         }
     }
@@ -43,8 +50,12 @@ bool msy_selection_read(const struct msy_selection *selection, struct msy_row_re
         return false;
     }
     msy_arena_reset(&reader->arena);
-    return msy_row_decode_some(selection->layout, body, selection->picks, selection->count,
-                               &reader->arena, selection->cells);
+    const bool good = msy_row_decode_some(selection->layout, body, selection->picks,
+                                          selection->count, &reader->arena, selection->cells);
+    for (uint32_t i = 0; good && reader->catalog->translates && i < selection->count; i++) {
+        selection->cells[i].name = selection_name(reader->catalog, selection->cells[i].name);
+    }
+    return good;
 }
 
 meshsync_status msy_selection_fill(struct msy_selection *selection, struct msy_alloc *alloc,

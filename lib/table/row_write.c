@@ -166,8 +166,9 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
 {
     struct msy_row_reader *stored = &write->table->stored;
     const struct msy_catalog *catalog = &write->table->catalog;
-    const bool all =
-        write->complete && write->count >= catalog->slots_count - catalog->untyped_count;
+    const bool all = write->complete && write->count >= catalog->slots_count -
+                                                            catalog->untyped_count -
+                                                            catalog->names.dropped_count;
     if ((status == MESHSYNC_E_TYPE && all) ||
         (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
         write->table->replaced_value = write->table->replaced_value || status == MESHSYNC_OK;

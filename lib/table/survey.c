@@ -238,3 +238,26 @@ meshsync_status msy_survey(meshsync_table *table, meshsync_snapshot *snapshot,
     *findings &= survey.findings;
     return MESHSYNC_OK;
 }
+
+void msy_survey_warn_of_conflicts(const meshsync_table *table)
+{
+    meshsync_node *node = table->space->node;
+    struct survey_cache *cache = table->conflicts_read > 0 ? survey_cache_of(node) : NULL;
+    struct msy_survey mark = {.lsn = 0};
+    const uintptr_t space = (uintptr_t)table->space->handle;
+    const meshsync_bytes parts[] = {msy_bytes(&space, sizeof space), msy_key_name(table->name)};
+    if (cache == NULL) {
+        return;
+    }
+    msy_hash(mark.subject, sizeof mark.subject, parts, sizeof parts / sizeof *parts);
+    (void)pthread_mutex_lock(&node->lock);
+    const bool warned = survey_find(cache, &mark) < SURVEY_KEPT_MAX;
+    (void)pthread_mutex_unlock(&node->lock);
+    survey_keep(cache, node, &mark);
+    if (!warned) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "api",
+                      "table \"%s\" has rows with conflicts, of which reads show only the last "
+                      "write; merge the conflicts to combine edits of different cells",
+                      table->name);
+    }
+}

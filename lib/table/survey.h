@@ -18,5 +18,7 @@ enum msy_survey_finding {
 meshsync_status msy_survey(meshsync_table *table, meshsync_snapshot *snapshot,
                            const meshsync_arrow_options *options, uint32_t *findings,
                            meshsync_error *error);
+/* Logs a warning if the acquired table has read conflicts, unless the node recently did so. */
+void msy_survey_warn_of_conflicts(const meshsync_table *table);
 
 #endif

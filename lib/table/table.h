@@ -15,7 +15,8 @@ meshsync_status msy_table_release(meshsync_table *table, meshsync_status status)
 /* Returns the space object. The application's handle is its member `handle`. */
 meshsync_space *msy_table_space(const meshsync_table *table);
 const char *msy_table_name(const meshsync_table *table);
-/* Returns the columns and the key that were given on opening, or NULL if none were. */
+/* Returns the columns and the key that were given on opening, or NULL if none were. They have
+ * the names of the last snapshot that was read, and are valid until another one is. */
 const struct msy_layout *msy_table_declared(const meshsync_table *table);
 /* Returns the columns that the handle knows, in the order in which it stores them. */
 const struct msy_layout *msy_table_known(const meshsync_table *table);

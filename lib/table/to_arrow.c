@@ -126,7 +126,6 @@ static meshsync_status export_select(struct msy_exporter *at)
 meshsync_status msy_export_plan(struct msy_exporter *at)
 {
     static const meshsync_column plain_key = {"key", {.kind = MESHSYNC_KIND_STR}};
-    const struct msy_layout *declared = msy_table_declared(at->table);
     meshsync_table_info info = {.size = sizeof info};
     meshsync_status status = msy_table_info(at->table, at->snapshot, &info, &at->error);
     if (status == MESHSYNC_OK && at->options.exact != 0 && info.exact != 0) {
@@ -135,6 +134,7 @@ meshsync_status msy_export_plan(struct msy_exporter *at)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    const struct msy_layout *declared = msy_table_declared(at->table);
     if (declared != NULL && declared->key_count > 0) {
         info.key = declared->key;
         info.key_count = declared->key_count;
@@ -431,7 +431,8 @@ static meshsync_status export_plan_direct(struct msy_exporter *at)
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < layout->columns_count; i++) {
-        const uint32_t place = at->places[reader->last->places[i]];
+        const uint32_t cell = msy_catalog_shown_place(reader->catalog, reader->last->places[i]);
+        const uint32_t place = cell != MSY_NAME_ABSENT ? at->places[cell] : cell;
         if (place == MSY_NAME_ABSENT) {
             continue;
         }

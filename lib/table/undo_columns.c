@@ -15,6 +15,7 @@
 #include "base/interrupt.h"
 #include "table/handle.h"
 #include "table/records_write.h"
+#include "table/undo_alterations.h"
 
 enum { RESTORE_POLL_ROWS = 4096 };
 
@@ -50,6 +51,10 @@ static meshsync_status restore_add_records(struct restore *restore, meshsync_txn
             const struct msy_listing listing = {drop.generation, ranks[k], txn->space->node->id};
             status = msy_records_add_layout(txn, now->name, cached->layout, listing, error);
         }
+    }
+    for (uint32_t i = 0; i < then->alterations.count && status == MESHSYNC_OK; i++) {
+        status = msy_records_copy_alteration(txn, now->name, then->alterations.items[i],
+                                             drop.generation, false, error);
     }
     return status;
 }
@@ -222,9 +227,7 @@ static meshsync_status restore_tables(const struct msy_undone *undone, meshsync_
                                       meshsync_error *error)
 {
     const meshsync_undo_selection *selection = undone->selection;
-    const bool returns = selection->load == NULL && selection->to != NULL &&
-                         selection->device == NULL && selection->since == NULL &&
-                         selection->until == NULL && selection->prefix.len == 0;
+    const bool returns = msy_undo_returns(selection);
     struct restore restore = {.undone = undone, .snapshot = snapshot};
     meshsync_snapshot *handle = NULL;
     meshsync_snapshot *past = NULL;
@@ -273,5 +276,6 @@ static meshsync_status restore_columns(const struct msy_undone *undone, meshsync
 meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selection *selection,
                               meshsync_undo_report *report, meshsync_error *error)
 {
-    return msy_api_undo(space, selection, restore_columns, report, error);
+    static const struct msy_undo_hooks hooks = {msy_undo_alterations, restore_columns};
+    return msy_api_undo(space, selection, &hooks, report, error);
 }

@@ -247,6 +247,10 @@ COMMANDS = {
             "columns": Option("a:f4[2,2]", "b:str", "a:f3"), "by-column": FLAG,
             "key": Option("id:i8", "id:str", "id:json")}.items()},
         "widen": Option(base="collection s t", needs="--columns a:f8"),
+        **{name: replace(option, base="collection s t", probe="collection list s")
+           for name, option in {"drop-column": Option("a", "b", "c"),
+                                "rename-column": Option("a=c", "b=d", "a"),
+                                "add-column": Option("c:i8", "d:str", "a:i4")}.items()},
         "drop": Option(base="collection s r"), "mass": Option(base="collection s gm --drop"),
         **{name: replace(option, base="collection s r") for name, option in {
             "view": Option("max", "min", "up"), "priority": Option("bulk", "critical", "low"),
@@ -372,6 +376,7 @@ COMMANDS = {
     "merge": Command("merge versions b", {
         "prefer": Option("branch", "target", "both", shown_by=VERSIONS), "dry-run": FLAG,
         "why": Option("a", "b", "\udcff", probe="history versions r k"),
+        "conflicts": Option(shown_by="tests/e2e/test_column_changes.py", alone=True),
         "mass": Option(shown_by=VERSIONS)}),
     "rollout": Command("rollout versions prod new", {
         "percent": Option("10", "20", "101"), "max-failures": Option("2", "3", "0"),

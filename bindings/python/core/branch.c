@@ -44,12 +44,12 @@ static int32_t branch_collect(void *user, const meshsync_path *path)
     return failed;
 }
 
-/* branch_merge(table, prefer, dry_run, mass, why, conflicts) -> (changes, skipped, version).
- * Conflicts are appended to the list, and raise no exception. */
+/* branch_merge(table, prefer, dry_run, mass, why, conflicts, siblings) -> (changes, skipped, version).
+ * Conflicts are appended to the list, and raise no exception. `siblings` merges a table's own conflicts. */
 static PyObject *branch_merge(PyObject *module, PyObject *args)
 {
     struct branch_call call = {.state = NULL};
-    int mass = 0;
+    int mass = 0, siblings = 0;
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_branch_merge_options options = {.size = sizeof options,
                                              .conflict = branch_collect,
@@ -58,16 +58,18 @@ static PyObject *branch_merge(PyObject *module, PyObject *args)
     meshsync_branch_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!ippzO!", core.table, &call.table, &options.prefer,
-                          &options.dry_run, &mass, &options.why, &PyList_Type, &call.conflicts) ||
+    if (!PyArg_ParseTuple(args, "O!ippzO!|p", core.table, &call.table, &options.prefer,
+                          &options.dry_run, &mass, &options.why, &PyList_Type, &call.conflicts,
+                          &siblings) ||
         core_check(call.table->space->node) != 0) {
         return NULL;
     }
     struct core_space *space = call.table->space;
+    core_snapshot_release_latest(space);
     options.mass = (uint64_t)mass;
     call.state = core_release_gil(space->node);
-    const meshsync_status status =
-        meshsync_branch_merge(space->handle, call.table->name, &options, &report, &error);
+    const meshsync_status status = (siblings ? meshsync_conflicts_merge : meshsync_branch_merge)(
+        space->handle, call.table->name, &options, &report, &error);
     core_acquire_gil(space->node, call.state);
     if (status != MESHSYNC_OK && (status != MESHSYNC_E_CONFLICT || report.conflicts == 0)) {
         return PyErr_Occurred() ? NULL : core_raise(status, &error);

@@ -252,21 +252,21 @@ static PyObject *table_is_exact(PyObject *object, PyObject *args)
     return core_table_refresh_now(self) < 0 ? NULL : PyBool_FromLong(self->exact);
 }
 
-/* _describe(forget=False): returns (the current _cells.Described, by_column). With `forget`, the
- * object then knows the table's current columns, as if it had just been opened. */
+/* _describe([known]): returns (the current _cells.Described, by_column). The object then knows the
+ * given columns, as if it had just been opened with them. */
 static PyObject *table_describe(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
-    int forget = 0;
-    if (!PyArg_ParseTuple(args, "|p", &forget) || core_table_refresh_now(self) < 0) {
+    PyObject *known = NULL;
+    if (!PyArg_ParseTuple(args, "|O!", &PyTuple_Type, &known) || core_table_refresh_now(self) < 0) {
         return NULL;
     }
     if (self->described == NULL) {
         return PyErr_Format(PyExc_TypeError, "%s is not a table", self->name);
     }
-    if (forget) {
+    if (known != NULL) {
         PyObject *before = self->described;
-        PyObject *described = PyObject_CallMethod(before, "knowing_all", NULL);
+        PyObject *described = PyObject_CallMethod(before, "knowing", "(O)", known);
         if (described == NULL) {
             return NULL;
         }
@@ -321,6 +321,12 @@ static PyObject *table_inspect(PyObject *object, PyObject *args)
     return found;
 }
 
+static PyObject *table_read_conflicts(PyObject *object, PyObject *unused)
+{
+    (void)unused;
+    return PyBool_FromLong(((struct core_table *)object)->read_conflicts);
+}
+
 static PyMethodDef table_methods[] = {
     {"_inspect", table_inspect, METH_NOARGS, NULL},
     {"get", (PyCFunction)(void (*)(void))table_get, METH_FASTCALL, NULL},
@@ -328,6 +334,9 @@ static PyMethodDef table_methods[] = {
     {"_put", core_table_put, METH_VARARGS, NULL},
     {"_fill", core_table_fill, METH_VARARGS, NULL},
     {"_write", core_table_write, METH_VARARGS, NULL},
+    {"_read_conflicts", table_read_conflicts, METH_NOARGS, NULL},
+    {"_alter", core_table_alter, METH_VARARGS, NULL},
+    {"_redeclare", core_table_redeclare, METH_O, NULL},
     {"_drop", core_table_drop, METH_VARARGS, NULL},
     {"_scan", table_scan, METH_VARARGS, NULL},
     {"_count", table_count, METH_O, NULL},

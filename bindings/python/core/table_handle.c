@@ -148,13 +148,28 @@ PyObject *core_table_inspect(const struct core_table *table, meshsync_table *han
                                info.key_clashes > 0 ? Py_True : Py_False);
 }
 
+/* Returns a list of (name, current name or None, stored name). */
+static PyObject *handle_names(const meshsync_table_info *info)
+{
+    PyObject *all = PyList_New((Py_ssize_t)info->names_count);
+    for (size_t i = 0; all != NULL && i < info->names_count; i++) {
+        const meshsync_column_name *item = &info->names[i];
+        PyObject *one = Py_BuildValue("szs", item->name, item->current, item->stored);
+        if (one == NULL || PyList_SetItem(all, (Py_ssize_t)i, one) != 0) {
+            Py_CLEAR(all);
+        }
+    }
+    return all;
+}
+
 static int handle_describe(struct core_table *table, const meshsync_table_info *info)
 {
     const meshsync_table_options *given = &table->options;
     const meshsync_column *key = given->key_count > 0 ? given->key : info->key;
     const size_t key_count = given->key_count > 0 ? given->key_count : info->key_count;
     PyObject *described = PyObject_CallMethod(
-        core.cells, "describe", "NNNOKN", handle_columns(given->columns, given->columns_count),
+        core.cells, "describe", "NNNNOKN", handle_names(info),
+        handle_columns(given->columns, given->columns_count),
         handle_columns(info->columns, info->columns_count), handle_columns(key, key_count),
         table->described == NULL ? Py_None : table->described,
         (unsigned long long)info->untyped_count,
@@ -166,6 +181,7 @@ static int handle_describe(struct core_table *table, const meshsync_table_info *
     table->described = described;
     table->has_columns = given->columns_count + info->columns_count > 0 || info->exact != 0;
     table->exact = info->exact != 0;
+    table->altered = info->names_count > 0;
     table->key_count = key_count;
     for (size_t i = 0; i < key_count; i++) {
         table->key_types[i] = key[i].type;

@@ -83,10 +83,24 @@ PyObject *core_key_pack(struct core_table *table, PyObject *key, bool whole)
     return packed;
 }
 
+/* Translates the column in a (row, column) pair with a method of Described. Takes the path. */
+static PyObject *path_rename(const struct core_table *table, const char *method, PyObject *path)
+{
+    if (!table->altered || !table->by_column || path == NULL || !PyTuple_Check(path) ||
+        PyTuple_Size(path) != 2) {
+        return path;
+    }
+    PyObject *renamed = Py_BuildValue(
+        "ON", PyTuple_GetItem(path, 0),
+        PyObject_CallMethod(table->described, method, "(O)", PyTuple_GetItem(path, 1)));
+    Py_DECREF(path);
+    return renamed;
+}
+
 PyObject *core_path_pack(struct core_table *table, PyObject *key)
 {
     if (table->key_count == 0) {
-        return Py_NewRef(key);
+        return path_rename(table, "stored_name", Py_NewRef(key));
     }
     const bool pair = PyTuple_Check(key) && PyTuple_Size(key) == 2;
     PyObject *row = pair ? PyTuple_GetItem(key, 0) : NULL;
@@ -94,7 +108,9 @@ PyObject *core_path_pack(struct core_table *table, PyObject *key)
         (table->key_count > 1 && !PyTuple_Check(row) && !key_is_stored(table, row, false))) {
         return core_key_pack(table, key, true);
     }
-    return Py_BuildValue("NO", core_key_pack(table, row, true), PyTuple_GetItem(key, 1));
+    return path_rename(
+        table, "stored_name",
+        Py_BuildValue("NO", core_key_pack(table, row, true), PyTuple_GetItem(key, 1)));
 }
 
 PyObject *core_key_unpack(struct core_table *table, meshsync_table *handle, meshsync_bytes key)
@@ -142,5 +158,5 @@ PyObject *core_path_unpack(struct core_table *table, const meshsync_path *path)
         }
     }
     Py_DECREF(first);
-    return parts;
+    return path_rename(table, "field_name", parts);
 }

@@ -95,6 +95,13 @@ int core_row_from(struct core_table *table, PyObject *key, PyObject *object,
                               .types = PyTuple_GetItem(described, CORE_DESCRIBED_TYPES),
                               .arena = arena};
     int failed = core_cells_keep(arena, described); /* The cells borrow its names. */
+    if (failed == 0 && table->altered) {
+        PyObject *pair = PyObject_CallMethod(described, "current_row", "sO", table->name, object);
+        failed = pair == NULL ? -1 : core_cells_keep(arena, pair);
+        object = failed == 0 ? PyTuple_GetItem(pair, 0) : NULL;
+        row.types = failed == 0 ? PyTuple_GetItem(pair, 1) : NULL;
+        Py_XDECREF(pair);
+    }
     if (failed == 0) {
         failed = PyDict_Check(object)
                      ? row_from_dict(&row, described, object, write->mode == MESHSYNC_ROW_REPLACE)

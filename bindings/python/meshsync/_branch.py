@@ -26,7 +26,7 @@ class Branch(NamedTuple):
 
 
 class Merged(NamedTuple):
-    """The result of Space.merge(). It counts keys, map fields and set elements."""
+    """The result of Space.merge() or Table.merge_conflicts(), in keys, fields and set elements."""
 
     changes: int
     """The number of changes to apply, apart from conflicts."""

@@ -12,8 +12,10 @@ from fractions import Fraction
 from typing import Any, NamedTuple, NoReturn
 from uuid import UUID
 
+from ._arguments import warn
 from ._errors import Error, Invalid
 from ._escape import escaped
+from ._renames import Renames
 from ._values import ARRAY_DTYPES, from_us, to_us
 
 Schema = tuple[tuple[str, str], ...]
@@ -67,24 +69,71 @@ class Described(NamedTuple):
     clashes: dict[str, tuple[str, ...]]
     untyped: frozenset[str]
     """The columns that have no values yet. The first values give them their type."""
+    renames: Renames
+    outdated: dict[str, bytes]
+    """The former names in the object's schema, with their types. It can still write them."""
+    positions: tuple[str, ...]
+    """The stored names of `known`, including the columns that others have dropped since."""
 
-    def knowing_all(self) -> Described:
-        return self._replace(known=self.names)
+    def knowing(self, known: tuple[str, ...]) -> Described:
+        return self._replace(known=known, names=tuple(dict.fromkeys((*known, *self.names))),
+                             positions=tuple(map(self.renames.stored, known)))
+
+    def stored_name(self, name: str) -> str:
+        return self.renames.stored(name)
+
+    def field_name(self, stored: str) -> str:
+        return self.renames.of_stored(stored) or stored
+
+    def current_row(self, table: str, row: Any) -> tuple[Any, Mapping[str, bytes | None]]:
+        """Return a row with the current names of its columns, and the types of those."""
+        renames = self.renames
+        if isinstance(row, tuple) and len(row) == len(self.positions) != len(self.known):
+            declared = {renames.stored(name): name for name in self.outdated}
+            if any(renames.of_stored(one) is None and one not in declared
+                   for one in self.positions):
+                raise Invalid(f"a column of table {table} was dropped, so a tuple of {len(row)} "
+                              "values is ambiguous: pass a dict, or open the table again")
+            row = {declared.get(one) or self.field_name(one): value
+                   for one, value in zip(self.positions, row)}
+        if not isinstance(row, dict) or row.keys() <= self.types.keys():
+            return row, self.types
+        found = {}
+        for name, value in row.items():
+            current = renames.current(name)
+            if current != name and (name not in self.outdated or current in row):
+                raise Invalid(f"{renames.explain(table, name)}: leave that name out, or reuse it "
+                              "with table.add_column()")
+            if current is None and value is not None:
+                warn(f"{renames.explain(table, name)}, so reads do not return its new values")
+            found[name if current is None else current] = value
+        return found, {**self.types, **self.outdated}
 
 
-def describe(given: _Columns, stored: _Columns, key: _Columns,
+def describe(altered: list[tuple[str, str | None, str]],
+             given: _Columns, stored: _Columns, key: _Columns,
              before: Described | None, untyped: int, tentative: _Columns) -> Described:
     """Combine the schema that a table was opened with and the table's stored columns.
 
     An object never reorders its columns, because programs use their positions, and because the
     table's own order can change when nodes sync.
     """
+    renames = Renames(altered)
+    outdated = {name: packed for name, _, packed in given if renames.current(name) != name}
+    positions = before.positions if before else tuple(renames.stored(one[0]) for one in given)
+    given = tuple((current, kind, packed) for name, kind, packed in given
+                  if (current := renames.current(name)) is not None)
     found: dict[str, dict[str, bytes]] = {}
     for name, kind, packed in (*given, *stored):
         found.setdefault(name, {})[kind] = packed
     chosen = dict.fromkeys(name for name, _, _ in given)
-    known = tuple(name for name in (before.known if before else chosen) if name in found)
-    earlier = (name for name in (before.names if before else ()) if name in found)
+    if before and before.renames and not renames:  # The table was dropped.
+        before, positions = None, tuple(chosen)
+    positions = tuple(one for one in dict.fromkeys(positions)
+                      if (current := renames.of_stored(one)) is None or current in found)
+    known = renames.follow(positions, Renames(()))
+    earlier = (name for name in (renames.follow(before.names, before.renames) if before else ())
+               if name in found)
     names = tuple(dict.fromkeys((*known, *earlier, *found)))
     typeless = frozenset(name for name, _, _ in stored[len(stored) - untyped:])
     return Described(
@@ -95,7 +144,8 @@ def describe(given: _Columns, stored: _Columns, key: _Columns,
         tuple((name, kind) for name, kind, _ in key),
         tuple((name, next(iter(found[name]))) for name in names),
         {name: tuple(sorted(found[name])) for name in names if len(found[name]) > 1},
-        typeless | {name for name, _, _ in tentative})
+        typeless | {name for name, _, _ in tentative},
+        renames, outdated, positions if known else tuple(map(renames.stored, names)))
 
 
 # Errors.

@@ -20,6 +20,14 @@ class Written(NamedTuple):
     at: datetime
 
 
+def is_dropped(table: Any, field: Any) -> bool:
+    """Return whether a stored field belongs to a dropped column."""
+    try:
+        return table._describe()[0].renames.of_stored(field) is None
+    except TypeError:  # Counters and sets have no columns.
+        return False
+
+
 class Contested:
     """A key that several nodes wrote concurrently.
 

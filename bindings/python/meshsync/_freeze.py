@@ -253,6 +253,8 @@ def _source(snapshot: SnapshotBase, table: TableBase) -> str | None:
         state = [snapshot.digest or snapshot.cursor, snapshot._erased()]
         with contextlib.suppress(Unsupported):
             state += [repr(space.decisions()), repr(space.invitations())]
+    if (described := table._describe()[0]).renames:  # A name may now belong to another column.
+        state += map(described.stored_name, described.names)
     view = (space._collection(table.name) or {}).get("view")
     return _hash([space.id, table.name, table.columns_kinds, table.key_kinds, view, state])
 

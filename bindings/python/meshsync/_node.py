@@ -24,7 +24,7 @@ from ._branch import BranchMixin
 from ._bundles import BundlesMixin
 from ._cluster import ClusterMixin
 from ._compaction import CompactionMixin
-from ._conflicts import Contested, Written
+from ._conflicts import Contested, Written, is_dropped
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._create_table import CreateTableMixin
@@ -406,6 +406,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             if existing is None or widen:
                 raise
             table = kind._make(self, name, None, function, columns, parts)
+        if columns:
+            table._warn_of_former_names()
         self._review_rules(table)
         return table
 
@@ -722,6 +724,8 @@ class Snapshot(SnapshotRulesMixin, SnapshotProfileMixin):
         """Iterate over the keys that have unresolved concurrent values."""
         tables = functools.cache(lambda name: converter(self.space, name, self))
         for name, stored in self._conflicts():
+            if isinstance(stored, tuple) and is_dropped(tables(name), stored[1]):
+                continue
             key = tables(name)._unpack(stored)
             _, (seen, siblings) = tables(name)._entry(key, False, True)
             yield Contested(self.space, name, key,

@@ -23,6 +23,7 @@ from ._lazy import LazySource
 from ._policy import Span
 from ._schema import Schema
 from ._space_base import SnapshotBase
+from ._table_changes import ChangesMixin
 from ._table_load import LoadMixin
 from ._txn import TxnMixin
 from ._values import from_us
@@ -123,7 +124,7 @@ def _due(table: _core.Table, key: Key) -> datetime | None:
     return from_us(min(due_ms, _LAST_MS) * 1000) if due_ms else None
 
 
-class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
+class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any]):
     """Base class of Table."""
 
     space: TxnMixin
@@ -173,7 +174,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     def _columns_added(self) -> None:
         """Let assignments replace the columns that this object has just added."""
-        self._describe(True)
+        self._describe(self._describe()[0].names)
 
     def __repr__(self) -> str:
         try:
@@ -358,6 +359,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
                  layouts: int = BOTH) -> Columns:
         with self._noting_schema():
             found, exact = _core.columns(self, part, _names("names", names), layouts)
+        self._warn_of_conflicts()
         return Columns(found, self.name, self._describe()[0].key, exact)
 
     def _stream(self, part: _Range, names: Iterable[str] | None, rows: int,

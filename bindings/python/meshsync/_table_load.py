@@ -181,6 +181,7 @@ class LoadMixin(_core.Table):
             raise Invalid("key is empty, so all rows would get the same key: name a column")
         described = table._describe()[0]
         columns = {name: kind for name, kind in described.kinds if name not in described.untyped}
+        columns.update(pair for pair in table._given if pair[0] in described.outdated)
         return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
                       not generate and (key is None or names == tuple(name for name, _ in typed)),

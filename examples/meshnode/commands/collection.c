@@ -283,6 +283,10 @@ int cmd_collection(struct cli_context *ctx, int argc, char **argv)
     if (cli_given(&ctx->args, CLI_OPT_DROP)) {
         return argc == 2 ? declare_drop(ctx, argv[1]) : cli_usage(ctx, "--drop takes no settings");
     }
+    if (declare_alters(ctx)) {
+        return argc == 2 ? declare_alter(ctx, argv[1])
+                         : cli_usage(ctx, "change one column at a time");
+    }
     if (argc == 1) {
         return collection_list(ctx, space);
     }

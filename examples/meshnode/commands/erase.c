@@ -190,7 +190,7 @@ static void erase_long_path(const char *text, struct table_key *key)
 
 /* Erases every combination of a key and a field path. */
 static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
-                      const struct field_path *fields, size_t fields_count)
+                      struct field_path *fields, size_t fields_count)
 {
     const size_t count = keys_count * fields_count;
     size_t parts_count = 0;
@@ -213,6 +213,11 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
         erase_long_path(argv[2 + i], &keys[i]);
         links_warn_of_erasure(ctx, argv[1], argv[2 + i]);
     }
+    struct tables tables = {.space = space};
+    for (size_t i = 0; i < fields_count && code == CLI_EXIT_DONE; i++) {
+        code = tables_field(&tables, argv[1], false, &fields[i]) == NULL ? code : no_memory(ctx);
+    }
+    tables_close(&tables);
     meshsync_bytes *own = parts;
     for (size_t i = 0; i < count && allocated; i++) {
         const struct field_path *below = &fields[i % fields_count];

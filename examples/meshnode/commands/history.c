@@ -174,6 +174,8 @@ static int history_path(struct history_run *run, int argc, char **argv)
         run->at.parts[run->at.count++] = meshsync_bytes_of(argv[3]);
     } else if (argc > 3) {
         problem = field_path_add_dotted(&run->at, argv[3], strlen(argv[3]));
+        problem =
+            problem != NULL ? problem : tables_field(run->tables, run->collection, false, &run->at);
     }
     return problem == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", argv[3], problem);
 }

@@ -515,7 +515,9 @@ int cmd_mget(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         path.parts[0] = key.bytes;
-        code = mget_path(&reading, argv[1], &path, argc > 3 ? argv[3] : argv[2]);
+        const char *problem = tables_field(&reading.tables, argv[1], true, &path);
+        code = problem != NULL ? cli_usage(ctx, "FIELD '%s' %s", argv[3], problem)
+                               : mget_path(&reading, argv[1], &path, argc > 3 ? argv[3] : argv[2]);
     }
     field_path_fini(&path);
     return read_finish(&reading, code);

@@ -366,6 +366,8 @@ static int write_delete(struct write_run *run)
 static int write_fields(struct write_run *run, const char *text)
 {
     const char *problem = field_path_add_dotted(&run->path, text, strlen(text));
+    problem =
+        problem != NULL ? problem : tables_field(&run->tables, run->collection, true, &run->path);
     return problem == NULL ? CLI_EXIT_DONE : cli_usage(run->ctx, "FIELD '%s' %s", text, problem);
 }
 

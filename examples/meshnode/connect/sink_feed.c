@@ -151,6 +151,27 @@ static meshsync_status feed_find_echo(struct sink *sink)
     return status == MESHSYNC_E_END || status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
 
+/* A rename or a drop of a column rewrites no row, so the receiver keeps the earlier names. */
+static void feed_report_columns(struct sink *sink, const meshsync_event *event)
+{
+    char parts[3][MESHSYNC_PATH_BYTES_MAX + 1];
+    for (uint32_t i = 0; i < 3; i++) {
+        size_t len = 0;
+        if (meshsync_entry_part(event->key, i, (uint8_t *)parts[i], &len) != MESHSYNC_OK) {
+            return;
+        }
+        parts[i][len] = '\0';
+    }
+    if (strcmp(parts[0], "layout") == 0 && strcmp(parts[2], "alter") == 0 &&
+        sink_wants_collection(sink, parts[1])) {
+        connector_log(
+            sink->connector, MESHSYNC_LOG_WARN,
+            "a column of '%s' was renamed, dropped or restored, and the rows that were sent "
+            "have the earlier columns; 'meshnode connector resync' sends them again",
+            parts[1]);
+    }
+}
+
 static meshsync_status feed_classify(struct sink *sink)
 {
     struct sink_feed *feed = &sink->feed;
@@ -159,6 +180,7 @@ static meshsync_status feed_classify(struct sink *sink)
     feed->wanted = false;
     if (event->type == MESHSYNC_EVENT_CONTROL) {
         tables_close(&sink->values.reading.tables); /* Their columns may have changed. */
+        feed_report_columns(sink, event);
         feed->wanted = sink_tag_changed(sink, event, &feed->key);
         feed->text.bytes = (meshsync_bytes){feed->key.bytes, feed->key.len};
         status = sink->ahead.inherited ? feed_find_decision(sink) : MESHSYNC_OK;

@@ -18,7 +18,9 @@ const char branch_details[] =
 
 const char merge_details[] =
     "A conflict is a key or field that both sides changed differently. Without\n"
-    "--prefer, conflicts are listed, nothing is written, and the exit code is 1.\n";
+    "--prefer, conflicts are listed, nothing is written, and the exit code is 1.\n"
+    "'merge SPACE TABLE --conflicts' merges the rows that nodes wrote concurrently,\n"
+    "cell by cell. It lists the conflicts that remain, and then exits with 1.\n";
 
 bool cmd_branch_reads(const struct cli_context *ctx)
 {
@@ -146,8 +148,10 @@ static int merge_show(struct cli_context *ctx, const meshsync_branch_report *rep
     io_text(&ctx->io, merged ? "\n" : "; nothing written\n");
     if (report->conflicts > 0 && prefer == NULL) {
         io_text(&ctx->io,
-                merged ? "review the texts that 'meshnode conflicts' lists\n"
-                       : "make the values equal, or add --prefer branch or --prefer target\n");
+                cli_given(&ctx->args, CLI_OPT_CONFLICTS)
+                    ? "'meshnode conflicts' shows their values; write a row to resolve it\n"
+                : merged ? "review the texts that 'meshnode conflicts' lists\n"
+                         : "make the values equal, or add --prefer branch or --prefer target\n");
     }
     return CLI_EXIT_DONE;
 }
@@ -177,13 +181,16 @@ int cmd_merge(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const meshsync_status status =
-        meshsync_branch_merge(ctx->space, argv[1], &options, &report, &error);
+    const bool siblings = cli_given(&ctx->args, CLI_OPT_CONFLICTS);
+    const meshsync_status status = (siblings ? meshsync_conflicts_merge : meshsync_branch_merge)(
+        ctx->space, argv[1], &options, &report, &error);
     tables_close(&merging.tables);
     ctx->version = report.version;
     if (status != MESHSYNC_OK && status != MESHSYNC_E_CONFLICT) {
         return cli_error(ctx, status, &error);
     }
     code = merge_show(ctx, &report, status == MESHSYNC_OK && options.dry_run == 0);
-    return code == CLI_EXIT_DONE && status != MESHSYNC_OK ? CLI_EXIT_NEGATIVE : code;
+    return code == CLI_EXIT_DONE && (status != MESHSYNC_OK || (siblings && report.conflicts > 0))
+               ? CLI_EXIT_NEGATIVE
+               : code;
 }

@@ -13,6 +13,7 @@
 #include "fs/identity.h"
 #include "fs/kernel.h"
 #include "share/sharing.h"
+#include "tables/tables.h"
 
 enum { MANIFEST_BYTES_MAX = 512 * 1024 }; /* Holds the longest omitted paths, all escaped. */
 enum { RECORD_ALIAS_BYTES = 2 * PATH_MAX + 64 };
@@ -115,6 +116,27 @@ bool sharing_hash(int fd, uint8_t hash[SHARING_HASH_BYTES])
     return len == 0;
 }
 
+/* Renaming or dropping a column changes no row. */
+static meshsync_status digest_add_names(struct sharing *sharing, const char *collection,
+                                        uint8_t digest[SHARING_HASH_BYTES])
+{
+    struct tables tables = {.space = sharing->ctx->space};
+    meshsync_table_info info = {.size = sizeof info};
+    const struct open_table *table = tables_find(&tables, collection);
+    const meshsync_status status =
+        table != NULL ? tables_info(&tables, table, &info) : tables.error.status;
+    for (size_t i = 0; i < 2 * info.names_count; i++) {
+        const char *name = i % 2 == 0 ? info.names[i / 2].stored : info.names[i / 2].current;
+        uint8_t key[SHARING_HASH_BYTES];
+        memcpy(key, digest, sizeof key);
+        (void)crypto_generichash(digest, sizeof key, (const uint8_t *)name,
+                                 name != NULL ? strlen(name) + 1 : 0, key, sizeof key);
+    }
+    sharing->error = tables.error;
+    tables_close(&tables);
+    return status;
+}
+
 meshsync_status sharing_digest(struct sharing *sharing, const char *collection,
                                uint8_t digest[SHARING_HASH_BYTES])
 {
@@ -122,7 +144,9 @@ meshsync_status sharing_digest(struct sharing *sharing, const char *collection,
     const meshsync_status status =
         meshsync_collection_find(sharing->ctx->space, collection, &info, &sharing->error);
     (void)crypto_generichash(digest, SHARING_HASH_BYTES, info.digest, sizeof info.digest, NULL, 0);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_OK            ? digest_add_names(sharing, collection, digest)
+           : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                            : status;
 }
 
 meshsync_status records_put(meshsync_space *space, const char *collection, meshsync_bytes key,

@@ -350,7 +350,7 @@ static int share_table(struct sharing *sharing)
     struct mirror mirror = {.begin = share_begin_update, .user = sharing};
     char *argv[] = {space, table, ctx->args.argv[0]};
     const int code = import_run(ctx, argv, &mirror);
-    free(mirror.keys.slots);
+    mirror_fini(&mirror);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "ml/dependents.h"
+#include "ml/rules.h"
 #include "print.h"
 #include "reader/type_name.h"
 #include "tables/tables.h"
@@ -76,6 +77,23 @@ static int declare_parse(struct cli_context *ctx, enum cli_option option, struct
     return CLI_EXIT_DONE;
 }
 
+static void declare_warn_of_former(struct cli_context *ctx, const char *name,
+                                   const struct declared *declared)
+{
+    struct tables tables = {.space = ctx->space};
+    for (size_t i = 0; i < declared->count; i++) {
+        const meshsync_column_name *found =
+            tables_name(&tables, name, meshsync_bytes_of(declared->columns[i].name));
+        if (found != NULL && (found->current == NULL || strcmp(found->current, found->name) != 0)) {
+            cli_warn(
+                ctx,
+                "column '%s' was %s, so declaring it adds nothing; --add-column reuses the name",
+                found->name, found->current == NULL ? "dropped" : "renamed");
+        }
+    }
+    tables_close(&tables);
+}
+
 int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool write)
 {
     const bool by_column = cli_given(&ctx->args, CLI_OPT_BY_COLUMN);
@@ -106,6 +124,9 @@ int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool 
         meshsync_table_close(table);
         code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
+    if (code == CLI_EXIT_DONE && write) {
+        declare_warn_of_former(ctx, name, &columns);
+    }
     free(columns.text);
     free(columns.columns);
     free(key.text);
@@ -132,6 +153,91 @@ int declare_drop(struct cli_context *ctx, const char *name)
     }
     meshsync_token_format(&token, version);
     return print_result(ctx, "version", version, "dropped at version");
+}
+
+bool declare_alters(const struct cli_context *ctx)
+{
+    return cli_given(&ctx->args, CLI_OPT_DROP_COLUMN) ||
+           cli_given(&ctx->args, CLI_OPT_RENAME_COLUMN) ||
+           cli_given(&ctx->args, CLI_OPT_NEW_COLUMN);
+}
+
+void declare_warn_of_drop(struct cli_context *ctx, const char *column)
+{
+    cli_warn(ctx,
+             "dropping column '%s' erases nothing: its values stay in the rows, where tags, an "
+             "undo and earlier releases can read them",
+             column);
+}
+
+static uint64_t declare_quarantined(const struct cli_context *ctx, const char *name)
+{
+    meshsync_rules_status rules = {.size = sizeof rules};
+    return meshsync_rules_get_status(ctx->space, name, 1, &rules, NULL) == MESHSYNC_OK
+               ? rules.quarantined
+               : 0;
+}
+
+/* `old` is NULL to add the column, and its name is NULL to drop `old`. */
+static int declare_change(struct cli_context *ctx, const char *name, const char *old,
+                          meshsync_column column)
+{
+    struct tables tables = {.space = ctx->space};
+    meshsync_table *table = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_token *token = &ctx->version;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    const bool reuses =
+        column.name != NULL && tables_name(&tables, name, meshsync_bytes_of(column.name)) != NULL;
+    const uint64_t hidden = reuses ? declare_quarantined(ctx, name) : 0;
+    tables_close(&tables);
+    meshsync_status status = meshsync_table_open(ctx->space, name, NULL, &table, &error);
+    if (status == MESHSYNC_OK) {
+        status = old == NULL ? meshsync_table_add_column(table, &column, NULL, token, &error)
+                 : column.name == NULL
+                     ? meshsync_table_drop_column(table, old, NULL, token, &error)
+                     : meshsync_table_rename_column(table, old, column.name, NULL, token, &error);
+    }
+    meshsync_table_close(table);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (column.name == NULL) {
+        declare_warn_of_drop(ctx, old);
+    } else if (reuses && declare_quarantined(ctx, name) > hidden) {
+        cli_warn(
+            ctx,
+            "the rules now apply to the new column '%s', and hide rows: see 'meshnode quarantine'",
+            column.name);
+    }
+    rules_warn(ctx, name);
+    meshsync_token_format(token, version);
+    return print_result(ctx, "version", version, "changed at version");
+}
+
+int declare_alter(struct cli_context *ctx, const char *name)
+{
+    const char *dropped = cli_text(&ctx->args, CLI_OPT_DROP_COLUMN);
+    const char *renamed = cli_text(&ctx->args, CLI_OPT_RENAME_COLUMN);
+    const char *equals = renamed != NULL ? strrchr(renamed, '=') : NULL;
+    struct declared added = {.count = 0};
+    int code = declare_parse(ctx, CLI_OPT_NEW_COLUMN, &added);
+    if (dropped != NULL) {
+        code = declare_change(ctx, name, dropped, (meshsync_column){.name = NULL});
+    } else if (renamed != NULL && (equals == NULL || equals[1] == '\0')) {
+        code = cli_usage(ctx, "--rename-column takes OLD=NEW, not '%.64s'", renamed);
+    } else if (renamed != NULL) {
+        char *old = strndup(renamed, (size_t)(equals - renamed));
+        code = old != NULL ? declare_change(ctx, name, old, (meshsync_column){.name = equals + 1})
+                           : no_memory(ctx);
+        free(old);
+    } else if (code == CLI_EXIT_DONE) {
+        code = added.count == 1 ? declare_change(ctx, name, NULL, added.columns[0])
+                                : cli_usage(ctx, "--add-column takes one NAME:TYPE");
+    }
+    free(added.text);
+    free(added.columns);
+    return code;
 }
 
 /* Shows columns. Each name that appears twice is added to `clashes`. */

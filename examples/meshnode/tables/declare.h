@@ -12,6 +12,11 @@ bool declare_given(const struct cli_context *ctx);
  * for any. With `write` unset, only checks that this is possible. */
 int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool write);
 int declare_drop(struct cli_context *ctx, const char *name);
+/* Returns true if --drop-column, --rename-column or --add-column was given. */
+bool declare_alters(const struct cli_context *ctx);
+int declare_alter(struct cli_context *ctx, const char *name);
+/* Says that dropping a column has erased nothing. */
+void declare_warn_of_drop(struct cli_context *ctx, const char *column);
 /* Adds "columns", "key" and "clashes" to `line`, or prints them as text if `line` is NULL. Does
  * nothing for a collection that has no such columns. */
 int declare_show(struct cli_context *ctx, const char *name, json_t *line);

@@ -6,13 +6,19 @@
 
 #include "tables/tables.h"
 
-/* Returns the table's name of the column that a field names, or NULL. */
+/* Returns the table's name of the column that a stored field belongs to, or NULL. */
 static const char *put_column(struct tables *tables, const struct open_table *table,
                               meshsync_bytes field)
 {
     meshsync_table_info info;
     if (tables_info(tables, table, &info) != MESHSYNC_OK || info.by_column == 0) {
         return NULL;
+    }
+    for (size_t i = 0; i < info.names_count; i++) {
+        const char *name = info.names[i].stored;
+        if (strlen(name) == field.len && memcmp(name, field.data, field.len) == 0) {
+            return info.names[i].current;
+        }
     }
     for (size_t i = 0; i < info.columns_count; i++) {
         const char *name = info.columns[i].name;

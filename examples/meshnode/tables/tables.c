@@ -3,6 +3,7 @@
 #include "tables/tables.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 void tables_close(struct tables *tables)
@@ -73,6 +74,7 @@ static struct open_table *tables_open(struct tables *tables, const char *name,
         table->key[i] = info.key[i].type;
     }
     table->key_count = info.key_count;
+    table->altered = info.names_count > 0;
     table->typed = info.key_count > 0 || info.columns_count > fields;
     table->has_columns = table->typed || fields > 0;
     return table;
@@ -92,4 +94,43 @@ struct open_table *tables_reload(struct tables *tables, const char *name)
 {
     struct open_table *table = tables_find(tables, name);
     return table != NULL ? tables_open(tables, name, table) : NULL;
+}
+
+const meshsync_column_name *tables_name(struct tables *tables, const char *collection,
+                                        meshsync_bytes name)
+{
+    const struct open_table *table = tables_find(tables, collection);
+    meshsync_table_info info;
+    if (table == NULL || !table->altered || tables_info(tables, table, &info) != MESHSYNC_OK) {
+        return NULL;
+    }
+    for (size_t i = 0; i < info.names_count; i++) {
+        if (strlen(info.names[i].name) == name.len &&
+            memcmp(info.names[i].name, name.data, name.len) == 0) {
+            return &info.names[i];
+        }
+    }
+    return NULL;
+}
+
+const char *tables_field(struct tables *tables, const char *collection, bool strict,
+                         struct field_path *path)
+{
+    const meshsync_column_name *found =
+        path->count > 1 ? tables_name(tables, collection, path->parts[1]) : NULL;
+    if (found == NULL) {
+        return NULL;
+    }
+    if (strict && (found->current == NULL || strcmp(found->current, found->name) != 0)) {
+        return found->current == NULL ? "names a dropped column"
+                                      : "names a renamed column: use its current name";
+    }
+    char *stored = strdup(found->stored);
+    if (stored == NULL) {
+        return "does not fit in memory";
+    }
+    free(path->memory[1]);
+    path->memory[1] = (uint8_t *)stored;
+    path->parts[1] = meshsync_bytes_of(stored);
+    return NULL;
 }

@@ -15,6 +15,7 @@ struct open_table {
     meshsync_table *handle; /* NULL if the collection cannot be a table. */
     meshsync_type key[MESHSYNC_KEY_COLUMNS_MAX];
     size_t key_count;
+    bool altered;     /* It has renamed or dropped columns. */
     bool has_columns; /* It has columns of any origin. */
     bool typed;       /* It has a typed key, or columns other than those of --fields. */
 };
@@ -41,6 +42,13 @@ meshsync_status tables_info(struct tables *tables, const struct open_table *tabl
 /* Like tables_info(), with the clashes that only the rows show. */
 meshsync_status tables_inspect(struct tables *tables, const struct open_table *table,
                                meshsync_table_info *info);
+/* Returns the renamed or dropped column that has or had a name, or NULL. */
+const meshsync_column_name *tables_name(struct tables *tables, const char *collection,
+                                        meshsync_bytes name);
+/* Replaces the name of a column in a path with its stored name. Returns NULL, or the problem with
+ * the field. `strict` refuses a former name. */
+const char *tables_field(struct tables *tables, const char *collection, bool strict,
+                         struct field_path *path);
 
 /* ---- keys.c ---- */
 enum { KEY_MARK = 0xf8 }; /* The first byte of a typed key. */

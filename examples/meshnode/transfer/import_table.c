@@ -265,6 +265,15 @@ static meshsync_status typed_describe(struct typed_import *typed, meshsync_error
                                  : status;
 }
 
+static void typed_close(struct typed_import *typed)
+{
+    meshsync_table_close(typed->table);
+    meshsync_table_close(typed->description);
+    meshsync_snapshot_close(typed->snapshot);
+    typed->table = typed->description = NULL;
+    typed->snapshot = NULL;
+}
+
 static int typed_infer_key(struct typed_import *typed)
 {
     const size_t count = typed->options.key_count;
@@ -302,15 +311,23 @@ static int typed_mirror(struct typed_import *typed, const char *format)
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
         mirror_check(mirror, import->space, &typed->load, &typed->shape, typed->options);
-    const int code =
-        status == MESHSYNC_OK ? mirror->begin(mirror->user) : typed_fail(typed, status);
+    int code =
+        status == MESHSYNC_OK ? mirror_plan(mirror, import->ctx, name) : typed_fail(typed, status);
+    code = code == CLI_EXIT_DONE ? mirror->begin(mirror->user) : code;
+    code = code == CLI_EXIT_DONE && !mirror->replaces ? mirror_reshape(mirror, import->ctx, name)
+                                                      : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    status = mirror->reshaped ? meshsync_table_drop(import->space, name, &drop, NULL, &error)
+    status = mirror->replaces ? meshsync_table_drop(import->space, name, &drop, NULL, &error)
                               : mirror_prune(mirror, import->space, name, &error);
+    if (status == MESHSYNC_OK && !mirror->replaces) {
+        typed->options.add_columns = 1;
+        typed_close(typed);
+        status = typed_describe(typed, &error);
+    }
     return status != MESHSYNC_OK ? cli_error(import->ctx, status, &error)
-           : mirror->reshaped    ? typed_load_new(typed, format)
+           : mirror->replaces    ? typed_load_new(typed, format)
                                  : typed_load(typed, format);
 }
 
@@ -352,9 +369,7 @@ int import_table(struct import *import, const char *format)
 {
     struct typed_import typed = {.import = import, .load.input.fd = -1};
     const int code = typed_run(&typed, format);
-    meshsync_table_close(typed.table);
-    meshsync_table_close(typed.description);
-    meshsync_snapshot_close(typed.snapshot);
+    typed_close(&typed);
     free(typed.key_text);
     explicit_bzero(typed.spool_key, sizeof typed.spool_key);
     if (typed.load.input.fd >= 0) {

@@ -4,6 +4,7 @@
 
 #include <sodium.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { MIRROR_DELETES_MAX = 1000 }; /* Per transaction, as for the rows of an import. */
@@ -15,33 +16,27 @@ static uint64_t mirror_hash(meshsync_bytes key)
     return hash[0] != 0 ? hash[0] : 1;
 }
 
-/* A column without values has no type, and fits any. */
-static bool mirror_is_column(const meshsync_column *stored, const char *name,
-                             const meshsync_type *type)
+static bool mirror_note_columns(struct mirror *mirror, const struct column *columns, size_t count)
 {
-    char text[2][MESHSYNC_TYPE_TEXT_BYTES_MAX];
-    return strcmp(stored->name, name) == 0 && ((type->kind == 0 && type->lists == 0) ||
-                                               strcmp(meshsync_type_format(&stored->type, text[0]),
-                                                      meshsync_type_format(type, text[1])) == 0);
-}
-
-static bool mirror_has_shape(const struct mirror *mirror, const struct column *columns,
-                             size_t count)
-{
-    const meshsync_table_info *stored = mirror->stored;
-    const meshsync_column *key = mirror->shape->key;
-    bool same = stored->key_count == mirror->shape->key_count &&
-                stored->key_count + stored->columns_count == count;
-    for (size_t i = 0; same && i < stored->key_count; i++) {
-        same = mirror_is_column(&stored->key[i], key[i].name, &key[i].type);
-    }
-    for (size_t i = 0; same && i < count; i++) {
-        same = columns[i].key;
-        for (size_t j = 0; !same && j < stored->columns_count; j++) {
-            same = mirror_is_column(&stored->columns[j], columns[i].name, &columns[i].type);
+    mirror->columns = calloc(count + 1, sizeof *mirror->columns);
+    bool good = mirror->columns != NULL;
+    for (size_t i = 0; good && i < count; i++) {
+        if (!columns[i].key) {
+            const char *name = strdup(columns[i].name);
+            mirror->columns[mirror->count++] = (meshsync_column){name, columns[i].type};
+            good = name != NULL;
         }
     }
-    return same;
+    return good;
+}
+
+void mirror_fini(struct mirror *mirror)
+{
+    for (size_t i = 0; i < mirror->count; i++) {
+        free((void *)(uintptr_t)mirror->columns[i].name);
+    }
+    free(mirror->columns);
+    free(mirror->keys.slots);
 }
 
 static bool mirror_note_row(void *user, const struct column *columns, const meshsync_cell *cells,
@@ -51,8 +46,8 @@ static bool mirror_note_row(void *user, const struct column *columns, const mesh
     meshsync_cell parts[MESHSYNC_KEY_COLUMNS_MAX] = {{.name = NULL}};
     meshsync_bytes key;
     bool before = false;
-    if (mirror->keys.count == 0) {
-        mirror->reshaped = !mirror_has_shape(mirror, columns, count);
+    if (mirror->columns == NULL && !mirror_note_columns(mirror, columns, count)) {
+        return false;
     }
     for (size_t i = 0; i < count; i++) {
         for (size_t part = 0; columns[i].key && part < mirror->shape->key_count; part++) {

@@ -12,10 +12,12 @@ struct mirror {
     int (*begin)(void *user);
     void *user;
 
-    struct hash_set keys; /* Of the file. The caller frees the slots. */
-    bool reshaped;        /* True if the file has other columns or types than the table. */
+    struct hash_set keys;     /* Of the file. */
+    meshsync_column *columns; /* Of the file, without its key. NULL if it has no rows. */
+    size_t count;
+    bool replaces; /* True if the table cannot take the file's key or types. */
 
-    /* Valid during mirror_check(). */
+    /* Borrowed by mirror_check(). */
     const meshsync_table_info *stored;
     const meshsync_table_options *shape;
     meshsync_table *packer;
@@ -28,5 +30,12 @@ meshsync_status mirror_check(struct mirror *mirror, meshsync_space *space, struc
 /* Deletes the rows that the checked file lacks. */
 meshsync_status mirror_prune(const struct mirror *mirror, meshsync_space *space, const char *name,
                              meshsync_error *error);
+void mirror_fini(struct mirror *mirror);
+
+/* ---- mirror_columns.c. These functions follow mirror_check(), and return an exit code. ---- */
+/* Sets mirror->replaces. Without --overwrite, fails if that could discard the edits of others. */
+int mirror_plan(struct mirror *mirror, struct cli_context *ctx, const char *name);
+/* Adds, widens and drops columns so that the table has those of the file. */
+int mirror_reshape(const struct mirror *mirror, struct cli_context *ctx, const char *name);
 
 #endif

@@ -489,6 +489,7 @@ bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, con
     field_path_init(&path, key.bytes);
     const json_t *field = json_object_get(line, "field");
     const char *problem = field != NULL ? field_path_add_json(&path, field) : NULL;
+    problem = problem != NULL ? problem : tables_field(tables, target.collection, true, &path);
     uint8_t *context = NULL;
     bool good = problem == NULL
                     ? row_condition(line, (enum row_op)op, &target.condition, &context, error) &&

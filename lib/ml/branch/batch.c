@@ -4,6 +4,7 @@
 
 #include <sodium.h>
 #include <stdio.h>
+#include <string.h>
 
 /* A commit ends at the next key after the soft limits, and inside a key only at the hard ones.
  * Those leave room for the references to superseded values. */
@@ -90,7 +91,7 @@ static meshsync_status batch_begin(struct msy_branch_batch *batch)
                                       .why = batch->why,
                                       .job = batch->job,
                                       .inputs = inputs,
-                                      .inputs_count = 1};
+                                      .inputs_count = strcmp(batch->source, batch->name) != 0};
     meshsync_status status = meshsync_space_get_info(batch->call->space, &space, error);
     meshsync_hex_format(space.id, sizeof space.id, id);
     (void)snprintf(input, sizeof input, "%s/%s%s%s", id, batch->source, version != NULL ? "@" : "",

@@ -10,6 +10,7 @@
 
 /* These digests differ only in a table without columns. */
 enum { CELL_MISSING = 0, CELL_NULL = 1 };
+enum { CELL_UNKNOWN = 2 }; /* In a base. It differs from every value. */
 
 /* ---- Objects ---- */
 
@@ -232,11 +233,67 @@ bool msy_cells_choose(struct msy_cells_merge *merge)
                        theirs = cells_get(merge, &merge->theirs, cell->id);
         if (ours != base && ours != theirs) {
             cell->from_branch = theirs == base || merge->prefers_branch;
-            merge->conflicts |= theirs != base;
+            merge->conflicts |= theirs != base && !msy_side_has_dropped(merge->target, cell->id) &&
+                                !msy_side_has_dropped(merge->branch, cell->id);
             merge->takes |= cell->from_branch;
         }
     }
     return true;
+}
+
+/* Replaces the cells of `into`. `pick` gets both cells of each id. */
+static bool cells_combine(struct msy_cells_row *into, const struct msy_cells_row *other,
+                          struct msy_cells_cell (*pick)(struct msy_cells_cell own,
+                                                        struct msy_cells_cell other))
+{
+    struct msy_cells_cell *cells =
+        msy_ml_arena_alloc(&into->arena, (into->count + other->count + 1) * sizeof *cells);
+    size_t count = 0;
+    for (size_t i = 0, k = 0; cells != NULL && (i < into->count || k < other->count);) {
+        const int order = i == into->count    ? 1
+                          : k == other->count ? -1
+                                              : cells_order(&into->cells[i], &other->cells[k]);
+        const struct msy_cells_cell missing = {.id = order <= 0 ? into->cells[i].id
+                                                                : other->cells[k].id};
+        cells[count++] =
+            pick(order <= 0 ? into->cells[i++] : missing, order >= 0 ? other->cells[k++] : missing);
+    }
+    into->cells = cells;
+    into->count = count;
+    return cells != NULL;
+}
+
+static struct msy_cells_cell cells_pick_agreed(struct msy_cells_cell own,
+                                               struct msy_cells_cell other)
+{
+    own.digest = own.digest == other.digest ? own.digest : CELL_UNKNOWN;
+    return own;
+}
+
+bool msy_cells_intersect(struct msy_cells_row *base, const struct msy_cells_row *other)
+{
+    base->is_row = base->is_row && other->is_row;
+    return cells_combine(base, other, cells_pick_agreed);
+}
+
+static struct msy_cells_cell cells_pick_chosen(struct msy_cells_cell own,
+                                               struct msy_cells_cell other)
+{
+    own = own.from_branch || other.from_branch ? other : own;
+    own.from_branch = false;
+    return own;
+}
+
+bool msy_cells_absorb(struct msy_cells_merge *merge)
+{
+    merge->theirs.is_object = false;
+    return cells_combine(&merge->theirs, &merge->ours, cells_pick_chosen);
+}
+
+uint64_t msy_cells_digest(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
+                          const char *name)
+{
+    return cells_get(merge, row, msy_side_hash(0, meshsync_bytes_of(name)));
 }
 
 /* ---- Writing ---- */
@@ -297,7 +354,7 @@ static size_t object_encode(const struct msy_cells_cell *members, size_t count, 
     return len + is_json;
 }
 
-static meshsync_status cells_join(struct msy_cells_merge *merge, meshsync_value *value)
+meshsync_status msy_cells_join(struct msy_cells_merge *merge, meshsync_value *value)
 {
     struct msy_cells_row *ours = &merge->ours, *theirs = &merge->theirs;
     size_t count = 0, bytes = 8;
@@ -365,7 +422,7 @@ meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch
     item.due_ms = due_ms;
     if (merge->ours.is_object && merge->theirs.is_object) {
         meshsync_table_row typed;
-        meshsync_status status = cells_join(merge, &item.entry.value);
+        meshsync_status status = msy_cells_join(merge, &item.entry.value);
         status = status == MESHSYNC_OK ? msy_side_row(merge->target, &item, false, &typed) : status;
         return status == MESHSYNC_OK ? msy_branch_batch_put(batch, &item, &row.condition) : status;
     }

@@ -33,6 +33,15 @@ struct msy_cells_merge {
 
 /* Chooses a side for each cell. Returns false if the values can only be compared whole. */
 bool msy_cells_choose(struct msy_cells_merge *merge);
+/* Makes the cells of a base unknown where another base differs. Returns false without memory. */
+bool msy_cells_intersect(struct msy_cells_row *base, const struct msy_cells_row *other);
+/* Gives merge->theirs the digests of the chosen cells. Returns false without memory. */
+bool msy_cells_absorb(struct msy_cells_merge *merge);
+/* Returns the digest of a row's cell, or 0 if it is missing. */
+uint64_t msy_cells_digest(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
+                          const char *name);
+/* Replaces the target's value with an object of the chosen members, in merge->ours.arena. */
+meshsync_status msy_cells_join(struct msy_cells_merge *merge, meshsync_value *value);
 /* Writes the chosen cells over the target's row. */
 meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch_batch *batch,
                                 uint64_t due_ms);

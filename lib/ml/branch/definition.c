@@ -151,7 +151,8 @@ static meshsync_status columns_declare(struct msy_side *from, struct msy_side *t
                                       .key = info.key,
                                       .key_count = info.key_count,
                                       .create = writes,
-                                      .widen = 1};
+                                      .widen = 1,
+                                      .stored_names = 1};
     if (columns == NULL) {
         return msy_ml_no_memory(error);
     }

@@ -100,6 +100,13 @@ static meshsync_status merge_write(struct merge *merge)
 static meshsync_status merge_conflict(struct merge *merge, const meshsync_path *path)
 {
     const meshsync_branch_merge_options *options = &merge->options;
+    if (path->parts_count == 2) {
+        const uint64_t column = msy_side_hash(0, path->parts[1]);
+        if (msy_side_has_dropped(&merge->target, column) ||
+            msy_side_has_dropped(&merge->branch, column)) {
+            return MESHSYNC_OK;
+        }
+    }
     merge->report.conflicts += 1;
     if (merge->batch.rehearses && options->conflict != NULL &&
         options->conflict(options->user, path) != 0) {

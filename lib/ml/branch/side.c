@@ -4,6 +4,7 @@
 
 #include <math.h>
 #include <sodium.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -51,10 +52,12 @@ int msy_side_path_order(const meshsync_path *a, const meshsync_path *b)
 
 /* ---- Opening ---- */
 
-/* Finds the type that the collection had at the version. It may have been dropped since. */
+/* Finds the type that the collection had at the version. It may have been dropped since. Stored
+ * names keep digests comparable whichever side renames a column. */
 static meshsync_status side_open_table(struct msy_side *side, const char *version)
 {
-    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    const meshsync_table_options options = {
+        .size = sizeof options, .missing_ok = 1, .stored_names = 1};
     meshsync_error *error = side->call->error;
     meshsync_collection_info now = {.size = sizeof now};
     meshsync_table_info info = {.size = sizeof info};
@@ -74,7 +77,22 @@ static meshsync_status side_open_table(struct msy_side *side, const char *versio
                  : status;
     side->type = info.by_column != 0 ? MESHSYNC_MAP : MESHSYNC_REGISTER;
     side->has_columns = info.columns_count + info.key_count > 0;
-    return status;
+    side->dropped = calloc(info.names_count + 1, sizeof *side->dropped);
+    for (size_t i = 0; side->dropped != NULL && i < info.names_count; i++) {
+        side->dropped[side->dropped_count] =
+            msy_side_hash(0, meshsync_bytes_of(info.names[i].stored));
+        side->dropped_count += info.names[i].current == NULL;
+    }
+    return side->dropped != NULL ? status : msy_ml_no_memory(error);
+}
+
+bool msy_side_has_dropped(const struct msy_side *side, uint64_t column)
+{
+    bool found = false;
+    for (size_t i = 0; i < side->dropped_count; i++) {
+        found = found || side->dropped[i] == column;
+    }
+    return found;
 }
 
 meshsync_status msy_side_open(struct msy_side *side, struct msy_branch_call *call, const char *name,
@@ -97,6 +115,7 @@ meshsync_status msy_side_open(struct msy_side *side, struct msy_branch_call *cal
 
 void msy_side_close(struct msy_side *side)
 {
+    free(side->dropped);
     meshsync_table_close(side->table);
     meshsync_snapshot_close(side->snapshot);
     *side = (struct msy_side){.call = NULL};

@@ -52,6 +52,8 @@ struct msy_side {
     meshsync_snapshot *snapshot;
     meshsync_table *table; /* NULL for a set. */
     bool has_columns;
+    uint64_t *dropped; /* Owned. The hashes of the stored names of dropped columns. */
+    size_t dropped_count;
     uint64_t now_ms; /* Values that have expired by then are absent, even at an earlier version. */
 };
 
@@ -82,6 +84,9 @@ uint64_t msy_side_hash_path(const meshsync_path *path);
 /* A number has one hash in all types, so that a column can be widened. */
 uint64_t msy_side_hash_cell(uint64_t seed, const meshsync_cell *cell);
 bool msy_side_is_null(const meshsync_cell *cell);
+
+/* Returns true if the side has dropped the column whose stored name has this hash. */
+bool msy_side_has_dropped(const struct msy_side *side, uint64_t column);
 
 /* Identifies data by sums over its items: of their bytes, and of their cells. */
 struct msy_side_digest {

@@ -80,3 +80,13 @@ meshsync_status msy_ml_reserve(void *array, size_t *capacity, size_t count, size
     *capacity = wanted;
     return MESHSYNC_OK;
 }
+
+const char *msy_ml_current_name(const meshsync_column_name *names, size_t count, const char *name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(names[i].name, name) == 0) {
+            return names[i].current;
+        }
+    }
+    return name;
+}

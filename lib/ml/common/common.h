@@ -33,6 +33,9 @@ meshsync_status msy_ml_check_bytes(meshsync_bytes bytes, const char *name, meshs
 /* Checks the name of a tag, a collection or a budget. `what` names the argument. */
 meshsync_status msy_ml_check_name(const char *name, const char *what, meshsync_error *error);
 
+/* Returns the current name of the column that has or had a name, or NULL if it was dropped. */
+const char *msy_ml_current_name(const meshsync_column_name *names, size_t count, const char *name);
+
 /* Memory that is freed all at once. A zeroed struct is empty. */
 struct msy_ml_arena {
     struct msy_ml_block *blocks;

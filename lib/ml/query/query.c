@@ -144,8 +144,10 @@ static void query_resolve(const struct msy_query_call *call, struct msy_column *
         }
     }
     for (size_t i = 0; i < declared->columns_count; i++) {
-        chosen =
-            strcmp(declared->columns[i].name, column->name) == 0 ? &declared->columns[i] : chosen;
+        const char *name =
+            msy_ml_current_name(info->names, declared->stored_names != 0 ? 0 : info->names_count,
+                                declared->columns[i].name);
+        chosen = name != NULL && strcmp(name, column->name) == 0 ? &declared->columns[i] : chosen;
     }
     for (uint32_t i = 0; i == 0 || i < info->key_count; i++) {
         const meshsync_column *key = info->key_count > 0 ? &info->key[i] : &plain_key;

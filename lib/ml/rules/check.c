@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/text_note.h"
+#include "ml/rules/renames.h"
 
 enum {
     CHECK_TEXT_BYTES = 64,   /* Holds a number, and the part of a string that a message shows. */
@@ -456,6 +457,8 @@ static meshsync_status check_any_member(struct check *at, const struct msy_value
     const struct msy_datum name = {.type = MSY_JSON_STRING, .text = walk->name};
     bool listed = json_object_getn(json_object_get(rule->source, "properties"),
                                    (const char *)walk->name.data, walk->name.len) != NULL;
+    listed =
+        listed || (msy_renames_apply(at->set, walk->parent) && msy_renames_lists(rule, walk->name));
     meshsync_status status = check_name(at, rule->names, &name);
     if (status == MESHSYNC_E_REFUSED) {
         return check_refuse(at, NULL, "breaks propertyNames with the name", &name);
@@ -509,12 +512,13 @@ static meshsync_status check_object(struct check *at, const struct msy_value_rul
     for (size_t i = 0; i < rule->members_count && status == MESHSYNC_OK; i++) {
         struct msy_member_rule *member = &rule->members[i];
         const struct msy_value_rule *own = member->rule;
+        const char *name = msy_renames_apply(at->set, datum) ? member->column : member->name;
         const meshsync_cell *cell =
-            row != NULL ? msy_datum_column(row, member->name, &member->place) : NULL;
-        if (cell != NULL && check_is_in_range(own, cell)) {
+            row != NULL && name != NULL ? msy_datum_column(row, name, &member->place) : NULL;
+        if (name == NULL || (cell != NULL && check_is_in_range(own, cell))) {
             continue;
         }
-        at->path[depth].name = member->name;
+        at->path[depth].name = name;
         if (cell != NULL && cell->type.kind == MESHSYNC_KIND_STR && cell->type.lists == 0 &&
             own != NULL && !own->combines) { /* The next commonest. */
             const struct msy_datum text = {.type = MSY_JSON_STRING, .text = cell->bytes};
@@ -522,7 +526,7 @@ static meshsync_status check_object(struct check *at, const struct msy_value_rul
             status = status == MESHSYNC_OK ? check_string(at, own, &text) : status;
             continue;
         }
-        const struct msy_child child = msy_child_find(datum, member->name, &member->place);
+        const struct msy_child child = msy_child_find(datum, name, &member->place);
         if (child.map != NULL && member->rule != NULL) { /* A field is never required. */
             status = check_child(at, member->rule, &(struct msy_member_rule){.rule = member->rule},
                                  &child);
@@ -551,11 +555,12 @@ static bool check_may_match(struct check *at, const struct msy_value_rule *rule,
     at->steps_left -= check_lookup_steps(rule, datum);
     for (size_t i = 0; i < rule->members_count && datum->type == MSY_JSON_OBJECT; i++) {
         struct msy_member_rule *member = &rule->members[i];
-        if (member->rule == NULL ||
+        const char *name = msy_renames_apply(at->set, datum) ? member->column : member->name;
+        if (name == NULL || member->rule == NULL ||
             (member->rule->constant.type == 0 && member->rule->choices == NULL)) {
             continue;
         }
-        const struct msy_child child = msy_child_find(datum, member->name, &member->place);
+        const struct msy_child child = msy_child_find(datum, name, &member->place);
         struct msy_cell_memory memory;
         struct msy_datum tag;
         const bool differs = msy_child_read(&child, &memory, &tag) == MESHSYNC_OK &&
@@ -612,6 +617,7 @@ check_applied(struct check *at, const struct msy_rule_list *applied, const struc
 {
     /* The unknown members of a row may still break a rule that the known ones satisfy. */
     const bool whole = !msy_datum_is_partial(datum);
+    const bool renames = msy_renames_apply(at->set, datum); /* A dropped column is unknown too. */
     meshsync_status status = MESHSYNC_OK;
     for (int kind = MSY_APPLY_REF; kind <= MSY_APPLY_ALL_OF; kind++) {
         for (size_t i = 0; i < applied[kind].count && status == MESHSYNC_OK; i++) {
@@ -620,11 +626,14 @@ check_applied(struct check *at, const struct msy_rule_list *applied, const struc
     }
     for (int kind = MSY_APPLY_ANY_OF; kind <= MSY_APPLY_ONE_OF; kind++) {
         if (status == MESHSYNC_OK && applied[kind].count > 0) {
-            status = check_union(at, &applied[kind], whole && kind == MSY_APPLY_ONE_OF, datum);
+            const bool known = !renames || !msy_renames_drop_from(&applied[kind], &at->steps_left);
+            status =
+                check_union(at, &applied[kind], whole && known && kind == MSY_APPLY_ONE_OF, datum);
         }
     }
     for (int kind = MSY_APPLY_IF; kind <= MSY_APPLY_NOT && whole && status == MESHSYNC_OK; kind++) {
-        if (applied[kind].count == 0 || applied[kind].rules[0] == NULL) {
+        if (applied[kind].count == 0 || applied[kind].rules[0] == NULL ||
+            (renames && msy_renames_drop_from(&applied[kind], &at->steps_left))) {
             continue;
         }
         status = check_quietly(at, applied[kind].rules[0], datum);
@@ -738,7 +747,8 @@ static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate 
                         struct msy_cell_memory *memory, struct msy_datum *datum)
 {
     size_t place = 0;
-    const meshsync_cell *found = msy_datum_column(row, set->column, &place);
+    const char *name = msy_ml_current_name(set->renames, set->renames_count, set->column);
+    const meshsync_cell *found = name != NULL ? msy_datum_column(row, name, &place) : NULL;
     meshsync_cell cell = found != NULL ? *found : meshsync_cell_null(NULL);
     const int32_t kind = cell.type.kind;
     if ((kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS) ||

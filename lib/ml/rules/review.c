@@ -150,6 +150,13 @@ static void review_column(struct review *at, const char *name, const struct msy_
                                  json_true()) == 0) {
         return;
     }
+    const char *current = msy_ml_current_name(info->names, info->names_count, name);
+    if (current == NULL) {
+        review_warn(at->out, "column", name,
+                    " was dropped, so its rules have no effect; remove them");
+        return;
+    }
+    name = current;
     const size_t count = info->key_count + info->columns_count;
     for (size_t i = 0; i < count; i++) {
         const meshsync_column *column =

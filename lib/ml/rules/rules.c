@@ -7,6 +7,7 @@
 
 #include "base/internal_collections.h"
 #include "ml/rules/check.h"
+#include "ml/rules/renames.h"
 
 /* Removing rules stores this text. A delete would need another permission, and would let compaction
  * make an earlier version look as if it had no rules. */
@@ -54,6 +55,7 @@ meshsync_status meshsync_rules_enable(meshsync_node *node, meshsync_error *error
                                           .compare = rules_compare,
                                           .close = rules_close,
                                           .unlisted = rules_unlisted,
+                                          .follow = msy_ruleset_follow,
                                           .nan_as = MSY_DATUM_NAN};
     return meshsync_validator_register(node, &validator, error);
 }

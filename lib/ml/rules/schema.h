@@ -23,6 +23,7 @@ struct msy_member_rule {
     struct msy_value_rule *rule; /* May be NULL. */
     size_t place;                /* Where the last row had this column. */
     bool required;
+    const char *column; /* If the set has `renames`: the current name, or NULL after a drop. */
 };
 
 struct msy_rule_list {
@@ -92,6 +93,8 @@ struct msy_ruleset {
     const char *unknown; /* A keyword of a model that is not checked, or NULL. */
     bool legacy;         /* Dialect 1, which release 0.3 stored. */
     bool model;          /* It describes an object with a title, as generators do. */
+    const meshsync_column_name *renames; /* Borrowed. NULL if no column was renamed or dropped. */
+    size_t renames_count;
     bool nan_is_number;
     bool ambiguous; /* Dialect 1 would give its keywords another meaning. */
 };

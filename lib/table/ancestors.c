@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Implements meshsync_table_ancestors().
+ *
+ * The log has each write after those that it replaced. One walk back through the writes of a key
+ * therefore passes marks from the siblings to all their ancestors.
+ */
+#include "api/read.h"
+#include "base/dynamic_array.h"
+#include "table/handle.h"
+
+enum {
+    ANCESTOR_OF_LAST = 1,
+    ANCESTOR_OF_OTHERS = 2,
+    ANCESTOR_OF_BOTH = 3,
+    ANCESTOR_OF_BASE = 4,
+    ANCESTOR_OF_DELETE = 8
+};
+
+/* A change whose write the walk has yet to reach. */
+struct ancestor {
+    struct msy_actor actor;
+    uint64_t seq;
+    uint32_t marks;
+};
+
+struct ancestors {
+    meshsync_table *table;
+    struct ancestor *open;
+    uint32_t count, cap;
+    meshsync_value *found;
+    size_t found_count;
+    bool deleted; /* True if a node deleted an ancestor. */
+};
+
+static meshsync_status ancestors_mark(struct ancestors *at, struct ancestor ancestor)
+{
+    if (!msy_array_grow(at->table->catalog.alloc, &at->open, &at->cap, at->count + 1,
+                        sizeof ancestor)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    at->open[at->count++] = ancestor;
+    return MESHSYNC_OK;
+}
+
+static uint32_t ancestors_take(struct ancestors *at, const struct msy_pathlog_change *change)
+{
+    uint32_t marks = 0;
+    for (uint32_t i = at->count; i-- > 0;) {
+        if (at->open[i].seq == change->seq && msy_actor_equal(&at->open[i].actor, &change->actor)) {
+            marks |= at->open[i].marks;
+            at->open[i] = at->open[--at->count];
+        }
+    }
+    return marks;
+}
+
+/* Returns true if earlier writes can still change the result. */
+static bool ancestors_remain(const struct ancestors *at)
+{
+    uint32_t marks = 0;
+    for (uint32_t i = 0; i < at->count; i++) {
+        marks |= (at->open[i].marks & ANCESTOR_OF_BASE) == 0 ? at->open[i].marks : 0;
+    }
+    marks &= ANCESTOR_OF_BOTH;
+    return at->found_count > 0 ? marks == ANCESTOR_OF_BOTH : marks != 0;
+}
+
+static meshsync_status ancestors_keep(struct ancestors *at, meshsync_bytes payload)
+{
+    const char *copy = msy_arena_text(&at->table->write_arena, payload);
+    if (copy == NULL || at->found_count == MESHSYNC_ANCESTORS_MAX) {
+        return copy == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_E_LIMIT;
+    }
+    (void)msy_value_decode_timed(msy_bytes(copy, payload.len), &at->found[at->found_count++]);
+    return MESHSYNC_OK;
+}
+
+/* Visits the ops that one change has at the key. Only the last one was ever visible. */
+static meshsync_status ancestors_visit(struct ancestors *at,
+                                       const struct msy_pathlog_change *change,
+                                       const struct msy_pathlog_op *ops, uint32_t count)
+{
+    struct msy_pathlog_decoded op;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t marks = ancestors_take(at, change);
+    msy_pathlog_read(change, &ops[count - 1], &op);
+    const bool is_value = op.kind == MSY_OP_VALUE && !ops[count - 1].redacted;
+    at->deleted |= (marks & ANCESTOR_OF_DELETE) != 0 && (marks & ANCESTOR_OF_BOTH) != 0;
+    if ((marks & (ANCESTOR_OF_BOTH | ANCESTOR_OF_BASE)) == ANCESTOR_OF_BOTH) {
+        status = is_value ? ancestors_keep(at, op.payload) : MESHSYNC_E_FORGOTTEN;
+        marks |= ANCESTOR_OF_BASE;
+    }
+    marks |= is_value ? 0 : ANCESTOR_OF_DELETE;
+    for (uint32_t i = 0; i < count && marks != 0; i++) {
+        msy_pathlog_read(change, &ops[i], &op);
+        for (uint32_t left = op.kills_count; left > 0 && status == MESHSYNC_OK; left--) {
+            struct msy_ref ref;
+            uint32_t index = 0;
+            msy_pathlog_next_kill(change, &op, &ref, &index);
+            status = ancestors_mark(at, (struct ancestor){ref.actor, ref.seq, marks});
+        }
+    }
+    (void)ancestors_take(at, change); /* Its ops may replace each other. */
+    return status;
+}
+
+static meshsync_status ancestors_walk(struct ancestors *at, const meshsync_ancestry *ancestry,
+                                      meshsync_bytes path, uint64_t lsn)
+{
+    at->found = msy_arena_take(&at->table->write_arena, MESHSYNC_ANCESTORS_MAX * sizeof *at->found);
+    meshsync_status status = at->found != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (size_t i = 0; i < ancestry->siblings_count && status == MESHSYNC_OK; i++) {
+        struct ancestor sibling = {.seq = ancestry->siblings[i].seq,
+                                   .marks = i + 1 == ancestry->siblings_count ? ANCESTOR_OF_LAST
+                                                                              : ANCESTOR_OF_OTHERS};
+        memcpy(sibling.actor.id, ancestry->siblings[i].actor, sizeof sibling.actor.id);
+        status = ancestors_mark(at, sibling);
+    }
+    while (status == MESHSYNC_OK && ancestors_remain(at)) {
+        struct msy_pathlog_change *change = NULL;
+        const struct msy_pathlog_op *ops = NULL;
+        uint32_t count = 0;
+        status =
+            lsn != 0 ? msy_pathlog_change(&at->table->past, lsn, &change) : MESHSYNC_E_FORGOTTEN;
+        if (status == MESHSYNC_OK) {
+            msy_pathlog_ops(change, msy_key_name(at->table->name), path, &ops, &count);
+            status = count > 0 ? ancestors_visit(at, change, ops, count) : MESHSYNC_E_FORGOTTEN;
+            lsn = count > 0 && ops[0].before < lsn ? ops[0].before : 0;
+        }
+    }
+    return status == MESHSYNC_OK && at->found_count == 0 && at->deleted ? MESHSYNC_E_FORGOTTEN
+                                                                        : status;
+}
+
+static meshsync_status ancestors_find(meshsync_table *table, meshsync_snapshot *snapshot,
+                                      meshsync_ancestry *ancestry, meshsync_error *error)
+{
+    struct msy_view *view = &snapshot->view;
+    struct ancestors at = {.table = table};
+    uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes path;
+    meshsync_entry entry;
+    if (ancestry->siblings == NULL || ancestry->siblings_count < 2 || snapshot->of_txn) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "ancestry: give at least two siblings, and a snapshot of committed data");
+    }
+    meshsync_status status =
+        msy_check_path(&(meshsync_path){&ancestry->key, 1}, encoded, &path, error);
+    if (status == MESHSYNC_OK) { /* This also stamps the view. */
+        status = msy_catalog_refresh(&table->catalog, (struct msy_table_view){view, NULL}, error);
+    }
+    status = status == MESHSYNC_OK
+                 ? msy_view_get(view, msy_key_name(table->name), path, &entry, error)
+                 : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (table->past_stamp != view->stamp || table->past.txn != view->txn) {
+        if (table->past_stamp != 0) {
+            msy_pathlog_fini(&table->past);
+        }
+        msy_pathlog_init(&table->past, table->catalog.alloc, view->txn, view->space);
+        table->past_stamp = view->stamp;
+    }
+    msy_arena_reset(&table->write_arena);
+    status = ancestry->siblings_count <= MESHSYNC_ANCESTORS_MAX
+                 ? ancestors_walk(&at, ancestry, path, view->leaf.last_lsn)
+                 : MESHSYNC_E_LIMIT;
+    msy_free(table->catalog.alloc, at.open, at.cap * sizeof *at.open);
+    ancestry->ancestors = at.found;
+    ancestry->ancestors_count = at.found_count;
+    table->stored.key = ancestry->key;
+    return status == MESHSYNC_OK ? status : msy_row_fail(&table->stored, NULL, status, NULL, error);
+}
+
+meshsync_status meshsync_table_ancestors(meshsync_table *table, meshsync_snapshot *snapshot,
+                                         meshsync_ancestry *ancestry, meshsync_error *error)
+{
+    meshsync_ancestry full = {.size = sizeof full};
+    meshsync_status status = msy_table_enter(&table, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_given(ancestry, "ancestry", error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(ancestry, &full, sizeof full, "ancestry", error);
+    }
+    status = status == MESHSYNC_OK ? ancestors_find(table, snapshot, &full, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_check_write_sized(ancestry, &full, sizeof full, "ancestry", error);
+    }
+    return msy_table_release(table, msy_read_release(snapshot, status));
+}
