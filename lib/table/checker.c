@@ -499,9 +499,9 @@ meshsync_status msy_checker_check_row(struct msy_checker *checker,
         if (stored == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        for (uint32_t i = 0; i < row->count; i++) { /* The write reports a former name. */
+        for (uint32_t i = 0; i < row->count; i++) {
             stored[i] = cells[i];
-            (void)msy_names_for_write(row->writer, cells[i].name, &stored[i].name, NULL);
+            stored[i].name = msy_names_stored(row->writer, cells[i].name);
         }
         cells = stored;
     }

@@ -40,6 +40,23 @@ const char *msy_names_current(const struct msy_catalog *catalog, const char *sto
     return at != MSY_NAME_ABSENT ? catalog->names.items[at].current : stored;
 }
 
+const char *msy_names_stored(const struct msy_catalog *catalog, const char *name)
+{
+    const meshsync_column_name *found = catalog->translates ? msy_names_find(catalog, name) : NULL;
+    return found != NULL ? found->stored : name;
+}
+
+bool msy_names_ever_dropped(const struct msy_catalog *catalog, const char *stored)
+{
+    bool dropped = false;
+    for (uint32_t i = 0; i < catalog->alterations.count && !dropped; i++) {
+        const struct msy_alteration *record = &catalog->alterations.items[i];
+        dropped = record->kind == MSY_ALTER_DROP &&
+                  msy_bytes_equal(record->subject, msy_key_name(stored));
+    }
+    return dropped;
+}
+
 const char *msy_names_label(const struct msy_catalog *catalog, const char *stored)
 {
     const uint32_t at = names_at(&catalog->names.by_stored, stored);

@@ -37,6 +37,10 @@ meshsync_status msy_names_finish(struct msy_catalog *catalog);
 const meshsync_column_name *msy_names_find(const struct msy_catalog *catalog, const char *name);
 /* Returns the current name for a stored one, or NULL if the column was dropped. */
 const char *msy_names_current(const struct msy_catalog *catalog, const char *stored);
+/* Returns the stored name for a name that was given to the handle. */
+const char *msy_names_stored(const struct msy_catalog *catalog, const char *name);
+/* Returns true if a column is or was dropped, so that rows may lack it. */
+bool msy_names_ever_dropped(const struct msy_catalog *catalog, const char *stored);
 /* Returns the name with which a message refers to a stored name. */
 const char *msy_names_label(const struct msy_catalog *catalog, const char *stored);
 /* Gets the stored name for a name in a write. A former name must have been declared. */

@@ -234,6 +234,10 @@ static meshsync_status form_merge_field(struct msy_form *form, const struct msy_
     if (!form_column_type(catalog, name, &type, &in_key)) {
         return MESHSYNC_OK;
     }
+    if (field->required && msy_names_ever_dropped(catalog, name)) {
+        field->required = false;
+        ((struct ArrowSchema *)(uintptr_t)field->schema)->flags |= ARROW_FLAG_NULLABLE; /* Ours. */
+    }
     const bool applies = field->inexact == NULL && msy_type_equal(&field->own, &type);
     const uint32_t at = msy_name_index_find(&form->index, msy_key_name(name));
     struct msy_form_column *column = at != MSY_NAME_ABSENT ? &form->columns[at] : NULL;

@@ -63,6 +63,13 @@ meshsync_status msy_form_revert(struct msy_form *form);
 /* Takes all changes as recorded. */
 void msy_form_settle(struct msy_form *form);
 
+/* ---- form_names.c ---- */
+
+/* Gives the columns their current names, also in the metadata, and removes the dropped ones. The
+ * form then serves only for reading. */
+meshsync_status msy_form_show(struct msy_form *form, const struct msy_catalog *catalog,
+                              struct msy_alloc *alloc);
+
 /* ---- form_write.c ---- */
 
 /* Parses the canonical text of a UUID. */

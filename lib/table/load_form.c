@@ -11,17 +11,24 @@ static meshsync_status load_field_failed(struct msy_load *load, meshsync_status 
     return msy_fail(&load->error, status, "column \"%s\": %s", shown, cause);
 }
 
+static const char *load_stored_name(const struct msy_load *load, const char *name)
+{
+    const meshsync_table *table = msy_handle_object(load->table, MSY_HANDLE_TABLE);
+    return msy_names_stored(&table->catalog, name);
+}
+
 static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_field *field,
                                        bool creates)
 {
     const struct msy_layout *known =
         msy_table_known(msy_handle_object(load->table, MSY_HANDLE_TABLE));
-    const uint32_t at = msy_name_index_find(&known->index, msy_key_name(field->name));
+    const char *name = load_stored_name(load, field->name);
+    const uint32_t at = msy_name_index_find(&known->index, msy_key_name(name));
     const bool in_key = at != MSY_NAME_ABSENT && at >= known->columns_count;
     if (at == MSY_NAME_ABSENT ? field->type.kind != MESHSYNC_KIND_NULL : in_key && !creates) {
         return MESHSYNC_OK; /* It only supplies the key. */
     }
-    struct msy_form_column *column = msy_form_set(load->form, field->name, field);
+    struct msy_form_column *column = msy_form_set(load->form, name, field);
     if (column == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -46,7 +53,8 @@ meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catal
     }
     for (uint32_t i = 0; i < load->input.children_count && status == MESHSYNC_OK; i++) {
         struct msy_arrow_field *field = &load->input.children[i];
-        const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(field->name));
+        const uint32_t slot =
+            msy_name_index_find(&catalog->index, msy_key_name(load_stored_name(load, field->name)));
         const bool stays_untyped =
             slot != MSY_NAME_ABSENT && field->type.kind == MESHSYNC_KIND_NULL;
         if (slot >= catalog->recorded_count && (creates || !stays_untyped) &&
@@ -55,8 +63,8 @@ meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catal
         }
     }
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
-        struct msy_form_column *column =
-            msy_form_find(form, load->columns[i].name, &load->columns[i].type);
+        struct msy_form_column *column = msy_form_find(
+            form, load_stored_name(load, load->columns[i].name), &load->columns[i].type);
         if (column != NULL && (column->field->narrow || column->field->required)) {
             load->sources[i].form = column;
         }
@@ -69,7 +77,8 @@ meshsync_status msy_load_define(struct msy_load *load, const struct ArrowArray *
     const bool any = load->form != NULL && load->form->categories != NULL;
     for (uint32_t i = 0; any && i < load->input.children_count; i++) {
         const struct msy_arrow_field *field = &load->input.children[i];
-        struct msy_form_column *column = msy_form_find(load->form, field->name, &field->own);
+        struct msy_form_column *column =
+            msy_form_find(load->form, load_stored_name(load, field->name), &field->own);
         const meshsync_status status =
             column != NULL
                 ? msy_form_define(load->form, column, field, batch->children[i], &load->reader)

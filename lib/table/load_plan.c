@@ -367,7 +367,8 @@ static bool plan_is_exact(const void *user, const char *name)
     const struct plan_target *target = user;
     const meshsync_load_options *options = &target->load->options;
     const struct msy_layout *key = msy_catalog_key(target->catalog);
-    const uint32_t slot = msy_name_index_find(&target->catalog->index, msy_key_name(name));
+    const uint32_t slot = msy_name_index_find(
+        &target->catalog->index, msy_key_name(msy_names_stored(target->catalog, name)));
     bool exact = target->load->form != NULL;
     for (uint32_t i = 0; key != NULL && i < key->key_count; i++) {
         const char *part = i < options->key_count ? options->key[i] : key->key[i].name;

@@ -130,6 +130,8 @@ meshsync_status msy_export_plan(struct msy_exporter *at)
     meshsync_status status = msy_table_info(at->table, at->snapshot, &info, &at->error);
     if (status == MESHSYNC_OK && at->options.exact != 0 && info.exact != 0) {
         status = msy_form_read(&at->table->catalog, at->alloc, &at->form);
+        status = status == MESHSYNC_OK ? msy_form_show(at->form, &at->table->catalog, at->alloc)
+                                       : status;
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Frames report rows that hide concurrent edits, and one call merges those cell by cell."""
+
+import contextlib
+import random
+
+import pytest
+
+import meshsync as ms
+
+pytest.importorskip("numpy")
+Sites = pytest.importorskip("test_sites").Sites
+pytestmark = pytest.mark.filterwarnings("error::meshsync.ConflictWarning")
+SCHEMA = dict.fromkeys("abcd", int)
+ZEROS = dict.fromkeys("abcd", 0)
+
+
+@pytest.fixture
+def sites(tmp_path):
+    with contextlib.closing(Sites(tmp_path, 3)) as made:
+        yield made.spaces
+
+
+def start(sites, exchange, keys, schema=SCHEMA, name="t", **options):
+    sites[0].table(name, schema, **options).update(dict.fromkeys(keys, ZEROS))
+    exchange(*sites)
+    return [space.table(name) for space in sites]
+
+
+@pytest.mark.parametrize("schema", [SCHEMA, None])
+def test_random_edits_of_three_sites(sites, exchange, schema):
+    chance, keys = random.Random(1), [f"k{i:03}" for i in range(120)]
+    tables = start(sites, exchange, keys, schema)
+    for table in tables * 2:
+        with table.space.txn():
+            for key in chance.choices(keys, k=80):
+                table.patch(key, {chance.choice("abcd"): chance.choice([0, 1, 2, None])})
+    edits = {key: {name: {table[key][name] for table in tables} - {0} for name in ZEROS}
+             for key in keys}
+    true = [key for key in keys if any(len(found) > 1 for found in edits[key].values())]
+    exchange(*sites)
+    before = {one.key: one.values for one in sites[1].conflicts()}
+    assert tables[1].merge_conflicts(dry_run=True) == (len(before) - len(true), 0, true, "")
+    assert tables[1].merge_conflicts()[:3] == (len(before) - len(true), 0, true)
+    exchange(*sites)
+    assert true and {one.key: one.values for one in sites[2].conflicts()} == {
+        key: before[key] for key in true}
+    for key in set(keys) - set(true):
+        assert tables[2][key] == {name: next(iter(found), 0) for name, found in edits[key].items()}
+
+
+def test_each_pair_of_siblings_has_its_own_base(sites, exchange):
+    a, b, c = start(sites, exchange, ["k"])
+    a.patch("k", {"a": 1, "d": 1})
+    exchange(*sites[:2])
+    a.patch("k", {"a": 0})
+    c.patch("k", {"c": 3})
+    b.patch("k", {"b": 2})
+    a.rename_column("b", "e")
+    exchange(*sites)
+    assert a.merge_conflicts().changes == b.merge_conflicts().changes == 1
+    assert a["k"] == {"a": 0, "e": 2, "c": 3, "d": 1}
+    exchange(*sites)
+    a.columns()  # Equal siblings hide nothing.
+    a.patch("k", {"c": 4})
+    b.patch("k", {"e": None})
+    exchange(*sites)
+    merged = c.merge_conflicts()
+    assert c["k"] == {"a": 0, "e": None, "c": 4, "d": 1}
+    sites[2].undo(merged.version)
+    assert len(c.entry("k").values) == 2
+
+
+def test_only_a_known_base_and_a_valid_result_are_merged(sites, exchange):
+    sites[0].set_rules("t", {"not": {"properties": {"a": {"const": 9}, "b": {"const": 9}},
+                                     "required": ["a", "b"]}})
+    a, b, _ = start(sites, exchange, ["again", "rules"])
+    a["new"], b["new"] = {"a": 1, "c": 3}, {"b": 2, "c": 3}
+    del a["again"]
+    a["again"] = {"a": 0}
+    b.patch("again", {"b": 2})
+    a.patch("rules", {"a": 9})
+    b.patch("rules", {"b": 9})
+    exchange(*sites)
+    assert a.merge_conflicts().conflicts == ["again", "rules"]
+    assert a["new"] == {"a": 1, "b": 2, "c": 3, "d": None}
+
+
+def test_a_compacted_base_leaves_the_conflict(sites, exchange):
+    a, b, _ = start(sites, exchange, ["k"])
+    a.patch("k", {"a": None})
+    b.patch("k", {"b": None})
+    exchange(*sites)
+    sites[0].compact(keep=0, force=True)
+    assert a.merge_conflicts().conflicts == ["k"]
+
+
+def test_a_frame_warns_once(sites, exchange, caplog):
+    sites[0].set_rules("preferred", {"x-prefer": "a"})
+    for name, options in (("t", {}), ("max", {"merge": "max"}), ("preferred", {}),
+                          ("fields", {"by_column": True})):
+        a, b, _ = start(sites, exchange, ["j", "k"], name=name, **options)
+        a.patch("k", {"a": 1})
+        b.patch("k", {"a": 2})
+    exchange(*sites)
+    for name in ("max", "preferred"):
+        sites[0].table(name).columns()
+    for name in ("t", "fields"):
+        table = sites[0].table(name)
+        assert table["k"] and len(table.columns(stop="k")) == 1
+        with pytest.warns(ms.ConflictWarning, match="merge_conflicts"):
+            table.columns()
+        sites[0].table(name).columns()
+    for _ in range(2):
+        list(sites[1].table("t").batches())
+    sites[1].node.close()
+    assert caplog.text.count("table.merge_conflicts()") == 1
