@@ -45,7 +45,7 @@ def test_concurrent_edits_survive_and_an_undo_brings_the_column_back(sites, exch
     exchange(a, b)
     for space in sites:
         assert dict(space.table("t")) == {1: {"class": "dog", "n": 1}, 3: {"class": "cow", "n": 4}}
-        assert space.snapshot("before")["t"][2] == {"label": "cat", "old": 20, "n": 2}
+        assert space.at("before")["t"][2] == {"label": "cat", "old": 20, "n": 2}
         assert not list(space.conflicts())
     assert b.undo(dropped, dry_run=True).changed == 1 and "old" not in b.table("t")[1]
     undone = b.undo(dropped)
@@ -55,7 +55,7 @@ def test_concurrent_edits_survive_and_an_undo_brings_the_column_back(sites, exch
     assert "old" not in b.table("t")[1]
     b.undo(to="before")
     exchange(a, b)
-    assert dict(a.table("t")) == dict(a.snapshot("before")["t"])
+    assert dict(a.table("t")) == dict(a.at("before")["t"])
 
 
 @both_storages
@@ -129,10 +129,11 @@ def test_random_changes_agree_with_a_model(space, by_column):
         assert dict(table) == dict(space.table("t")) == rows and not table.clashes
         for columns in (table.columns(), next(table.batches())):
             assert set(columns.keys()) == {"id", *kinds}
-            assert all(value is None or columns[one][key - 1] == value
-                       for key, row in rows.items() for one, value in row.items())
+            for one, kind in kinds.items():
+                assert list(columns.filled(one, kind())) == [row[one] or kind()
+                                                             for row in rows.values()]
     for version, expected in past:
-        assert dict(space.snapshot(version)["t"]) == expected
+        assert dict(space.at(version)["t"]) == expected
 
 
 def test_concurrent_changes_of_columns_converge_without_loss(sites, exchange):
@@ -160,7 +161,7 @@ def test_tags_and_undo_work_after_compaction_and_a_drop_of_the_table(space):
     table.rename_column("class", "kind")
     table.patch(1, {"n": 9})
     space.compact(keep=0)
-    assert dict(space.snapshot("v1")["t"]) == tagged and table[1] == {"kind": "cat", "n": 9}
+    assert dict(space.at("v1")["t"]) == tagged and table[1] == {"kind": "cat", "n": 9}
     space.undo(to="v1")
     assert dict(space.table("t")) == tagged
     space.table("t").drop_column("old")
@@ -234,7 +235,7 @@ def test_a_frozen_table_is_not_reused_for_a_new_column_of_the_same_name(space):
     table.drop_column("n")
     table.add_column("n", int)
     space.tag("v2")
-    assert space.snapshot("v1").freeze("t").digest != space.snapshot("v2").freeze("t").digest
+    assert space.at("v1").freeze("t").digest != space.at("v2").freeze("t").digest
 
 
 def test_mistakes_change_nothing(space):

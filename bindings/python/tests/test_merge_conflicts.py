@@ -33,7 +33,7 @@ def test_random_edits_of_three_sites(sites, exchange, schema):
     tables = start(sites, exchange, keys, schema)
     for table in tables * 2:
         with table.space.txn():
-            for key in chance.choices(keys, k=80):
+            for key in chance.sample(keys, k=80):
                 table.patch(key, {chance.choice("abcd"): chance.choice([0, 1, 2, None])})
     edits = {key: {name: {table[key][name] for table in tables} - {0} for name in ZEROS}
              for key in keys}
@@ -88,15 +88,19 @@ def test_only_a_known_base_and_a_valid_result_are_merged(sites, exchange):
 
 def test_a_compacted_base_leaves_the_conflict(sites, exchange):
     a, b, _ = start(sites, exchange, ["k"])
+    a.patch("k", {"c": 1})
+    exchange(*sites)
     a.patch("k", {"a": None})
     b.patch("k", {"b": None})
     exchange(*sites)
-    sites[0].compact(keep=0, force=True)
+    for space in sites[1:]:
+        sites[0].revoke(space.node.id)
+    assert sites[0].compact(keep=0).changes
     assert a.merge_conflicts().conflicts == ["k"]
 
 
 def test_a_frame_warns_once(sites, exchange, caplog):
-    sites[0].set_rules("preferred", {"x-prefer": "a"})
+    sites[0].set_rules("preferred", {"x-prefer": {"column": "a"}})
     for name, options in (("t", {}), ("max", {"merge": "max"}), ("preferred", {}),
                           ("fields", {"by_column": True})):
         a, b, _ = start(sites, exchange, ["j", "k"], name=name, **options)
@@ -107,7 +111,7 @@ def test_a_frame_warns_once(sites, exchange, caplog):
         sites[0].table(name).columns()
     for name in ("t", "fields"):
         table = sites[0].table(name)
-        assert table["k"] and len(table.columns(stop="k")) == 1
+        assert table["k"] and list(table.columns(stop="k")["key"]) == ["j"]
         with pytest.warns(ms.ConflictWarning, match="merge_conflicts"):
             table.columns()
         sites[0].table(name).columns()
