@@ -412,6 +412,16 @@ type Column struct {
 var _ [32]int = [unsafe.Sizeof(Column{})]int{}
 var _ [8]int = [unsafe.Offsetof(Column{}.Type)]int{}
 
+type ColumnName struct {
+	Name    *byte
+	Current *byte
+	Stored  *byte
+}
+
+var _ [24]int = [unsafe.Sizeof(ColumnName{})]int{}
+var _ [8]int = [unsafe.Offsetof(ColumnName{}.Current)]int{}
+var _ [16]int = [unsafe.Offsetof(ColumnName{}.Stored)]int{}
+
 type CommitOptions struct {
 	Size      int
 	TimeoutMs uint64
@@ -870,9 +880,12 @@ type TableInfo struct {
 	Tentative      *Column
 	TentativeCount int
 	Exact          uint64
+	Names          *ColumnName
+	NamesCount     int
+	ConflictsRead  uint64
 }
 
-var _ [104]int = [unsafe.Sizeof(TableInfo{})]int{}
+var _ [128]int = [unsafe.Sizeof(TableInfo{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableInfo{}.Columns)]int{}
 var _ [16]int = [unsafe.Offsetof(TableInfo{}.ColumnsCount)]int{}
 var _ [24]int = [unsafe.Offsetof(TableInfo{}.Key)]int{}
@@ -885,6 +898,9 @@ var _ [72]int = [unsafe.Offsetof(TableInfo{}.UntypedCount)]int{}
 var _ [80]int = [unsafe.Offsetof(TableInfo{}.Tentative)]int{}
 var _ [88]int = [unsafe.Offsetof(TableInfo{}.TentativeCount)]int{}
 var _ [96]int = [unsafe.Offsetof(TableInfo{}.Exact)]int{}
+var _ [104]int = [unsafe.Offsetof(TableInfo{}.Names)]int{}
+var _ [112]int = [unsafe.Offsetof(TableInfo{}.NamesCount)]int{}
+var _ [120]int = [unsafe.Offsetof(TableInfo{}.ConflictsRead)]int{}
 
 type TableOptions struct {
 	Size         int
@@ -897,9 +913,10 @@ type TableOptions struct {
 	MissingOk    int32
 	Reserved     int32
 	Widen        uint64
+	StoredNames  uint64
 }
 
-var _ [64]int = [unsafe.Sizeof(TableOptions{})]int{}
+var _ [72]int = [unsafe.Sizeof(TableOptions{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableOptions{}.Columns)]int{}
 var _ [16]int = [unsafe.Offsetof(TableOptions{}.ColumnsCount)]int{}
 var _ [24]int = [unsafe.Offsetof(TableOptions{}.Key)]int{}
@@ -909,6 +926,7 @@ var _ [44]int = [unsafe.Offsetof(TableOptions{}.ByColumn)]int{}
 var _ [48]int = [unsafe.Offsetof(TableOptions{}.MissingOk)]int{}
 var _ [52]int = [unsafe.Offsetof(TableOptions{}.Reserved)]int{}
 var _ [56]int = [unsafe.Offsetof(TableOptions{}.Widen)]int{}
+var _ [64]int = [unsafe.Offsetof(TableOptions{}.StoredNames)]int{}
 
 type TableRow struct {
 	Size          int
@@ -1570,7 +1588,7 @@ func (c *Call) TypeMembers(type_ *Type, members_ **Column) int {
 
 func (c *Call) TableOpen(space_ Space, name_ *byte, options_ *TableOptions, table_ *Table) bool {
 	if options_ != nil {
-		options_.Size = 64
+		options_.Size = 72
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_open(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(table_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
@@ -1581,7 +1599,7 @@ func (c *Call) TableClose(table_ Table) {
 
 func (c *Call) TableGetInfo(table_ Table, snapshot_ Snapshot, info_ *TableInfo) bool {
 	if info_ != nil {
-		info_.Size = 104
+		info_.Size = 128
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_get_info(C.uintptr_t(table_), C.uintptr_t(snapshot_), unsafe.Pointer(info_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

@@ -4,6 +4,7 @@
 pub const MESHSYNC_ACCESS_WORDS_BYTES: usize = 512;
 pub const MESHSYNC_ACTOR_ID_BYTES: usize = 16;
 pub const MESHSYNC_ADDRESS_BYTES_MAX: usize = 300;
+pub const MESHSYNC_ANCESTORS_MAX: usize = 32;
 pub const MESHSYNC_ARRAY_DIMS_MAX: usize = 16;
 pub const MESHSYNC_ARRAY_HEAD_BYTES_MAX: usize = 130;
 pub const MESHSYNC_BRANCH_NAME_BYTES_MAX: usize = 59;
@@ -669,6 +670,8 @@ pub type meshsync_checker_check_fn = Option<unsafe extern "C" fn(*mut c_void, *c
 pub type meshsync_checker_compare_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_candidate, *const meshsync_candidate) -> i32>;
 /// Returns 1 if the rules rank devices but do not list this id, and otherwise 0. If they list an id from which the writer inherits (see meshsync_access_inherited_at()), `compare` receives that id.
 pub type meshsync_checker_unlisted_fn = Option<unsafe extern "C" fn(*mut c_void, *const u8) -> i32>;
+/// Receives the names of a table's renamed and dropped columns, which are valid until the next call. Candidates have the current names, and no dropped columns.
+pub type meshsync_checker_follow_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_column_name, usize)>;
 /// Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2507,6 +2510,19 @@ pub struct meshsync_column {
 }
 default!(meshsync_column);
 layout!(meshsync_column 32: name 0, type_ 8);
+/// A name of a renamed or dropped column. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_column_name {
+    /// A name that the column has or had.
+    pub name: *const c_char,
+    /// Its present name, or NULL if it was dropped.
+    pub current: *const c_char,
+    /// Its first name, which stored rows and earlier releases use.
+    pub stored: *const c_char,
+}
+default!(meshsync_column_name);
+layout!(meshsync_column_name 24: name 0, current 8, stored 16);
 /// Options for meshsync_table_open().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2531,9 +2547,11 @@ pub struct meshsync_table_options {
     pub reserved: i32,
     /// 1 to let `columns` give existing columns wider types, such as f8 for i8. The call then reads all rows, and fails if a value does not fit exactly. No row is rewritten.
     pub widen: u64,
+    /// 1 to ignore renames and drops of columns. Since 0.5.
+    pub stored_names: u64,
 }
 default!(meshsync_table_options, size);
-layout!(meshsync_table_options 64: size 0, columns 8, columns_count 16, key 24, key_count 32, create 40, by_column 44, missing_ok 48, reserved 52, widen 56);
+layout!(meshsync_table_options 72: size 0, columns 8, columns_count 16, key 24, key_count 32, create 40, by_column 44, missing_ok 48, reserved 52, widen 56, stored_names 64);
 /// The columns of a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2564,9 +2582,15 @@ pub struct meshsync_table_info {
     pub tentative_count: usize,
     /// 1 if the table keeps the Arrow schema of an exact load.
     pub exact: u64,
+    /// All names of the renamed and dropped columns. A name refers to its first entry. Since 0.5.
+    pub names: *const meshsync_column_name,
+    /// Number of names. Since 0.5.
+    pub names_count: usize,
+    /// Number of rows that this handle has read in which the last writer's value hid a different one. Since 0.5.
+    pub conflicts_read: u64,
 }
 default!(meshsync_table_info, size);
-layout!(meshsync_table_info 104: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88, exact 96);
+layout!(meshsync_table_info 128: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88, exact 96, names 104, names_count 112, conflicts_read 120);
 /// A row that was read from a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2630,6 +2654,25 @@ pub struct meshsync_drop_options {
 }
 default!(meshsync_drop_options, size);
 layout!(meshsync_drop_options 40: size 0, lineage 8, progress 16, user 24, mass 32);
+/// The arguments and the result of meshsync_table_ancestors().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_ancestry {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// The key of a row.
+    pub key: meshsync_bytes,
+    /// At least two of its concurrent values.
+    pub siblings: *const meshsync_sibling,
+    /// Number of siblings.
+    pub siblings_count: usize,
+    /// Receives the ancestors.
+    pub ancestors: *const meshsync_value,
+    /// Receives their number, which is 0 if nodes created the row independently.
+    pub ancestors_count: usize,
+}
+default!(meshsync_ancestry, size);
+layout!(meshsync_ancestry 56: size 0, key 8, siblings 24, siblings_count 32, ancestors 40, ancestors_count 48);
 /// Selects the changes to undo. A change is selected if it matches every criterion that is set. At least one of commit, load, to, device and since must be set. Set unused members to zero. The struct is used only during the call.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2667,7 +2710,7 @@ pub struct meshsync_undo_selection {
 }
 default!(meshsync_undo_selection, size);
 layout!(meshsync_undo_selection 120: size 0, commit 8, to 16, device 24, since 32, until 40, collection 48, prefix 56, why 72, dry_run 80, reserved 84, mass 88, load 96, progress 104, user 112);
-/// The result of an undo, or the predicted result of a dry run. Each key, set element and map field counts as one path.
+/// The result of an undo, or the predicted result of a dry run. Each key, set element and map field counts as one path, and so does each rename or drop of a column.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_undo_report {
@@ -3787,9 +3830,11 @@ pub struct meshsync_validator {
     pub unlisted: meshsync_checker_unlisted_fn,
     /// NaN inside JSON cells; 0: null. Since 0.4.
     pub nan_as: f64,
+    /// If NULL, cells have their stored names. Since 0.5.
+    pub follow: meshsync_checker_follow_fn,
 }
 default!(meshsync_validator, size);
-layout!(meshsync_validator 64: size 0, user 8, open 16, check 24, compare 32, close 40, unlisted 48, nan_as 56);
+layout!(meshsync_validator 72: size 0, user 8, open 16, check 24, compare 32, close 40, unlisted 48, nan_as 56, follow 64);
 /// How the current rules of a collection fit its data. Zero it before its first use.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4465,7 +4510,7 @@ unsafe extern "C" {
     pub fn meshsync_table_get_info(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, info: *mut meshsync_table_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_table_get_info(), but also report the clashes that only the rows show. A row that was written concurrently with a drop keeps its types, even if the table now has others.
     pub fn meshsync_table_inspect(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, info: *mut meshsync_table_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Add the columns and the key that a table has in a snapshot to another table of the space, and commit. Unlike a declaration, this preserves untyped, tentative and widened columns, so stored rows can be copied unchanged. A name that has another type in the target becomes a clash. The schemas of releases before 0.3 are not copied.
+    /// Add the columns and the key that a table has in a snapshot to another table of the space, and commit. Unlike a declaration, this preserves untyped, tentative, widened, renamed and dropped columns, so stored rows can be copied unchanged. A name that has another type in the target becomes a clash. The schemas of releases before 0.3 are not copied.
     pub fn meshsync_table_copy_columns(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, target: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Read a row.
     pub fn meshsync_table_get(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, key: meshsync_bytes, row: *mut meshsync_table_row, error: *mut meshsync_error) -> meshsync_status;
@@ -4481,6 +4526,14 @@ unsafe extern "C" {
     pub fn meshsync_table_key_read(table: *mut meshsync_table, key: meshsync_bytes, cells: *mut meshsync_cell, cells_count: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Delete all rows of a table, and then the table, so that its name can be used with other columns. Earlier versions stay readable. Rows that another node writes concurrently survive, and the table then exists again with its columns, as it does if the drop is undone. A write through an open handle creates the table again. The policy of the collection stays. Counters, sets and maps can be dropped too. A large table takes several commits; repeat an interrupted call.
     pub fn meshsync_table_drop(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_drop_options, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Drop a column, and commit. No row is rewritten and nothing is erased: tags and nodes of earlier releases keep the column, and an undo brings it back. Declaring it does not. A handle that declares it can still write it, but no handle reads it.
+    pub fn meshsync_table_drop_column(table: *mut meshsync_table, column: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the old name. A handle that declares the old name can still write it, but reads the new one.
+    pub fn meshsync_table_rename_column(table: *mut meshsync_table, column: *const c_char, name: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Add a column without values, and commit. Unlike a declaration, this can reuse the name of a dropped or renamed column.
+    pub fn meshsync_table_add_column(table: *mut meshsync_table, column: *const meshsync_column, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Find the bases of a three-way merge: the latest values from which both the last of some siblings and one of the others descend. They are valid until the next write or such call on the handle.
+    pub fn meshsync_table_ancestors(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, ancestry: *mut meshsync_ancestry, error: *mut meshsync_error) -> meshsync_status;
     /// Undo changes on all nodes. This node computes what the affected paths would hold without the selected changes, and commits the difference. The result replicates as an ordinary change, which nodes of earlier releases also apply.
     pub fn meshsync_undo(space: *mut meshsync_space, selection: *const meshsync_undo_selection, report: *mut meshsync_undo_report, error: *mut meshsync_error) -> meshsync_status;
     /// Open a snapshot of a space as it was at an earlier version. Collections have the type and view that they had at that version.
@@ -4549,8 +4602,10 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_secrets(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, secrets: *mut meshsync_field_secret, count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// Copy a collection with its expiry times, columns, rules, quarantined values and policy. Of concurrent values, the branch gets the one that reads return. Do not write to the branch before the call has returned.
     pub fn meshsync_branch_create(space: *mut meshsync_space, source: *const c_char, name: *const c_char, options: *const meshsync_branch_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Apply the changes of a branch to its target, with its new and widened columns. The target keeps its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
+    /// Apply the changes of a branch to its target, with its changes of columns. The target keeps its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
     pub fn meshsync_branch_merge(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Merge the concurrent values of a table's rows cell by cell, as for a branch. The base is the row that both writers had. A row stays a conflict if they changed one cell differently, if its base is no longer in the history, or if the result would break the rules.
+    pub fn meshsync_conflicts_merge(space: *mut meshsync_space, table: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
     /// Delete a branch with its rules and its tag, whether or not it is complete or merged.
     pub fn meshsync_branch_delete(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the branches of a space. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
