@@ -80,6 +80,8 @@ def values(checks, place):
                   "collection s rows --key zone:str,id:i8 --columns n:i4,note:str",
                   "collection s columns --key id:i8 --columns n:i4,note:str --by-column",
                   'put s rows eu/7 {"n":1}', 'put s columns 7 {"n":1}',
+                  "collection s nested --key at:local_time --columns x:map[i1,struct[b:bytes]]",
+                  'put s nested 2026-07-01T01:30 {"x":{"7":{"b":"_w"},"1":{}}}',
                   'put s columns 7 {"note":"x"} --update'):
         node.must(*words.split())
     node.must("put", "s", "files", "f", "--file", place.write("file", bytes(5 << 20)))
@@ -105,6 +107,7 @@ def values(checks, place):
         "map": {"k": {"value": {"a": {"b": "x"}, "p": {"a": 1}}, "type": "map", "fields": [
             {"field": ["a", "b"], "value": "x"}, {"field": ["p"], **packed}]}},
         "rows": {"eu/7": {"value": {"n": 1, "note": None}}},
+        "nested": {"2026-07-01 01:30:00": {"value": {"x": {"7": {"b": "_w"}, "1": {"b": None}}}}},
         "columns": {"7": {"value": {"n": 1, "note": "x"}}}}
     checks.equal({name: tap.table(name) for name in wanted}, wanted, "current values")
     tap.configure(start="snapshot")

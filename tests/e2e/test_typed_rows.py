@@ -7,10 +7,15 @@ import json
 from support import Place, Shapes, converged, main
 
 COLUMNS = "label:str,n:u8,x:f4,ok:bool,day:date,at:time,price:decimal(6,2),raw:bytes," \
-          "v:f4[2,2],tags:list[str],doc:json"
+          "v:f4[2,2],tags:list[str],doc:json,seen:local_time,votes:map[i2,json]," \
+          'chat:list[struct[role:str,"a,b:]":bytes,sent:local_time_ns,box:f4[2],' \
+          'cost:decimal(6,2),n:u8]]'
 FULL = {"label": ' a,"b"\n=1', "n": 2 ** 64 - 1, "x": 0.1, "ok": True, "day": "2024-02-29",
         "at": "2024-02-29T12:00:00.250Z", "price": "-1.50", "raw": "_wA",
-        "v": [[1.0, 2.5], [-3.0, "NaN"]], "tags": ["a", None, ""], "doc": {"a": [1, "b"]}}
+        "v": [[1.0, 2.5], [-3.0, "NaN"]], "tags": ["a", None, ""], "doc": {"a": [1, "b"]},
+        "seen": "2024-02-29T01:30:00", "votes": {"7": [1], "-1": "x"},
+        "chat": [None, {"role": "é'\n", "a,b:]": "_wA", "sent": "2024-02-29T01:30:00.000000001",
+                        "box": [0.1, "NaN"], "cost": None, "n": 2 ** 64 - 1}]}
 EMPTY = dict.fromkeys(FULL)
 ROWS = [("a\\/b/-1", {**EMPTY, "label": "", "tags": [], "raw": "", "x": "-Infinity"}),
         ("oslo/9", FULL), ("oslo/10", EMPTY), ("oslon/1", {**EMPTY, "label": "NA", "doc": "x"})]

@@ -258,11 +258,19 @@ def _zoned(value: Any) -> Any:
     return value.replace(tzinfo=UTC) if naive else value
 
 
+def _fitted(value: Any) -> Any:
+    """Convert a value that needs a column's type. Nested values are only counted."""
+    nested = isinstance(value, (Mapping, list)) or getattr(value, "dtype", None) == "object"
+    if nested and _unfit_column([("value", value)]):
+        return {}
+    return str(value) if isinstance(value, UUID) else _zoned(value)
+
+
 def _add(handle: object, number: int, cells: tuple[tuple[str, Any], ...]) -> None:
     try:
         return _core.profile_add(handle, cells)
     except _UNFIT:  # Few rows need a conversion, and the failure has changed nothing.
-        cells = tuple((name, str(one) if isinstance(one, UUID) else one) for name, one in cells)
+        cells = tuple((name, _fitted(one)) for name, one in cells)
     try:
         return _core.profile_add(handle, cells)
     except _UNFIT as error:

@@ -31,6 +31,7 @@ VALUES = {
     "date": ([date(1, 1, 1), date(1969, 12, 31), date(2026, 7, 1)], []),
     "time": ([datetime(year, 1, 1, tzinfo=UTC) for year in (1, 1970, 9999)], []),
     "time_ns": ([np.datetime64(n, "ns") for n in (-1001, -1000, -1, 0, 1, 1000)], []),
+    "local_time": ([datetime.min, datetime.max], []),
     "time_of_day": ([time_of_day(0), time_of_day(23, 59)], []),
     "duration": ([timedelta(-1), timedelta(0), timedelta(microseconds=1)], []),
     "decimal(38,2)": ([*map(Decimal, ["-10", "-1.5", "-1.05", "0", "0.01", "0.5", "1", "9" * 36])],

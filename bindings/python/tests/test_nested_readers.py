@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Rules, profiles and queries read structs, maps and local times."""
+
+import math
+import warnings
+from datetime import UTC, date, datetime
+from decimal import Decimal
+
+import pytest
+from federated_kit import Sites
+
+import meshsync as ms
+
+AT = datetime.fromisoformat("2026-07-01T01:30")
+COLUMNS = {"turns": "list[struct[role:str,score:f4,image:bytes]]", "at": "local_time",
+           "prices": "map[date,decimal(5,2)]", "counts": "map[str,i8]"}
+ROW = {"turns": [{"role": "user", "score": 0.1, "image": b"\xff"}, {"role": "bot"}], "at": AT,
+       "prices": {date(2026, 7, 1): Decimal("1.50")}, "counts": {"": 0, "a": 1}}
+RULES = {"x-finite": True, "properties": {
+    "turns": {"uniqueItems": True, "items": {"type": "object", "required": ["role"], "properties": {
+        "role": {"enum": ["user", "bot"]}, "score": {"type": "number", "maximum": 0.1}}}},
+    "at": {"formatMinimum": "2026-07-01T01:00:00"},
+    "prices": {"propertyNames": {"pattern": "^2026-"}, "additionalProperties": {"minimum": 1}},
+    "counts": {"maxProperties": 2, "properties": {"a": {"const": 1}}}}}
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+def test_rules_reach_members(space, by_column):
+    table = space.table("t", COLUMNS, key={"day": "local_time"}, by_column=by_column)
+    with warnings.catch_warnings(action="error"):
+        space.set_rules("t", RULES)
+    table[AT] = ROW
+    for name, value, message in [
+            ("turns", [{"role": "user"}, {"role": "cat"}], r'turns\[1\].role "cat" is not in'),
+            ("turns", [{"score": 0}], "role is required"),
+            ("turns", [{"role": "bot", "score": 0.2}], "score 0.2"),
+            ("turns", [{"role": "bot", "score": -math.inf}], "not finite"),
+            ("turns", [{"role": "bot"}] * 2, "equal items"),
+            ("at", AT.replace(hour=0), "< minimum"),
+            ("prices", {date(2025, 1, 1): 1}, 'name "2025-01-01"'),
+            ("prices", {date(2026, 1, 1): Decimal("0.5")}, "prices.2026-01-01 0.5"),
+            ("counts", {"b": 1, "a": 2}, "counts.a 2"),
+            ("counts", dict.fromkeys("xyz"), "maxProperties")]:
+        with pytest.raises(ms.Refused, match=message):
+            table[AT] = {**ROW, name: value}
+    assert table[AT]["counts"] == ROW["counts"]
+
+
+def test_rules_that_miss_their_members_warn(space):
+    space.table("t", COLUMNS)
+    for member, message in (("rol", "no member 'rol'"), ("role", "only to numbers")):
+        with pytest.warns(UserWarning, match=message):
+            space.set_rules("t", {"properties": {"turns": {"items": {
+                "properties": {member: {"minimum": 1}}}}}})
+
+
+def test_received_rows_are_checked_and_ranked(tmp_path):
+    with Sites(tmp_path) as sites:
+        sites[0].table("t", COLUMNS)
+        sites.sync()
+        sites[0].set_rules("t", {**RULES, "x-prefer": {"column": "at"}})
+        sites[0].table("t")["a"] = {**ROW, "at": AT.replace(hour=2)}
+        sites[1].table("t").update(a=ROW, b={"turns": [{"role": "cat"}]})
+        sites.sync()
+        assert {key: row["at"].hour for key, row in sites[2].table("t").items()} == {"a": 2}
+
+
+def test_profiles_equal_those_of_the_rows(space):
+    table = space.table("t", {**COLUMNS, "fine": "local_time_ns"})
+    table.update(a={**ROW, "fine": AT}, b={})
+    for profile in (space.profile("t"), ms.Profile.from_rows(table.values())):
+        assert profile["at"].min == profile["fine"].min == AT.replace(tzinfo=UTC)
+        for name in ("turns", "prices", "counts"):
+            assert (profile[name].type, profile[name].nulls) == ("other", 1)
+
+
+def test_queries(space):
+    table = space.table("t", {**COLUMNS, "v": "list[f4]"}, key={"day": "local_time"})
+    later = AT.replace(day=2)
+    table.update({AT: {**ROW, "v": [1, 0]}, later: {"v": [0, 1]}})
+    assert table.find(at=AT) == table.find(day=ms.Range(lt=later)) == {AT: table[AT]}
+    assert list(table.find(turns=None, counts=None)) == [later]
+    assert table.nearest("v", vectors=[[0, 1], [1, 0]], k=1) == [[(later, 0)], [(AT, 0)]]
+    with pytest.raises(ValueError, match="has a time zone"):
+        table.find(at=AT.replace(tzinfo=UTC))
+    for where in ({"counts": {"a": 1}}, {"counts": ms.Contains("a")},
+                  {"turns": ms.Contains({"role": "bot"})}):
+        with pytest.raises(ms.WrongType, match=next(iter(where))):
+            table.find(where)
