@@ -140,7 +140,8 @@ def buffers_of(batch: _core.Columns, path: tuple[int, ...], kind: str) -> Buffer
     present = bits(0, rows) if missing else np.ones(rows, bool)
     if base == "struct":
         return Buffers(kind, missing, present, None, None, None, tuple(
-            buffers_of(batch, (*path, at), one) for at, one in enumerate(members_of(kind).values())))
+            buffers_of(batch, (*path, at), one)
+            for at, one in enumerate(members_of(kind).values())))
     if base in ("list", "map", "str", "bytes", "json"):
         offsets = numbers(1, "<i4" if base == "map" else "<i8", rows + 1).astype("<i8", copy=False)
         if base in NESTED:

@@ -60,7 +60,7 @@ class CreateTableMixin:
             found = space.table(name)
             if found or found.columns_kinds or found.key_kinds:
                 raise Exists(f"table {name} already exists: add rows with "
-                             f"space.table({name!r}).load(data), or call space.drop({name!r}) first")
+                             f"space.table({name!r}).load(data), or space.drop({name!r}) first")
         kinds = {} if schema is None else dict(_schema.columns_of(schema))
         names = () if key is None else _arguments.texts("key", key)
         typed = tuple((one, kinds.pop(one)) for one in names if one in kinds)

@@ -132,7 +132,8 @@ class Frozen(Mapping[str, Any]):
 
         if kind.startswith("struct"):
             return Buffers(kind, missing, present, None, None, None, tuple(
-                child(one, f"member{at}", rows) for at, one in enumerate(members_of(kind).values())))
+                child(one, f"member{at}", rows)
+                for at, one in enumerate(members_of(kind).values())))
         ends = array(f"{stem}.ends")
         return Buffers(kind, missing, present, None, ends,
                        child(item_of(kind), "items", int(ends[-1])))

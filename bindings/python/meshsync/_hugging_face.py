@@ -27,7 +27,8 @@ def _lacks_bytes(array: Any) -> bool:
     types = sys.modules["pyarrow"].types
     if not types.is_struct(array.type):
         return types.is_nested(array.type) and _lacks_bytes(array.values)
-    return any(_lacks_bytes(member) or field.name == "bytes" and member.null_count > array.null_count
+    return any(_lacks_bytes(member)
+               or field.name == "bytes" and member.null_count > array.null_count
                for field, member in zip(array.type, array.flatten()))
 
 

@@ -57,8 +57,9 @@ def _operands(column: Any, literal: Any, key: dict[str, Any]) -> tuple[str, list
         return None
     values = values[0] if values.dtype == polars.List else values
     dtype = key[name]
-    # JSON does not preserve every float, and Python's times have no nanoseconds.
-    if (values is None or dtype.is_float() or dtype == polars.Time
+    # JSON does not preserve every float, and Python's times have no nanoseconds. An Enum has
+    # its own order.
+    if (values is None or dtype.is_float() or dtype in (polars.Time, polars.Enum)
             or getattr(dtype, "time_unit", "us") != "us"
             or not (values.dtype == dtype or values.dtype.is_integer() and dtype.is_integer())):
         return None

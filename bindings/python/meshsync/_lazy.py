@@ -39,7 +39,8 @@ class LazySource:
 
     def __init__(self, table: Any, part: tuple[Any, ...]) -> None:
         self._prefix, self._start, self._stop = map(_stored, part[1:4])
-        header, exact = (_core.stream_read(one, False) for one in table._stream(part, None, 1, BOTH))
+        header, exact = (_core.stream_read(one, False)
+                         for one in table._stream(part, None, 1, BOTH))
         self._key = table.key_kinds or ()
         empty = Columns(header, table.name, self._key, exact)
         self._empty, self._kinds = empty.to_polars(), set(header.kinds)

@@ -106,6 +106,11 @@ class Target:
         if self.key and self.has_text_key and not self.columns and set(names) == set(self.key):
             raise Invalid("the input needs at least one column besides the key")
 
+    def check_key(self, name: str, has_type: bool) -> None:
+        """Refuse a column that should give a new key its type, but has none."""
+        if self.creates and name in self.key and not (has_type or self.key_kinds):
+            raise Invalid(f"the key {name!r} has no values: add some, or give its type in schema=")
+
     def note_scale(self, name: str, scale: int) -> None:
         """Warn about a decimal key. It keeps its trailing zeros, as it did in release 0.2."""
         if scale > 0 and name in self.key and self.has_text_key:
@@ -192,6 +197,7 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
     target.check_names(columns)
     for column in columns.values():
         column.decide()
+        target.check_key(column.name, column.format != "n")
         target.note_scale(column.name, column.scale)
         target.note_type(column.name, is_text=column.first.keys() <= {"str", "bytes"},
                          is_nested=column.kind == "json", is_local="local" in column.leaf().zones)

@@ -54,7 +54,8 @@ def from_polars(frame: Any, target: Target) -> Source:
         while hasattr(inner, "inner"):
             inner = inner.inner
         target.note_type(name, is_nested=inner == polars.Struct,
-                         is_text=dtype in (polars.String, polars.Binary, polars.Categorical, polars.Enum),
+                         is_text=dtype in (polars.String, polars.Binary, polars.Categorical,
+                                           polars.Enum),
                          is_local=getattr(inner, "time_zone", "") is None)
         if name in target.columns:
             continue
@@ -180,11 +181,11 @@ def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: 
 def _note_type(field: Any, target: Target) -> None:
     types = require("pyarrow", "Arrow data").types
     kind = field.type
-    while hasattr(kind := getattr(kind, "storage_type", kind), "value_type") and not types.is_map(kind):
+    while hasattr(kind := getattr(kind, "storage_type", kind), "value_type"):
         kind = kind.value_type
     if b"meshsync.type" not in (field.metadata or {}) or field.name in target.key:
         target.note_type(field.name, is_text=bool(re.search("string|binary", str(kind))),
-                         is_nested=types.is_nested(kind),
+                         is_nested=types.is_struct(kind) or "map<" in str(field.type),
                          is_local=types.is_timestamp(kind) and not kind.tz)
 
 
@@ -199,7 +200,7 @@ def _lasting_metadata(schema: Any) -> dict[bytes, bytes] | None:
             known = any(one.get("field_name") == name for one in described["columns"])
             metadata[b"pandas"] = json.dumps(described | ({"index_columns": []} if known else {
                 "index_columns": [name], "columns": [*described["columns"], record]})).encode()
-        case [{"kind": "range"} as index] if (index["name"], index["start"], index["step"]) != (None, 0, 1):
+        case [{"name": name, "start": start, "step": step}] if (name, start, step) != (None, 0, 1):
             metadata[b"pandas"] = json.dumps(described | {"index_columns": []}).encode()
     if b'"fingerprint"' in metadata.get(b"huggingface", b""):  # It selects cached results.
         described = json.loads(metadata[b"huggingface"])
@@ -234,6 +235,7 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
     target.check_names(schema.names)
     for field in schema:
         target.note_scale(field.name, getattr(field.type, "scale", 0))
+        target.check_key(field.name, field.type != pyarrow.null())
         _note_type(field, target)
     if lists := _lost_nan(schema, target):
         batches = partial(lambda read: (_with_nan(batch, lists) for batch in read()), batches)
@@ -311,7 +313,8 @@ def from_arrow(data: Any, target: Target) -> Source:
         step = slice_rows(size // 8 // max(1, len(data)))
         parts = data.to_batches(step)
         if not len(data) and all(column.num_chunks for column in data.columns):  # Keep categories.
-            parts = [pyarrow.record_batch([one.chunk(0) for one in data.columns], schema=data.schema)]
+            parts = [pyarrow.record_batch([one.chunk(0) for one in data.columns],
+                                          schema=data.schema)]
         return from_batches(data.schema, lambda: iter(parts), len(data), target)
     reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
               pyarrow.RecordBatchReader.from_stream(data))

@@ -267,7 +267,8 @@ class Column:
                 continue
             places: Sequence[int] = (range(len(values)) if len(classes) == 1 else
                                      [at for at, value in enumerate(values) if type(value) is cls])
-            if kind in ("float", "decimal") or cls.__name__ in ("datetime64", "timedelta64"):
+            if (kind == "float" or kind == "decimal" and not self.exact
+                    or cls.__name__ in ("datetime64", "timedelta64")):
                 count = len(places)
                 places = [at for at in places if values[at] == values[at]]
                 self.nan = self.nan or (kind == "float" and len(places) < count)
@@ -320,6 +321,8 @@ class Column:
         for name in names:
             if len(self.members) > _MEMBERS_MAX + len(declared):
                 return
+            if "\0" in name:
+                raise self.error(rows[0], name, "has a zero byte: rename the member", Invalid)
             if name not in self.members:
                 self.members[name] = self._part(declared.get(name, ""), rows[0], values[0])
                 self.members[name].gaps = True
@@ -333,8 +336,8 @@ class Column:
 
     def _child(self, row: int, value: Any) -> Column:
         if self.exact:
-            listed = self.declared.startswith(("list", "map"))
-            self.items = self.items or self._part(item_of(self.declared) if listed else "", row, value)
+            item = item_of(self.declared) if self.declared.startswith(("list", "map")) else ""
+            self.items = self.items or self._part(item, row, value)
             return self.items
         if self.depth > _LISTS_MAX:
             raise self.error(row, value, _TOO_DEEP)
@@ -622,7 +625,8 @@ class Column:
 
     def _offsets(self, values: Sequence[Any]) -> bytes:
         wide = _core.offsets(values if isinstance(values, list) else list(values))
-        return struct.pack(f"{len(values) + 1}i", *memoryview(wide).cast("q")) if self.exact else wide
+        ends = memoryview(wide).cast("q")
+        return struct.pack(f"{len(ends)}i", *ends) if self.exact else wide
 
     def _encode_array(self, values: Any) -> Array:
         numpy = sys.modules["numpy"]

@@ -49,6 +49,7 @@ def _column(name: str, values: Any, target: Target) -> Any:
     pyarrow = require("pyarrow", PURPOSE)
     if not has_arrow_type(values):
         alone = replace(target, function=None, creates=True,
+                        key=target.key if target.key_kinds else (),
                         columns={name: target.columns[name]} if name in target.columns else {})
         return to_pyarrow(*from_columns({name: values}, alone).open())
     if not hasattr(values, "iloc"):
@@ -80,7 +81,8 @@ def from_exact_columns(columns: Mapping[str, Any], target: Target, frame: Any = 
 def from_exact_pandas(frame: Any, target: Target) -> Source:
     """Read a DataFrame."""
     frame = frame.to_frame() if frame.ndim == 1 else frame
-    if target.creates and not (any(frame.index.names) or frame.empty or frame.index.dtype.kind in "iu"):
+    index = frame.index
+    if target.creates and not (any(index.names) or frame.empty or index.dtype.kind in "iu"):
         raise Invalid("the labels of the unnamed index would be lost: keep them with "
                       "reset_index(), or discard them with reset_index(drop=True)")
     return from_exact_columns(pandas_columns(frame), target, frame)

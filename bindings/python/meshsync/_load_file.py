@@ -249,7 +249,8 @@ def files_of(source: Any) -> tuple[str, list[str]] | None:
         is_glob = not is_url(one) and bool(_GLOB.search(path)) and not os.path.lexists(path)
         if not (is_list or is_glob):
             return None
-        found = sorted(filter(os.path.isfile, glob.glob(path, recursive=True) if is_glob else [path]))
+        matches = glob.glob(path, recursive=True) if is_glob else [path]
+        found = sorted(filter(os.path.isfile, matches))
         if not found:
             raise FileNotFound(f"no local file matches {name_of(one)!r}: check the path")
         folders.append(os.path.abspath(os.path.dirname(_GLOB.split(path)[0] if is_glob else path)))

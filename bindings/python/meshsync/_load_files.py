@@ -57,6 +57,7 @@ def _read(source: Source, kinds: dict[str, str], target: Target, table: Any,
 
     _core.read_file(table, text, target.key, tuple(kinds.items()), warnings, take)
     writer.close()
+    target.file_columns.extend(text.columns)
     return _File(Rows(schema, partial(unspooled, spool, start)),
                  {one[0]: FileColumn._make(one) for one in text.columns}, warnings)
 
@@ -88,9 +89,11 @@ def _float(text: str) -> float:
     return number
 
 
-def _parsed(array: Any) -> list[Any]:
-    texts = getattr(array, "storage", array).fill_null("null").to_pylist()
-    return list(json.loads(f"[{','.join(texts)}]", parse_float=_float))
+def _parsed(batch: Any, name: str) -> list[Any]:
+    text = ",".join(getattr(batch[name], "storage", batch[name]).fill_null("null").to_pylist())
+    if b"f8" in batch.schema.field(name).metadata[b"meshsync.type"]:
+        return list(json.loads("[" + text.replace('"', "") + "]"))  # The reader has quoted NaN.
+    return list(json.loads(f"[{text}]", parse_float=_float))
 
 
 def _nested(name: str, files: list[_File]) -> Column | None:
@@ -101,7 +104,7 @@ def _nested(name: str, files: list[_File]) -> Column | None:
         for file in files:
             if name in file.columns and file.columns[name].kind:
                 for batch in file.rows.batches():
-                    column.observe(_parsed(batch[name]), range(len(batch)))
+                    column.observe(_parsed(batch, name), range(len(batch)))
         column.decide()
         return None if column.kind == "json" else column
     return None
@@ -129,11 +132,12 @@ def _array(batch: Any, field: Any, column: Column | None) -> Any:
     array = batch[field.name]
     if column is None:
         return array if array.type == field.type else array.cast(field.type)
-    encoded = (len(batch), 0, (None,), (column.encode(_parsed(array), 0),))
+    encoded = (len(batch), 0, (None,), (column.encode(_parsed(batch, field.name), 0),))
     return to_pyarrow((b"+s", b"", None, (column.field(),)), iter([encoded]))[0].chunk(0)
 
 
-def _combined(files: dict[str, _File], found: dict[str, list[FileColumn]], target: Target) -> Source:
+def _combined(files: dict[str, _File], found: dict[str, list[FileColumn]],
+              target: Target) -> Source:
     """Join files. `found` has the columns of text files whose types were inferred."""
     pyarrow = require("pyarrow", PURPOSE)
     nested = {name: _nested(name, list(files.values())) for name, columns in found.items()
@@ -150,7 +154,8 @@ def _combined(files: dict[str, _File], found: dict[str, list[FileColumn]], targe
         for file in files.values():
             for batch in file.rows.batches():
                 yield pyarrow.RecordBatch.from_arrays(
-                    [_array(batch, field, nested.get(field.name)) for field in schema], schema=schema)
+                    [_array(batch, field, nested.get(field.name)) for field in schema],
+                    schema=schema)
 
     rows = spooled(schema, batches(), target.spool()) if nested else Rows(schema, batches)
     return from_batches(*rows, None, target)._replace(
@@ -195,5 +200,8 @@ def from_files(paths: list[Any], options: FileOptions, target: Target, table: An
         files[name] = read(path, changed) if changed else file
         target.warnings += (text if only else f"{name}: {text}" for text in files[name].warnings)
     for name, kind in kinds.items():
+        if kind == "str" and (other := {one.kind for one in found[name]} - {kind}):
+            target.warnings.append(f"column {name!r} was kept as text, although it has values of "
+                                   f"the type {min(other)}: choose its type with schema=")
         found[name] = [one._replace(kind=kind) for one in found[name]]
     return _combined(files, found, target)

@@ -66,10 +66,20 @@ def portable_field(name: str, kind: str, key_position: int | None) -> Any:
     return pyarrow.field(name, _arrow_type(pyarrow, kind, True), metadata=marks)
 
 
-def _parquet_type(pyarrow: Any, found: Any) -> Any:
+def lacks_vectors(array: Any) -> bool:
+    """Return whether a list of fixed size is missing. pyarrow fails to read that from Parquet."""
+    types = require("pyarrow", "Arrow data").types
+    if types.is_struct(array.type):
+        return any(map(lacks_vectors, array.flatten()))
+    if types.is_fixed_size_list(array.type) and array.null_count:
+        return True
+    return hasattr(array, "values") and lacks_vectors(array.values)
+
+
+def _parquet_type(pyarrow: Any, found: Any, fixed: bool) -> Any:
     """Replace the views, which not every release of pyarrow can write."""
     def child(field: Any) -> Any:
-        return field.with_type(_parquet_type(pyarrow, field.type))
+        return field.with_type(_parquet_type(pyarrow, field.type, fixed))
 
     types = pyarrow.types
     if types.is_struct(found):
@@ -79,14 +89,18 @@ def _parquet_type(pyarrow: Any, found: Any) -> Any:
     if types.is_large_list(found):
         return pyarrow.large_list(child(found.value_field))
     if types.is_list(found) or types.is_fixed_size_list(found):
-        return pyarrow.list_(child(found.value_field), getattr(found, "list_size", -1))
+        size = getattr(found, "list_size", -1) if fixed else -1
+        return pyarrow.list_(child(found.value_field), size)
     return {"string_view": pyarrow.large_string(),
             "binary_view": pyarrow.large_binary()}.get(str(found), found)
 
 
-def exact_field(field: Any, kind: str, key_position: int | None) -> Any:
-    """Return the field as which a column of an exact table is published in Parquet."""
-    field = field.with_type(_parquet_type(require("pyarrow", "Arrow data"), field.type))
+def exact_field(field: Any, kind: str, key_position: int | None, fixed: bool) -> Any:
+    """Return the field as which a column of an exact table is published in Parquet.
+
+    Lists keep their fixed size only if `fixed` is true.
+    """
+    field = field.with_type(_parquet_type(require("pyarrow", "Arrow data"), field.type, fixed))
     return field if key_position is None else field.with_metadata(
         {**(field.metadata or {}), TYPE_KEY: kind, KEY_KEY: str(key_position)})
 

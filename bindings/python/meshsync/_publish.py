@@ -14,7 +14,7 @@ from ._errors import Conflict, Invalid, ReadOnly, Refused, WrongType
 from ._freeze import RowDigest
 from ._optional import require_release
 from ._places import Directory, Place
-from ._portable import exact_field, portable_field
+from ._portable import exact_field, lacks_vectors, portable_field
 from ._publish_formats import FORMATS, Publication
 from ._tagged import Tagged, key_at
 
@@ -73,6 +73,15 @@ def _converted(pyarrow: Any, batch: Columns, schema: Any, exact: bool) -> Any:
                 f"value does not fit {field.type} exactly, as Spark and Delta need: round it, "
                 "store it as an integer, or omit the column with columns=")
     return pyarrow.Table.from_arrays(arrays, schema=schema)
+
+
+def _exact_schema(pyarrow: Any, source: Tagged, positions: dict[str, int]) -> Any:
+    own = pyarrow.table(source.sample).schema
+    fixed = {field.name for field in own if "fixed_size_list" in str(field.type)}
+    for rows in map(pyarrow.table, source.batches() if fixed else ()):
+        fixed = {name for name in fixed if not any(map(lacks_vectors, rows[name].chunks))}
+    return pyarrow.schema((exact_field(one, source.sample.kind(one.name), positions.get(one.name),
+                                       one.name in fixed) for one in own), own.metadata)
 
 
 def _without_secrets(name: str | None) -> str | None:
@@ -145,9 +154,7 @@ def publish(source: Tagged, place: Place, format: str, label: str | None,
     schema = pyarrow.schema(portable_field(name, sample.kind(name), positions.get(name))
                             for name in sample)
     if exact := format == "parquet" and table._is_exact():
-        own = pyarrow.table(sample).schema
-        schema = pyarrow.schema((exact_field(one, sample.kind(one.name), positions.get(one.name))
-                                 for one in own), own.metadata)
+        schema = _exact_schema(pyarrow, source, positions)
 
     def read(digest: RowDigest) -> Iterator[Any]:
         for batch in source.batches():

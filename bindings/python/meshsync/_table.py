@@ -411,7 +411,7 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         part = _range(self, prefix, start, stop, False, limit)
         names = _names("names", names)
         if not size and self._is_exact():  # The batches of its two layouts must have equal lengths.
-            first = self._columns(_range(self, prefix, start, stop, False, _SAMPLE_ROWS), names, PLAIN)
+            first = self._columns((*part[:5], _SAMPLE_ROWS), names, PLAIN)
             used = sum(first._buffers(name).nbytes for name in first)
             size = min(_BATCH_BYTES * first.rows // (used + 1) + 1, _EXACT_BATCH_ROWS_MAX)
         return ColumnBatches(self, partial(self._stream, part, names, size))

@@ -148,9 +148,13 @@ def _explain(error: Error, frame: Any) -> None:
 
 def _warn_of_conversions(table: str, target: Target) -> None:
     for column in map(FileColumn._make, target.file_columns):
+        is_local = column.has_local and column.kind in ("time", "time_ns")
         target.note_type(column.name, is_text=not column.is_json_number,
-                         is_nested=column.kind == "json",
-                         is_local=column.has_local and column.kind in ("time", "time_ns"))
+                         is_nested=column.kind == "json", is_local=is_local)
+        if is_local and target.exact and not target.creates and (
+                column.name in target.columns or column.name in target.key):
+            target.warnings.append(f"column {column.name!r} has a time zone, so its times without "
+                                   "an offset were taken for UTC: give them an offset")
     if target.conversions:
         _arguments.warn(f"table {table}: {'; '.join(dict.fromkeys(target.conversions))}: to keep "
                         "the types of the input, use space.create_table(name, data, key=...)",

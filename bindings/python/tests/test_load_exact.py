@@ -100,7 +100,8 @@ def test_python_values_return_unchanged(space, values, kind):
     {"id": [1, 2], "bad": [NOON, NOON.astimezone(UTC)]}, {"id": [1, 2], "bad": [{1: 1}, {"a": 1}]},
     pd.DataFrame({"id": [1, 2], "bad": ["a", b"b"]}), pd.DataFrame({"id": [1], "bad": [1j]}),
     pd.DataFrame({"id": [1, 2], "bad": [NOON.date(), NOON]}),
-    {"id": [1, 2], "bad": [{"a": b"x"}, {"a": 1}]},
+    {"id": [1, 2], "bad": [{"a": b"x"}, {"a": 1}]}, [{"id": 1, "bad": {"a\0b": 1}}],
+    [{"id": 1, "bad": Decimal("NaN")}],
     pa.table({"id": [1], "bad": pa.array([(1, 2, 3)], pa.month_day_nano_interval())}),
     io.StringIO("id,bad\n1,2026-01-01 10:00\n2,2026-01-01 10:00Z\n")])
 def test_a_column_that_would_change_is_refused_and_leaves_no_table(space, data):
@@ -120,10 +121,18 @@ def test_an_existing_table_is_refused_until_it_is_dropped(space):
 
 
 @pytest.mark.parametrize("text, key", [
-    ("7", 7), ("007", "007"), ("2301.10000", "2301.10000"), ("12e3", "12e3"),
+    ("7", 7), ("007", "007"), ("12e3", "12e3"),
     ("31.01.2026", date(2026, 1, 31)), ("2026-07-01 12:00", NOON)])
 def test_the_key_of_a_csv_file(space, text, key):
     assert list(space.create_table("t", io.StringIO(f"id,v\n{text},1\n"), key="id")) == [key]
+
+
+def test_a_key_whose_type_a_csv_file_leaves_open(space):
+    with pytest.warns(ms.ArgumentWarning, match="'id' was kept as text"):
+        assert list(space.create_table("t", io.StringIO("id\n2301.100\n"), "id")) == ["2301.100"]
+    with pytest.raises(ms.Invalid, match="'id' has no values"):
+        space.create_table("u", io.StringIO("id,v\n"), "id")
+    assert space.create_table("u", io.StringIO("id,v\n"), "id", schema={"id": int}).key_kinds
 
 
 def test_schema_overrides_types_and_errors_name_the_line(space):
@@ -143,7 +152,8 @@ def test_several_text_files_get_the_types_of_all_their_rows(space, tmp_path):
     for name, text in {"a": "id,n,zip,at,e\n1,1,123,2026-07-01,\n", "c": "id,n\n",
                        "b": "n,id,zip,at,e,x\n1.5,2,007,2026-07-01 12:00,[1],true\n"}.items():
         (tmp_path / f"{name}.csv").write_text(text)
-    table = space.create_table("t", tmp_path / "*.csv", key="id")
+    with pytest.warns(ms.ArgumentWarning, match="'zip' was kept as text"):
+        table = space.create_table("t", tmp_path / "*.csv", key="id")
     assert dict(table) == {
         1: {"n": 1, "zip": "123", "at": datetime(2026, 7, 1), "e": None, "x": None},
         2: {"n": 1.5, "zip": "007", "at": NOON, "e": [1], "x": True}}
@@ -167,6 +177,17 @@ def test_json_numbers_that_no_type_holds_stay_json(space):
     table = space.create_table("t", io.StringIO(text), key="id", format="jsonl")
     assert table.to_arrow()["a"][0].as_py() == '{"n":0.12345678901234567890123}'
     assert table[1]["b"] == [123456789012345678901234567890]
+
+
+def test_nan_in_a_json_list_stays_a_number(space):
+    table = space.create_table("t", json_lines([{"id": 1, "v": [np.nan, -np.inf]}]), key="id")
+    assert repr(table[1]) == "{'v': [nan, -inf]}"
+
+
+def test_text_without_an_offset_warns_in_a_column_with_a_zone(space):
+    table = space.create_table("t", [{"id": 1, "at": NOON.astimezone(UTC)}], key="id")
+    with pytest.warns(ms.ArgumentWarning, match="taken for UTC"):
+        table.load(json_lines([{"id": 1, "at": NOON}]))
 
 
 @pytest.mark.parametrize("source", ["arrow", "pandas", "polars", "jsonl"])

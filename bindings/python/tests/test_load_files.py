@@ -231,10 +231,11 @@ def test_parquet(space, tmp_path):
     assert table["2"]["v"] is None and list(table["3"]["v"]) == [2.0, 3.0]
 
 
-def test_the_example_of_the_guide(tmp_path):
+@pytest.mark.parametrize("block", [0, 1])
+def test_the_example_of_the_guide(tmp_path, block):
     pytest.importorskip("numpy")
     guide = pathlib.Path(__file__).parents[3] / "docs" / "guides" / "loading.md"
-    program, = re.findall(r"```python\n(.*?)```", guide.read_text(), re.DOTALL)
+    program = re.findall(r"```python\n(.*?)```", guide.read_text(), re.DOTALL)[block]
     package = str(pathlib.Path(ms.__file__).parents[1])
     done = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, timeout=120, text=True,
                           env={**os.environ, "HOME": str(tmp_path), "PYTHONPATH": package},

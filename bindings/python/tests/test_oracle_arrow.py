@@ -6,6 +6,7 @@ MESHSYNC_SEEDS=first:last chooses other seeds.
 
 import os
 import random
+import re
 from datetime import datetime
 from decimal import Decimal
 
@@ -178,7 +179,9 @@ def test_random_tables_are_published_as_their_source_would_be(space, tmp_path):
         space.table(f"t{seed}").publish(tmp_path / str(seed), tag="v1")
         found = pq.read_table(tmp_path / str(seed))
         assert found.to_pylist() == source.to_pylist(), seed
-        if "_view" not in str(source.schema.types):  # pyarrow cannot write nested views.
-            pq.write_table(source, tmp_path / "source")
-            assert found.schema == pq.read_schema(tmp_path / "source"), seed
+        # pyarrow can neither write nested views nor read missing lists of a fixed size.
+        names = [one.name for one in source.schema
+                 if not re.search("_view|fixed_size_list", str(one.type))]
+        pq.write_table(source.select(names), tmp_path / "source")
+        assert found.select(names).schema == pq.read_schema(tmp_path / "source"), seed
         assert space.create_table(f"u{seed}", tmp_path / str(seed)).to_arrow().equals(found), seed

@@ -14,7 +14,7 @@ datasets, Image = pytest.importorskip("datasets"), pytest.importorskip("PIL.Imag
 def chats(count=300):
     return datasets.Dataset.from_list([{
         "messages": [{"role": "user", "content": f"Grüße {at}", "calls": None},
-                     {"role": "assistant", "content": "", "calls": [{"name": "f", "n": at}]}][:at % 3],
+                     {"role": "tool", "content": "", "calls": [{"name": "f", "n": at}]}][:at % 3],
         "id": at, "score": at / 7} for at in range(count)])
 
 
@@ -22,7 +22,8 @@ def pictures(images, names=("cat", "dog")):
     value, label = datasets.Value, datasets.ClassLabel(names=list(names))
     return datasets.Dataset.from_list(
         [{"id": at, "image": image, "label": at % 2, "mask": [[at, 1], [2, 3]],
-          "objects": {"box": [[0.5, 1, 2, at]], "category": [1]}} for at, image in enumerate(images)],
+          "objects": {"box": [[0.5, 1, 2, at]], "category": [1]}}
+         for at, image in enumerate(images)],
         datasets.Features({
             "id": value("int32"), "image": datasets.Image(), "label": label,
             "mask": datasets.Array2D((2, 2), "uint8"),
