@@ -243,7 +243,8 @@ def files_of(source: Any) -> tuple[str, list[str]] | None:
     given = source if is_list else [source]
     if not given or not all(isinstance(one, (str, os.PathLike)) for one in given):
         return None
-    folders, paths = [], []
+    folders: list[str] = []
+    paths: list[str] = []
     for one in given:
         path = os.path.expanduser(one)
         is_glob = not is_url(one) and bool(_GLOB.search(path)) and not os.path.lexists(path)

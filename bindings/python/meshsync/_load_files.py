@@ -92,7 +92,7 @@ def _float(text: str) -> float:
 def _parsed(batch: Any, name: str) -> list[Any]:
     text = ",".join(getattr(batch[name], "storage", batch[name]).fill_null("null").to_pylist())
     if b"f8" in batch.schema.field(name).metadata[b"meshsync.type"]:
-        return list(json.loads("[" + text.replace('"', "") + "]"))  # The reader has quoted NaN.
+        text = text.replace('"', "")  # The reader has quoted NaN.
     return list(json.loads(f"[{text}]", parse_float=_float))
 
 

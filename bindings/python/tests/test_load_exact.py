@@ -176,6 +176,8 @@ def test_json_numbers_that_no_type_holds_stay_json(space):
     text = '{"id":1,"a":{"n":0.12345678901234567890123},"b":[123456789012345678901234567890]}'
     table = space.create_table("t", io.StringIO(text), key="id", format="jsonl")
     assert table.to_arrow()["a"][0].as_py() == '{"n":0.12345678901234567890123}'
+    listed = space.create_table("u", io.StringIO("id,v\n1,[0.12345678901234567890123]\n"), "id")
+    assert listed.columns_kinds == (("v", "json"),)
     assert table[1]["b"] == [123456789012345678901234567890]
 
 
