@@ -34,22 +34,23 @@ static inline size_t msy_utf8_prefix(const void *data, size_t len)
 {
     const uint8_t *at = data;
     size_t good = 0;
-    for (uint64_t word; len - good >= sizeof word; good += sizeof word) { /* Most text is ASCII. */
-        memcpy(&word, at + good, sizeof word);
-        if ((word & UINT64_C(0x8080808080808080)) != 0) {
-            break;
-        }
-    }
     while (good < len) {
-        if (at[good] < 0x80) {
+        for (uint64_t word; len - good >= sizeof word; good += sizeof word) { /* Mostly ASCII. */
+            memcpy(&word, at + good, sizeof word);
+            if ((word & UINT64_C(0x8080808080808080)) != 0) {
+                break;
+            }
+        }
+        while (good < len && at[good] < 0x80) {
             good++;
-            continue;
         }
-        const size_t step = msy_utf8_length(at + good, len - good);
-        if (step == 0) {
-            break;
+        while (good < len && at[good] >= 0x80) {
+            const size_t step = msy_utf8_length(at + good, len - good);
+            if (step == 0) {
+                return good;
+            }
+            good += step;
         }
-        good += step;
     }
     return good;
 }

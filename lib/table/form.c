@@ -271,13 +271,7 @@ static meshsync_status form_merge(struct msy_form *form, const struct msy_catalo
     status = status == MESHSYNC_OK ? msy_arrow_parse(schema, &form->arena, NULL, NULL, &root, NULL)
                                    : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < root.children_count; i++) {
-        uint64_t at = 0;
-        status =
-            !msy_cursor_varint(&decoder.cursor, &at) || at > layout->columns_count
-                ? MESHSYNC_E_INVALID
-                : form_merge_field(form, catalog,
-                                   at > 0 ? layout->columns[at - 1].name : root.children[i].name,
-                                   &root.children[i]);
+        status = form_merge_field(form, catalog, root.children[i].name, &root.children[i]);
     }
     if (status == MESHSYNC_OK && form->parts == 0) {
         form->metadata = schema->metadata;

@@ -239,8 +239,7 @@ static void form_put_field(const struct msy_arrow_field *field, const char *name
     }
 }
 
-static void form_put_part(const struct msy_form *form, const struct msy_layout *layout,
-                          struct msy_buf *out)
+static void form_put_part(const struct msy_form *form, struct msy_buf *out)
 {
     struct ArrowSchema root = {
         .format = "+s", .name = "", .metadata = form->parts == 0 ? form->metadata : NULL};
@@ -254,12 +253,6 @@ static void form_put_part(const struct msy_form *form, const struct msy_layout *
             form_put_field(form->columns[i].field, form->columns[i].name, out);
         }
     }
-    for (uint32_t i = 0; i < form->count; i++) { /* Positions stay valid when names change. */
-        if (form->columns[i].changed) {
-            const uint32_t at = msy_layout_find(layout, msy_key_name(form->columns[i].name));
-            (void)msy_buf_append_varint(out, at != MSY_NAME_ABSENT ? at + 1 : 0);
-        }
-    }
 }
 
 meshsync_status msy_form_record(const struct msy_form *form, const meshsync_table *table,
@@ -270,7 +263,7 @@ meshsync_status msy_form_record(const struct msy_form *form, const meshsync_tabl
     struct msy_layout *layout = NULL;
     struct msy_buf encoding;
     msy_layout_begin_form(table->known, &encoding);
-    form_put_part(form, table->known, &encoding);
+    form_put_part(form, &encoding);
     meshsync_status status = encoding.failed;
     if (status == MESHSYNC_OK) {
         status = msy_layout_parse(table->catalog.alloc, msy_buf_bytes(&encoding), &layout);

@@ -15,6 +15,9 @@ enum {
 
 static const char layout_domain[] = "meshsync table layout";
 
+/* The name of the key in msy_layout_notice(). It is short enough for the messages of 0.3 and 0.4. */
+#define LAYOUT_NOTICE "(upgrade to meshsync 0.5)"
+
 /* Returns NULL, or the reason why a column is not valid. */
 static const char *layout_check(meshsync_bytes name, const meshsync_type *type, bool key)
 {
@@ -24,11 +27,14 @@ static const char *layout_check(meshsync_bytes name, const meshsync_type *type, 
     if (!key && msy_bytes_equal(name, msy_key_name("key"))) {
         return "the name is reserved for the row's key; rename the column";
     }
+    if (key && msy_bytes_equal(name, msy_key_name(LAYOUT_NOTICE))) {
+        return "the name is reserved; rename the column";
+    }
     if (!msy_type_valid(type)) {
         return "the type is not valid";
     }
     return key && !msy_key_type_valid(type)
-               ? "a key cannot be a vector, a list or json, nor a struct or a map"
+               ? "a key cannot be a vector, a list or json, a struct or a map"
                : NULL;
 }
 
@@ -74,6 +80,13 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
                                                                                : MESHSYNC_E_INVALID;
 }
 
+static void layout_identify(struct msy_layout *layout)
+{
+    const meshsync_bytes parts[] = {msy_key_name(layout_domain), layout->encoding};
+    msy_hash(layout->id, sizeof layout->id, parts, 2);
+    layout->id[0] |= 0x80;
+}
+
 static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encoding,
                                    struct msy_layout **out, meshsync_error *error)
 {
@@ -111,9 +124,7 @@ static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encod
         msy_layout_free(layout);
         return status;
     }
-    const meshsync_bytes parts[] = {msy_key_name(layout_domain), encoding};
-    msy_hash(layout->id, sizeof layout->id, parts, 2);
-    layout->id[0] |= 0x80;
+    layout_identify(layout);
     *out = layout;
     return MESHSYNC_OK;
 }
@@ -184,6 +195,20 @@ meshsync_status msy_layout_new(struct msy_alloc *alloc, struct msy_columns colum
     }
     msy_buf_fini(&encoding);
     return status == MESHSYNC_E_NO_MEMORY ? msy_fail(error, status, "out of memory") : status;
+}
+
+bool msy_layout_notice(const struct msy_layout *layout, struct msy_layout *notice)
+{
+    /* No columns, and one key column of the type duration_ns. The final zero is its levels. */
+    static const char encoding[] = "\x01\x00\x01\x19" LAYOUT_NOTICE "\x18";
+    _Static_assert(sizeof LAYOUT_NOTICE == 0x19 + 1, "the encoding has the name's length");
+    bool needed = false;
+    for (uint32_t i = 0; i < layout->columns_count + layout->key_count; i++) {
+        needed = needed || msy_type_is_extended(&layout->columns[i].type);
+    }
+    *notice = (struct msy_layout){.encoding = msy_bytes(encoding, sizeof encoding)};
+    layout_identify(notice);
+    return needed;
 }
 
 void msy_layout_begin_form(const struct msy_layout *layout, struct msy_buf *out)

@@ -162,6 +162,12 @@ meshsync_status api_case_cells(struct api_world *world)
     API_OK(meshsync_cell_text(&cell, text, &len, &error));
     assert_int_equal(len, 4);
     assert_memory_equal(text, "1.50", 4);
+    const meshsync_column *members = NULL;
+    API_OK(meshsync_type_parse("map[str, f4]", &type, &error));
+    assert_int_equal(meshsync_type_text(&type, text, 4), strlen("map[str,f4]"));
+    assert_string_equal(text, "map");
+    assert_int_equal(meshsync_type_members(&type, &members), 2);
+    assert_int_equal(members[1].type.kind, MESHSYNC_KIND_F4);
     return MESHSYNC_OK;
 }
 

@@ -36,6 +36,26 @@ static meshsync_bytes json_of(struct run *run, const meshsync_cell *cell)
     return msy_bytes(msy_arena_text(&run->arena, msy_buf_bytes(&run->buf)), run->buf.len);
 }
 
+static bool has_json(const meshsync_cell *cell)
+{
+    bool has = cell->type.kind == MESHSYNC_KIND_JSON;
+    for (size_t i = 0; i < cell->items_count && !has; i++) {
+        has = has_json(&cell->items[i]);
+    }
+    return has;
+}
+
+static void take_type_name(struct run *run, const char *name)
+{
+    meshsync_type type, back;
+    if (meshsync_type_parse(name, &type, NULL) == MESHSYNC_OK) {
+        const size_t size = meshsync_type_text(&type, NULL, 0) + 1;
+        char *text = msy_arena_take(&run->arena, size);
+        must(msy_type_valid(&type) && meshsync_type_text(&type, text, size) < size &&
+             meshsync_type_parse(text, &back, NULL) == MESHSYNC_OK && msy_type_equal(&type, &back));
+    }
+}
+
 static void take_cell(struct run *run, const meshsync_cell *cell)
 {
     meshsync_cell back = {.type.kind = MESHSYNC_KIND_JSON, .bytes = json_of(run, cell)};
@@ -53,8 +73,7 @@ static void take_cell(struct run *run, const meshsync_cell *cell)
     must(msy_cell_from_value(&value, &run->arena, &back, NULL) == MESHSYNC_OK);
     must(msy_cell_convert(&back, &cell->type, &run->arena, &back, NULL) == MESHSYNC_OK);
     /* Conversion drops the spaces around JSON. */
-    must(cell->type.kind == MESHSYNC_KIND_JSON ? msy_bytes_equal(json_of(run, &back), json)
-                                               : msy_cell_equal(cell, &back));
+    must(has_json(cell) ? msy_bytes_equal(json_of(run, &back), json) : msy_cell_equal(cell, &back));
 }
 
 /* The direct decoder must accept the same rows. `cells` is NULL if the row is malformed. */
@@ -72,14 +91,15 @@ static void take_direct(struct run *run, const struct msy_layout *layout, meshsy
     memcpy(bytes + len, body.data, body.len);
     const meshsync_value value = {{bytes, len + body.len}, .type = MESHSYNC_VALUE_MSGPACK};
     for (uint32_t i = 0; i < layout->columns_count; i++) {
-        direct.steps[i].builder = msy_arrow_builder_new(&run->alloc, &layout->columns[i].type);
+        direct.steps[i].builder =
+            msy_arrow_builder_new(&run->alloc, &layout->columns[i].type, NULL);
     }
     msy_direct_end(&direct);
-    must(!direct.ready || (msy_direct_copy(&direct, &value, 0) == MESHSYNC_OK) == (cells != NULL));
+    must((msy_direct_copy(&direct, &value, 0, &run->arena) == MESHSYNC_OK) == (cells != NULL));
     for (uint32_t i = 0; i < layout->columns_count; i++) {
         struct msy_arrow_builder *builder = direct.steps[i].builder;
         const size_t size = builder->data.len;
-        if (direct.ready && cells != NULL && !msy_cell_is_null(&cells[i]) &&
+        if (!msy_type_has_items(&builder->type) && cells != NULL && !msy_cell_is_null(&cells[i]) &&
             !isnan(cells[i].real)) {
             must(msy_arrow_builder_add(builder, &cells[i]) == MESHSYNC_OK &&
                  builder->data.len == 2 * size &&
@@ -176,7 +196,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct run run;
     struct msy_cursor input;
-    meshsync_type type;
     if (size == 0) {
         return 0;
     }
@@ -190,9 +209,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     case 1: take_key(&run, rest); break;
     case 2: take_value(&run, MESHSYNC_VALUE_JSON, &input); break;
     case 3: take_value(&run, MESHSYNC_VALUE_MSGPACK, &input); break;
-    default:
-        must(meshsync_type_parse(msy_arena_text(&run.arena, rest), &type, NULL) != MESHSYNC_OK ||
-             msy_type_valid(&type));
+    default: take_type_name(&run, msy_arena_text(&run.arena, rest));
     }
     msy_arena_fini(&run.arena);
     msy_buf_fini(&run.buf);

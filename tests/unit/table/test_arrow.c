@@ -556,6 +556,46 @@ static void test_survives_every_failed_allocation(void **state)
     expect_row("1", "x:list[json]=[{\"a\":\"b\"}]");
 }
 
+static void test_an_exact_table_survives_every_failed_allocation(void **state)
+{
+    static const int32_t ends[] = {0, 1, 2, 3};
+    static const int8_t codes[] = {2, 0};
+    struct msy_alloc *alloc = &api_own(node)->alloc;
+    struct column *values = column("", "u", 3, ends, "zyx");
+    struct column *role = column("role", "c", 2, codes, NULL);
+    struct column *item =
+        with(with(column("", "+s", 2, NULL, NULL), role), column("at", "tss:", 2, ids, NULL));
+    struct column *input = frame(ids, 2, with(column("x", "+l", 2, ends, NULL), item));
+    role->schema.dictionary = &values->schema;
+    role->array.dictionary = &values->array;
+    (void)state;
+    for (int step = 0; step < 2; step++) {
+        bool failed = true;
+        for (uint64_t n = 1; failed; n++) {
+            msy_arrow_release(&schema, &array);
+            __atomic_store_n(&alloc->fail_at, n, __ATOMIC_RELAXED);
+            const meshsync_status status = step == 0 ? LOAD(input, .exact = 1) : EXPORT(.exact = 1);
+            failed = __atomic_exchange_n(&alloc->fail_at, 0, __ATOMIC_RELAXED) == 0;
+            if (status != MESHSYNC_OK) {
+                assert_true(failed);
+                refused(status, MESHSYNC_E_NO_MEMORY, "memory");
+            }
+        }
+    }
+    struct ArrowArray **members = array.children[1]->children[0]->children;
+    assert_string_equal(schema.children[0]->format, "l");
+    assert_string_equal(schema.children[1]->children[0]->children[1]->format, "tss:");
+    assert_memory_equal(array.children[1]->buffers[1], ends, 3 * sizeof *ends);
+    assert_memory_equal(members[0]->buffers[1], codes, sizeof codes);
+    assert_memory_equal(members[0]->dictionary->buffers[2], "zyx", 3);
+    assert_memory_equal(members[1]->buffers[1], ids, 2 * sizeof *ids);
+    msy_arrow_release(&schema, &array);
+    API_OK(EXPORT(0)); /* Programs that do not ask for the form get the layout that they know. */
+    assert_string_equal(schema.children[1]->format, "+L");
+    assert_string_equal(schema.children[1]->children[0]->children[0]->format, "U");
+    msy_arrow_release(&schema, &array);
+}
+
 static void test_the_builder_survives_every_failed_allocation(void **state)
 {
     static const uint8_t bits[200] = {1};
@@ -569,14 +609,15 @@ static void test_the_builder_survives_every_failed_allocation(void **state)
         assert_int_equal(status, MESHSYNC_E_NO_MEMORY);
         msy_alloc_init(&alloc, NULL, NULL, 0);
         alloc.fail_at = n;
-        struct msy_arrow_builder *builder = msy_arrow_builder_new(&alloc, &list.type);
+        struct msy_arrow_builder *builder = msy_arrow_builder_new(&alloc, &list.type, NULL);
         status = builder != NULL ? msy_arrow_builder_pad(builder, 20) : status;
         status = status == MESHSYNC_OK ? msy_arrow_builder_add(builder, &list) : status;
         if (status == MESHSYNC_OK) {
-            status = msy_arrow_export_struct(&alloc, 21, 1, &schema, &array);
+            status = msy_arrow_export_struct(&alloc, 21, 1, NULL, &schema, &array);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_arrow_export_column(builder, "x", schema.children[0], array.children[0]);
+            status =
+                msy_arrow_export_column(builder, "x", false, schema.children[0], array.children[0]);
         }
         assert_true((status == MESHSYNC_OK) == (alloc.fail_at > 0));
         msy_arrow_builder_free(builder);
@@ -652,6 +693,7 @@ int main(void)
         cmocka_unit_test_setup(test_a_stream_outlives_its_arguments_and_the_node, setup),
         TEST(test_discovers_and_widens_columns),
         TEST(test_survives_every_failed_allocation),
+        TEST(test_an_exact_table_survives_every_failed_allocation),
         cmocka_unit_test(test_the_builder_survives_every_failed_allocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -96,8 +96,16 @@ static meshsync_bytes bytes_of(const char *hex)
 static void type_names_round_trip(void **state)
 {
     (void)state;
-    static const char *const good[] = {"bool",      "time_ns",       "f4[384]",
-                                       "u1[2,3,4]", "decimal(38,0)", "list[list[list[f2[1,2]]]]"};
+    static const char *const good[] = {
+        "bool",
+        "time_ns",
+        "f4[384]",
+        "u1[2,3,4]",
+        "decimal(38,0)",
+        "list[list[list[f2[1,2]]]]",
+        "list[list[list[list[i1]]]]",
+        "struct[]",
+        "map[local_time,list[struct[a:f4[2],\"\\\"b c\":json,\"\":i1]]]"};
     static const char *const bad[] = {"",
                                       "null",
                                       "f4[0]",
@@ -111,7 +119,14 @@ static void type_names_round_trip(void **state)
                                       "f8[600000]",
                                       "u1[4294967297]",
                                       "u1[1,1,1,1,1]",
-                                      "list[list[list[list[i1]]]]"};
+                                      "struct",
+                                      "struct[a]",
+                                      "struct[a:i1,]",
+                                      "struct[a:i1,a:i1]",
+                                      "struct[\"\\u0000\":i1]",
+                                      "struct[\"a",
+                                      "map[str]",
+                                      "map[json,i1]"};
     char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
     meshsync_type type;
     for (size_t i = 0; i < COUNT(good); i++) {
@@ -124,8 +139,67 @@ static void type_names_round_trip(void **state)
     assert_non_null(strstr(error.message, "list[TYPE]"));
 }
 
+static void types_nest_to_the_limit(void **state)
+{
+    static const char *const levels[] = {"list[", "struct[a:", "map[i1,"};
+    (void)state;
+    for (size_t i = 0; i < COUNT(levels); i++) {
+        char name[256] = "i1";
+        char text[200] = "i1";
+        meshsync_type type;
+        for (int depth = 1; depth <= MESHSYNC_DEPTH_MAX + 1; depth++) {
+            type = type_of(name);
+            assert_int_equal(meshsync_type_text(&type, text, sizeof text), strlen(name));
+            assert_string_equal(text, name);
+            (void)snprintf(name, sizeof name, "%s%s]", levels[i], text);
+        }
+        assert_string_equal(meshsync_type_format(&type, text) + 76, "...");
+        assert_int_equal(meshsync_type_parse(name, &type, &error), MESHSYNC_E_INVALID);
+    }
+}
+
+static void nested_cells_have_the_specified_encoding(void **state)
+{
+    const meshsync_cell cell =
+        cell_of("struct[a:i1,m:map[str,u1]]", "{\"m\":{\"x\":7,\"y\":null}}");
+    meshsync_value value;
+    meshsync_cell back;
+    (void)state;
+    assert_int_equal(msy_field_encode(&cell, &buf, &value, &error), MESHSYNC_OK);
+    assert_string_equal(hex_of(value.bytes),
+                        "c718071c000201610200016d1d0002100006000204070178070179");
+    assert_int_equal(msy_cell_from_value(&value, &arena, &back, &error), MESHSYNC_OK);
+    assert_true(msy_cell_equal(&cell, &back));
+    buf.data[buf.len - 1] = 'x';
+    assert_int_equal(msy_cell_from_value(&value, &arena, &back, &error), MESHSYNC_E_TYPE);
+}
+
 /* A value of one type, given as JSON, and its JSON in another type, or NULL if it does not fit. */
 static const char *const conversions[][4] = {
+    {"json", "{\"b\":\"AP8\",\"a\":1}", "struct[a:u1,b:bytes]", "{\"a\":1,\"b\":\"AP8\"}"},
+    {"json", "{}", "struct[a:u1,b:bytes]", "{\"a\":null,\"b\":null}"},
+    {"json", "\"{\\\"a\\\":2}\"", "struct[a:u1,b:bytes]", "{\"a\":2,\"b\":null}"},
+    {"json", "{\"c\":1}", "struct[a:u1,b:bytes]", NULL},
+    {"json", "{\"a\":1,\"a\":1}", "struct[a:u1,b:bytes]", NULL},
+    {"json", "{\"a\":256}", "struct[a:u1,b:bytes]", NULL},
+    {"json", "[1,\"AA\"]", "struct[a:u1,b:bytes]", NULL},
+    {"map[str,i8]", "{\"a\":3}", "struct[a:u1,b:bytes]", "{\"a\":3,\"b\":null}"},
+    {"struct[a:u1,b:bytes]", "{\"a\":3}", "json", "{\"a\":3,\"b\":null}"},
+    {"struct[a:u1,b:bytes]", "{\"b\":\"AA\"}", "json", NULL},
+    {"struct[a:u1,b:bytes]", "{\"a\":3}", "list[u1]", NULL},
+    {"struct[a:u1,b:bytes]", "{\"a\":3}", "u1", NULL},
+    {"json", "{\"7\":1,\"-1\":null}", "map[i1,f4]", "{\"7\":1.0,\"-1\":null}"},
+    {"json", "[[[\"a\"],1]]", "map[list[str],i1]", "{\"[\\\"a\\\"]\":1}"},
+    {"json", "[[1,2],[1,3]]", "map[i1,i1]", NULL},
+    {"json", "[[null,2]]", "map[i1,i1]", NULL},
+    {"map[i1,i1]", "{\"1\":2}", "json", NULL},
+    {"list[struct[value:i1,key:i1]]", "[{\"key\":1,\"value\":2}]", "map[i1,i1]", "{\"1\":2}"},
+    {"local_time", "\"2026-01-01 01:30\"", "local_time_ns", "\"2026-01-01T01:30:00\""},
+    {"date", "\"2026-01-01\"", "local_time", "\"2026-01-01T00:00:00\""},
+    {"local_time", "\"2026-01-01\"", "time", NULL},
+    {"time", "\"2026-01-01\"", "local_time", NULL},
+    {"json", "\"2026-01-01T01:30Z\"", "local_time", NULL},
+    {"json", "\"2026-01-01T01:30+01\"", "local_time", NULL},
     {"json", "9007199254740993", "i8", "9007199254740993"},
     {"json", "9007199254740993", "f8", NULL},
     {"json", "100000000000000000000000", "f8", "1e+23"},
@@ -571,6 +645,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(type_names_round_trip),
+        cmocka_unit_test(types_nest_to_the_limit),
+        cmocka_unit_test(nested_cells_have_the_specified_encoding),
         cmocka_unit_test(values_convert_exactly_or_not_at_all),
         cmocka_unit_test(malformed_cells_are_refused),
         cmocka_unit_test(float16_rounds_to_nearest_even),
