@@ -898,7 +898,8 @@ const struct api_case api_cases[] = {
      "meshsync_table_key_pack meshsync_table_key_read meshsync_table_drop meshsync_table_inspect "
      "meshsync_table_copy_columns",
      api_case_table},
-    {"meshsync_type_parse meshsync_type_format meshsync_cell_null meshsync_cell_bool "
+    {"meshsync_type_parse meshsync_type_format meshsync_type_text meshsync_type_members "
+     "meshsync_cell_null meshsync_cell_bool "
      "meshsync_cell_int meshsync_cell_float meshsync_cell_string meshsync_cell_vector "
      "meshsync_cell_json meshsync_cell_text meshsync_cell_parse",
      api_case_cells},
