@@ -247,6 +247,68 @@ def check_bulk_0_4(folder):
                {str(at): bulk_row(at) for at in range(2100)})
 
 
+LOCAL = AT.replace(tzinfo=None)
+FLAT_ROW = {"label": "cat", "at": AT.replace(microsecond=0)}
+NESTED_ROW = {"messages": [{"role": "user", "image": b"\0\xff"}, None], "scores": {7: 0.5},
+              "sent": LOCAL, "deep": [[[["a"]]]]}
+
+
+def exact_sources():
+    import pyarrow as pa
+    labels = pa.DictionaryArray.from_arrays(pa.array([1], pa.int8()), ["dog", "cat"])
+    flat = pa.table({"label": labels, "id": pa.array([1], pa.int16()),
+                     "at": pa.array([FLAT_ROW["at"]], pa.timestamp("s", "Europe/Paris"))},
+                    metadata={"source": "camera"})
+    message = pa.struct([pa.field("role", pa.string(), False), ("image", pa.binary())])
+    nested = pa.Table.from_pylist([{"id": 1, **NESTED_ROW}], pa.schema({
+        "id": pa.int64(), "messages": pa.list_(message), "scores": pa.map_(pa.int8(), pa.float32()),
+        "sent": pa.timestamp("us"), "deep": pa.list_(pa.list_(pa.list_(pa.list_(pa.string()))))}))
+    return {"flat": flat, "nested": nested, "nested by column": nested}
+
+
+def write_exact_0_5(folder):
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab", version=1)
+        for name, source in exact_sources().items():
+            space.create_table(name, source, key="id", by_column="column" in name)
+
+
+def check_exact_0_5(folder):
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        for name in ("flat", "nested", "nested by column"):
+            expect(name, dict(space.table(name)), {1: FLAT_ROW if name == "flat" else NESTED_ROW})
+            if importlib.util.find_spec("pyarrow"):
+                found = space.table(name).to_arrow()
+                expect(found, found.equals(exact_sources()[name], check_metadata=True), True)
+
+
+def use_exact_before_0_5(folder):
+    """Flat tables work. Any use of the others fails, and with a key it names the remedy."""
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        expect("flat", dict(space.table("flat")), {1: FLAT_ROW})
+        space.table("flat")[2] = {"label": "bird", "at": AT}
+        for table in map(space.table, ("nested", "nested by column")):
+            for use, arguments in ((table.get, [1]), (table.update, [{1: {}}]), (table.columns, []),
+                                   (lambda table=table: list(table.items()), [])):
+                try:
+                    found = use(*arguments)
+                except ms.Error as error:
+                    expect(error, not arguments or "upgrade to meshsync 0.5" in str(error), True)
+                else:
+                    raise AssertionError(f"{use} returned {found!r}")
+
+
+def check_exact_mixed(folder):
+    """The earlier release has written a time that the column's Arrow type cannot hold."""
+    with ms.open(folder, network=False) as node:
+        table = node.space("lab").table("flat")
+        expect("the new row", table[2], {"label": "bird", "at": AT})
+        if importlib.util.find_spec("pyarrow"):
+            expect("in Arrow", table.to_arrow().to_pylist()[1], {"id": 2, **table[2]})
+
+
 def read_as_0_2(folder):
     """Read a replica of write_0_3(). Rows must be right or raise, with any schema or none."""
     with ms.open(folder, network=False) as node:
@@ -293,7 +355,8 @@ def check_types_as_0_2(snapshot, name, errors, as_map):
 
 ACTIONS = {action.__name__: action for action in (
     write_0_2, check_0_2, write_0_3, check_0_3, write_files_0_3, check_files_0_3, read_as_0_2,
-    check_mixed, write_altered_0_3, check_altered_0_3, write_bulk_0_4, check_bulk_0_4)}
+    check_mixed, write_altered_0_3, check_altered_0_3, write_bulk_0_4, check_bulk_0_4,
+    write_exact_0_5, check_exact_0_5, use_exact_before_0_5, check_exact_mixed)}
 
 if __name__ == "__main__":
     ACTIONS[sys.argv[1]](sys.argv[2])

@@ -8,6 +8,7 @@ usage: tables_with_release.py RELEASE"""
 import os
 import subprocess
 import sys
+import tarfile
 
 import releases
 
@@ -63,6 +64,20 @@ def migrations(checks, place):
         checks.equal(old.run("verify", "lab").code, 0, "0.3 verifies it")
 
 
+def exact_tables(checks, place, release):
+    """The release relays structs, maps and Arrow schemas, and never misreads them."""
+    writer, relay, reader = map(place.node, ("store", "exact-relay", "exact-reader"))
+    relay.program = releases.meshnode(release)
+    with tarfile.open(f"{releases.ROOT}/tests/vectors/tables-exact-0.5.tar.gz") as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(os.path.dirname(writer.folder))
+    copy(checks, writer, relay)
+    copy(checks, relay, reader)
+    stores(checks, CURRENT, "check_exact_0_5", reader)
+    stores(checks, releases.python_package(release), "use_exact_before_0_5", relay)
+    stores(checks, CURRENT, "check_exact_mixed", relay)
+
+
 def test(checks):
     release = sys.argv[1]
     with Place("tables") as place:
@@ -83,6 +98,8 @@ def test(checks):
             stores(checks, package, "check_0_3", relay)
             stores(checks, package, "write_0_3", old)
             stores(checks, CURRENT, "check_0_3", old)
+        if release in ("0.3", "0.4"):
+            exact_tables(checks, place, release)
         if release == "0.3":
             migrations(checks, place)
 

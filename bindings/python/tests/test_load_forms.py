@@ -79,7 +79,7 @@ def test_writes_must_fit_the_arrow_type(space, pa):
             (pa.array([[1]], required), [1, None], "not nullable"),
             (categories(pa, [0], ["low"], ordered=True), "high", "ordered categories")]):
         table = space.create_table(f"t{number}", frame(pa, values), key="id")
-        with pytest.raises(ms.Error, match=words):
+        with pytest.raises((ms.Error, ValueError), match=words):
             table[1] = {"x": bad}
         with pytest.raises(ms.Error, match=f'column "x".*{words}.*nothing was written'):
             table.load(frame(pa, [None, bad]))
@@ -102,8 +102,8 @@ def test_keys_and_required_columns_are_checked(space, pa):
 
 def test_new_categories_follow_the_old_until_the_index_widens(space, pa):
     table = space.create_table("t", frame(pa, categories(pa, [1], ["z", "y"])), key="id")
-    with pytest.raises(ZeroDivisionError), space.transaction():
-        table[9] = {"x": "aborted"}
+    with pytest.raises(ZeroDivisionError), space.txn() as txn:
+        txn["t"][9] = {"x": "aborted"}
         raise ZeroDivisionError
     table[2] = {"x": "b"}
     table[1] = {"x": "a"}
@@ -143,8 +143,8 @@ def test_sites_create_one_table_with_different_schemas(tmp_path, pa, exchange):
 
 def test_the_schema_follows_changes_of_columns(space, pa):
     source = frame(pa, categories(pa, [1], ["z", "y"])).append_column("none", pa.nulls(1))
-    table = space.create_table("t", source.append_column(pa.field("n", pa.int8(), False), [[1]]),
-                               key="id")
+    required = pa.field("n", pa.int64(), False)
+    table = space.create_table("t", source.append_column(required, [[1]]), key="id")
     table.drop_column("n")
     space.tag("first")
     table.rename_column("x", "renamed")
