@@ -199,8 +199,10 @@ meshsync_status msy_layout_new(struct msy_alloc *alloc, struct msy_columns colum
 
 bool msy_layout_notice(const struct msy_layout *layout, struct msy_layout *notice)
 {
-    /* No columns, and one key column of the type duration_ns. The final zero is its levels. */
-    static const char encoding[] = "\x01\x00\x01\x19" LAYOUT_NOTICE "\x18";
+    /* No columns, and three key columns of the type duration_ns, because Python shows their names
+     * if it gets another number of values. The final zero belongs to the last type. */
+    static const char encoding[] =
+        "\x01\x00\x03\x19" LAYOUT_NOTICE "\x18\x00\x06to use\x18\x00\x0athis table\x18";
     _Static_assert(sizeof LAYOUT_NOTICE == 0x19 + 1, "the encoding has the name's length");
     bool needed = false;
     for (uint32_t i = 0; i < layout->columns_count + layout->key_count; i++) {

@@ -24,7 +24,8 @@ class Dependent(NamedTuple):
     """A copy that an erasure does not reach."""
 
     kind: str
-    """Is "branch", "copy", "dropped", "profile", "letter", "published", "source" or "damaged"."""
+    """Is "branch", "copy", "dropped", "profile", "letter", "published", "source", "category" or
+    "damaged"."""
     space: str
     """The name of its space."""
     table: str

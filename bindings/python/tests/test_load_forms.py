@@ -118,6 +118,14 @@ def test_new_categories_follow_the_old_until_the_index_widens(space, pa):
     assert found.to_pylist() == ["y", "a", "b", *names, "one too many"]
 
 
+def test_an_erasure_reports_the_categories_that_stay(space, pa):
+    space.create_table("plain", frame(pa, ["ann"]), key="id")
+    space.create_table("t", frame(pa, categories(pa, [0], ["ann"])), key="id")
+    assert not space.erase("plain", 0).copies
+    (copy,) = space.erase("t", 0).copies
+    assert copy.kind == "category" and 'column "x"' in copy.reason
+
+
 def test_single_writes_stop_recording_categories(space, pa):
     kind = pa.dictionary(pa.int16(), pa.string())
     table = space.create_table("t", frame(pa, pa.array(["0"], kind)), key="id")

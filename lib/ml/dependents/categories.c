@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads a table without any rows, which leaves only the recorded categories. */
+#include "ml/dependents/categories.h"
+
+#include <stdio.h>
+
+#include <meshsync/arrow.h>
+
+#include "base/buf.h"
+
+static bool categories_exist(const struct ArrowArray *array)
+{
+    bool exist = array->dictionary != NULL && array->dictionary->length > 0;
+    for (int64_t i = 0; i < array->n_children && !exist; i++) {
+        exist = categories_exist(array->children[i]);
+    }
+    return exist;
+}
+
+static meshsync_status categories_report_column(struct msy_command *call, meshsync_space *space,
+                                                const char *collection, const char *column)
+{
+    char reason[MSY_REASON_BYTES];
+    char shown[64];
+    msy_text_escape(column, shown, sizeof shown);
+    (void)snprintf(reason, sizeof reason,
+                   "the categories of column \"%s\" stay in the schema of \"%s\", though not which "
+                   "row had which",
+                   shown, collection);
+    msy_command_raw(call, "");
+    return msy_command_report(call, (meshsync_dependent){.kind = "category",
+                                                         .space = meshsync_space_name(space),
+                                                         .collection = collection,
+                                                         .reason = reason});
+}
+
+meshsync_status msy_categories_report(struct msy_command *call, meshsync_space *space,
+                                      const char *collection)
+{
+    const meshsync_bytes no_keys = {NULL, 0};
+    const meshsync_arrow_options options = {.size = sizeof options, .keys = &no_keys, .exact = 1};
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_table *table = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    struct ArrowSchema schema = {.release = NULL};
+    struct ArrowArray array = {.release = NULL};
+    meshsync_status status = msy_dependents_columns(space, collection, &table, &info, call->error);
+    if (status == MESHSYNC_OK && info.exact != 0 &&
+        (status = meshsync_snapshot_open(space, &snapshot, call->error)) == MESHSYNC_OK) {
+        status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, call->error);
+    }
+    meshsync_snapshot_close(snapshot);
+    meshsync_table_close(table);
+    if (schema.release == NULL) { /* A clash of types must not prevent the erasure. */
+        return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+    }
+    for (int64_t i = 0; i < array.n_children && status == MESHSYNC_OK; i++) {
+        if (categories_exist(array.children[i])) {
+            status = categories_report_column(call, space, collection, schema.children[i]->name);
+        }
+    }
+    schema.release(&schema);
+    array.release(&array);
+    return status;
+}
