@@ -135,6 +135,19 @@ typedef struct meshsync_table_info {
 } meshsync_table_info;
 
 /**
+ * Check whether an exact load gave a column ordered categories. Its cells hold plain values, which
+ * may sort differently. An exact Arrow read returns the categories in their order.
+ *
+ * @param[out] ordered  Receives 1 for such a column, and 0 for any other name.
+ *
+ * @threads One at a time per table and snapshot. Reads the store.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_table_column_ordered(meshsync_table *table, meshsync_snapshot *snapshot,
+                              const char *column, int32_t *ordered, meshsync_error *error);
+
+/**
  * Get the columns of a table as of a snapshot. A table that the snapshot lacks has no columns.
  *
  * @threads One at a time per table and snapshot. Reads the store.

@@ -8,6 +8,7 @@ from decimal import Decimal
 
 import pytest
 from federated_kit import Sites
+from test_load_keys import meshnode
 
 import meshsync as ms
 
@@ -87,3 +88,32 @@ def test_queries(space):
                   {"turns": ms.Contains({"role": "bot"})}):
         with pytest.raises(ms.WrongType, match=next(iter(where))):
             table.find(where)
+
+
+def test_queries_follow_renamed_and_dropped_columns(space):
+    table = space.table("t", {"n": "i8", "tags": "list[str]"})
+    table["a"] = {"n": 1, "tags": ["x"]}
+    table.index("n")
+    assert list(table.find(n=1, tags=ms.Contains("x"))) == ["a"]
+    table.rename_column("tags", "labels")
+    table.drop_column("n")
+    assert table.find(labels=ms.Contains("x"), limit=1) == {"a": {"labels": ["x"]}}
+    for where in ({"n": 1}, {"tags": None}):
+        with pytest.raises(ms.Invalid, match="no column"):
+            table.find(where)
+
+
+def test_the_order_of_categories_is_not_ignored_silently(tmp_path):
+    pa = pytest.importorskip("pyarrow")
+    columns = {name: pa.DictionaryArray.from_arrays([0, 1], ["low", "high"], ordered=name == "risk")
+               for name in ("risk", "word")}
+    with ms.open(tmp_path, network=False) as node:
+        table = node.space("s").create_table("t", pa.table({"id": [1, 2], **columns}), key="id")
+        assert list(table.find(risk=["low"], word=ms.Range(ge="low"))) == [1]
+        with pytest.raises(ms.WrongType, match="ordered categories"):
+            table.find(risk=ms.Range(ge="low"))
+    for query, warns in {"max(risk) FROM t": True, "id FROM t WHERE risk > 'low'": True,
+                         "id FROM t ORDER BY risk": True, "max(word) FROM t GROUP BY risk": False,
+                         "id FROM t ORDER BY CASE risk WHEN 'low' THEN 0 END": False}.items():
+        said = meshnode(tmp_path, "sql", "s", f"SELECT {query}").stderr
+        assert (b"order of its categories" in said) == warns, query

@@ -200,3 +200,17 @@ def test_the_guide(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     program = "".join(re.findall(r"```python\n(.*?)```", read_page("guides/queries.md"), re.DOTALL))
     assert run(program).splitlines() == re.findall(r"print\(.*\)  # (.*)", program)
+
+
+def test_keys_whose_types_have_their_own_order(space):
+    sizes = ["small", "medium", "large"]
+    repeated_hour = pl.Series([datetime(2026, 11, 1, 5, 50, tzinfo=UTC),
+                               datetime(2026, 11, 1, 6, 10, tzinfo=UTC),
+                               datetime(2026, 11, 1, 6, 50, tzinfo=UTC)])
+    for at, keys in enumerate([pl.Series(sizes, dtype=pl.Enum(sizes)),
+                               repeated_hour.dt.convert_time_zone("America/New_York"),
+                               repeated_hour.dt.replace_time_zone(None)]):
+        table = space.create_table(f"t{at}", pl.DataFrame({"k": keys, "n": range(3)}), key="k")
+        k, (a, b, c) = pl.col("k"), (pl.lit(key, dtype=keys.dtype) for key in keys)
+        for test in (k >= b, k <= b, k.is_between(a, b), (k == a) | (k == c), k.is_in(list(keys))):
+            assert_frame_equal(table.lazy().filter(test).collect(), table.to_polars().filter(test))

@@ -148,8 +148,25 @@ static void review_warn(struct review *review, struct review_value value, const 
     }
 }
 
+static void review_categories(struct review *review, struct review_value value)
+{
+    struct sql_query *query = review->query;
+    int32_t ordered = 0;
+    const struct sql_part *part =
+        value.column != NULL && value.column->name != NULL ? value.table->parts : NULL;
+    if (part != NULL && part->handle != NULL &&
+        sql_check(query,
+                  meshsync_table_column_ordered(part->handle, part->snapshot, value.column->name,
+                                                &ordered, &query->reading.error)) &&
+        ordered != 0) {
+        review_warn(review, value,
+                    "ignores the order of its categories; use IN, or rank them with CASE");
+    }
+}
+
 static void review_order(struct review *review, struct review_value value)
 {
+    review_categories(review, value);
     if ((value.forms & FORM_UNEVEN) != 0) {
         review_warn(review, value,
                     "orders numbers as text, so '10' comes before '9'; "
@@ -204,6 +221,9 @@ static void review_compare(struct review *review, struct review_value a, struct 
                review_meet(a, b, FORM_DIGITS, FORM_DIGITS)) {
         review_order(review, a);
         review_order(review, b);
+    } else if (ordered) {
+        review_categories(review, a);
+        review_categories(review, b);
     }
 }
 

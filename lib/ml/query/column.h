@@ -15,7 +15,8 @@ struct msy_column {
     uint32_t key_part;  /* For column i of the key, i + 1. Otherwise 0. */
     size_t place;       /* The position of the cell in the last row. */
     bool declared, clashes;
-    bool items; /* True if each term holds the items of a list. */
+    bool items;        /* True if each term holds the items of a list. */
+    bool takes_bounds; /* True once it is known to have no ordered categories. */
     bool indexed;
     bool used, added;      /* True if the current query needs the column, and if it has added it. */
     uint32_t named, unfit; /* The numbers of rows that have a cell, and an unfit one. */

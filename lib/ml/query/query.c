@@ -128,7 +128,7 @@ static void query_resolve(const struct msy_query_call *call, struct msy_column *
     const meshsync_table_options *declared = &call->view->declared;
     const meshsync_column *chosen = NULL;
     column->type = (meshsync_type){.kind = MESHSYNC_KIND_NULL};
-    column->declared = column->clashes = false;
+    column->declared = column->clashes = column->takes_bounds = false;
     column->key_part = 0;
     for (size_t i = 0; i < info->columns_count; i++) {
         const meshsync_type *type = &info->columns[i].type;
@@ -289,6 +289,25 @@ static meshsync_status query_term(struct msy_query_call *call, const struct msy_
                           msy_query_show(column->name, shown));
 }
 
+/* A bound compares values, which would ignore the order of categories. */
+static meshsync_status query_check_bound(const struct msy_query_call *call,
+                                         struct msy_column *column)
+{
+    char shown[MSY_SHOWN_BYTES];
+    int32_t ordered = 0;
+    if (call->info.exact == 0 || column->takes_bounds) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = meshsync_table_column_ordered(
+        call->view->table, call->snapshot, column->name, &ordered, call->error);
+    column->takes_bounds = status == MESHSYNC_OK && ordered == 0;
+    return ordered == 0 ? status
+                        : msy_fail(call->error, MESHSYNC_E_TYPE,
+                                   "column \"%s\" has ordered categories, which a range does not "
+                                   "follow: list the values to accept",
+                                   msy_query_show(column->name, shown));
+}
+
 static meshsync_status query_filter(struct msy_query_call *call, const meshsync_filter *filter)
 {
     struct msy_column *column = NULL;
@@ -305,6 +324,9 @@ static meshsync_status query_filter(struct msy_query_call *call, const meshsync_
         msy_ml_arena_alloc(&call->arena, (filter->values_count + 1) * sizeof *terms);
     meshsync_status status = terms == NULL ? msy_ml_no_memory(call->error)
                                            : query_use(call, filter->column, 0, items, &column);
+    if (status == MESHSYNC_OK && filter->comparison != MESHSYNC_EQUALS && !items) {
+        status = query_check_bound(call, column);
+    }
     struct msy_test *test = &call->tests[call->tests_count++];
     *test = (struct msy_test){.column = column, .terms = terms, .comparison = filter->comparison};
     for (size_t i = 0; status == MESHSYNC_OK && i < filter->values_count; i++) {

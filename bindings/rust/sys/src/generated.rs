@@ -4506,6 +4506,8 @@ unsafe extern "C" {
     pub fn meshsync_table_open(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_table_options, table: *mut *mut meshsync_table, error: *mut meshsync_error) -> meshsync_status;
     /// Close a table handle. Passing NULL is a harmless no-op. Closing the node closes its tables.
     pub fn meshsync_table_close(table: *mut meshsync_table);
+    /// Check whether an exact load gave a column ordered categories. Its cells hold plain values, which may sort differently. An exact Arrow read returns the categories in their order.
+    pub fn meshsync_table_column_ordered(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, column: *const c_char, ordered: *mut i32, error: *mut meshsync_error) -> meshsync_status;
     /// Get the columns of a table as of a snapshot. A table that the snapshot lacks has no columns.
     pub fn meshsync_table_get_info(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, info: *mut meshsync_table_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_table_get_info(), but also report the clashes that only the rows show. A row that was written concurrently with a drop keeps its types, even if the table now has others.
