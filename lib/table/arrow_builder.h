@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Collects the cells of a column in Arrow's memory layout, and exports columns through the C data
- * interface. The errors are E_NO_MEMORY, and E_TYPE for a value that the column's Arrow field cannot
+ * interface. The errors are E_NO_MEMORY, and E_TYPE for a value that its Arrow field cannot
  * hold. A builder can then only be freed. */
 #ifndef MSY_TABLE_ARROW_BUILDER_H
 #define MSY_TABLE_ARROW_BUILDER_H
@@ -66,7 +66,7 @@ static inline meshsync_status msy_arrow_add_offset(struct msy_arrow_builder *bui
     return MESHSYNC_OK;
 }
 
-/* Returns an empty builder for a valid type, or NULL if memory runs out. `field` is NULL or has that
+/* Returns an empty builder for a valid type, or NULL without memory. `field` is NULL or has that
  * type. */
 struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const meshsync_type *type,
                                                 const struct msy_arrow_field *field);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements the casts from a builder's one layout per type. A cast that returns E_TYPE has changed
- * nothing. Only the values of a node that did not know the form, or their total size, cause that. */
+ * nothing. Only the values of a node that did not know the form, or their size, cause that. */
 #include "table/arrow_cast.h"
 
 #include "table/form.h"

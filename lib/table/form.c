@@ -206,7 +206,7 @@ static meshsync_status form_merge_categories(struct msy_form *form,
     return status;
 }
 
-/* Gets the current type of a column, which is all zeros if it is untyped. Returns false if the table
+/* Gets the type of a column, which is all zeros if it is untyped. Returns false if the table
  * has no such column. */
 static bool form_column_type(const struct msy_catalog *catalog, const char *name,
                              meshsync_type *type, bool *in_key)
@@ -256,7 +256,7 @@ static meshsync_status form_merge_field(struct msy_form *form, const struct msy_
                                         : MESHSYNC_OK;
 }
 
-/* A malformed part adds only what precedes the fault. The values of the rows do not depend on it. */
+/* A malformed part adds only what precedes the fault. No value depends on it. */
 static meshsync_status form_merge(struct msy_form *form, const struct msy_catalog *catalog,
                                   const struct msy_cached_layout *part)
 {

@@ -15,7 +15,7 @@ enum {
 
 static const char layout_domain[] = "meshsync table layout";
 
-/* The name of the key in msy_layout_notice(). It is short enough for the messages of 0.3 and 0.4. */
+/* The name of the key in msy_layout_notice(). It fits in the messages of 0.3 and 0.4. */
 #define LAYOUT_NOTICE "(upgrade to meshsync 0.5)"
 
 /* Returns NULL, or the reason why a column is not valid. */

@@ -361,7 +361,7 @@ struct plan_target {
     const struct msy_catalog *catalog;
 };
 
-/* An input column is read exactly if the load is exact, or if the type of its column requires it. */
+/* An input column is read exactly if the load is exact, or if its column's type requires it. */
 static bool plan_is_exact(const void *user, const char *name)
 {
     const struct plan_target *target = user;

@@ -28,7 +28,8 @@ bool msy_direct_begin(struct msy_direct *direct, struct msy_alloc *alloc,
 void msy_direct_end(struct msy_direct *direct);
 void msy_direct_fini(struct msy_direct *direct, struct msy_alloc *alloc);
 /* Appends a value as the row with this number. Returns E_NO_MEMORY, or E_TYPE for a value without
- * the layout, which changes nothing, and for a malformed row, which may be copied in part. */
+ * the layout, which changes nothing, and for a malformed row, which may be copied in part. It
+ * may reset the arena. */
 meshsync_status msy_direct_copy(const struct msy_direct *direct, const meshsync_value *value,
                                 int64_t row, struct msy_arena *arena);
 

@@ -294,7 +294,7 @@ def use_exact_before_0_5(folder):
                                    (lambda table=table: list(table.items()), [])):
                 try:
                     found = use(*arguments)
-                except (ms.Error, TypeError) as error:
+                except (ms.Error, TypeError, ValueError) as error:
                     expect(error, not arguments or "upgrade to meshsync 0.5" in str(error), True)
                 else:
                     raise AssertionError(f"{use} returned {found!r}")

@@ -95,7 +95,10 @@ static void take_direct(struct run *run, const struct msy_layout *layout, meshsy
             msy_arrow_builder_new(&run->alloc, &layout->columns[i].type, NULL);
     }
     msy_direct_end(&direct);
-    must((msy_direct_copy(&direct, &value, 0, &run->arena) == MESHSYNC_OK) == (cells != NULL));
+    struct msy_arena scratch;
+    msy_arena_init(&scratch, &run->alloc);
+    must((msy_direct_copy(&direct, &value, 0, &scratch) == MESHSYNC_OK) == (cells != NULL));
+    msy_arena_fini(&scratch);
     for (uint32_t i = 0; i < layout->columns_count; i++) {
         struct msy_arrow_builder *builder = direct.steps[i].builder;
         const size_t size = builder->data.len;

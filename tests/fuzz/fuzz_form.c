@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzzes the decoder of a table's Arrow form. The input is the length of a row, the row, and a layout
+ * Fuzzes the decoder of a table's Arrow form. The input is a row's length, the row, and a layout
  * with a form. Whatever the form says, each cell must survive an export and a second read.
  */
 #include "kit.h"

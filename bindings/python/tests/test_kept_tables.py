@@ -13,7 +13,8 @@ TESTS = Path(__file__).parents[3] / "tests"
 @pytest.mark.optional
 @pytest.mark.parametrize(("name", "needs"),
                          [("0.2", "numpy"), ("0.3", "numpy"), ("files-0.3", "fsspec"),
-                          ("altered-0.3", "numpy"), ("bulk-0.4", "numpy"), ("exact-0.5", "pyarrow")])
+                          ("altered-0.3", "numpy"), ("bulk-0.4", "numpy"),
+                          ("exact-0.5", "pyarrow")])
 def test_a_kept_store(name, needs, tmp_path):
     pytest.importorskip(needs)
     with tarfile.open(TESTS / "vectors" / f"tables-{name}.tar.gz") as archive:

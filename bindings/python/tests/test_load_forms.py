@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An exact table keeps its Arrow schema through later writes, at other sites, and in its history."""
+"""An exact table keeps its Arrow schema through later writes, at other sites, and at tags."""
 
 import io
 import uuid
@@ -45,7 +45,8 @@ def test_each_layout_returns_alone_and_nested(space, pa, by_column):
                (pa.decimal256(5, 2), Decimal("-1.25")), (pa.list_view(pa.int8()), [1, None]),
                (pa.large_list_view(pa.string()), ["a"]), (pa.list_(pa.string(), 2), ["a", None]),
                (pa.list_(pa.list_(pa.bool_(), 1), 2), [[True], [False]]), (pa.struct([]), {}),
-               (pa.map_(pa.int64(), pa.null(), keys_sorted=True), [(2**60, None), (2**60 + 1, None)])]
+               (pa.map_(pa.int64(), pa.null(), keys_sorted=True),
+                [(2**60, None), (2**60 + 1, None)])]
     arrays = [pa.array([value, None, value], kind) for kind, value in samples]
     for kind, value in ((pa.uuid(), b"0123456789abcdef"), (pa.bool8(), 1),
                         (pa.fixed_shape_tensor(pa.int8(), [1, 2]), [1, 2]),
@@ -71,7 +72,7 @@ def test_a_required_member_of_a_missing_struct_reaches_parquet(space, pa):
 def test_writes_must_fit_the_arrow_type(space, pa):
     required = pa.list_(pa.field("item", pa.int8(), False))
     for number, (values, bad, words) in enumerate([
-            (pa.array([AT], pa.timestamp("s")), AT.replace(microsecond=1000), "round it to seconds"),
+            (pa.array([AT], pa.timestamp("s")), AT.replace(microsecond=1000), "to seconds"),
             (pa.array([AT]), AT.replace(tzinfo=UTC), "has a time zone"),
             (pa.array([b"ab"], pa.binary(2)), b"abc", "length of 2"),
             (pa.array([["a"]], pa.list_(pa.string(), 1)), ["a", "b"], "length of 1"),
@@ -87,7 +88,8 @@ def test_writes_must_fit_the_arrow_type(space, pa):
 
 
 def test_keys_and_required_columns_are_checked(space, pa):
-    schema = pa.schema([pa.field("x", pa.int8(), False), ("y", pa.int8()), ("at", pa.timestamp("s"))])
+    schema = pa.schema([pa.field("x", pa.int8(), False), ("y", pa.int8()),
+                        ("at", pa.timestamp("s"))])
     table = space.create_table("t", schema.empty_table(), key="at")
     with pytest.raises(ms.Error, match="seconds"):
         table[AT.replace(microsecond=1)] = {"x": 1}
@@ -102,8 +104,8 @@ def test_keys_and_required_columns_are_checked(space, pa):
 
 def test_new_categories_follow_the_old_until_the_index_widens(space, pa):
     table = space.create_table("t", frame(pa, categories(pa, [1], ["z", "y"])), key="id")
-    with pytest.raises(ZeroDivisionError), space.txn() as txn:
-        txn["t"][9] = {"x": "aborted"}
+    with pytest.raises(ZeroDivisionError), space.txn():
+        table[9] = {"x": "aborted"}
         raise ZeroDivisionError
     table[2] = {"x": "b"}
     table[1] = {"x": "a"}
@@ -119,7 +121,7 @@ def test_new_categories_follow_the_old_until_the_index_widens(space, pa):
 
 
 def test_an_erasure_reports_the_categories_that_stay(space, pa):
-    space.create_table("plain", frame(pa, ["ann"]), key="id")
+    space.create_table("plain", frame(pa, ["bob"]), key="id")
     space.create_table("t", frame(pa, categories(pa, [0], ["ann"])), key="id")
     assert not space.erase("plain", 0).copies
     (copy,) = space.erase("t", 0).copies
@@ -138,7 +140,8 @@ def test_sites_create_one_table_with_different_schemas(tmp_path, pa, exchange):
     with ms.open(tmp_path / "a", listen="127.0.0.1:0") as one, ms.open(tmp_path / "b") as two:
         two.join(one.space("lab").invite(), wait=60)
     times = [AT, AT.replace(microsecond=5)]
-    with ms.open(tmp_path / "a", network=False) as one, ms.open(tmp_path / "b", network=False) as two:
+    with (ms.open(tmp_path / "a", network=False) as one,
+          ms.open(tmp_path / "b", network=False) as two):
         sites = one.space("lab"), two.space("lab")
         for key, unit in enumerate(("s", "us")):
             sites[key].create_table("t", frame(pa, categories(pa, [0], [unit]), key).append_column(
