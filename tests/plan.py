@@ -534,6 +534,7 @@ def compatibility(make):
             with_release("fragments_with_release", "0.4"),
             with_release("storage_rollback", "0.4"),
             with_release("shares_with_release", "0.4"),
+            with_release("renames_with_release", "0.4"),
             with_release("members_with_release", "0.4"),
             *(with_release("versions_with_release", release) for release in ("0.3", "0.4")),
             with_release("slow_upload_to_release", "0.4")]

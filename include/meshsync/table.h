@@ -173,8 +173,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_inspect(meshsync_
 /**
  * Add the columns and the key that a table has in a snapshot to another table of the space, and
  * commit. Unlike a declaration, this preserves untyped, tentative, widened, renamed and dropped
- * columns, so stored rows can be copied unchanged. A name that has another type in the target becomes a clash. The
- * schemas of releases before 0.3 are not copied.
+ * columns, so stored rows can be copied unchanged. A name that has another type in the target
+ * becomes a clash. The schemas of releases before 0.3 are not copied.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The target does not exist.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies renames and drops to a form, and to the schema metadata in which libraries name columns. */
+/* Applies renames and drops to a form, and to the metadata in which libraries name columns. */
 #include <stdio.h>
 
 #include "table/catalog.h"

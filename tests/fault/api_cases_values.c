@@ -84,6 +84,14 @@ static meshsync_status table_read(struct api_world *world, meshsync_table *table
     status = status == MESHSYNC_OK ? meshsync_table_inspect(table, snapshot, &info, error) : status;
     status = status == MESHSYNC_OK ? meshsync_table_get(table, snapshot, key, &row, error) : status;
     assert_true(status != MESHSYNC_OK || row.cells[0].integer == 7);
+    meshsync_sibling same[2] = {{.lsn = 0}}; /* A value is its own ancestor. */
+    meshsync_ancestry ancestry = {
+        .size = sizeof ancestry, .key = key, .siblings = same, .siblings_count = 2};
+    status = status == MESHSYNC_OK ? meshsync_sibling_at(snapshot, 0, &same[0], error) : status;
+    same[1] = same[0];
+    status = status == MESHSYNC_OK ? meshsync_table_ancestors(table, snapshot, &ancestry, error)
+                                   : status;
+    assert_true(status != MESHSYNC_OK || ancestry.ancestors_count == 1);
     status =
         status == MESHSYNC_OK ? meshsync_scan_open(snapshot, "rows", NULL, &scan, error) : status;
     status = status == MESHSYNC_OK ? meshsync_cache_select(table, (const char *[]){"x"}, 1, error)
@@ -93,6 +101,19 @@ static meshsync_status table_read(struct api_world *world, meshsync_table *table
                                    : status;
     return status == MESHSYNC_OK
                ? meshsync_table_decode(table, NULL, &(meshsync_path){&key, 1}, &object, &row, error)
+               : status;
+}
+
+/* A failed run may have left the added column under either name. */
+static meshsync_status table_alter(meshsync_table *table, meshsync_error *error)
+{
+    const meshsync_column column = {"y", {.kind = MESHSYNC_KIND_STR}};
+    meshsync_status status = meshsync_table_add_column(table, &column, NULL, NULL, error);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS) {
+        status = meshsync_table_rename_column(table, "y", "z", NULL, NULL, error);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS
+               ? meshsync_table_drop_column(table, "z", NULL, NULL, error)
                : status;
 }
 
@@ -122,6 +143,7 @@ meshsync_status api_case_table(struct api_world *world)
     } else {
         meshsync_txn_abort(txn);
     }
+    status = status == MESHSYNC_OK ? table_alter(table, error) : status;
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
     status = status == MESHSYNC_OK ? table_read(world, table, snapshot, write.key) : status;
     meshsync_snapshot_close(snapshot);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes the parsers of schema, layout and drop records, and of the Python schemas of release 0.2.
+/* Fuzzes the parsers of a table's control records, and of the Python schemas of release 0.2.
  * The input is a msgpack value. An accepted record must survive writing and parsing again. */
 #include <stdlib.h>
 
-#include "table/layout_records.h"
+#include "table/alterations.h"
 #include "table/old_schemas.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -52,6 +52,28 @@ static void take(meshsync_bytes payload, struct msy_buf *array, struct msy_buf *
     }
 }
 
+static void take_alteration(meshsync_bytes payload, struct msy_buf *array, struct msy_buf *again)
+{
+    struct msy_alteration records[2] = {{.id = {0}}, {.id = {1}}};
+    struct msy_alterations all;
+    if (!msy_alteration_read(payload, &records[0])) {
+        return;
+    }
+    msy_buf_reset(array);
+    must(msy_alteration_write(&records[0], array) == MESHSYNC_OK);
+    must(wrap(msy_buf_bytes(array), again));
+    must(msy_alteration_read(msy_buf_bytes(again), &records[1]));
+    must(records[0].sequence == records[1].sequence && records[0].kind == records[1].kind);
+    msy_alterations_init(&all, array->alloc);
+    for (size_t i = 0; i < 3; i++) {
+        must(msy_alterations_add(&all, records[i % 2]) == MESHSYNC_OK);
+    }
+    must(msy_alterations_evaluate(&all) == MESHSYNC_OK && all.count == 2 && all.items[0].active);
+    must(all.items[0].subject.data == all.items[1].subject.data);
+    must(strlen((const char *)all.items[1].name.data) == records[0].name.len);
+    msy_alterations_fini(&all);
+}
+
 /* Each column of an old schema must have a name from the input, and a valid type or none. */
 static void take_old(struct msy_alloc *alloc, meshsync_bytes payload, bool of_fields)
 {
@@ -78,6 +100,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (wrap(msy_bytes(data, size), &buffers[0])) {
         take(msy_buf_bytes(&buffers[0]), &buffers[1], &buffers[2]);
+        take_alteration(msy_buf_bytes(&buffers[0]), &buffers[1], &buffers[2]);
         take_old(&alloc, msy_buf_bytes(&buffers[0]), false);
         take_old(&alloc, msy_buf_bytes(&buffers[0]), true);
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gives a table the columns of its file without rewriting rows, so that concurrent edits survive. */
+/* Gives a table the columns of its file without rewriting rows, so concurrent edits survive. */
 #include <string.h>
 
 #include "tables/declare.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Implements meshsync_conflicts_merge(). It starts with the last writer's row, and merges each other
- * sibling into that as if it were a branch.
+ * Implements meshsync_conflicts_merge(). It starts with the last writer's row, and merges each
+ * other sibling into that as if it were a branch.
  */
 #include <meshsync/branch.h>
 
@@ -84,7 +84,7 @@ static meshsync_status resolve_sibling(struct resolver *at, uint32_t index)
     return status == MESHSYNC_OK ? resolve_split(at, &merge->theirs, joined) : status;
 }
 
-/* Adds the cells of one sibling that the result has, unless an earlier sibling has provided them. */
+/* Adds the cells of one sibling that the result has, unless an earlier one has provided them. */
 static meshsync_status resolve_collect(struct resolver *at, uint32_t index, meshsync_cell *cells,
                                        size_t *count)
 {
