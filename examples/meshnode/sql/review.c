@@ -153,7 +153,8 @@ static void review_categories(struct review *review, struct review_value value)
     struct sql_query *query = review->query;
     int32_t ordered = 0;
     const struct sql_part *part =
-        value.column != NULL && value.column->name != NULL ? value.table->parts : NULL;
+        value.forms != 0 && value.column != NULL && value.column->name != NULL ? value.table->parts
+                                                                               : NULL;
     if (part != NULL && part->handle != NULL &&
         sql_check(query,
                   meshsync_table_column_ordered(part->handle, part->snapshot, value.column->name,

@@ -176,7 +176,7 @@ static meshsync_status query_check_column(const struct msy_query_call *call,
             msy_query_show(column->name, shown));
     }
     meshsync_type item;
-    if (column->items && !msy_item_type(type, &item)) {
+    if (column->items && !msy_list_item_type(type, &item)) {
         return msy_fail(call->error, MESHSYNC_E_TYPE,
                         "column \"%s\" has the type %s: look for an item in a list of scalars, "
                         "such as list[str], or use SQL",
@@ -265,7 +265,7 @@ static meshsync_status query_term(struct msy_query_call *call, const struct msy_
     }
     meshsync_type type = column->type;
     if (column->items) {
-        (void)msy_item_type(&column->type, &type);
+        (void)msy_list_item_type(&column->type, &type);
     }
     *term = msy_term_of_cell(cell, &type, scratch);
     if (term->family == MSY_FAMILY_COMPOSITE) {

@@ -189,7 +189,7 @@ bool msy_term_own(struct msy_term *term, uint64_t *bytes)
     return true;
 }
 
-bool msy_item_type(const meshsync_type *list, meshsync_type *item)
+bool msy_list_item_type(const meshsync_type *list, meshsync_type *item)
 {
     *item = *list;
     item->lists = 0;
@@ -226,7 +226,7 @@ bool msy_term_of_items(const meshsync_cell *cell, const meshsync_type *column,
     if (msy_family_of(&cell->type) == MSY_FAMILY_MISSING) {
         return true;
     }
-    const size_t len = cell->type.lists > 0 && msy_item_type(column, &type)
+    const size_t len = cell->type.lists > 0 && msy_list_item_type(column, &type)
                            ? term_pack_items(cell, &type, NULL)
                            : SIZE_MAX;
     if (len >= UINT32_MAX) {

@@ -66,7 +66,7 @@ struct msy_term msy_term_of_bytes(enum msy_family family, meshsync_bytes bytes);
 struct msy_term msy_term_of_cell(const meshsync_cell *cell, const meshsync_type *column,
                                  uint8_t scratch[MSY_TERM_SCRATCH_BYTES]);
 /* Returns false unless the type is a list of scalars, or all zeros. */
-bool msy_item_type(const meshsync_type *list, meshsync_type *item);
+bool msy_list_item_type(const meshsync_type *list, meshsync_type *item);
 /* Converts the items of a list to one term that owns its bytes, as after msy_term_own(). */
 bool msy_term_of_items(const meshsync_cell *cell, const meshsync_type *column,
                        struct msy_term *term, uint64_t *bytes);
