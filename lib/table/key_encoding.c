@@ -9,6 +9,7 @@
 #include "table/cell_items.h"
 #include "table/cell_text.h"
 #include "table/number.h"
+#include "table/time_text.h"
 
 enum {
     KEY_ZERO = 0x80, /* An integer starts with this byte, plus or minus its number of bytes. */
@@ -155,7 +156,7 @@ static bool key_read_cell(struct msy_cursor *cursor, uint8_t **room, meshsync_ce
         }
     } else {
         return (tag == MESHSYNC_KIND_BOOL || tag == MESHSYNC_KIND_I8 ||
-                tag >= MESHSYNC_KIND_TIME) &&
+                msy_kind_is_temporal(tag)) &&
                key_read_integer(cursor, cell);
     }
     cell->bytes = msy_bytes(out, len);
