@@ -150,15 +150,14 @@ typedef enum meshsync_distance {
 
 /** The arguments of a vector search. */
 typedef struct meshsync_search {
-    size_t size;          /**< Set this to the sizeof of the struct. */
-    const char *column;   /**< A column of vectors, or of lists of numbers. */
-    const double *vector; /**< The elements of the vector to search for, in row-major order. */
-    size_t length;        /**< Number of elements of one vector. */
-    uint64_t k;           /**< Maximum number of rows to return. */
-    int32_t metric;       /**< enum meshsync_distance. */
-    int32_t reserved;     /**< Must be 0. */
-    uint64_t
-        vectors_count; /**< Number of consecutive vectors at `vector`, or 0 for one. Since 0.5. */
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    const char *column;     /**< A column of vectors, or of lists of numbers. */
+    const double *vector;   /**< The elements of the vector to search for, in row-major order. */
+    size_t length;          /**< Number of elements of one vector. */
+    uint64_t k;             /**< Maximum number of rows to return. */
+    int32_t metric;         /**< enum meshsync_distance. */
+    int32_t reserved;       /**< Must be 0. */
+    uint64_t vectors_count; /**< Number of vectors at `vector`, or 0 for one. Since 0.5. */
 } meshsync_search;
 
 /**

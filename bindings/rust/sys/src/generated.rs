@@ -3691,7 +3691,7 @@ pub struct meshsync_search {
     pub metric: i32,
     /// Must be 0.
     pub reserved: i32,
-    /// Number of consecutive vectors at `vector`, or 0 for one. Since 0.5.
+    /// Number of vectors at `vector`, or 0 for one. Since 0.5.
     pub vectors_count: u64,
 }
 default!(meshsync_search, size);
