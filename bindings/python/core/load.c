@@ -394,8 +394,8 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
 }
 
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
- *      exact, line_column, check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports, warnings,
- *      superseded)
+ *      exact, line_column, check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports,
+ *      warnings, superseded)
  * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
  * is appended to `reports` even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Literal, Unpack, cast
+from typing import Any, Generic, Literal, TypeVar, Unpack, cast
 
 from . import _arguments, _schema
 from ._errors import Exists
@@ -12,11 +12,10 @@ from ._policy import Span
 from ._table import ByColumnBase, TableBase
 from ._table_load import LoadArgs, Progress
 
-if TYPE_CHECKING:
-    from ._node import Table
+_Table = TypeVar("_Table")
 
 
-class CreateTableMixin:
+class CreateTableMixin(Generic[_Table]):
     """Adds create_table() to Space."""
 
     def create_table(self, name: str, data: Any, key: str | Sequence[str] | None = None, *,
@@ -24,7 +23,7 @@ class CreateTableMixin:
                      duplicates: Literal["error", "first", "last"] = "error",
                      missing_keys: Literal["error", "skip"] = "error", progress: Progress = False,
                      ttl: Span | None = None, generate_keys: bool = False,
-                     **options: Unpack[LoadArgs]) -> Table:
+                     **options: Unpack[LoadArgs]) -> _Table:
         """Create a table whose to_arrow() returns the names, types and values of `data`.
 
         The rows come back in key order. All of them are checked before the first is written. Add
@@ -71,4 +70,4 @@ class CreateTableMixin:
         table._load(data, key, options, duplicates=duplicates, missing_keys=missing_keys,
                     add_columns=True, progress=progress, ttl=ttl, generate_keys=generate_keys,
                     creates=True)
-        return cast("Table", space.table(name))
+        return cast(_Table, space.table(name))

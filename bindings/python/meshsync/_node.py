@@ -290,7 +290,8 @@ def _missing_merge(name: str, merge: str, wanted: int) -> Merge:
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
             BundlesMixin, FoldersMixin, BranchMixin, RulesMixin, ProfileMixin, RolloutMixin,
-            FederatedMixin, LineageMixin, StorageMixin, CreateTableMixin, _access.AccessMixin):
+            FederatedMixin, LineageMixin, StorageMixin, CreateTableMixin["Table"],
+            _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node
