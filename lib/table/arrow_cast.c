@@ -155,7 +155,7 @@ static meshsync_status cast_indices(struct msy_arrow_builder *builder, bool fixe
     const struct msy_arrow_field *field = builder->field;
     const struct msy_categories *list = field->categories;
     if (field->width < (int64_t)sizeof(int32_t)) {
-        const uint32_t most = 1u << (8 * field->width - (field->kind < MESHSYNC_KIND_U1));
+        const uint32_t most = msy_form_indices(field);
         if (list->open || list->recorded > most) {
             return MESHSYNC_OK;
         }

@@ -105,7 +105,7 @@ static meshsync_status output_node(struct msy_alloc *alloc, const struct ArrowSc
     for (size_t i = 0; i < count; i++) {
         schema->children[i] = &schemas[i];
     }
-    if (metadata_bytes > 0) {
+    if (like->metadata != NULL && metadata_bytes > 0) {
         char *metadata = output_metadata(schema, metadata_bytes);
         if (metadata == NULL) {
             return MESHSYNC_E_NO_MEMORY;

@@ -439,7 +439,7 @@ static meshsync_status schema_combine(struct schema_parser *parser, struct msy_a
     const struct msy_arrow_field *first = field->children;
     meshsync_status status = MESHSYNC_OK;
     const bool encoded = field->form == MSY_ARROW_RUNS || field->form == MSY_ARROW_DICTIONARY;
-    if (first == NULL && (encoded || field->form == MSY_ARROW_MAP)) {
+    if (first == NULL) {
         return msy_fail(parser->error, MESHSYNC_E_INVALID, "its schema lacks its children");
     }
     if (encoded) {
@@ -535,6 +535,9 @@ static meshsync_status schema_field(struct schema_parser *parser, const struct A
                                     uint32_t depth, struct msy_arrow_field *field)
 {
     meshsync_status status = schema_enter(parser, schema, field);
+    if (schema == NULL) {
+        return MESHSYNC_E_INVALID;
+    }
     if (status == MESHSYNC_OK &&
         depth == (parser->exact ? MSY_ARROW_EXACT_DEPTH_MAX : MSY_ARROW_DEPTH_MAX)) {
         return schema_too_deep(parser);

@@ -533,7 +533,7 @@ meshsync_status msy_cell_convert_exact(const meshsync_cell *cell, const meshsync
                                        struct msy_arena *arena, meshsync_cell *out,
                                        meshsync_error *error)
 {
-    meshsync_cell back;
+    meshsync_cell back = {0};
     meshsync_status status = msy_cell_convert(cell, type, arena, out, error);
     if (status != MESHSYNC_OK || !convert_may_round(&cell->type, type)) {
         return status;

@@ -13,6 +13,7 @@
 
 struct msy_catalog;
 struct msy_row_write;
+struct msy_view;
 
 /* The bits that a stored field has besides the ARROW_FLAG_ bits. */
 enum { MSY_FORM_ARROW_FLAGS = 7, MSY_FORM_DICTIONARY = 8, MSY_FORM_OPEN = 16 };
@@ -40,6 +41,14 @@ struct msy_form {
     uint32_t rank;  /* The rank for the next one. */
     bool changed, has_required, has_narrow_key;
 };
+
+/* Returns how many categories the index of a dictionary can have. */
+static inline uint32_t msy_form_indices(const struct msy_arrow_field *field)
+{
+    return field->width >= (int64_t)sizeof(int32_t)
+               ? INT32_MAX
+               : 1u << (8 * field->width - (field->kind < MESHSYNC_KIND_U1));
+}
 
 /* ---- form.c ---- */
 
@@ -69,6 +78,12 @@ void msy_form_settle(struct msy_form *form);
  * form then serves only for reading. */
 meshsync_status msy_form_show(struct msy_form *form, const struct msy_catalog *catalog,
                               struct msy_alloc *alloc);
+
+/* ---- form_erased.c ---- */
+
+/* If the table has had an erasure, makes a read return only the unordered categories in use. */
+meshsync_status msy_form_hide_erased(struct msy_form *form, const struct msy_view *view,
+                                     const char *table);
 
 /* ---- form_write.c ---- */
 

@@ -130,6 +130,9 @@ meshsync_status msy_export_plan(struct msy_exporter *at)
     meshsync_status status = msy_table_info(at->table, at->snapshot, &info, &at->error);
     if (status == MESHSYNC_OK && at->options.exact != 0 && info.exact != 0) {
         status = msy_form_read(&at->table->catalog, at->alloc, &at->form);
+        if (status == MESHSYNC_OK) {
+            status = msy_form_hide_erased(at->form, &at->snapshot->view, at->table->name);
+        }
         status = status == MESHSYNC_OK ? msy_form_show(at->form, &at->table->catalog, at->alloc)
                                        : status;
     }

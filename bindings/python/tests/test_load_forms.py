@@ -120,12 +120,23 @@ def test_new_categories_follow_the_old_until_the_index_widens(space, pa):
     assert found.to_pylist() == ["y", "a", "b", *names, "one too many"]
 
 
-def test_an_erasure_reports_the_categories_that_stay(space, pa):
-    space.create_table("plain", frame(pa, ["bob"]), key="id")
-    space.create_table("t", frame(pa, categories(pa, [0], ["ann"])), key="id")
-    assert not space.erase("plain", 0).copies
-    (copy,) = space.erase("t", 0).copies
-    assert copy.kind == "category" and 'column "x"' in copy.reason
+def test_an_erased_category_is_hidden_and_reported_with_a_remedy(tmp_path, pa):
+    source = frame(pa, categories(pa, [0, 1], ["erased name", "kept name"]))
+    with ms.open(tmp_path, network=False) as node:
+        space = node.space("lab")
+        table = space.create_table("t", source, key="id")
+        other = space.create_table("other", source[1:], key="id")
+        space.tag("before")
+        (copy,) = space.erase("t", 0).copies
+        assert copy.kind == "category" and 'column "x"' in copy.reason and "leave" in copy.reason
+        space.compact(keep=0)
+        for rows in (table.to_arrow(), pa.table(table), space.at("before")["t"].to_arrow()):
+            assert rows["x"].chunk(0).dictionary.to_pylist() == ["kept name"]
+        assert other.to_arrow().equals(source[1:])
+        node.space("new").create_table("t", frame(pa, rows["x"].cast("string")), key="id")
+        space.leave(erase=True)
+    ms.shrink(tmp_path)
+    assert not any(b"erased name" in one.read_bytes() for one in tmp_path.rglob("*.*"))
 
 
 def test_single_writes_stop_recording_categories(space, pa):

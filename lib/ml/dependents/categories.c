@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a table without any rows, which leaves only the recorded categories. */
+/* Finds the dictionaries of a table by reading it without any rows. */
 #include "ml/dependents/categories.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 
 static bool categories_exist(const struct ArrowArray *array)
 {
-    bool exist = array->dictionary != NULL && array->dictionary->length > 0;
+    bool exist = array->dictionary != NULL;
     for (int64_t i = 0; i < array->n_children && !exist; i++) {
         exist = categories_exist(array->children[i]);
     }
@@ -21,12 +21,14 @@ static meshsync_status categories_report_column(struct msy_command *call, meshsy
                                                 const char *collection, const char *column)
 {
     char reason[MSY_REASON_BYTES];
-    char shown[64];
+    char shown[48];
     msy_text_escape(column, shown, sizeof shown);
-    (void)snprintf(reason, sizeof reason,
-                   "the categories of column \"%s\" stay in the schema of \"%s\", though not which "
-                   "row had which",
-                   shown, collection);
+    (void)snprintf(
+        reason, sizeof reason,
+        "the stored schema of \"%.64s\" still lists the categories of column \"%s\"; if they "
+        "must go, copy the data to a new space with that column as plain strings, and run "
+        "'meshnode space leave --erase' for this one on every node",
+        collection, shown);
     msy_command_raw(call, "");
     return msy_command_report(call, (meshsync_dependent){.kind = "category",
                                                          .space = meshsync_space_name(space),
