@@ -23,6 +23,7 @@ type table struct {
 	keyNames []string
 	keyTypes []raw.Type
 	columns  map[string]raw.Type
+	former   []string // The names of renamed and dropped columns.
 }
 
 func (tx *Tx) openTable(c *raw.Call, name string) *table {
@@ -50,6 +51,9 @@ func (tx *Tx) openTable(c *raw.Call, name string) *table {
 	for _, column := range unsafe.Slice(info.Columns, info.ColumnsCount) {
 		t.columns[raw.GoString(column.Name)] = column.Type
 	}
+	for _, name := range unsafe.Slice(info.Names, info.NamesCount) {
+		t.former = append(t.former, raw.GoString(name.Name))
+	}
 	if tx.tables == nil {
 		tx.tables = map[string]*table{}
 	}
@@ -76,6 +80,8 @@ func OpenTable[K, R any](tx *Tx, name string) (*Table[K, R], error) {
 			for _, f := range fields {
 				if t.keyPart(f.name) >= 0 {
 					t.repeated = append(t.repeated, f)
+				} else if _, has := t.columns[f.name]; !has && slices.Contains(t.former, f.name) {
+					c.Failf(raw.E_TYPE, "column %q was renamed or dropped; update %v", f.name, row)
 				}
 			}
 			checkNames(c, fields, t.columns)

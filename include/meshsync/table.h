@@ -56,6 +56,15 @@ typedef struct meshsync_column_name {
     const char *stored;  /**< Its first name, which stored rows and earlier releases use. */
 } meshsync_column_name;
 
+/** The names under which a handle reads renamed and dropped columns. It can always write the names
+ * that it declares. */
+typedef enum meshsync_naming {
+    MESHSYNC_NAMING_DECLARED = 0, /**< The declared name, even of a dropped column, or else the
+                                       current one. A program thus keeps its own schema. */
+    MESHSYNC_NAMING_CURRENT = 1,  /**< The current name. No dropped column is read. */
+    MESHSYNC_NAMING_STORED = 2    /**< The stored name, as in earlier releases. */
+} meshsync_naming;
+
 /** Options for meshsync_table_open(). */
 typedef struct meshsync_table_options {
     size_t size;                    /**< Set this to the sizeof of the struct. */
@@ -76,7 +85,7 @@ typedef struct meshsync_table_options {
     uint64_t widen;                 /**< 1 to let `columns` give existing columns wider types, such
                                          as f8 for i8. The call then reads all rows, and fails if a
                                          value does not fit exactly. No row is rewritten. */
-    uint64_t stored_names;          /**< 1 to ignore renames and drops of columns. Since 0.5. */
+    uint64_t naming;                /**< enum meshsync_naming. Since 0.5. */
 } meshsync_table_options;
 
 /**
@@ -356,8 +365,8 @@ meshsync_table_drop(meshsync_space *space, const char *name, const meshsync_drop
 
 /**
  * Drop a column, and commit. No row is rewritten and nothing is erased: tags and nodes of earlier
- * releases keep the column, and an undo brings it back. Declaring it does not. A handle that
- * declares it can still write it, but no handle reads it.
+ * releases keep the column, and an undo brings it back. Declaring it affects only the declaring
+ * handle; see enum meshsync_naming.
  *
  * @param[in]  lineage  The lineage of the commit, or NULL.
  * @param[out] token    Receives the version of the commit. May be NULL.
@@ -375,7 +384,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_drop_column(
 
 /**
  * Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the
- * old name. A handle that declares the old name can still write it, but reads the new one.
+ * old name. So does a handle that declares it; see enum meshsync_naming.
  *
  * @param[in]  lineage  The lineage of the commit, or NULL.
  * @param[out] token    Receives the version of the commit. May be NULL.

@@ -113,7 +113,7 @@ static meshsync_status alter_commit(meshsync_table *table, const struct alter *a
 {
     struct msy_catalog *catalog = &table->catalog;
     meshsync_txn *txn = NULL;
-    catalog->uses_current_names = true;
+    catalog->naming = MESHSYNC_NAMING_CURRENT;
     meshsync_status status = msy_table_learn(table, error);
     if (status == MESHSYNC_OK && !catalog->exists) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", table->name);

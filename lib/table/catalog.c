@@ -18,6 +18,7 @@ static _Atomic uint64_t catalog_stamps;
 void msy_catalog_init(struct msy_catalog *catalog, struct msy_alloc *alloc, const char *name)
 {
     *catalog = (struct msy_catalog){.alloc = alloc, .name = name, .layouts.alloc = alloc};
+    catalog->naming = MESHSYNC_NAMING_STORED;
     msy_alterations_init(&catalog->alterations, alloc);
     msy_arena_init(&catalog->names.arena, alloc);
     msy_old_schemas_init(&catalog->python, alloc, false);

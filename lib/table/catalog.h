@@ -39,8 +39,8 @@ struct msy_catalog {
     const char *name;                  /* Borrowed. */
     const struct msy_layout *given;    /* Borrowed, or NULL. Columns to add to the table's. */
     const struct msy_layout *declared; /* The same with their stored names. */
-    bool uses_current_names;           /* False if the handle uses the stored names. */
-    bool translates;                   /* True if it does not, and the names may differ. */
+    meshsync_naming naming;            /* Initially MESHSYNC_NAMING_STORED. */
+    bool translates;                   /* True if the names may differ from the stored ones. */
     struct msy_alterations alterations;
     struct msy_column_names names;
     bool (*omits)(const void *user,

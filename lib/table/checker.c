@@ -102,7 +102,8 @@ static meshsync_status checker_new(struct checker_port *port, const struct msy_v
         memcpy(checker->rules, rules.data, rules.len);
     }
     msy_catalog_init(&checker->catalog, port->alloc, checker->name);
-    checker->catalog.uses_current_names = port->validator.follow != NULL;
+    checker->catalog.naming =
+        port->validator.follow != NULL ? MESHSYNC_NAMING_CURRENT : MESHSYNC_NAMING_STORED;
     for (int i = 0; i < 2; i++) {
         msy_row_reader_init(&checker->slots[i].reader, &checker->catalog);
         checker->slots[i].reader.as_written = true;
@@ -285,7 +286,7 @@ static meshsync_status checker_show(struct checker *checker, struct checker_slot
 {
     struct msy_catalog *catalog = &checker->catalog;
     meshsync_candidate *candidate = &slot->candidate;
-    if (checker->followed != catalog->builds && catalog->uses_current_names) {
+    if (checker->followed != catalog->builds && checker->validator->follow != NULL) {
         checker->followed = catalog->builds;
         msy_call_rules_follow(checker->validator, checker->compiled, catalog->names.items,
                               catalog->names.count);

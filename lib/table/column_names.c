@@ -206,7 +206,7 @@ meshsync_status msy_names_resolve(struct msy_catalog *catalog)
         const struct msy_field *slot = &catalog->slots[i];
         good = !slot->altered || names_add_former(catalog, slot, slot->name);
     }
-    catalog->translates = catalog->uses_current_names && catalog->names.count > 0;
+    catalog->translates = catalog->naming != MESHSYNC_NAMING_STORED && catalog->names.count > 0;
     return good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
@@ -225,6 +225,20 @@ static bool names_show_columns(const struct msy_catalog *catalog, struct msy_are
     *columns = shown;
     *count = kept;
     return shown != NULL;
+}
+
+/* Makes the declared former names the current ones of this catalog. */
+static void names_keep_declared(struct msy_catalog *catalog)
+{
+    const struct msy_column_names *names = &catalog->names;
+    for (uint32_t i = 0; i < catalog->given->columns_count; i++) {
+        const meshsync_column_name *found =
+            msy_names_find(catalog, catalog->given->columns[i].name);
+        for (uint32_t k = 0; found != NULL && k < names->count; k++) {
+            meshsync_column_name *item = &names->items[k];
+            item->current = item->stored == found->stored ? found->name : item->current;
+        }
+    }
 }
 
 meshsync_status msy_names_declare(struct msy_catalog *catalog, meshsync_error *mismatch)
@@ -257,6 +271,9 @@ meshsync_status msy_names_declare(struct msy_catalog *catalog, meshsync_error *m
         return status;
     }
     catalog->declared = names->stored_declared;
+    if (catalog->naming == MESHSYNC_NAMING_DECLARED) {
+        names_keep_declared(catalog);
+    }
     return names_show_columns(catalog, &names->arena, &columns.items, &columns.count)
                ? msy_layout_new(catalog->alloc, columns, key, &names->shown_declared, NULL)
                : MESHSYNC_E_NO_MEMORY;

@@ -346,7 +346,7 @@ static meshsync_status open_table(meshsync_table *table, const meshsync_table_op
     meshsync_status status = MESHSYNC_OK;
     table->by_column = options->by_column != 0;
     table->catalog.widens = options->widen != 0;
-    table->catalog.uses_current_names = options->stored_names == 0;
+    table->catalog.naming = (meshsync_naming)options->naming;
     if (options->columns_count > 0 || options->key_count > 0) {
         status = table_refresh_now(table, NULL, error);
         status = status == MESHSYNC_OK ? open_declare(table, options, error) : status;
@@ -394,8 +394,9 @@ static meshsync_status open_options(const meshsync_table_options *given,
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "table options: create, by_column, missing_ok and widen must be 0 or 1");
     }
-    if (status == MESHSYNC_OK && full->stored_names > 1) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "table options: stored_names must be 0 or 1");
+    if (status == MESHSYNC_OK && full->naming > MESHSYNC_NAMING_STORED) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "table options: naming is no enum meshsync_naming");
     }
     return status;
 }
@@ -451,7 +452,7 @@ meshsync_table *msy_table_open_reader(const meshsync_table *table)
         msy_table_free(made);
         return NULL;
     }
-    made->catalog.uses_current_names = table->catalog.uses_current_names;
+    made->catalog.naming = table->catalog.naming;
     made->catalog.widens = table->catalog.widens;
     msy_catalog_declare(&made->catalog, made->declared);
     made->owned.release = table_release_owned;

@@ -324,7 +324,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
                                             .key_count = info->key_count,
                                             .by_column = load->by_column ? 1 : 0,
                                             .missing_ok = 1,
-                                            .stored_names = !table->catalog.uses_current_names,
+                                            .naming = table->catalog.naming,
                                             .widen = table->catalog.widens};
     if (status == MESHSYNC_OK) {
         status = meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),

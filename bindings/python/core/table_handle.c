@@ -49,6 +49,7 @@ int core_table_init(struct core_table *table, PyObject *given)
                                               .key_count = key_count,
                                               .by_column = by_column,
                                               .missing_ok = 1,
+                                              .naming = MESHSYNC_NAMING_CURRENT,
                                               .widen = widen != 0};
     meshsync_table_options first = table->options;
     first.create = create;

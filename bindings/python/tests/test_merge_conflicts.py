@@ -119,3 +119,18 @@ def test_a_frame_warns_once(sites, exchange, caplog):
         list(sites[1].table("t").batches())
     sites[1].node.close()
     assert caplog.text.count("table.merge_conflicts()") == 1
+
+
+def test_a_nested_value_is_one_cell(sites, exchange):
+    first = {"s": {"x": 0, "y": 0}, "m": {"k": [0]}}
+    sites[0].table("t", {"s": "struct[x:i8,y:i8]", "m": "map[str,list[i8]]"}).update(
+        dict.fromkeys("jk", first))
+    exchange(*sites)
+    a, b, _ = (space.table("t") for space in sites)
+    for key in "jk":
+        a.patch(key, {"s": {"x": 1, "y": 0}})
+    b.patch("j", {"m": {"k": [1]}})
+    b.patch("k", {"s": {"x": 0, "y": 1}})
+    exchange(*sites)
+    assert a.merge_conflicts().conflicts == ["k"]
+    assert a["j"] == {"s": {"x": 1, "y": 0}, "m": {"k": [1]}}

@@ -88,7 +88,8 @@ static meshsync_status resolve_sibling(struct resolver *at, uint32_t index)
 static meshsync_status resolve_collect(struct resolver *at, uint32_t index, meshsync_cell *cells,
                                        size_t *count)
 {
-    const meshsync_table_options options = {.size = sizeof options, .stored_names = 1};
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .naming = MESHSYNC_NAMING_STORED};
     const struct msy_cells_merge *merge = &at->merge;
     meshsync_table_row row = {.size = sizeof row};
     meshsync_status status = resolve_split(at, &at->rows[index], at->siblings[index].value);

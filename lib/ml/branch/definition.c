@@ -152,7 +152,7 @@ static meshsync_status columns_declare(struct msy_side *from, struct msy_side *t
                                       .key_count = info.key_count,
                                       .create = writes,
                                       .widen = 1,
-                                      .stored_names = 1};
+                                      .naming = MESHSYNC_NAMING_STORED};
     if (columns == NULL) {
         return msy_ml_no_memory(error);
     }

@@ -57,7 +57,7 @@ int msy_side_path_order(const meshsync_path *a, const meshsync_path *b)
 static meshsync_status side_open_table(struct msy_side *side, const char *version)
 {
     const meshsync_table_options options = {
-        .size = sizeof options, .missing_ok = 1, .stored_names = 1};
+        .size = sizeof options, .missing_ok = 1, .naming = MESHSYNC_NAMING_STORED};
     meshsync_error *error = side->call->error;
     meshsync_collection_info now = {.size = sizeof now};
     meshsync_table_info info = {.size = sizeof info};

@@ -144,9 +144,9 @@ static void query_resolve(const struct msy_query_call *call, struct msy_column *
         }
     }
     for (size_t i = 0; i < declared->columns_count; i++) {
-        const char *name =
-            msy_ml_current_name(info->names, declared->stored_names != 0 ? 0 : info->names_count,
-                                declared->columns[i].name);
+        const char *name = msy_ml_current_name(
+            info->names, declared->naming == MESHSYNC_NAMING_STORED ? 0 : info->names_count,
+            declared->columns[i].name);
         chosen = name != NULL && strcmp(name, column->name) == 0 ? &declared->columns[i] : chosen;
     }
     for (uint32_t i = 0; i == 0 || i < info->key_count; i++) {

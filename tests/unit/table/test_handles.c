@@ -277,6 +277,24 @@ static void test_clashes_lose_nothing(void **state)
     assert_true(info.clashes == 1 && info.columns_count == 4);
 }
 
+static void test_a_handle_keeps_the_names_that_it_declares(void **state)
+{
+    (void)state;
+    meshsync_table *old = kit_open(0, "x:i8 y:i8", KIT_CREATE);
+    kit_put(0, old, "a", "x:1 y:2");
+    sites_meet();
+    meshsync_table *table = kit_open(1, "", 0);
+    API_OK(meshsync_table_rename_column(table, "x", "z", NULL, NULL, &error));
+    API_OK(meshsync_table_drop_column(table, "y", NULL, NULL, &error));
+    kit_put(1, table, "a", "z:5");
+    sites_meet();
+    kit_put(0, old, "b", "x:3 y:4");
+    kit_put(2, kit_open(2, "y:i8 x:i8", KIT_CREATE), "c", "x:6 y:7");
+    sites_meet();
+    assert_string_equal(kit_read(0, old, NULL, kit_rows_in), "a{x:5 y:2} b{x:3 y:4} c{x:6 y:7}");
+    ALL_SITES_READ(ROWS, "a{z:5} b{z:3} c{z:6}");
+}
+
 static void test_keys_that_clash(void **state)
 {
     (void)state;
@@ -594,6 +612,7 @@ int main(void)
         TEST(test_a_later_look_keeps_the_settings),
         TEST(test_fields_in_a_register),
         TEST(test_values_in_a_map),
+        TEST(test_a_handle_keeps_the_names_that_it_declares),
         TEST(test_clashes_lose_nothing),
         TEST(test_keys_that_clash),
         TEST(test_an_older_handle_keeps_new_columns),

@@ -913,7 +913,7 @@ type TableOptions struct {
 	MissingOk    int32
 	Reserved     int32
 	Widen        uint64
-	StoredNames  uint64
+	Naming       uint64
 }
 
 var _ [72]int = [unsafe.Sizeof(TableOptions{})]int{}
@@ -926,7 +926,7 @@ var _ [44]int = [unsafe.Offsetof(TableOptions{}.ByColumn)]int{}
 var _ [48]int = [unsafe.Offsetof(TableOptions{}.MissingOk)]int{}
 var _ [52]int = [unsafe.Offsetof(TableOptions{}.Reserved)]int{}
 var _ [56]int = [unsafe.Offsetof(TableOptions{}.Widen)]int{}
-var _ [64]int = [unsafe.Offsetof(TableOptions{}.StoredNames)]int{}
+var _ [64]int = [unsafe.Offsetof(TableOptions{}.Naming)]int{}
 
 type TableRow struct {
 	Size          int

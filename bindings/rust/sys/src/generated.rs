@@ -495,6 +495,10 @@ pub const MESHSYNC_STORAGE_RECEIVE: meshsync_storage_flag = 16777216;
 pub const MESHSYNC_STORAGE_NO_FILES: meshsync_storage_flag = 33554432;
 pub const MESHSYNC_STORAGE_COMPACT: meshsync_storage_flag = 67108864;
 pub const MESHSYNC_STORAGE_REPAIR: meshsync_storage_flag = 134217728;
+pub type meshsync_naming = i32;
+pub const MESHSYNC_NAMING_DECLARED: meshsync_naming = 0;
+pub const MESHSYNC_NAMING_CURRENT: meshsync_naming = 1;
+pub const MESHSYNC_NAMING_STORED: meshsync_naming = 2;
 pub type meshsync_row_mode = i32;
 pub const MESHSYNC_ROW_REPLACE: meshsync_row_mode = 0;
 pub const MESHSYNC_ROW_UPDATE: meshsync_row_mode = 1;
@@ -2547,11 +2551,11 @@ pub struct meshsync_table_options {
     pub reserved: i32,
     /// 1 to let `columns` give existing columns wider types, such as f8 for i8. The call then reads all rows, and fails if a value does not fit exactly. No row is rewritten.
     pub widen: u64,
-    /// 1 to ignore renames and drops of columns. Since 0.5.
-    pub stored_names: u64,
+    /// enum meshsync_naming. Since 0.5.
+    pub naming: u64,
 }
 default!(meshsync_table_options, size);
-layout!(meshsync_table_options 72: size 0, columns 8, columns_count 16, key 24, key_count 32, create 40, by_column 44, missing_ok 48, reserved 52, widen 56, stored_names 64);
+layout!(meshsync_table_options 72: size 0, columns 8, columns_count 16, key 24, key_count 32, create 40, by_column 44, missing_ok 48, reserved 52, widen 56, naming 64);
 /// The columns of a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4528,9 +4532,9 @@ unsafe extern "C" {
     pub fn meshsync_table_key_read(table: *mut meshsync_table, key: meshsync_bytes, cells: *mut meshsync_cell, cells_count: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Delete all rows of a table, and then the table, so that its name can be used with other columns. Earlier versions stay readable. Rows that another node writes concurrently survive, and the table then exists again with its columns, as it does if the drop is undone. A write through an open handle creates the table again. The policy of the collection stays. Counters, sets and maps can be dropped too. A large table takes several commits; repeat an interrupted call.
     pub fn meshsync_table_drop(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_drop_options, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Drop a column, and commit. No row is rewritten and nothing is erased: tags and nodes of earlier releases keep the column, and an undo brings it back. Declaring it does not. A handle that declares it can still write it, but no handle reads it.
+    /// Drop a column, and commit. No row is rewritten and nothing is erased: tags and nodes of earlier releases keep the column, and an undo brings it back. Declaring it affects only the declaring handle; see enum meshsync_naming.
     pub fn meshsync_table_drop_column(table: *mut meshsync_table, column: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the old name. A handle that declares the old name can still write it, but reads the new one.
+    /// Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the old name. So does a handle that declares it; see enum meshsync_naming.
     pub fn meshsync_table_rename_column(table: *mut meshsync_table, column: *const c_char, name: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Add a column without values, and commit. Unlike a declaration, this can reuse the name of a dropped or renamed column.
     pub fn meshsync_table_add_column(table: *mut meshsync_table, column: *const meshsync_column, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
