@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
 )
 
 func store[K, R any](s *Space, name string, key K, row R) error {
@@ -24,6 +26,21 @@ func store[K, R any](s *Space, name string, key K, row R) error {
 
 func reading[K, R any](s *Space, name string) *Table[K, R] {
 	return must(OpenTable[K, R](must(s.Begin(ctx, false)), name))
+}
+
+func TestFormerColumn(t *testing.T) {
+	type before struct{ Old int }
+	type after struct{ New int }
+	space := lab(newNode(t))
+	check(store(space, "t", "k", before{7}))
+	check(space.node.do(func(c *raw.Call) {
+		var handle raw.Table
+		c.TableOpen(space.handle, c.CString("t"), nil, &handle)
+		c.TableRenameColumn(handle, c.CString("Old"), c.CString("New"), nil, nil)
+		c.TableClose(handle)
+	}))
+	fails(t, EnsureTable[string, before](space, "t", nil), ErrType, "Old", "renamed")
+	equal(t, must(reading[string, after](space, "t").Get("k")), after{7})
 }
 
 func TestKeyFields(t *testing.T) {

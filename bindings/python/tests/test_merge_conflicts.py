@@ -134,3 +134,6 @@ def test_a_nested_value_is_one_cell(sites, exchange):
     exchange(*sites)
     assert a.merge_conflicts().conflicts == ["k"]
     assert a["j"] == {"s": {"x": 1, "y": 0}, "m": {"k": [1]}}
+    sites[0].branch("t", "b")
+    sites[0].table("b")["j"] = first
+    assert sites[0].merge("b").changes == 1 and a["j"] == first

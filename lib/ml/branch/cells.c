@@ -108,7 +108,7 @@ static meshsync_status object_decode(const struct msy_cells_row *row, struct msy
     return status == MESHSYNC_E_INVALID || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_TYPE : status;
 }
 
-/* The recursion is limited by MESHSYNC_LISTS_MAX. */
+/* The recursion is limited by MESHSYNC_DEPTH_MAX. */
 static bool cell_fits_json(const meshsync_cell *cell)
 {
     bool fits = cell->type.dims_count == 0 && isfinite(cell->real) &&

@@ -163,12 +163,12 @@ bool msy_side_is_null(const meshsync_cell *cell)
     return cell->type.kind == MESHSYNC_KIND_NULL && cell->type.lists == 0;
 }
 
-/* The recursion is limited by MESHSYNC_LISTS_MAX. */
+/* The recursion is limited by MESHSYNC_DEPTH_MAX. */
 uint64_t msy_side_hash_cell(uint64_t seed, const meshsync_cell *cell)
 {
     const uint64_t kind = (uint64_t)cell->type.kind;
     const int64_t exact_max = INT64_C(1) << 53;
-    if (cell->type.lists > 0) {
+    if (cell->type.lists > 0 || kind == MESHSYNC_KIND_STRUCT || kind == MESHSYNC_KIND_MAP) {
         seed = digest_number(~seed, cell->items_count);
         for (size_t i = 0; i < cell->items_count; i++) {
             seed = msy_side_hash_cell(seed, &cell->items[i]);

@@ -544,6 +544,7 @@ static void test_what_each_role_may_do(void **state)
     sites_meet();
     table = kit_open(1, "x:i8 y:i8", KIT_CREATE);
     API_FAILS(MESHSYNC_E_REFUSED, meshsync_table_drop(spaces[1], "t", NULL, NULL, &error));
+    API_FAILS(MESHSYNC_E_REFUSED, meshsync_table_drop_column(table, "y", NULL, NULL, &error));
     sites_meet();
     API_OK(meshsync_collection_create(spaces[2], "t", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0,
                                       &error));

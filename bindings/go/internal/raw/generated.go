@@ -194,6 +194,8 @@ static meshsync_status go_meshsync_table_key_read(uintptr_t table_, meshsync_byt
 { return meshsync_table_key_read((meshsync_table *)table_, key_, (meshsync_cell *)cells_, (size_t *)cells_count_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_table_drop(uintptr_t space_, char * name_, void * options_, char * token_, char * error_)
 { return meshsync_table_drop((meshsync_space *)space_, (const char *)name_, (const meshsync_drop_options *)options_, (meshsync_token *)token_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_table_rename_column(uintptr_t table_, char * column_, char * name_, void * lineage_, char * token_, char * error_)
+{ return meshsync_table_rename_column((meshsync_table *)table_, (const char *)column_, (const char *)name_, (const meshsync_lineage *)lineage_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_snapshot_open_at(uintptr_t space_, char * version_, char * snapshot_, char * error_)
 { return meshsync_snapshot_open_at((meshsync_space *)space_, (const char *)version_, (meshsync_snapshot **)snapshot_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_create_checked(uintptr_t space_, char * name_, char * version_, char * note_, char * result_, char * error_)
@@ -1645,6 +1647,13 @@ func (c *Call) TableDrop(space_ Space, name_ *byte, options_ *DropOptions, token
 		options_.Size = 40
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_drop(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TableRenameColumn(table_ Table, column_ *byte, name_ *byte, lineage_ *Lineage, token_ *Token) bool {
+	if lineage_ != nil {
+		lineage_.Size = 64
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_table_rename_column(C.uintptr_t(table_), (*C.char)(unsafe.Pointer(column_)), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(lineage_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) SnapshotOpenAt(space_ Space, version_ *byte, snapshot_ *Snapshot) bool {
