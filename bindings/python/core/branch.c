@@ -44,8 +44,9 @@ static int32_t branch_collect(void *user, const meshsync_path *path)
     return failed;
 }
 
-/* branch_merge(table, prefer, dry_run, mass, why, conflicts, siblings) -> (changes, skipped, version).
- * Conflicts are appended to the list, and raise no exception. `siblings` merges a table's own conflicts. */
+/* branch_merge(table, prefer, dry_run, mass, why, conflicts, siblings) -> (changes, skipped,
+ * version). Conflicts are appended to the list, and raise no exception. With `siblings`, this
+ * merges the table's own concurrent rows. */
 static PyObject *branch_merge(PyObject *module, PyObject *args)
 {
     struct branch_call call = {.state = NULL};
