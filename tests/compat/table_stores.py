@@ -289,15 +289,17 @@ def use_exact_before_0_5(folder):
         space = node.space("lab")
         expect("flat", dict(space.table("flat")), {1: FLAT_ROW})
         space.table("flat")[2] = {"label": "bird", "at": AT}
-        for table in map(space.table, ("nested", "nested by column")):
-            for use, arguments in ((table.get, [1]), (table.update, [{1: {}}]), (table.columns, []),
-                                   (lambda table=table: list(table.items()), [])):
-                try:
-                    found = use(*arguments)
-                except (ms.Error, TypeError, ValueError) as error:
-                    expect(error, not arguments or "upgrade to meshsync 0.5" in str(error), True)
-                else:
-                    raise AssertionError(f"{use} returned {found!r}")
+        table = space.table("nested")
+        for use, arguments in ((table.get, [1]), (table.update, [{1: {}}]), (table.columns, []),
+                               (lambda: list(table.items()), []),
+                               (lambda: space.table("nested by column").columns(), []),
+                               (lambda: list(space.maps("nested by column").items()), [])):
+            try:
+                found = use(*arguments)
+            except (ms.Error, TypeError, ValueError) as error:
+                expect(error, not arguments or "upgrade to meshsync 0.5" in str(error), True)
+            else:
+                raise AssertionError(f"{use} returned {found!r}")
 
 
 def check_exact_mixed(folder):

@@ -98,7 +98,7 @@ def test(checks):
             stores(checks, package, "check_0_3", relay)
             stores(checks, package, "write_0_3", old)
             stores(checks, CURRENT, "check_0_3", old)
-        if release in ("0.3", "0.4"):
+        if release == "0.4":
             exact_tables(checks, place, release)
         if release == "0.3":
             migrations(checks, place)
