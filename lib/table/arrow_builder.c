@@ -73,6 +73,9 @@ static const struct msy_arrow_field *builder_child(const struct msy_arrow_builde
 static bool builder_init_members(struct msy_arrow_builder *builder)
 {
     const struct msy_members *members = msy_members_of(&builder->type);
+    if (members == NULL) {
+        return false;
+    }
     builder->builds = MSY_BUILDS_STRUCTS;
     builder->members_count = members->count;
     builder->members = (struct msy_arrow_builder **)msy_new_array(

@@ -397,6 +397,9 @@ static meshsync_status input_members(struct msy_arrow_reader *reader, const stru
                                      meshsync_cell *cell)
 {
     const struct msy_members *members = msy_members_of(&at->field->own);
+    if (members == NULL) {
+        return input_malformed(reader);
+    }
     const bool map = at->field->form == MSY_ARROW_MAP;
     struct input_place entry = map ? input_child(at, 0, 0) : *at;
     int64_t count = 1;

@@ -289,6 +289,8 @@ static meshsync_status output_dictionary(struct msy_arrow_builder *builder, bool
 static meshsync_status output_children(struct msy_arrow_builder *builder, bool fixed,
                                        struct ArrowSchema *schema, struct ArrowArray *array)
 {
+    const struct msy_members *members =
+        builder->items == NULL ? msy_members_of(&builder->type) : NULL;
     const bool map = builder->type.lists == 0 && builder->type.kind == MESHSYNC_KIND_MAP;
     meshsync_status status = MESHSYNC_OK;
     if (builder->data.block != NULL) { /* The sizes of a list view. */
@@ -297,10 +299,10 @@ static meshsync_status output_children(struct msy_arrow_builder *builder, bool f
     for (int64_t i = 0; i < schema->n_children && status == MESHSYNC_OK; i++) {
         struct msy_arrow_builder *child =
             builder->items != NULL ? builder->items : builder->members[i];
-        const char *name = child->field != NULL     ? child->field->name
-                           : builder->items == NULL ? msy_members_of(&builder->type)->items[i].name
-                           : map                    ? "entries"
-                                                    : "item";
+        const char *name = child->field != NULL ? child->field->name
+                           : members != NULL    ? members->items[i].name
+                           : map                ? "entries"
+                                                : "item";
         status = output_array(child, name, fixed, schema->children[i], array->children[i]);
         if (map && i == 0) { /* Neither the entries nor their keys may be missing. */
             schema->children[i]->flags &= ~ARROW_FLAG_NULLABLE;

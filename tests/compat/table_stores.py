@@ -292,14 +292,15 @@ def use_exact_before_0_5(folder):
         table = space.table("nested")
         for use, arguments in ((table.get, [1]), (table.update, [{1: {}}]), (table.columns, []),
                                (lambda: list(table.items()), []),
-                               (lambda: space.table("nested by column").columns(), []),
-                               (lambda: list(space.maps("nested by column").items()), [])):
+                               (lambda: space.table("nested by column").columns(), [])):
             try:
                 found = use(*arguments)
             except (ms.Error, TypeError, ValueError) as error:
                 expect(error, not arguments or "upgrade to meshsync 0.5" in str(error), True)
             else:
                 raise AssertionError(f"{use} returned {found!r}")
+        (cells,) = space.maps("nested by column").values()
+        expect("as a map", {type(cell).__name__ for cell in cells.values()}, {"Extension"})
 
 
 def check_exact_mixed(folder):
