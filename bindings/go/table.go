@@ -23,6 +23,7 @@ type table struct {
 	keyNames []string
 	keyTypes []raw.Type
 	columns  map[string]raw.Type
+	former   []string // The names of renamed and dropped columns.
 }
 
 func (tx *Tx) openTable(c *raw.Call, name string) *table {
@@ -50,6 +51,9 @@ func (tx *Tx) openTable(c *raw.Call, name string) *table {
 	for _, column := range unsafe.Slice(info.Columns, info.ColumnsCount) {
 		t.columns[raw.GoString(column.Name)] = column.Type
 	}
+	for _, name := range unsafe.Slice(info.Names, info.NamesCount) {
+		t.former = append(t.former, raw.GoString(name.Name))
+	}
 	if tx.tables == nil {
 		tx.tables = map[string]*table{}
 	}
@@ -76,6 +80,8 @@ func OpenTable[K, R any](tx *Tx, name string) (*Table[K, R], error) {
 			for _, f := range fields {
 				if t.keyPart(f.name) >= 0 {
 					t.repeated = append(t.repeated, f)
+				} else if _, has := t.columns[f.name]; !has && slices.Contains(t.former, f.name) {
+					c.Failf(raw.E_TYPE, "column %q was renamed or dropped; update %v", f.name, row)
 				}
 			}
 			checkNames(c, fields, t.columns)
@@ -337,11 +343,11 @@ func (t *Table[K, R]) checkSecrets(c *raw.Call, key K, parts []any) {
 }
 
 // warnOfRounding does not refuse the write, because programs of release 0.4 rely on the rounding.
-func (t *Table[K, R]) warnOfRounding(cells []raw.Cell) {
+func (t *Table[K, R]) warnOfRounding(c *raw.Call, cells []raw.Cell) {
 	for i := range cells {
-		if !isRounded(&cells[i], raw.KIND_F2) {
+		if !isRounded(c, &cells[i], raw.KIND_F2) {
 			continue // It fits every float column, so its name need not be copied.
-		} else if name := raw.GoString(cells[i].Name); isRounded(&cells[i], t.columns[name].Kind) {
+		} else if name := raw.GoString(cells[i].Name); isRounded(c, &cells[i], t.columns[name].Kind) {
 			t.values.tx.space.node.warnOnce(fmt.Sprintf("table %q: column %q: the column rounds the "+
 				"float; round it first, or widen the column with TableOptions.Widen", t.values.name, name))
 		}
@@ -410,7 +416,7 @@ func (t *Table[K, R]) put(key K, row any, when Condition) error {
 			Cells: unsafe.SliceData(cells), CellsCount: len(cells), Mode: raw.ROW_UPDATE}
 		t.locked(c, func(tx *Tx) { c.TablePut(t.handle, tx.writer(c), &write) })
 		if c.OK() {
-			t.warnOfRounding(cells)
+			t.warnOfRounding(c, cells)
 		}
 	})
 }

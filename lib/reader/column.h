@@ -6,6 +6,7 @@
 
 #include <meshsync/cell.h>
 
+#include "base/cell_kinds.h"
 #include "reader/dates.h"
 #include "reader/lists.h"
 
@@ -57,11 +58,13 @@ struct column {
     unsigned traits[2]; /* Properties of the values, for each decimal separator. */
     struct list_shape list; /* The items of all lists, and the length of the first. */
     uint64_t values;
-    bool has_text, has_empty; /* True if a field would be a string, or is "" in a CSV file. */
-    uint64_t numbers, words;  /* Number of CSV values that resemble a number, and of others. */
+    bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
+    bool has_zoned, has_local; /* True if a time has an offset, or has none. */
+    uint64_t numbers, words;   /* Number of CSV values that resemble a number, and of others. */
     uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
     struct column_sample ambiguous, mixed, word, amount;
-    struct column_sample padded; /* A number such as 1.10. */
+    struct column_sample encoded; /* In a json column, a string that holds JSON text. */
+    struct column_sample padded;  /* A number such as 1.10. */
     unsigned fractions; /* Bit n: a number has n digits after its point. Bit 0: it is no version. */
     struct text scratch; /* Memory of the last cell. */
     uint8_t digits[16];
@@ -86,11 +89,13 @@ const struct column_sample *column_stray(const struct column *column);
 const struct column_sample *column_amount(const struct column *column);
 /* Returns the first value such as 1.10 in a column of floats that may be versions, or NULL. */
 const struct column_sample *column_version(const struct column *column);
+/* Returns the first string of a json column whose strings all hold JSON text, or NULL. */
+const struct column_sample *column_json_text(const struct column *column);
 /* Returns true if only missing items kept a column of lists from being vectors. */
 bool column_has_gaps(const struct column *column);
 /* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
 bool column_has_serials(const struct column *column);
-/* Converts a field. Lists and vectors become "json" cells; see
+/* Converts a field. Nested values become "json" cells; see
  * column_cell_kind(). The cell is valid until the next call. */
 bool column_convert(struct column *column, const struct notation *notation,
                     const struct field *field, meshsync_cell *cell,

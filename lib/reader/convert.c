@@ -5,6 +5,7 @@
 
 #include "reader/column.h"
 
+#include "base/json_scan.h"
 #include "reader/utf8.h"
 
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed)
@@ -107,8 +108,7 @@ bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell)
 
 int32_t column_cell_kind(const struct column *column)
 {
-    return column->type.lists > 0 || column->type.dims_count > 0 ? MESHSYNC_KIND_JSON
-                                                                 : column->type.kind;
+    return msy_type_is_scalar(&column->type) ? column->type.kind : MESHSYNC_KIND_JSON;
 }
 
 static bool convert_parse(struct column *column, const char *text, size_t len, meshsync_cell *cell)
@@ -176,6 +176,11 @@ static bool convert_date(struct column *column, const struct notation *notation,
             "date-order dmy") " or " OPTION("date-order mdy");
         return false;
     }
+    if (msy_kind_is_local(column->type.kind)) {
+        *hint = date.has_offset ? "the column has no time zone, so remove the offset" : *hint;
+        return !date.has_offset &&
+               convert_parse(column, date.iso, strlen(date.iso) - strlen("+00:00"), cell);
+    }
     if (day && !date.midnight && !column->key) {
         *hint = "correct it, or declare the column as time and set widen";
     }
@@ -220,6 +225,16 @@ static bool convert_base64(struct column *column, const char *text, size_t len, 
     return (bits & ((1U << count) - 1)) == 0 && count < 6;
 }
 
+/* Decodes {"b64":"..."}, as SQL writes bytes and an export writes a binary key. */
+static bool convert_base64_object(struct column *column, const struct field *field,
+                                  meshsync_cell *cell)
+{
+    static const char object[] = "{\"b64\":\"";
+    const size_t start = sizeof object - 1;
+    return field->len >= start + 2 && memcmp(field->text, object, start) == 0 &&
+           convert_base64(column, field->text + start, field->len - start - 2, cell);
+}
+
 static void convert_sink(void *user, const void *data, size_t len)
 {
     struct column *column = user;
@@ -228,13 +243,17 @@ static void convert_sink(void *user, const void *data, size_t len)
     }
 }
 
-/* Makes a "json" cell for a json, list or vector column. The library checks and converts it. */
+/* Makes a "json" cell for a json or nested column. The library checks and converts it. */
 static bool convert_json(struct column *column, const struct field *field, meshsync_cell *cell)
 {
     struct list_shape shape;
     const char *text = field->text;
     const size_t len = cell_trim(&text, field->len);
     bool good = true;
+    if (msy_kind_has_members(column->type.kind)) {
+        struct msy_json_span json = {text, len};
+        return msy_json_valid(&json, MSY_JSON_DEPTH_MAX);
+    }
     if (column->type.kind != MESHSYNC_KIND_JSON || column->type.lists > 0) {
         if (!list_read(text, len, &column->scratch, &shape)) {
             return len > 0 && text[0] == '[' && column->type.kind == MESHSYNC_KIND_JSON;
@@ -279,12 +298,9 @@ static bool convert_key(struct column *column, const struct field *field, meshsy
 static bool convert_escaped_key(struct column *column, const struct field *field,
                                 meshsync_cell *cell)
 {
-    static const char object[] = "{\"b64\":\"";
-    const size_t start = sizeof object - 1;
     meshsync_cell decoded = *cell;
     if (field->form == FIELD_OBJECT) {
-        return field->len > start + 2 && memcmp(field->text, object, start) == 0 &&
-               convert_base64(column, field->text + start, field->len - start - 2, cell);
+        return convert_base64_object(column, field, cell);
     }
     if (field->form != FIELD_TEXT) {
         return field->form == FIELD_STRING || convert_key(column, field, cell);
@@ -333,14 +349,21 @@ static bool convert_value(struct column *column, const struct notation *notation
     }
     trimmed.len = cell_trim(&trimmed.text, field->len);
     switch (kind) {
-    case MESHSYNC_KIND_JSON: return convert_json(column, field, cell);
+    case MESHSYNC_KIND_JSON:
+        if (msy_kind_has_members(column->type.kind)) {
+            *hint = "write it as JSON, with NaN in quotes";
+        }
+        return convert_json(column, field, cell);
     case MESHSYNC_KIND_BOOL: return convert_bool(field, cell);
     case MESHSYNC_KIND_BYTES:
         if (field->form == FIELD_TEXT) {
             return strncmp(field->text, "b64:", 4) != 0 ||
                    convert_base64(column, field->text + 4, field->len - 4, cell);
         }
-        return text && convert_base64(column, field->text, field->len, cell);
+        return text ? convert_base64(column, field->text, field->len, cell)
+                    : convert_base64_object(column, field, cell);
+    case MESHSYNC_KIND_LOCAL_TIME:
+    case MESHSYNC_KIND_LOCAL_TIME_NS:
     case MESHSYNC_KIND_TIME:
     case MESHSYNC_KIND_TIME_NS:
     case MESHSYNC_KIND_DATE: return text && convert_date(column, notation, &trimmed, cell, hint);
@@ -350,6 +373,10 @@ static bool convert_value(struct column *column, const struct notation *notation
         if ((kind == MESHSYNC_KIND_TIME_OF_DAY ? clock_read : duration_read)(trimmed.text,
                                                                              trimmed.len, iso)) {
             return convert_parse(column, iso, strlen(iso), cell);
+        }
+        if (kind != MESHSYNC_KIND_TIME_OF_DAY &&
+            strspn(field->text, "0123456789+-.e") == field->len) {
+            *hint = "it has no unit, so write seconds as 1.5s; in SQL, select \"NAME:text\" || 's'";
         }
         return text && convert_parse(column, trimmed.text, trimmed.len, cell);
     default: return convert_number(column, &trimmed, cell, hint);

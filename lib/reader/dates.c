@@ -190,7 +190,11 @@ bool date_read(const char *text, size_t len, enum date_order order, struct date_
     }
     date->has_clock = date_take(&at, "T") || date_take(&at, ", ") || date_take(&at, " ");
     at += strspn(at, " ");
-    if (date->has_clock && (!date_clock(&at, &parts) || !date_offset(&at, &offset))) {
+    if (date->has_clock && !date_clock(&at, &parts)) {
+        return false;
+    }
+    date->has_offset = at[strspn(at, " ")] != '\0';
+    if (date->has_clock && !date_offset(&at, &offset)) {
         return false;
     }
     date->midnight = parts.hour + parts.minute + parts.second + parts.nanos == 0 && offset == 0;
@@ -222,6 +226,11 @@ bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
     }
     const bool negative = date_take(&at, "-");
     const char *start = at;
+    const int digits = (int)strspn(at, "0123456789.");
+    if (digits > 0 && strcmp(at + digits, "s") == 0) {
+        return snprintf(iso, DATE_TEXT_BYTES, "%sPT%.*sS", negative ? "-" : "", digits, at) <
+               DATE_TEXT_BYTES;
+    }
     if (date_number(&at, &parts.day) > 0 && (date_take(&at, " days") || date_take(&at, " day"))) {
         at += strspn(at, ", +");
     } else {

@@ -15,6 +15,7 @@ struct date_text {
     char iso[DATE_TEXT_BYTES]; /* A date and a time. The first 10 bytes are the date. */
     bool local;                /* True if the text was not already in ISO 8601. */
     bool has_clock;            /* True if the text has a time of day. */
+    bool has_offset;           /* True if that time has an offset, or says that it is UTC. */
     bool midnight;             /* True if that time is absent, or 00:00 without an offset. */
     bool nanoseconds;          /* True if microseconds cannot hold the time. */
     bool short_year;           /* True if the year has two digits; it is read as 1969 to 2068. */
@@ -25,7 +26,7 @@ struct date_text {
 bool date_read(const char *text, size_t len, enum date_order order, struct date_text *date);
 /* Reads a time of day such as "9:30 PM". */
 bool clock_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES]);
-/* Reads a duration such as "36:00:00" or "1 days 12:00:00". */
+/* Reads a duration such as "36:00:00", "1 days 12:00:00" or "1.5s". */
 bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES]);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "reader/column.h"
 
 enum trait {
@@ -32,7 +33,8 @@ void column_init(struct column *column, const char *name, const meshsync_type *d
         const bool scalar = declared->lists == 0 && declared->dims_count == 0;
         const bool number =
             (kind >= MESHSYNC_KIND_I1 && kind <= MESHSYNC_KIND_F8) || kind == MESHSYNC_KIND_DECIMAL;
-        const bool date = kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DATE;
+        const bool date =
+            (kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DATE) || msy_kind_is_local(kind);
         column->type = *declared;
         column->readings = !scalar ? 0 : number ? READ_NUMBER : date ? READ_DATE : 0;
     }
@@ -169,6 +171,8 @@ static unsigned infer_date(struct column *column, const struct notation *notatio
     }
     column->traits[0] |=
         (date.has_clock ? TRAIT_CLOCK : 0U) | (date.nanoseconds ? TRAIT_NANOS : 0U);
+    column->has_zoned = column->has_zoned || date.has_offset;
+    column->has_local = column->has_local || !date.has_offset;
     const bool remote = strncmp(date.iso, "1678", 4) < 0 || strncmp(date.iso, "2261", 4) > 0;
     if (remote && !scalar_parse(date.iso, MESHSYNC_KIND_TIME_NS, &cell)) {
         column->traits[0] |= TRAIT_NOT_NS;
@@ -293,6 +297,16 @@ static void infer_count(struct column *column, const struct field *field, uint64
     }
 }
 
+static void infer_json_text(struct column *column, const struct field *field, uint64_t line)
+{
+    struct msy_json_span text = {field->text, field->len};
+    if (column->others == 0 && msy_json_valid(&text, MSY_JSON_DEPTH_MAX)) {
+        infer_sample(&column->encoded, field, line);
+    } else {
+        column->others++;
+    }
+}
+
 void column_observe(struct column *column, const struct notation *notation,
                     const struct field *field, uint64_t line)
 {
@@ -302,6 +316,10 @@ void column_observe(struct column *column, const struct notation *notation,
         column->has_empty = true;
     } else if (!column->has_text) {
         column->has_text = !field_is_missing(field, notation, false);
+    }
+    if (field->form == FIELD_STRING && column->type.kind == MESHSYNC_KIND_JSON &&
+        column->type.lists == 0) {
+        infer_json_text(column, field, line);
     }
     if ((column->readings == 0 && column->declared) || field_is_missing(field, notation, true)) {
         return;
@@ -496,6 +514,11 @@ const struct column_sample *column_version(const struct column *column)
                    (column->fractions & 1) == 0 && (uneven || named)
                ? &column->padded
                : NULL;
+}
+
+const struct column_sample *column_json_text(const struct column *column)
+{
+    return column->others == 0 && column->encoded.line != 0 ? &column->encoded : NULL;
 }
 
 bool column_has_gaps(const struct column *column)

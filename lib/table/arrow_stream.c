@@ -62,7 +62,7 @@ static int32_t stream_progress(void *user, uint64_t rows)
 static bool stream_may_copy(const meshsync_cell *cells, size_t count, int depth)
 {
     bool safe =
-        count == 0 || (cells != NULL && depth <= MESHSYNC_LISTS_MAX + MESHSYNC_VECTOR_DIMS_MAX);
+        count == 0 || (cells != NULL && depth <= MESHSYNC_DEPTH_MAX + MESHSYNC_VECTOR_DIMS_MAX);
     for (size_t i = 0; safe && i < count; i++) {
         safe = (depth > 0 || cells[i].name != NULL) &&
                stream_may_copy(cells[i].items, cells[i].items_count, depth + 1);
@@ -123,6 +123,9 @@ static meshsync_status stream_read(struct table_stream *own, struct ArrowArray *
     status = status == MESHSYNC_OK ? msy_export_result(at, &schema, array) : status;
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (own->table != NULL) { /* The caller cannot ask the stream's own handle. */
+        msy_survey_warn_of_conflicts(at->table);
     }
     memcpy(own->from, at->next, at->next_len);
     own->range.from = msy_bytes(own->from, at->next_len);

@@ -8,11 +8,15 @@
 
 enum {
     LAYOUT_FORMAT = 1,
+    LAYOUT_FORMAT_WITH_FORM = 2,
     /* This leaves room for the record that holds the encoding. */
     LAYOUT_BYTES_MAX = MESHSYNC_VALUE_BYTES_MAX - 1024
 };
 
 static const char layout_domain[] = "meshsync table layout";
+
+/* The name of the key in msy_layout_notice(). It fits in the messages of 0.3 and 0.4. */
+#define LAYOUT_NOTICE "(upgrade to meshsync 0.5)"
 
 /* Returns NULL, or the reason why a column is not valid. */
 static const char *layout_check(meshsync_bytes name, const meshsync_type *type, bool key)
@@ -23,10 +27,15 @@ static const char *layout_check(meshsync_bytes name, const meshsync_type *type, 
     if (!key && msy_bytes_equal(name, msy_key_name("key"))) {
         return "the name is reserved for the row's key; rename the column";
     }
+    if (key && msy_bytes_equal(name, msy_key_name(LAYOUT_NOTICE))) {
+        return "the name is reserved; rename the column";
+    }
     if (!msy_type_valid(type)) {
         return "the type is not valid";
     }
-    return key && !msy_key_type_valid(type) ? "a key cannot be a vector, a list or json" : NULL;
+    return key && !msy_key_type_valid(type)
+               ? "a key cannot be a vector, a list or json, a struct or a map"
+               : NULL;
 }
 
 static meshsync_status layout_fail(meshsync_error *error, meshsync_status status, const char *name,
@@ -44,11 +53,12 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
     uint32_t count = layout->columns_count + layout->key_count;
     char *names = (char *)(columns + count);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t len = 0;
-        meshsync_bytes name;
-        if (!msy_cursor_varint(cursor, &len) || len > MESHSYNC_COLUMN_NAME_BYTES_MAX ||
-            !msy_cursor_bytes(cursor, (size_t)len, &name) ||
-            !msy_type_read(cursor, &columns[i].type) ||
+        const meshsync_bytes name = msy_prefixed_read(cursor);
+        meshsync_status status = msy_type_read(cursor, &columns[i].type);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        if (name.len > MESHSYNC_COLUMN_NAME_BYTES_MAX ||
             layout_check(name, &columns[i].type, i >= layout->columns_count) != NULL) {
             return MESHSYNC_E_INVALID;
         }
@@ -56,8 +66,7 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
             memcpy(names, name.data, name.len);
         }
         columns[i].name = names;
-        meshsync_status status =
-            msy_name_index_add(&layout->index, layout->alloc, msy_bytes(names, name.len), i);
+        status = msy_name_index_add(&layout->index, layout->alloc, msy_bytes(names, name.len), i);
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_EXISTS
                        ? layout_fail(error, MESHSYNC_E_INVALID, names, "the name is repeated")
@@ -65,7 +74,17 @@ static meshsync_status layout_read_columns(struct msy_layout *layout, struct msy
         }
         names += name.len + 1;
     }
-    return msy_cursor_left(cursor) == 0 ? MESHSYNC_OK : MESHSYNC_E_INVALID;
+    const size_t left = msy_cursor_left(cursor);
+    layout->form = msy_bytes(layout->encoding.data + layout->encoding.len - left, left);
+    return (left > 0) == (layout->encoding.data[0] == LAYOUT_FORMAT_WITH_FORM) ? MESHSYNC_OK
+                                                                               : MESHSYNC_E_INVALID;
+}
+
+static void layout_identify(struct msy_layout *layout)
+{
+    const meshsync_bytes parts[] = {msy_key_name(layout_domain), layout->encoding};
+    msy_hash(layout->id, sizeof layout->id, parts, 2);
+    layout->id[0] |= 0x80;
 }
 
 static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encoding,
@@ -77,7 +96,8 @@ static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encod
     uint64_t count = 0;
     msy_cursor_init(&cursor, encoding);
     if (!msy_cursor_u8(&cursor, &format) || !msy_cursor_varint(&cursor, &count) ||
-        !msy_cursor_u8(&cursor, &key_count) || format != LAYOUT_FORMAT ||
+        !msy_cursor_u8(&cursor, &key_count) ||
+        (format != LAYOUT_FORMAT && format != LAYOUT_FORMAT_WITH_FORM) ||
         count > MSY_LAYOUT_COLUMNS_MAX || count > encoding.len ||
         key_count > MESHSYNC_KEY_COLUMNS_MAX || encoding.len > LAYOUT_BYTES_MAX) {
         return MESHSYNC_E_INVALID;
@@ -104,9 +124,7 @@ static meshsync_status layout_read(struct msy_alloc *alloc, meshsync_bytes encod
         msy_layout_free(layout);
         return status;
     }
-    const meshsync_bytes parts[] = {msy_key_name(layout_domain), encoding};
-    msy_hash(layout->id, sizeof layout->id, parts, 2);
-    layout->id[0] |= 0x80;
+    layout_identify(layout);
     *out = layout;
     return MESHSYNC_OK;
 }
@@ -177,6 +195,29 @@ meshsync_status msy_layout_new(struct msy_alloc *alloc, struct msy_columns colum
     }
     msy_buf_fini(&encoding);
     return status == MESHSYNC_E_NO_MEMORY ? msy_fail(error, status, "out of memory") : status;
+}
+
+bool msy_layout_notice(const struct msy_layout *layout, struct msy_layout *notice)
+{
+    /* No columns, and three key columns of the type duration_ns, because Python shows their names
+     * if it gets another number of values. The final zero belongs to the last type. */
+    static const char encoding[] =
+        "\x01\x00\x03\x19" LAYOUT_NOTICE "\x18\x00\x06to use\x18\x00\x0athis table\x18";
+    _Static_assert(sizeof LAYOUT_NOTICE == 0x19 + 1, "the encoding has the name's length");
+    bool needed = false;
+    for (uint32_t i = 0; i < layout->columns_count + layout->key_count; i++) {
+        needed = needed || msy_type_is_extended(&layout->columns[i].type);
+    }
+    *notice = (struct msy_layout){.encoding = msy_bytes(encoding, sizeof encoding)};
+    layout_identify(notice);
+    return needed;
+}
+
+void msy_layout_begin_form(const struct msy_layout *layout, struct msy_buf *out)
+{
+    msy_buf_init(out, layout->alloc, LAYOUT_BYTES_MAX);
+    (void)msy_buf_append_u8(out, LAYOUT_FORMAT_WITH_FORM);
+    (void)msy_buf_append(out, layout->encoding.data + 1, layout->encoding.len - 1);
 }
 
 void msy_layout_free(struct msy_layout *layout)

@@ -11,7 +11,9 @@
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
 #include "table/checker.h"
+#include "table/form.h"
 #include "table/key_encoding.h"
+#include "table/records_write.h"
 #include "table/row_encoding.h"
 
 static meshsync_status write_no_memory(meshsync_error *error)
@@ -96,6 +98,12 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
         return msy_fail(error, status, "the layouts of table \"%s\" cannot be read", table->name);
     }
     status = exists ? MESHSYNC_OK : record_add(table, txn, path, &record, error);
+    struct msy_layout notice;
+    if (status == MESHSYNC_OK && !exists && record.rank == 0 &&
+        msy_layout_notice(layout, &notice)) {
+        const struct msy_listing listing = {record.generation, 0, table->space->node->id};
+        status = msy_records_add_layout(txn, table->name, &notice, listing, error);
+    }
     recorded->txn = status == MESHSYNC_OK ? txn->handle : NULL;
     memcpy(recorded->id, layout->id, sizeof layout->id);
     return status;
@@ -152,6 +160,12 @@ static meshsync_status write_check_key(const struct msy_row_write *write, meshsy
                               error);
 }
 
+static meshsync_status write_check_new(const struct msy_row_write *write, meshsync_error *error)
+{
+    const meshsync_status status = write_check_key(write, error);
+    return status == MESHSYNC_OK ? msy_form_check_new(write, error) : status;
+}
+
 /* Decides what a failure to read the stored row means. A row that cannot be read, or a plain value,
  * can be overwritten by a write that sets every column. */
 static meshsync_status write_check_stored(const struct msy_row_write *write, meshsync_status status,
@@ -159,8 +173,9 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
 {
     struct msy_row_reader *stored = &write->table->stored;
     const struct msy_catalog *catalog = &write->table->catalog;
-    const bool all =
-        write->complete && write->count >= catalog->slots_count - catalog->untyped_count;
+    const bool all = write->complete && write->count >= catalog->slots_count -
+                                                            catalog->untyped_count -
+                                                            catalog->names.dropped_count;
     if ((status == MESHSYNC_E_TYPE && all) ||
         (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
         write->table->replaced_value = write->table->replaced_value || status == MESHSYNC_OK;
@@ -430,7 +445,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     meshsync_error inner;
     meshsync_status status = value_find_base(write, &base, error);
     if (status == MESHSYNC_OK && !base.exists) {
-        status = write_check_key(write, error);
+        status = write_check_new(write, error);
     }
     if (status == MESHSYNC_OK) {
         status = value_combine(write, &base, &result, error);
@@ -653,7 +668,7 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
         status = write_check_stored(write, status, error);
     } else {
         status = status == MESHSYNC_E_NOT_FOUND
-                     ? write_check_key(write, error)
+                     ? write_check_new(write, error)
                      : msy_row_fail(&table->stored, NULL, status, NULL, error);
     }
     msy_request_init(&batch.request, table->catalog.alloc);

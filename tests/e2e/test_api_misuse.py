@@ -29,7 +29,7 @@ TASK = json.dumps({"name": "t", "size": 1, "clip": 1, "rounds": 1, "aggregators"
 
 # What may be NULL, as the headers say.
 MAY_BE_NULL = """
-compat_get:node
+compat_get:node type_text:type type_text:out type_members:type type_members:members
 bundle_create:base bundle_create:info bundle_apply:info node_close:node node_close_async:callback
 queue_open:space queue_open:options queue_close:queue snapshot_close:snapshot scan_open:options
 scan_close:scan space_join:name collection_create:merge_name node_listen:bound node_lan:group
@@ -52,7 +52,8 @@ space_create_with:plan space_create_with:key access_recover:instead
 access_recover_with:instead access_recover_with:label access_replace_with:label
 space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
-table_stream:options
+table_stream:options table_drop_column:lineage table_drop_column:token table_add_column:lineage
+table_add_column:token table_rename_column:lineage table_rename_column:token conflicts_merge:options
 table_to_arrow:options table_load:options table_load:report set_interrupt:handler
 bundle_create_with:base bundle_create_with:options bundle_create_with:info bundle_apply_with:options
 bundle_apply_with:info node_backup_with:options node_backup_with:info restore_with:content_path

@@ -5,8 +5,7 @@
 
 #include <string.h>
 
-/* Converts a tuple of (name, type) pairs. The names are borrowed. */
-static int handle_parse(PyObject *pairs, meshsync_column *columns)
+int core_columns_parse(PyObject *pairs, meshsync_column *columns)
 {
     for (Py_ssize_t i = 0; i < PyTuple_Size(pairs); i++) {
         const char *type = NULL;
@@ -39,8 +38,8 @@ int core_table_init(struct core_table *table, PyObject *given)
         (void)PyErr_NoMemory();
         return -1;
     }
-    if (handle_parse(columns, table->parsed) != 0 ||
-        handle_parse(key, table->parsed + count) != 0) {
+    if (core_columns_parse(columns, table->parsed) != 0 ||
+        core_columns_parse(key, table->parsed + count) != 0) {
         return -1;
     }
     table->options = (meshsync_table_options){.size = sizeof table->options,
@@ -50,6 +49,7 @@ int core_table_init(struct core_table *table, PyObject *given)
                                               .key_count = key_count,
                                               .by_column = by_column,
                                               .missing_ok = 1,
+                                              .naming = MESHSYNC_NAMING_CURRENT,
                                               .widen = widen != 0};
     meshsync_table_options first = table->options;
     first.create = create;
@@ -122,13 +122,12 @@ int core_table_writable(const struct core_table *table)
 /* Returns a tuple of (name, type text, bytes of the meshsync_type). */
 static PyObject *handle_columns(const meshsync_column *columns, size_t count)
 {
-    char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
     PyObject *all = PyTuple_New((Py_ssize_t)count);
     for (size_t i = 0; all != NULL && i < count; i++) {
         const meshsync_type *type = &columns[i].type;
-        PyObject *one = Py_BuildValue("Nsy#", PyUnicode_InternFromString(columns[i].name),
-                                      meshsync_type_format(type, text), (const char *)type,
-                                      (Py_ssize_t)sizeof *type);
+        PyObject *one =
+            Py_BuildValue("NNy#", PyUnicode_InternFromString(columns[i].name), core_type_text(type),
+                          (const char *)type, (Py_ssize_t)sizeof *type);
         if (one == NULL || PyTuple_SetItem(all, (Py_ssize_t)i, one) != 0) {
             Py_CLEAR(all);
         }
@@ -150,13 +149,28 @@ PyObject *core_table_inspect(const struct core_table *table, meshsync_table *han
                                info.key_clashes > 0 ? Py_True : Py_False);
 }
 
+/* Returns a list of (name, current name or None, stored name). */
+static PyObject *handle_names(const meshsync_table_info *info)
+{
+    PyObject *all = PyList_New((Py_ssize_t)info->names_count);
+    for (size_t i = 0; all != NULL && i < info->names_count; i++) {
+        const meshsync_column_name *item = &info->names[i];
+        PyObject *one = Py_BuildValue("szs", item->name, item->current, item->stored);
+        if (one == NULL || PyList_SetItem(all, (Py_ssize_t)i, one) != 0) {
+            Py_CLEAR(all);
+        }
+    }
+    return all;
+}
+
 static int handle_describe(struct core_table *table, const meshsync_table_info *info)
 {
     const meshsync_table_options *given = &table->options;
     const meshsync_column *key = given->key_count > 0 ? given->key : info->key;
     const size_t key_count = given->key_count > 0 ? given->key_count : info->key_count;
     PyObject *described = PyObject_CallMethod(
-        core.cells, "describe", "NNNOKN", handle_columns(given->columns, given->columns_count),
+        core.cells, "describe", "NNNNOKN", handle_names(info),
+        handle_columns(given->columns, given->columns_count),
         handle_columns(info->columns, info->columns_count), handle_columns(key, key_count),
         table->described == NULL ? Py_None : table->described,
         (unsigned long long)info->untyped_count,
@@ -166,7 +180,9 @@ static int handle_describe(struct core_table *table, const meshsync_table_info *
     }
     PyObject *before = table->described;
     table->described = described;
-    table->has_columns = given->columns_count + info->columns_count > 0;
+    table->has_columns = given->columns_count + info->columns_count > 0 || info->exact != 0;
+    table->exact = info->exact != 0;
+    table->altered = info->names_count > 0;
     table->key_count = key_count;
     for (size_t i = 0; i < key_count; i++) {
         table->key_types[i] = key[i].type;

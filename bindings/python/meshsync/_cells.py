@@ -6,13 +6,16 @@ from __future__ import annotations
 import json
 import operator
 from collections.abc import Callable, Mapping
-from datetime import date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any, NamedTuple, NoReturn
+from uuid import UUID
 
+from ._arguments import warn
 from ._errors import Error, Invalid
 from ._escape import escaped
+from ._renames import Renames
 from ._values import ARRAY_DTYPES, from_us, to_us
 
 Schema = tuple[tuple[str, str], ...]
@@ -20,7 +23,7 @@ _Columns = tuple[tuple[str, str, bytes], ...]  # Name, type and the bytes of the
 
 # The values of the library's enum meshsync_kind for the types that decode() converts.
 KINDS = {"json": 18, "time": 19, "time_ns": 20, "date": 21, "time_of_day": 22, "duration": 23,
-         "duration_ns": 24, "decimal": 25}
+         "duration_ns": 24, "decimal": 25, "local_time": 26, "local_time_ns": 27}
 _DIGITS_MAX = 38
 _VECTOR_DIMS_MAX = 4
 _EPOCH_DAY = date(1970, 1, 1).toordinal()
@@ -66,24 +69,71 @@ class Described(NamedTuple):
     clashes: dict[str, tuple[str, ...]]
     untyped: frozenset[str]
     """The columns that have no values yet. The first values give them their type."""
+    renames: Renames
+    outdated: dict[str, bytes]
+    """The former names in the object's schema, with their types. It can still write them."""
+    positions: tuple[str, ...]
+    """The stored names of `known`, including the columns that others have dropped since."""
 
-    def knowing_all(self) -> Described:
-        return self._replace(known=self.names)
+    def knowing(self, known: tuple[str, ...]) -> Described:
+        return self._replace(known=known, names=tuple(dict.fromkeys((*known, *self.names))),
+                             positions=tuple(map(self.renames.stored, known)))
+
+    def stored_name(self, name: str) -> str:
+        return self.renames.stored(name)
+
+    def field_name(self, stored: str) -> str:
+        return self.renames.of_stored(stored) or stored
+
+    def current_row(self, table: str, row: Any) -> tuple[Any, Mapping[str, bytes | None]]:
+        """Return a row with the current names of its columns, and the types of those."""
+        renames = self.renames
+        if isinstance(row, tuple) and len(row) == len(self.positions) != len(self.known):
+            declared = {renames.stored(name): name for name in self.outdated}
+            if any(renames.of_stored(one) is None and one not in declared
+                   for one in self.positions):
+                raise Invalid(f"a column of table {table} was dropped, so a tuple of {len(row)} "
+                              "values is ambiguous: pass a dict, or open the table again")
+            row = {declared.get(one) or self.field_name(one): value
+                   for one, value in zip(self.positions, row)}
+        if not isinstance(row, dict) or row.keys() <= self.types.keys():
+            return row, self.types
+        found = {}
+        for name, value in row.items():
+            current = renames.current(name)
+            if current != name and (name not in self.outdated or current in row):
+                raise Invalid(f"{renames.explain(table, name)}: leave that name out, or reuse it "
+                              "with table.add_column()")
+            if current is None and value is not None:
+                warn(f"{renames.explain(table, name)}, so reads do not return its new values")
+            found[name if current is None else current] = value
+        return found, {**self.types, **self.outdated}
 
 
-def describe(given: _Columns, stored: _Columns, key: _Columns,
+def describe(altered: list[tuple[str, str | None, str]],
+             given: _Columns, stored: _Columns, key: _Columns,
              before: Described | None, untyped: int, tentative: _Columns) -> Described:
     """Combine the schema that a table was opened with and the table's stored columns.
 
     An object never reorders its columns, because programs use their positions, and because the
     table's own order can change when nodes sync.
     """
+    renames = Renames(altered)
+    outdated = {name: packed for name, _, packed in given if renames.current(name) != name}
+    positions = before.positions if before else tuple(renames.stored(one[0]) for one in given)
+    given = tuple((current, kind, packed) for name, kind, packed in given
+                  if (current := renames.current(name)) is not None)
     found: dict[str, dict[str, bytes]] = {}
     for name, kind, packed in (*given, *stored):
         found.setdefault(name, {})[kind] = packed
     chosen = dict.fromkeys(name for name, _, _ in given)
-    known = tuple(name for name in (before.known if before else chosen) if name in found)
-    earlier = (name for name in (before.names if before else ()) if name in found)
+    if before and before.renames and not renames:  # The table was dropped.
+        before, positions = None, tuple(chosen)
+    positions = tuple(one for one in dict.fromkeys(positions)
+                      if (current := renames.of_stored(one)) is None or current in found)
+    known = renames.follow(positions, Renames(()))
+    earlier = (name for name in (renames.follow(before.names, before.renames) if before else ())
+               if name in found)
     names = tuple(dict.fromkeys((*known, *earlier, *found)))
     typeless = frozenset(name for name, _, _ in stored[len(stored) - untyped:])
     return Described(
@@ -94,7 +144,8 @@ def describe(given: _Columns, stored: _Columns, key: _Columns,
         tuple((name, kind) for name, kind, _ in key),
         tuple((name, next(iter(found[name]))) for name in names),
         {name: tuple(sorted(found[name])) for name in names if len(found[name]) > 1},
-        typeless | {name for name, _, _ in tentative})
+        typeless | {name for name, _, _ in tentative},
+        renames, outdated, positions if known else tuple(map(renames.stored, names)))
 
 
 # Errors.
@@ -198,7 +249,8 @@ def _numpy_time(value: Any, hint: str) -> tuple[str | None, Any]:
         return "date", ns // _DAY_NS
     if not instant and hint == "time_of_day" and ns % 1000 == 0 and 0 <= ns < _DAY_NS:
         return hint, ns // 1000
-    return _counted("time" if instant else "duration", ns, hint, value)
+    kind = "local_time" if hint.startswith("local_time") else "time"
+    return _counted(kind if instant else "duration", ns, hint, value)
 
 
 def _array(value: Any, hint: str) -> tuple[str | None, Any]:
@@ -267,6 +319,16 @@ def encode(value: Any, hint: str) -> tuple[str | None, Any]:
         return None, None
     if hint == "json" or not hint and isinstance(value, dict):
         return _json(value)
+    if isinstance(value, Mapping) and hint.startswith(("struct", "map")):
+        return None, dict(value)
+    if isinstance(value, UUID) and hint == "str":
+        return None, str(value)
+    if isinstance(value, datetime) and hint.startswith("local_time"):
+        if value.tzinfo is not None:
+            raise ValueError(f"{value!r} has a time zone, but the column has none: use "
+                             "value.replace(tzinfo=None)")
+        ns = to_us(datetime.combine(value, value.time(), UTC)) * 1000
+        return _counted("local_time", ns + getattr(value, "nanosecond", 0), hint, value)
     if isinstance(value, datetime):
         if hasattr(value, "to_datetime64") and value.tzinfo is not None:  # pandas.Timestamp
             return _numpy_time(value.to_datetime64(), "time" if hint == "date" else hint)
@@ -289,7 +351,27 @@ def encode(value: Any, hint: str) -> tuple[str | None, Any]:
     return _number(value, hint)
 
 
+def pairs_of(value: Any) -> list[tuple[Any, Any]]:
+    """Return the entries of a map, which pyarrow gives as pairs and polars as dicts."""
+    if isinstance(value, Mapping):
+        return list(value.items())
+    pairs = [(one["key"], one["value"]) if isinstance(one, dict) and one.keys() == {"key", "value"}
+             else one for one in value]
+    if not all(isinstance(one, (list, tuple)) and len(one) == 2 for one in pairs):
+        raise TypeError("a map takes a dict, or a list of (key, value) pairs")
+    return list(map(tuple, pairs))
+
+
 # Library to Python.
+
+def map_of(flat: list[Any]) -> dict[Any, Any] | list[tuple[Any, Any]]:
+    """Return alternating keys and values as a dict, or as pairs if no dict can hold the keys."""
+    pairs = list(zip(flat[::2], flat[1::2]))
+    try:
+        return found if len(found := dict(pairs)) == len(pairs) else pairs
+    except TypeError:
+        return pairs
+
 
 def decode(kind: int, content: Any, scale: int = 0) -> Any:
     """Convert the integer or the bytes of a cell whose kind is in KINDS."""
@@ -331,6 +413,8 @@ def _nanoseconds(name: str) -> Callable[[int], Any]:
 _DECODERS: dict[int, Callable[[Any], Any]] = {
     KINDS["json"]: _from_json, KINDS["time"]: from_us, KINDS["date"]: _date,
     KINDS["time_of_day"]: lambda us: from_us(us).time(), KINDS["duration"]: lambda us: us * _US,
+    KINDS["local_time"]: lambda us: from_us(us).replace(tzinfo=None),
+    KINDS["local_time_ns"]: _nanoseconds("datetime64"),
     KINDS["time_ns"]: _nanoseconds("datetime64"), KINDS["duration_ns"]: _nanoseconds("timedelta64")}
 
 

@@ -24,9 +24,10 @@ from ._branch import BranchMixin
 from ._bundles import BundlesMixin
 from ._cluster import ClusterMixin
 from ._compaction import CompactionMixin
-from ._conflicts import Contested, Written
+from ._conflicts import Contested, Written, is_dropped
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
+from ._create_table import CreateTableMixin
 from ._erasure import ErasureMixin, dependents, log_notes
 from ._errors import (
     Error,
@@ -303,7 +304,8 @@ def _missing_merge(name: str, merge: str, wanted: int) -> Merge:
 
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
             BundlesMixin, FoldersMixin, BranchMixin, RulesMixin, ProfileMixin, RolloutMixin,
-            FederatedMixin, LineageMixin, StorageMixin, _access.AccessMixin):
+            FederatedMixin, LineageMixin, StorageMixin, CreateTableMixin["Table"],
+            _access.AccessMixin):
     """A replicated dataset that its member devices share. Get one from Node.space() or join()."""
 
     node: Node
@@ -419,6 +421,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             if existing is None or widen:
                 raise
             table = kind._make(self, name, None, function, columns, parts)
+        if columns:
+            table._warn_of_former_names()
         self._review_rules(table)
         return table
 
@@ -432,7 +436,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             return ByColumn if asked else Table
         described, stored = (converter(self, name)._describe()
                              if existing["type"] in (_REGISTER, _MAP) else (None, False))
-        if stored and described is not None and described.names:
+        if stored and described is not None and (described.names or described.key):
             if asked is False:
                 warn(f"by_column=False has no effect: table {name!r} is stored by column")
             return ByColumn
@@ -735,6 +739,8 @@ class Snapshot(SnapshotRulesMixin, SnapshotProfileMixin):
         """Iterate over the keys that have unresolved concurrent values."""
         tables = functools.cache(lambda name: converter(self.space, name, self))
         for name, stored in self._conflicts():
+            if isinstance(stored, tuple) and is_dropped(tables(name), stored[1]):
+                continue
             key = tables(name)._unpack(stored)
             _, (seen, siblings) = tables(name)._entry(key, False, True)
             yield Contested(self.space, name, key,

@@ -16,13 +16,14 @@ from . import _arguments, _core
 from ._arguments import flag, warn
 from ._batches import ColumnBatches
 from ._buffers import split_kind
-from ._columns import Columns
+from ._columns import BOTH, EXACT, PLAIN, Columns
 from ._errors import Conflict, Error, Invalid, NotFound, Unsupported, WrongType
 from ._history import HistoryMixin, converter, stored_prefix
 from ._lazy import LazySource
 from ._policy import Span
 from ._schema import Schema
 from ._space_base import SnapshotBase
+from ._table_changes import ChangesMixin
 from ._table_load import LoadMixin
 from ._txn import TxnMixin
 from ._values import from_us
@@ -40,6 +41,8 @@ _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
 _UPDATE = 1
 _BATCH_ROWS_MAX = 2**32 - 1
+_BATCH_BYTES, _SAMPLE_ROWS = 4 << 20, 32
+_EXACT_BATCH_ROWS_MAX = 4096  # Later rows may be larger than those of the sample.
 _LAST_MS = 253402300799999  # The end of the year 9999, the limit of datetime.
 _WRITE_OPTIONS = {"inputs", "job", "mass", "notes", "peers", "run", "ttl", "why"}
 _Range = tuple[Any, Any, Any, Any, bool, int]
@@ -121,7 +124,7 @@ def _due(table: _core.Table, key: Key) -> datetime | None:
     return from_us(min(due_ms, _LAST_MS) * 1000) if due_ms else None
 
 
-class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
+class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any]):
     """Base class of Table."""
 
     space: TxnMixin
@@ -171,7 +174,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     def _columns_added(self) -> None:
         """Let assignments replace the columns that this object has just added."""
-        self._describe(True)
+        self._describe(self._describe()[0].names)
 
     def __repr__(self) -> str:
         try:
@@ -352,14 +355,17 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
                 error.args = (f"{error.args[0]} (the table has no schema)",)
             raise
 
-    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None) -> Columns:
+    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None,
+                 layouts: int = BOTH) -> Columns:
         with self._noting_schema():
-            found = _core.columns(self, part, _names("names", names))
-        return Columns(found, self.name, self._describe()[0].key)
+            found, exact = _core.columns(self, part, _names("names", names), layouts)
+        self._warn_of_conflicts()
+        return Columns(found, self.name, self._describe()[0].key, exact)
 
-    def _stream(self, part: _Range, names: Iterable[str] | None, rows: int) -> object:
+    def _stream(self, part: _Range, names: Iterable[str] | None, rows: int,
+                layouts: int) -> tuple[object, object]:
         with self._noting_schema():
-            return _core.stream(self, part, _names("names", names), rows)
+            return _core.stream(self, part, _names("names", names), layouts, rows)
 
     def columns(self, *, names: Iterable[str] | None = None, prefix: Key = None, start: Key = None,
                 stop: Key = None, limit: int | None = None) -> Columns:
@@ -389,7 +395,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
             described = self._describe()[0]
             width = sum(math.prod(split_kind(kind)[1]) for _, kind in described.kinds)
             names = described.known if math.prod(out.shape[1:]) < width else None
-        found = self._columns(_arguments.items("keys", keys), names)
+        found = self._columns(_arguments.items("keys", keys), names, BOTH if out is None else PLAIN)
         return found if out is None else found._copy_into(out)
 
     def batches(self, rows: int | None = None, *, names: Iterable[str] | None = None,
@@ -398,12 +404,17 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         """Read what columns() would return in batches, so that a table need not fit in memory.
 
         All batches have the same columns, and show the table as it is at this call. `rows` is the
-        size of each batch but the last. By default, batches start small and grow to about 4 MiB.
+        size of each batch but the last. By default, batches have up to about 4 MiB.
         Inside a transaction, the call reads all batches at once.
         """
         size = 0 if rows is None else _arguments.integer("rows", rows, 1, _BATCH_ROWS_MAX)
         part = _range(self, prefix, start, stop, False, limit)
-        return ColumnBatches(self, partial(self._stream, part, _names("names", names), size))
+        names = _names("names", names)
+        if not size and self._is_exact():  # The batches of its two layouts must have equal lengths.
+            first = self._columns((*part[:5], _SAMPLE_ROWS), names, PLAIN)
+            used = sum(first._buffers(name).nbytes for name in first)
+            size = min(_BATCH_BYTES * first.rows // (used + 1) + 1, _EXACT_BATCH_ROWS_MAX)
+        return ColumnBatches(self, partial(self._stream, part, names, size))
 
     def lazy(self, *, prefix: Key = None, start: Key = None, stop: Key = None) -> polars.LazyFrame:
         """Return a polars LazyFrame that reads only the columns and keys that a query needs.
@@ -414,12 +425,12 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         """
         part = _range(self, prefix, start, stop, False, None)
         if self._snapshot is None and self.space._in_txn():
-            return self._columns(part, None).to_polars().lazy()
+            return self._columns(part, None, EXACT).to_polars().lazy()
         return LazySource(self, part).frame()
 
     def to_polars(self, columns: Iterable[str] | None = None) -> polars.DataFrame:
         """Return all rows as a polars DataFrame, with the key and all or the given columns."""
-        return self.columns(names=_names("columns", columns)).to_polars()
+        return self._columns(_EVERYTHING, _names("columns", columns), EXACT).to_polars()
 
     def to_pandas(self, columns: Iterable[str] | None = None) -> pandas.DataFrame:
         """Return all rows as a pandas DataFrame, indexed by key, with all or the given columns."""
@@ -430,7 +441,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         names = _names("columns", columns)
         import pyarrow
 
-        return pyarrow.table(self.columns(names=names))
+        return pyarrow.table(self._columns(_EVERYTHING, names, EXACT))
 
     def __iter__(self) -> Iterator[Any]:
         # These constructors prefer a mapping to its Arrow stream, and offer no hook to change that.
@@ -442,7 +453,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         # Programs may read this stream after closing the node, as release 0.3 allowed.
-        return _core.stream_keep(self._stream(_EVERYTHING, None, 0))
+        return _core.stream_keep(self._stream(_EVERYTHING, None, 0, EXACT)[1])
 
     def clear(self) -> None:
         """Delete all keys that currently exist, including those in quarantine."""

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "ml/dependents.h"
+#include "ml/rules.h"
 #include "print.h"
+#include "reader/type_name.h"
 #include "tables/tables.h"
 
 struct declared {
@@ -21,14 +23,23 @@ bool declare_given(const struct cli_context *ctx)
            cli_given(&ctx->args, CLI_OPT_BY_COLUMN);
 }
 
-/* Returns the length of a type, which may have commas within brackets. */
-static size_t declare_type_len(const char *text)
+/* Returns the end of NAME:TYPE, and finds the colon before the type. A name may have colons, and a
+ * type may have commas, colons and quoted names within brackets. */
+static char *declare_split(char *at, char **colon)
 {
-    size_t len = 0;
-    for (int depth = 0; text[len] != '\0' && (text[len] != ',' || depth > 0); len++) {
-        depth += (text[len] == '[' || text[len] == '(') - (text[len] == ']' || text[len] == ')');
+    bool quoted = false;
+    at += strcspn(at, ",:");
+    for (int depth = 0; *at != '\0' && (*at != ',' || depth > 0); at++) {
+        if (quoted) {
+            quoted = *at != '"';
+            at += *at == '\\' && at[1] != '\0';
+        } else {
+            quoted = *at == '"' && depth > 0;
+            depth += (*at == '[' || *at == '(') - (*at == ']' || *at == ')');
+            *colon = *at == ':' && depth <= 0 ? at : *colon;
+        }
     }
-    return len;
+    return at;
 }
 
 /* Parses NAME:TYPE,... Release *out in any case. */
@@ -46,11 +57,10 @@ static int declare_parse(struct cli_context *ctx, enum cli_option option, struct
     for (char *at = out->text; at != NULL;) {
         meshsync_error error;
         at += strspn(at, " ");
-        const size_t name_len = strcspn(at, ",:");
-        const size_t len = name_len + declare_type_len(at + name_len);
-        char *next = at[len] == ',' ? at + len + 1 : NULL;
-        at[len] = '\0';
-        char *colon = strrchr(at, ':');
+        char *colon = NULL;
+        char *end = declare_split(at, &colon);
+        char *next = *end == ',' ? end + 1 : NULL;
+        *end = '\0';
         if (colon == NULL || colon == at) {
             return cli_usage(ctx, "--%s takes NAME:TYPE,..., as in id:i8, not '%.64s'",
                              cli_option_name(option), at);
@@ -65,6 +75,23 @@ static int declare_parse(struct cli_context *ctx, enum cli_option option, struct
         at = next;
     }
     return CLI_EXIT_DONE;
+}
+
+static void declare_warn_of_former(struct cli_context *ctx, const char *name,
+                                   const struct declared *declared)
+{
+    struct tables tables = {.space = ctx->space};
+    for (size_t i = 0; i < declared->count; i++) {
+        const meshsync_column_name *found =
+            tables_name(&tables, name, meshsync_bytes_of(declared->columns[i].name));
+        if (found != NULL && (found->current == NULL || strcmp(found->current, found->name) != 0)) {
+            cli_warn(
+                ctx,
+                "column '%s' was %s, so declaring it adds nothing; --add-column reuses the name",
+                found->name, found->current == NULL ? "dropped" : "renamed");
+        }
+    }
+    tables_close(&tables);
 }
 
 int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool write)
@@ -97,6 +124,9 @@ int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool 
         meshsync_table_close(table);
         code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
+    if (code == CLI_EXIT_DONE && write) {
+        declare_warn_of_former(ctx, name, &columns);
+    }
     free(columns.text);
     free(columns.columns);
     free(key.text);
@@ -125,6 +155,91 @@ int declare_drop(struct cli_context *ctx, const char *name)
     return print_result(ctx, "version", version, "dropped at version");
 }
 
+bool declare_alters(const struct cli_context *ctx)
+{
+    return cli_given(&ctx->args, CLI_OPT_DROP_COLUMN) ||
+           cli_given(&ctx->args, CLI_OPT_RENAME_COLUMN) ||
+           cli_given(&ctx->args, CLI_OPT_NEW_COLUMN);
+}
+
+void declare_warn_of_drop(struct cli_context *ctx, const char *column)
+{
+    cli_warn(ctx,
+             "dropping column '%s' erases nothing: its values stay in the rows, where tags, an "
+             "undo and earlier releases can read them",
+             column);
+}
+
+static uint64_t declare_quarantined(const struct cli_context *ctx, const char *name)
+{
+    meshsync_rules_status rules = {.size = sizeof rules};
+    return meshsync_rules_get_status(ctx->space, name, 1, &rules, NULL) == MESHSYNC_OK
+               ? rules.quarantined
+               : 0;
+}
+
+/* `old` is NULL to add the column, and its name is NULL to drop `old`. */
+static int declare_change(struct cli_context *ctx, const char *name, const char *old,
+                          meshsync_column column)
+{
+    struct tables tables = {.space = ctx->space};
+    meshsync_table *table = NULL;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_token *token = &ctx->version;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    const bool reuses =
+        column.name != NULL && tables_name(&tables, name, meshsync_bytes_of(column.name)) != NULL;
+    const uint64_t hidden = reuses ? declare_quarantined(ctx, name) : 0;
+    tables_close(&tables);
+    meshsync_status status = meshsync_table_open(ctx->space, name, NULL, &table, &error);
+    if (status == MESHSYNC_OK) {
+        status = old == NULL ? meshsync_table_add_column(table, &column, NULL, token, &error)
+                 : column.name == NULL
+                     ? meshsync_table_drop_column(table, old, NULL, token, &error)
+                     : meshsync_table_rename_column(table, old, column.name, NULL, token, &error);
+    }
+    meshsync_table_close(table);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (column.name == NULL) {
+        declare_warn_of_drop(ctx, old);
+    } else if (reuses && declare_quarantined(ctx, name) > hidden) {
+        cli_warn(
+            ctx,
+            "the rules now apply to the new column '%s', and hide rows: see 'meshnode quarantine'",
+            column.name);
+    }
+    rules_warn(ctx, name);
+    meshsync_token_format(token, version);
+    return print_result(ctx, "version", version, "changed at version");
+}
+
+int declare_alter(struct cli_context *ctx, const char *name)
+{
+    const char *dropped = cli_text(&ctx->args, CLI_OPT_DROP_COLUMN);
+    const char *renamed = cli_text(&ctx->args, CLI_OPT_RENAME_COLUMN);
+    const char *equals = renamed != NULL ? strrchr(renamed, '=') : NULL;
+    struct declared added = {.count = 0};
+    int code = declare_parse(ctx, CLI_OPT_NEW_COLUMN, &added);
+    if (dropped != NULL) {
+        code = declare_change(ctx, name, dropped, (meshsync_column){.name = NULL});
+    } else if (renamed != NULL && (equals == NULL || equals[1] == '\0')) {
+        code = cli_usage(ctx, "--rename-column takes OLD=NEW, not '%.64s'", renamed);
+    } else if (renamed != NULL) {
+        char *old = strndup(renamed, (size_t)(equals - renamed));
+        code = old != NULL ? declare_change(ctx, name, old, (meshsync_column){.name = equals + 1})
+                           : no_memory(ctx);
+        free(old);
+    } else if (code == CLI_EXIT_DONE) {
+        code = added.count == 1 ? declare_change(ctx, name, NULL, added.columns[0])
+                                : cli_usage(ctx, "--add-column takes one NAME:TYPE");
+    }
+    free(added.text);
+    free(added.columns);
+    return code;
+}
+
 /* Shows columns. Each name that appears twice is added to `clashes`. */
 static bool declare_list(struct cli_context *ctx, const char *label, const meshsync_column *columns,
                          size_t count, json_t *line, json_t *clashes)
@@ -133,19 +248,20 @@ static bool declare_list(struct cli_context *ctx, const char *label, const meshs
     json_t *seen = json_object();
     bool good = true;
     for (size_t i = 0; i < count && good; i++) {
-        char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
+        char *type = type_name_copy(&columns[i].type);
         const char *name = columns[i].name;
         const json_t *before = json_object_get(seen, name);
-        (void)meshsync_type_format(&columns[i].type, type);
         good = (!json_is_false(before) || json_array_append_new(clashes, json_string(name)) == 0) &&
                json_put(seen, name, json_boolean(before != NULL)) &&
                json_array_append_new(array, json_pack("{ssss}", "name", name, "type", type)) == 0;
-        if (line == NULL) {
+        if (good && line == NULL) {
             io_printf(&ctx->io, "%s%s%s", i == 0 ? "; " : ",", i == 0 ? label : "",
                       i == 0 ? " " : "");
             print_bytes(ctx, meshsync_bytes_of(name));
-            io_printf(&ctx->io, ":%s", type);
+            io_text(&ctx->io, ":");
+            print_bytes(ctx, meshsync_bytes_of(type));
         }
+        free(type);
     }
     good = good && (line == NULL || count == 0 || json_object_set(line, label, array) == 0);
     json_decref(array);

@@ -174,6 +174,8 @@ static void go_meshsync_queue_close(uintptr_t queue_)
 { meshsync_queue_close((meshsync_queue *)queue_); }
 static meshsync_status go_meshsync_storage_wait(uintptr_t node_, uint64_t timeout_ms_, char * error_)
 { return meshsync_storage_wait((meshsync_node *)node_, timeout_ms_, (meshsync_error *)error_); }
+static size_t go_meshsync_type_members(char * type_, void * members_)
+{ return meshsync_type_members((const meshsync_type *)type_, (const meshsync_column **)members_); }
 static meshsync_status go_meshsync_table_open(uintptr_t space_, char * name_, void * options_, char * table_, char * error_)
 { return meshsync_table_open((meshsync_space *)space_, (const char *)name_, (const meshsync_table_options *)options_, (meshsync_table **)table_, (meshsync_error *)error_); }
 static void go_meshsync_table_close(uintptr_t table_)
@@ -194,6 +196,8 @@ static meshsync_status go_meshsync_table_key_read(uintptr_t table_, meshsync_byt
 { return meshsync_table_key_read((meshsync_table *)table_, key_, (meshsync_cell *)cells_, (size_t *)cells_count_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_table_drop(uintptr_t space_, char * name_, void * options_, char * token_, char * error_)
 { return meshsync_table_drop((meshsync_space *)space_, (const char *)name_, (const meshsync_drop_options *)options_, (meshsync_token *)token_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_table_rename_column(uintptr_t table_, char * column_, char * name_, void * lineage_, char * token_, char * error_)
+{ return meshsync_table_rename_column((meshsync_table *)table_, (const char *)column_, (const char *)name_, (const meshsync_lineage *)lineage_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_snapshot_open_at(uintptr_t space_, char * version_, char * snapshot_, char * error_)
 { return meshsync_snapshot_open_at((meshsync_space *)space_, (const char *)version_, (meshsync_snapshot **)snapshot_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_create_checked(uintptr_t space_, char * name_, char * version_, char * note_, char * result_, char * error_)
@@ -295,6 +299,10 @@ const KIND_DATE = 21
 const KIND_DURATION = 23
 const KIND_DURATION_NS = 24
 const KIND_DECIMAL = 25
+const KIND_LOCAL_TIME = 26
+const KIND_LOCAL_TIME_NS = 27
+const KIND_STRUCT = 28
+const KIND_MAP = 29
 const MODE_READ = 1
 const MODE_CLIENT = 2
 const ROW_UPDATE = 1
@@ -408,6 +416,16 @@ type Column struct {
 
 var _ [32]int = [unsafe.Sizeof(Column{})]int{}
 var _ [8]int = [unsafe.Offsetof(Column{}.Type)]int{}
+
+type ColumnName struct {
+	Name    *byte
+	Current *byte
+	Stored  *byte
+}
+
+var _ [24]int = [unsafe.Sizeof(ColumnName{})]int{}
+var _ [8]int = [unsafe.Offsetof(ColumnName{}.Current)]int{}
+var _ [16]int = [unsafe.Offsetof(ColumnName{}.Stored)]int{}
 
 type CommitOptions struct {
 	Size      int
@@ -866,9 +884,13 @@ type TableInfo struct {
 	UntypedCount   uint64
 	Tentative      *Column
 	TentativeCount int
+	Exact          uint64
+	Names          *ColumnName
+	NamesCount     int
+	ConflictsRead  uint64
 }
 
-var _ [96]int = [unsafe.Sizeof(TableInfo{})]int{}
+var _ [128]int = [unsafe.Sizeof(TableInfo{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableInfo{}.Columns)]int{}
 var _ [16]int = [unsafe.Offsetof(TableInfo{}.ColumnsCount)]int{}
 var _ [24]int = [unsafe.Offsetof(TableInfo{}.Key)]int{}
@@ -880,6 +902,10 @@ var _ [64]int = [unsafe.Offsetof(TableInfo{}.KeyClashes)]int{}
 var _ [72]int = [unsafe.Offsetof(TableInfo{}.UntypedCount)]int{}
 var _ [80]int = [unsafe.Offsetof(TableInfo{}.Tentative)]int{}
 var _ [88]int = [unsafe.Offsetof(TableInfo{}.TentativeCount)]int{}
+var _ [96]int = [unsafe.Offsetof(TableInfo{}.Exact)]int{}
+var _ [104]int = [unsafe.Offsetof(TableInfo{}.Names)]int{}
+var _ [112]int = [unsafe.Offsetof(TableInfo{}.NamesCount)]int{}
+var _ [120]int = [unsafe.Offsetof(TableInfo{}.ConflictsRead)]int{}
 
 type TableOptions struct {
 	Size         int
@@ -892,9 +918,10 @@ type TableOptions struct {
 	MissingOk    int32
 	Reserved     int32
 	Widen        uint64
+	Naming       uint64
 }
 
-var _ [64]int = [unsafe.Sizeof(TableOptions{})]int{}
+var _ [72]int = [unsafe.Sizeof(TableOptions{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableOptions{}.Columns)]int{}
 var _ [16]int = [unsafe.Offsetof(TableOptions{}.ColumnsCount)]int{}
 var _ [24]int = [unsafe.Offsetof(TableOptions{}.Key)]int{}
@@ -904,6 +931,7 @@ var _ [44]int = [unsafe.Offsetof(TableOptions{}.ByColumn)]int{}
 var _ [48]int = [unsafe.Offsetof(TableOptions{}.MissingOk)]int{}
 var _ [52]int = [unsafe.Offsetof(TableOptions{}.Reserved)]int{}
 var _ [56]int = [unsafe.Offsetof(TableOptions{}.Widen)]int{}
+var _ [64]int = [unsafe.Offsetof(TableOptions{}.Naming)]int{}
 
 type TableRow struct {
 	Size          int
@@ -1563,9 +1591,13 @@ func (c *Call) StorageWait(node_ Node, timeout_ms_ uint64) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_storage_wait(C.uintptr_t(node_), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
+func (c *Call) TypeMembers(type_ *Type, members_ **Column) int {
+	return int(C.go_meshsync_type_members((*C.char)(unsafe.Pointer(type_)), unsafe.Pointer(members_)))
+}
+
 func (c *Call) TableOpen(space_ Space, name_ *byte, options_ *TableOptions, table_ *Table) bool {
 	if options_ != nil {
-		options_.Size = 64
+		options_.Size = 72
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_open(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(table_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
@@ -1576,7 +1608,7 @@ func (c *Call) TableClose(table_ Table) {
 
 func (c *Call) TableGetInfo(table_ Table, snapshot_ Snapshot, info_ *TableInfo) bool {
 	if info_ != nil {
-		info_.Size = 96
+		info_.Size = 128
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_get_info(C.uintptr_t(table_), C.uintptr_t(snapshot_), unsafe.Pointer(info_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
@@ -1622,6 +1654,13 @@ func (c *Call) TableDrop(space_ Space, name_ *byte, options_ *DropOptions, token
 		options_.Size = 40
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_drop(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TableRenameColumn(table_ Table, column_ *byte, name_ *byte, lineage_ *Lineage, token_ *Token) bool {
+	if lineage_ != nil {
+		lineage_.Size = 64
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_table_rename_column(C.uintptr_t(table_), (*C.char)(unsafe.Pointer(column_)), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(lineage_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) SnapshotOpenAt(space_ Space, version_ *byte, snapshot_ *Snapshot) bool {

@@ -4,6 +4,7 @@
 pub const MESHSYNC_ACCESS_WORDS_BYTES: usize = 512;
 pub const MESHSYNC_ACTOR_ID_BYTES: usize = 16;
 pub const MESHSYNC_ADDRESS_BYTES_MAX: usize = 300;
+pub const MESHSYNC_ANCESTORS_MAX: usize = 32;
 pub const MESHSYNC_ARRAY_DIMS_MAX: usize = 16;
 pub const MESHSYNC_ARRAY_HEAD_BYTES_MAX: usize = 130;
 pub const MESHSYNC_BRANCH_NAME_BYTES_MAX: usize = 59;
@@ -15,6 +16,7 @@ pub const MESHSYNC_CONTENT_ID_BYTES: usize = 32;
 pub const MESHSYNC_CONTENT_PATTERN_BYTES_MAX: usize = 254;
 pub const MESHSYNC_CONTENT_RULES_MAX: usize = 64;
 pub const MESHSYNC_CURSOR_BYTES_MAX: usize = 32;
+pub const MESHSYNC_DEPTH_MAX: usize = 15;
 pub const MESHSYNC_DIGEST_BYTES: usize = 32;
 pub const MESHSYNC_DRIFT_AUTO: usize = 65535;
 pub const MESHSYNC_DRIFT_THRESHOLD: f64 = 0.1;
@@ -307,6 +309,10 @@ pub const MESHSYNC_KIND_TIME_OF_DAY: meshsync_kind = 22;
 pub const MESHSYNC_KIND_DURATION: meshsync_kind = 23;
 pub const MESHSYNC_KIND_DURATION_NS: meshsync_kind = 24;
 pub const MESHSYNC_KIND_DECIMAL: meshsync_kind = 25;
+pub const MESHSYNC_KIND_LOCAL_TIME: meshsync_kind = 26;
+pub const MESHSYNC_KIND_LOCAL_TIME_NS: meshsync_kind = 27;
+pub const MESHSYNC_KIND_STRUCT: meshsync_kind = 28;
+pub const MESHSYNC_KIND_MAP: meshsync_kind = 29;
 pub type meshsync_cold_state = i32;
 pub const MESHSYNC_COLD_NONE: meshsync_cold_state = 0;
 pub const MESHSYNC_COLD_DETACHED: meshsync_cold_state = 1;
@@ -489,6 +495,10 @@ pub const MESHSYNC_STORAGE_RECEIVE: meshsync_storage_flag = 16777216;
 pub const MESHSYNC_STORAGE_NO_FILES: meshsync_storage_flag = 33554432;
 pub const MESHSYNC_STORAGE_COMPACT: meshsync_storage_flag = 67108864;
 pub const MESHSYNC_STORAGE_REPAIR: meshsync_storage_flag = 134217728;
+pub type meshsync_naming = i32;
+pub const MESHSYNC_NAMING_DECLARED: meshsync_naming = 0;
+pub const MESHSYNC_NAMING_CURRENT: meshsync_naming = 1;
+pub const MESHSYNC_NAMING_STORED: meshsync_naming = 2;
 pub type meshsync_row_mode = i32;
 pub const MESHSYNC_ROW_REPLACE: meshsync_row_mode = 0;
 pub const MESHSYNC_ROW_UPDATE: meshsync_row_mode = 1;
@@ -553,6 +563,7 @@ pub const MESHSYNC_LESS: meshsync_comparison = 1;
 pub const MESHSYNC_AT_MOST: meshsync_comparison = 2;
 pub const MESHSYNC_GREATER: meshsync_comparison = 3;
 pub const MESHSYNC_AT_LEAST: meshsync_comparison = 4;
+pub const MESHSYNC_CONTAINS: meshsync_comparison = 5;
 pub type meshsync_distance = i32;
 pub const MESHSYNC_DISTANCE_COSINE: meshsync_distance = 0;
 pub const MESHSYNC_DISTANCE_DOT: meshsync_distance = 1;
@@ -663,6 +674,8 @@ pub type meshsync_checker_check_fn = Option<unsafe extern "C" fn(*mut c_void, *c
 pub type meshsync_checker_compare_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_candidate, *const meshsync_candidate) -> i32>;
 /// Returns 1 if the rules rank devices but do not list this id, and otherwise 0. If they list an id from which the writer inherits (see meshsync_access_inherited_at()), `compare` receives that id.
 pub type meshsync_checker_unlisted_fn = Option<unsafe extern "C" fn(*mut c_void, *const u8) -> i32>;
+/// Receives the names of a table's renamed and dropped columns, which are valid until the next call. Candidates have the current names, and no dropped columns.
+pub type meshsync_checker_follow_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_column_name, usize)>;
 /// Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1516,7 +1529,7 @@ pub struct meshsync_catch_up {
 }
 default!(meshsync_catch_up, size);
 layout!(meshsync_catch_up 320: size 0, caught_up 8, has_data 12, heard 16, cause 20, route 24, reserved 28, since_ms 32, message 40, unheard 296);
-/// The type of a column or a cell: a scalar such as "f4", a fixed-size vector of numbers or booleans such as "f4\[384\]" or "u1\[28,28\]", or a list of either, such as "list\[str\]" or "list\[f4\[4\]\]". Members that do not apply are 0. This struct will never get more members.
+/// The type of a column or a cell: a scalar such as "f4", a fixed-size vector of numbers or booleans such as "f4\[384\]" or "u1\[28,28\]", a struct, a map, or a list of any type, such as "list\[str\]". Members that do not apply are 0. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_type {
@@ -1539,7 +1552,7 @@ layout!(meshsync_type 24: shape 0, kind 16, dims_count 20, lists 21, precision 2
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_cell {
-    /// The column's name. It is ignored in a list's items.
+    /// The name of the column, or of a struct's member.
     pub name: *const c_char,
     /// Selects the member that holds the value.
     pub type_: meshsync_type,
@@ -1549,9 +1562,9 @@ pub struct meshsync_cell {
     pub real: f64,
     /// See enum meshsync_kind. For a vector, the elements, little-endian and in row-major order. They need not be aligned.
     pub bytes: meshsync_bytes,
-    /// The items of a list, which may be missing values.
+    /// The items of a list, a struct or a map.
     pub items: *const meshsync_cell,
-    /// Number of items of a list.
+    /// Number of items, including missing values.
     pub items_count: usize,
 }
 default!(meshsync_cell);
@@ -2501,6 +2514,19 @@ pub struct meshsync_column {
 }
 default!(meshsync_column);
 layout!(meshsync_column 32: name 0, type_ 8);
+/// A name of a renamed or dropped column. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_column_name {
+    /// A name that the column has or had.
+    pub name: *const c_char,
+    /// Its present name, or NULL if it was dropped.
+    pub current: *const c_char,
+    /// Its first name, which stored rows and earlier releases use.
+    pub stored: *const c_char,
+}
+default!(meshsync_column_name);
+layout!(meshsync_column_name 24: name 0, current 8, stored 16);
 /// Options for meshsync_table_open().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2525,9 +2551,11 @@ pub struct meshsync_table_options {
     pub reserved: i32,
     /// 1 to let `columns` give existing columns wider types, such as f8 for i8. The call then reads all rows, and fails if a value does not fit exactly. No row is rewritten.
     pub widen: u64,
+    /// enum meshsync_naming. Since 0.5.
+    pub naming: u64,
 }
 default!(meshsync_table_options, size);
-layout!(meshsync_table_options 64: size 0, columns 8, columns_count 16, key 24, key_count 32, create 40, by_column 44, missing_ok 48, reserved 52, widen 56);
+layout!(meshsync_table_options 72: size 0, columns 8, columns_count 16, key 24, key_count 32, create 40, by_column 44, missing_ok 48, reserved 52, widen 56, naming 64);
 /// The columns of a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2556,9 +2584,17 @@ pub struct meshsync_table_info {
     pub tentative: *const meshsync_column,
     /// Number of tentative columns.
     pub tentative_count: usize,
+    /// 1 if the table keeps the Arrow schema of an exact load.
+    pub exact: u64,
+    /// All names of the renamed and dropped columns. A name refers to its first entry. Since 0.5.
+    pub names: *const meshsync_column_name,
+    /// Number of names. Since 0.5.
+    pub names_count: usize,
+    /// Number of rows that this handle has read in which the last writer's value hid a different one. Since 0.5.
+    pub conflicts_read: u64,
 }
 default!(meshsync_table_info, size);
-layout!(meshsync_table_info 96: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88);
+layout!(meshsync_table_info 128: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88, exact 96, names 104, names_count 112, conflicts_read 120);
 /// A row that was read from a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2622,6 +2658,25 @@ pub struct meshsync_drop_options {
 }
 default!(meshsync_drop_options, size);
 layout!(meshsync_drop_options 40: size 0, lineage 8, progress 16, user 24, mass 32);
+/// The arguments and the result of meshsync_table_ancestors().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_ancestry {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// The key of a row.
+    pub key: meshsync_bytes,
+    /// At least two of its concurrent values.
+    pub siblings: *const meshsync_sibling,
+    /// Number of siblings.
+    pub siblings_count: usize,
+    /// Receives the ancestors.
+    pub ancestors: *const meshsync_value,
+    /// Receives their number, which is 0 if nodes created the row independently.
+    pub ancestors_count: usize,
+}
+default!(meshsync_ancestry, size);
+layout!(meshsync_ancestry 56: size 0, key 8, siblings 24, siblings_count 32, ancestors 40, ancestors_count 48);
 /// Selects the changes to undo. A change is selected if it matches every criterion that is set. At least one of commit, load, to, device and since must be set. Set unused members to zero. The struct is used only during the call.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2659,7 +2714,7 @@ pub struct meshsync_undo_selection {
 }
 default!(meshsync_undo_selection, size);
 layout!(meshsync_undo_selection 120: size 0, commit 8, to 16, device 24, since 32, until 40, collection 48, prefix 56, why 72, dry_run 80, reserved 84, mass 88, load 96, progress 104, user 112);
-/// The result of an undo, or the predicted result of a dry run. Each key, set element and map field counts as one path.
+/// The result of an undo, or the predicted result of a dry run. Each key, set element and map field counts as one path, and so does each rename or drop of a column.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_undo_report {
@@ -3022,9 +3077,11 @@ pub struct meshsync_arrow_options {
     pub user: *mut c_void,
     /// Called for each row that has siblings, or NULL.
     pub merge: meshsync_row_fn,
+    /// 1 to return the Arrow schema that an exact load kept.
+    pub exact: u64,
 }
 default!(meshsync_arrow_options, size);
-layout!(meshsync_arrow_options 72: size 0, range 8, keys 16, keys_count 24, columns 32, columns_count 40, progress 48, user 56, merge 64);
+layout!(meshsync_arrow_options 80: size 0, range 8, keys 16, keys_count 24, columns 32, columns_count 40, progress 48, user 56, merge 64, exact 72);
 /// Options for meshsync_table_load().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3071,9 +3128,11 @@ pub struct meshsync_load_options {
     pub superseded_len: usize,
     /// 1 to give each row a new text key, which is unique across nodes and sorts by the time of the load and then by the row's position. It excludes `key` and a typed key.
     pub generate_keys: u64,
+    /// 1 to keep the Arrow types and metadata of new columns. In a new table, `key` then becomes a typed key.
+    pub exact: u64,
 }
 default!(meshsync_load_options, size);
-layout!(meshsync_load_options 136: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128);
+layout!(meshsync_load_options 144: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128, exact 136);
 /// The result of a load. It is also set if the load fails.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3250,7 +3309,7 @@ pub struct meshsync_dependent {
     pub path: meshsync_path,
     /// Why it is listed, as a sentence.
     pub reason: *const c_char,
-    /// The command that removes it, quoted for a POSIX shell. It is empty for a "source".
+    /// The command that removes it, quoted for a POSIX shell. It is empty for a "source" or a "category".
     pub command: *const c_char,
 }
 default!(meshsync_dependent);
@@ -3564,7 +3623,7 @@ pub struct meshsync_filter {
     pub column: *const c_char,
     /// Scalars. A float is rounded as a write would round it.
     pub values: *const meshsync_cell,
-    /// Number of values. It must be 1 except for MESHSYNC_EQUALS.
+    /// Number of values. It must be 1 for a bound.
     pub values_count: usize,
     /// enum meshsync_comparison.
     pub comparison: i32,
@@ -3585,9 +3644,11 @@ pub struct meshsync_query {
     pub filters_count: usize,
     /// Select only keys that begin with these bytes.
     pub prefix: meshsync_bytes,
+    /// Return only the first rows, or all if 0. Since 0.5.
+    pub limit: u64,
 }
 default!(meshsync_query, size);
-layout!(meshsync_query 40: size 0, filters 8, filters_count 16, prefix 24);
+layout!(meshsync_query 48: size 0, filters 8, filters_count 16, prefix 24, limit 40);
 /// A row that a query found. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3626,7 +3687,7 @@ pub struct meshsync_search {
     pub column: *const c_char,
     /// The elements of the vector to search for, in row-major order.
     pub vector: *const f64,
-    /// Number of elements.
+    /// Number of elements of one vector.
     pub length: usize,
     /// Maximum number of rows to return.
     pub k: u64,
@@ -3634,9 +3695,11 @@ pub struct meshsync_search {
     pub metric: i32,
     /// Must be 0.
     pub reserved: i32,
+    /// Number of vectors at `vector`, or 0 for one. Since 0.5.
+    pub vectors_count: u64,
 }
 default!(meshsync_search, size);
-layout!(meshsync_search 48: size 0, column 8, vector 16, length 24, k 32, metric 40, reserved 44);
+layout!(meshsync_search 56: size 0, column 8, vector 16, length 24, k 32, metric 40, reserved 44, vectors_count 48);
 /// Selects the devices that try a tag. When a roll-out is widened, a 0 keeps the setting.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3771,9 +3834,11 @@ pub struct meshsync_validator {
     pub unlisted: meshsync_checker_unlisted_fn,
     /// NaN inside JSON cells; 0: null. Since 0.4.
     pub nan_as: f64,
+    /// If NULL, cells have their stored names. Since 0.5.
+    pub follow: meshsync_checker_follow_fn,
 }
 default!(meshsync_validator, size);
-layout!(meshsync_validator 64: size 0, user 8, open 16, check 24, compare 32, close 40, unlisted 48, nan_as 56);
+layout!(meshsync_validator 72: size 0, user 8, open 16, check 24, compare 32, close 40, unlisted 48, nan_as 56, follow 64);
 /// How the current rules of a collection fit its data. Zero it before its first use.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4137,10 +4202,12 @@ unsafe extern "C" {
     pub fn meshsync_space_catch_up_get(space: *mut meshsync_space, state: *mut meshsync_catch_up, error: *mut meshsync_error) -> meshsync_status;
     /// Declare that this node has caught up, because the members that could have more are gone forever. Connectors and folders then continue from the history that is here, and peers rely on it.
     pub fn meshsync_space_assume_caught_up(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
-    /// Parse the name of a type, such as "f4\[384\]".
+    /// Parse the name of a type, such as "f4\[384\]" or "list\[struct\[role:str,content:str\]\]". Write a member's name as a JSON string unless it has only ASCII letters, digits and underscores.
     pub fn meshsync_type_parse(text: *const c_char, type_: *mut meshsync_type, error: *mut meshsync_error) -> meshsync_status;
-    /// Write the name of a type to a buffer of MESHSYNC_TYPE_TEXT_BYTES_MAX bytes, and return A type that is NULL or malformed gives "invalid". If is NULL, the result is "".
+    /// Write the name of a type to a buffer of MESHSYNC_TYPE_TEXT_BYTES_MAX bytes, and return A type that is NULL or malformed gives "invalid". If is NULL, the result is "". A name that does not fit ends with "...". meshsync_type_text() writes all of it.
     pub fn meshsync_type_format(type_: *const meshsync_type, out: *mut c_char) -> *const c_char;
+    /// Write the whole name of a type, and return its length without the terminating zero. As with snprintf(), the text is cut to fit bytes. If is NULL, nothing is written.
+    pub fn meshsync_type_text(type_: *const meshsync_type, out: *mut c_char, size: usize) -> usize;
     /// Make a missing value. Any.
     pub fn meshsync_cell_null(name: *const c_char) -> meshsync_cell;
     /// Make a "bool" cell. Any.
@@ -4153,11 +4220,11 @@ unsafe extern "C" {
     pub fn meshsync_cell_string(name: *const c_char, text: *const c_char) -> meshsync_cell;
     /// Make a vector of elements of a numeric If is NULL, the cell is malformed, and a call that reads it returns MESHSYNC_E_INVALID.
     pub fn meshsync_cell_vector(name: *const c_char, kind: meshsync_kind, elements: *const c_void, length: u32) -> meshsync_cell;
-    /// Write a cell as JSON. Times, dates and durations become ISO 8601 strings, decimals and non-finite floats become strings, bytes become base64url, and vectors and lists become arrays. A "json" cell with this text converts back to the same value when it is written to a column of the cell's type.
+    /// Write a cell as JSON. Times, dates and durations become ISO 8601 strings, decimals and non-finite floats become strings, bytes become base64url, and vectors and lists become arrays. A "json" cell with this text converts back to the same value when it is written to a column of the cell's type. Structs and maps become objects. A map's key that is not a string in JSON is put in quotes.
     pub fn meshsync_cell_json(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Write the canonical text of a scalar, which is also its key in a table without a typed key. The integer 7, the float 7.0 and the string "7" all give `7`. Other examples are `True`, `1.50` (a decimal keeps its scale), `2026-07-01` (a date, or a time at midnight), `PT1.5S` and `2026-07-01 12:00:00.250`. Strings and bytes are copied unchanged.
     pub fn meshsync_cell_text(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
-    /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC.
+    /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC. A local time has no offset.
     pub fn meshsync_cell_parse(text: meshsync_bytes, type_: *const meshsync_type, digits: *mut u8, cell: *mut meshsync_cell, error: *mut meshsync_error) -> meshsync_status;
     /// Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before starting the node. The store and its backups record that the node has a tier. While the tier is not attached, files that are only there cannot be read, and erasures fail.
     pub fn meshsync_cold_attach(node: *mut meshsync_node, tier: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
@@ -4445,15 +4512,19 @@ unsafe extern "C" {
     pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
     /// Serve a URL with the application's own functions, until this handle of the node closes. The URL may have any scheme. A listing must show every object whose put has returned.
     pub fn meshsync_storage_register(node: *mut meshsync_node, url: *const c_char, backend: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the members of a struct or a map, or of a list of them, and return their number. A map has the members "key" and "value". Any other type, or NULL, has none.
+    pub fn meshsync_type_members(type_: *const meshsync_type, members: *mut *const meshsync_column) -> usize;
     /// Open a table. This never changes the rows, type or view of a collection that exists, or that another node creates concurrently.
     pub fn meshsync_table_open(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_table_options, table: *mut *mut meshsync_table, error: *mut meshsync_error) -> meshsync_status;
     /// Close a table handle. Passing NULL is a harmless no-op. Closing the node closes its tables.
     pub fn meshsync_table_close(table: *mut meshsync_table);
+    /// Check whether an exact load gave a column ordered categories. Its cells hold plain values, which may sort differently. An exact Arrow read returns the categories in their order.
+    pub fn meshsync_table_column_ordered(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, column: *const c_char, ordered: *mut i32, error: *mut meshsync_error) -> meshsync_status;
     /// Get the columns of a table as of a snapshot. A table that the snapshot lacks has no columns.
     pub fn meshsync_table_get_info(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, info: *mut meshsync_table_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_table_get_info(), but also report the clashes that only the rows show. A row that was written concurrently with a drop keeps its types, even if the table now has others.
     pub fn meshsync_table_inspect(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, info: *mut meshsync_table_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Add the columns and the key that a table has in a snapshot to another table of the space, and commit. Unlike a declaration, this preserves untyped, tentative and widened columns, so stored rows can be copied unchanged. A name that has another type in the target becomes a clash. The schemas of releases before 0.3 are not copied.
+    /// Add the columns and the key that a table has in a snapshot to another table of the space, and commit. Unlike a declaration, this preserves untyped, tentative, widened, renamed and dropped columns, so stored rows can be copied unchanged. A name that has another type in the target becomes a clash. The schemas of releases before 0.3 are not copied.
     pub fn meshsync_table_copy_columns(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, target: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Read a row.
     pub fn meshsync_table_get(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, key: meshsync_bytes, row: *mut meshsync_table_row, error: *mut meshsync_error) -> meshsync_status;
@@ -4469,6 +4540,14 @@ unsafe extern "C" {
     pub fn meshsync_table_key_read(table: *mut meshsync_table, key: meshsync_bytes, cells: *mut meshsync_cell, cells_count: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Delete all rows of a table, and then the table, so that its name can be used with other columns. Earlier versions stay readable. Rows that another node writes concurrently survive, and the table then exists again with its columns, as it does if the drop is undone. A write through an open handle creates the table again. The policy of the collection stays. Counters, sets and maps can be dropped too. A large table takes several commits; repeat an interrupted call.
     pub fn meshsync_table_drop(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_drop_options, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Drop a column, and commit. No row is rewritten and nothing is erased: tags and nodes of earlier releases keep the column, and an undo brings it back. Declaring it affects only the declaring handle; see enum meshsync_naming.
+    pub fn meshsync_table_drop_column(table: *mut meshsync_table, column: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the old name. So does a handle that declares it; see enum meshsync_naming.
+    pub fn meshsync_table_rename_column(table: *mut meshsync_table, column: *const c_char, name: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Add a column without values, and commit. Unlike a declaration, this can reuse the name of a dropped or renamed column.
+    pub fn meshsync_table_add_column(table: *mut meshsync_table, column: *const meshsync_column, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Find the bases of a three-way merge: the latest values from which both the last of some siblings and one of the others descend. They are valid until the next write or such call on the handle.
+    pub fn meshsync_table_ancestors(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, ancestry: *mut meshsync_ancestry, error: *mut meshsync_error) -> meshsync_status;
     /// Undo changes on all nodes. This node computes what the affected paths would hold without the selected changes, and commits the difference. The result replicates as an ordinary change, which nodes of earlier releases also apply.
     pub fn meshsync_undo(space: *mut meshsync_space, selection: *const meshsync_undo_selection, report: *mut meshsync_undo_report, error: *mut meshsync_error) -> meshsync_status;
     /// Open a snapshot of a space as it was at an earlier version. Collections have the type and view that they had at that version.
@@ -4537,8 +4616,10 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_secrets(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, secrets: *mut meshsync_field_secret, count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// Copy a collection with its expiry times, columns, rules, quarantined values and policy. Of concurrent values, the branch gets the one that reads return. Do not write to the branch before the call has returned.
     pub fn meshsync_branch_create(space: *mut meshsync_space, source: *const c_char, name: *const c_char, options: *const meshsync_branch_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Apply the changes of a branch to its target, with its new and widened columns. The target keeps its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
+    /// Apply the changes of a branch to its target, with its changes of columns. The target keeps its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
     pub fn meshsync_branch_merge(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Merge the concurrent values of a table's rows cell by cell, as for a branch. The base is the row that both writers had. A row stays a conflict if they changed one cell differently, if its base is no longer in the history, or if the result would break the rules.
+    pub fn meshsync_conflicts_merge(space: *mut meshsync_space, table: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
     /// Delete a branch with its rules and its tag, whether or not it is complete or merged.
     pub fn meshsync_branch_delete(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the branches of a space. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
@@ -4551,7 +4632,7 @@ unsafe extern "C" {
     pub fn meshsync_cache_uncommitted(snapshot: *mut meshsync_snapshot, collection: *const c_char, since: u64, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Name the columns that a cache keeps, to fill it faster. meshsync_table_next() on this handle may then omit a row's context, its other cells, and declared cells that it does not store. Find cells by name. Omitted cells are not checked.
     pub fn meshsync_cache_select(table: *mut meshsync_table, columns: *const *const c_char, columns_count: usize, error: *mut meshsync_error) -> meshsync_status;
-    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter", "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
+    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter", "published", "source", "category" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
     /// List the state that refers to a collection by name, and stays when the collection is dropped. The kinds are "branch", "rules", "policy", "folder", "content_rule" and "source".
     pub fn meshsync_collection_dependents(space: *mut meshsync_space, collection: *const c_char, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
