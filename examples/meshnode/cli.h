@@ -137,6 +137,7 @@ enum cli_option {
     CLI_OPT_STOLEN,
     CLI_OPT_WITHDRAW_TICKETS,
     CLI_OPT_ROLE,
+    CLI_OPT_S3,
     CLI_OPT_USES,
     CLI_OPT_MINE,
     CLI_OPT_INVITES,

@@ -255,6 +255,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                               0},
     [CLI_OPT_WITHDRAW_TICKETS] = {"withdraw-tickets", NULL,
                                   "also withdraw the open tickets that this node issued", 0},
+    [CLI_OPT_S3] = {"s3", NULL, "also print credentials for S3 clients", 0},
     [CLI_OPT_ROLE] = {"role", "ROLE",
                       "role of the invited devices: reader, writer, pusher or member (default)", 0},
     [CLI_OPT_USES] = {"uses", "N", "admit at most N devices (default: unlimited)", 0},

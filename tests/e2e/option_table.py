@@ -489,6 +489,7 @@ COMMANDS = {
     "relay delete": Command("relay delete m"),
     "token create": Command("token create t --role read", {
         "role": Option("read", "write", "king", base="token create t", shown_by=AUDIT),
+        "s3": Option(shown_by="tests/e2e/gateway_support.py"),
         "space": Option("s", "v1", "missing", shown_by=AUDIT),
         "expires": replace(SPAN, shown_by=AUDIT)}),
     "token list": Command("token list"),

@@ -3,6 +3,7 @@
 and every failure state. Set SCREENSHOTS to a directory to save each view in both themes."""
 
 import base64
+import filecmp
 import json
 import os
 import random
@@ -628,6 +629,52 @@ def sql(scene):
     scene.shows("The first 200 of 201 rows")
 
 
+def transfers(scene):
+    """Uploads need the role write, and replace a file only on request."""
+    page, node = scene.page, scene.place.node("desk")
+    do(node, "space", "create", "lab")
+    do(node, "collection", "lab", "inbox", "--type", "register")
+    tokens = {role: do(node, "token", "create", role, "--role", role)["token"]
+              for role in ("read", "write")}
+    assert node.start(extra=["--http", "0"])
+    scene.origin = do(node, "ui")["url"].split("/#")[0]
+
+    def upload(*paths):
+        page.get_by_label("Files", exact=True).set_input_files(paths)
+        scene.press("Upload", "button")
+
+    def stored(key):
+        do(node, "get", "lab", "inbox", key, "--file", scene.place.path("got"))
+        return Path(scene.place.path("got")).read_bytes()
+
+    odd, large = scene.place.write(HTML + " %41+é", BLOB), scene.place.write("large", BLOB)
+    os.truncate(large, 260_000_000)
+    for role, outcome in (("read", "use one with the role write"), ("write", "Uploaded 2 files")):
+        page.goto(f"{scene.origin}/#token={tokens[role]}")
+        page.wait_for_url(re.compile("#/overview"))
+        scene.press("Data")
+        page.get_by_label("Directory").fill("new")
+        upload(large, odd)
+        scene.shows(outcome)
+    Path(odd).write_bytes(b"")
+    upload(odd)
+    scene.shows("already exists")
+    assert stored("new/" + Path(odd).name) == BLOB
+    page.get_by_label("Replace existing files").check()
+    upload(odd)
+    scene.shows("Uploaded 1 file.")
+    assert stored("new/" + Path(odd).name) == b""
+    scene.press("new/large")
+    with page.expect_download() as download:
+        scene.press("Download", "button")
+    assert filecmp.cmp(download.value.path(), large, shallow=False)
+    assert download.value.url.startswith(scene.origin + "/download/")  # Not from memory.
+    scene.press("Clients")
+    scene.shows(f"AWS_ENDPOINT_URL={scene.origin}", f"HF_ENDPOINT={scene.origin}/hf",
+                "s3://lab/now/")
+    scene.inspect("clients")
+
+
 def link_with_tls(scene):
     node, cert, key = scene.place.node("tls"), scene.place.path("cert"), scene.place.path("key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
@@ -658,6 +705,8 @@ def test(checks):
         checks.equal([method for method, url in scene.requests
                       if method != "GET" and "/sql" not in url], ["POST"],
                      "only the one survey is not a read")
+        transfers(scene)
+        checks.equal(scene.errors, [], "transfers cause no error in the page")
         mesh.end()
 
 

@@ -2,11 +2,12 @@
 /* Builds the canonical form of a request, and signs it. */
 #include "drivers/s3/sign.h"
 
-#include <sodium.h>
 #include <string.h>
 #include <time.h>
 
-enum { DATE_BYTES = 8, DIGEST_BYTES = crypto_hash_sha256_BYTES };
+#include "drivers/s3/signature.h"
+
+enum { DATE_BYTES = 8 };
 
 bool s3_is_word(struct span text)
 {
@@ -59,23 +60,14 @@ void s3_time(int64_t unix_ms, char out[S3_TIME_BYTES])
     }
 }
 
-/* `out` may be the key. */
-static void sign_mac(const void *key, size_t key_len, struct span data, uint8_t out[DIGEST_BYTES])
-{
-    crypto_auth_hmacsha256_state state;
-    (void)crypto_auth_hmacsha256_init(&state, key, key_len);
-    (void)crypto_auth_hmacsha256_update(&state, (const uint8_t *)data.data, data.len);
-    (void)crypto_auth_hmacsha256_final(&state, out);
-}
-
 void s3_sign(struct text *out, const struct s3_signed *request,
              const struct s3_credentials *credentials)
 {
     struct text names = {.len = 0};
     struct text scope = {.len = 0};
     struct text text = {.len = 0};
-    uint8_t digest[DIGEST_BYTES];
-    char hex[2 * DIGEST_BYTES + 1];
+    uint8_t digest[S3_DIGEST_BYTES];
+    char hex[S3_SIGNATURE_BYTES];
     qsort(request->headers, request->headers_count, sizeof *request->headers, sign_compare);
     text_printf(&text, "%s\n%s\n%s\n", request->method, request->path, request->query);
     for (size_t i = 0; i < request->headers_count; i++) {
@@ -84,24 +76,15 @@ void s3_sign(struct text *out, const struct s3_signed *request,
     }
     text_printf(&text, "\n%s\n%s", text_str(&names), request->payload);
     (void)crypto_hash_sha256(digest, (const uint8_t *)text.data, text.len);
-    (void)sodium_bin2hex(hex, sizeof hex, digest, sizeof digest);
 
     text.len = 0;
     text_add_str(&text, "AWS4");
     text_add(&text, credentials->secret.data, credentials->secret.len);
-    sign_mac(text.data, text.len, (struct span){request->time, DATE_BYTES}, digest);
-    sign_mac(digest, sizeof digest, span_of(request->region), digest);
-    sign_mac(digest, sizeof digest, span_of(request->service), digest);
-    sign_mac(digest, sizeof digest, span_of("aws4_request"), digest);
-
-    text.len = 0;
     text_printf(&scope, "%.*s/%s/%s/aws4_request", DATE_BYTES, request->time, request->region,
                 request->service);
-    text_printf(&text, "AWS4-HMAC-SHA256\n%s\n%s\n%s", request->time, scope.data, hex);
-    sign_mac(digest, sizeof digest, text_span(&text), digest);
-    text_printf(out, "AWS4-HMAC-SHA256 Credential=%s/%s, SignedHeaders=%s, Signature=%s",
-                credentials->id.data, scope.data, names.data,
-                sodium_bin2hex(hex, sizeof hex, digest, sizeof digest));
+    s3_signature(text_str(&text), request->time, scope.data, digest, hex);
+    text_printf(out, S3_ALGORITHM " Credential=%s/%s, SignedHeaders=%s, Signature=%s",
+                credentials->id.data, scope.data, names.data, hex);
     text_fini(&names);
     text_fini(&scope);
     text_fini(&text);

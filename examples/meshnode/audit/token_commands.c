@@ -6,6 +6,7 @@
 
 #include "audit/tokens.h"
 #include "commands.h"
+#include "daemon/daemon.h"
 #include "durations.h"
 #include "lookup.h"
 #include "print.h"
@@ -13,12 +14,58 @@
 
 static json_t *token_json(const struct token *token, const char *secret)
 {
+    struct token_s3 s3;
+    const bool shows_s3 = token->has_s3 && secret != NULL;
+    if (shows_s3) {
+        token_derive_s3(secret, &s3);
+    }
     return json_pack(
-        "{s:s,s:s*,s:s,s:s?,s:o,s:o,s:b,s:o*}", "name", token->name, "token", secret, "role",
-        token_role_name(token->role), "space", token->space[0] != '\0' ? token->space : NULL,
-        "created_ms", json_of_u64(token->created_ms), "expires_ms",
-        token->expires_ms != 0 ? json_of_u64(token->expires_ms) : json_null(), "expired",
-        token_expired(token), "space_erased", token->orphaned ? json_true() : NULL);
+        "{s:s,s:s*,s:s,s:s?,s:o,s:o,s:b,s:o*,s:s*,s:s*}", "name", token->name, "token", secret,
+        "role", token_role_name(token->role), "space",
+        token->space[0] != '\0' ? token->space : NULL, "created_ms", json_of_u64(token->created_ms),
+        "expires_ms", token->expires_ms != 0 ? json_of_u64(token->expires_ms) : json_null(),
+        "expired", token_expired(token), "space_erased", token->orphaned ? json_true() : NULL,
+        "access_key_id", shows_s3 ? s3.id : NULL, "secret_access_key", shows_s3 ? s3.secret : NULL);
+}
+
+/* Returns false if out of memory. */
+static bool token_print_secret(struct cli_context *ctx, const struct token *token,
+                               const char *secret)
+{
+    struct token_s3 s3;
+    if (ctx->json) {
+        return json_line(ctx, token_json(token, secret));
+    }
+    if (token->has_s3) {
+        token_derive_s3(secret, &s3);
+        io_printf(&ctx->io, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\nHF_TOKEN=", s3.id,
+                  s3.secret);
+    }
+    io_printf(&ctx->io, "%s\n", secret);
+    return true;
+}
+
+/* The token in token_file is never created, so its credentials are derived on request. */
+static int token_show_provisioned(struct cli_context *ctx)
+{
+    struct token_s3 s3 = {.id = ""};
+    if (ctx->daemon != NULL) {
+        const struct settings *settings = daemon_settings_hold(ctx->daemon);
+        if (settings->http.token.text != NULL) {
+            token_derive_s3(settings->http.token.text, &s3);
+        }
+        daemon_settings_release(settings);
+    }
+    if (s3.id[0] == '\0') {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "no running node has a token_file; choose another name to create a token");
+    }
+    if (!ctx->json) {
+        io_printf(&ctx->io, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n", s3.id, s3.secret);
+        return CLI_EXIT_DONE;
+    }
+    json_t *line = json_pack("{s:s,s:s}", "access_key_id", s3.id, "secret_access_key", s3.secret);
+    return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
 static int token_read_options(struct cli_context *ctx, struct token *token)
@@ -48,8 +95,13 @@ int cmd_token_create(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     meshsync_error error = {.status = MESHSYNC_OK};
-    struct token token = {.name = ""};
+    struct token token = {.has_s3 = cli_given(&ctx->args, CLI_OPT_S3)};
     char secret[TOKEN_SECRET_BYTES];
+    if (token.has_s3 && strcmp(argv[0], TOKENS_PROVISIONED) == 0 &&
+        !cli_given(&ctx->args, CLI_OPT_ROLE) && !cli_given(&ctx->args, CLI_OPT_SPACE) &&
+        !cli_given(&ctx->args, CLI_OPT_EXPIRES)) {
+        return token_show_provisioned(ctx);
+    }
     const int code = token_read_options(ctx, &token);
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -61,10 +113,7 @@ int cmd_token_create(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    const bool printed = !ctx->json || json_line(ctx, token_json(&token, secret));
-    if (!ctx->json) {
-        io_printf(&ctx->io, "%s\n", secret);
-    }
+    const bool printed = token_print_secret(ctx, &token, secret);
     explicit_bzero(secret, sizeof secret);
     if (printed && io_deliver(&ctx->io)) {
         return CLI_EXIT_DONE;

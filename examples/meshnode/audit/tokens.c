@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores API tokens in the local space "_local". One collection maps the hash of a secret to its
- * token, and another maps a name to that hash. Secrets are random, so a fast hash suffices. */
+ * token, and two others map a name and the hash of an S3 key id to that hash. Secrets are random, so a fast hash suffices. */
 #include "audit/tokens.h"
 
 #include <sodium.h>
@@ -14,15 +14,16 @@
 #define TOKENS_SPACE "_local"
 #define TOKENS_BY_HASH "tokens"
 #define TOKENS_BY_NAME "token_names"
+#define TOKENS_BY_S3 "token_s3"
 #define TOKENS_PREFIX "msk_" /* Lets secret scanners recognize a token. */
 #define TOKENS_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
 enum {
-    TOKEN_HASH_BYTES = 32,
     TOKEN_HEAD_BYTES = 17, /* Role, creation time and expiry. The name and the space follow. */
     /* Release 0.3 stores and reads this much. The id of the space follows. */
     TOKEN_NAMED_BYTES = TOKEN_HEAD_BYTES + 2 * (MESHSYNC_NAME_BYTES_MAX + 1),
     TOKEN_BYTES = TOKEN_NAMED_BYTES + MESHSYNC_SPACE_ID_BYTES,
+    TOKEN_WITH_S3_BYTES = TOKEN_BYTES + TOKEN_HASH_BYTES,
     TOKEN_FILE_BYTES_MIN = 16,  /* A shorter secret could be guessed. */
     TOKEN_FILE_BYTES_MAX = 512, /* A longer text is probably the wrong file. */
     TOKENS_COUNT_MAX = 4096,    /* Creating a token reads all others. */
@@ -61,10 +62,40 @@ bool token_expired(const struct token *token)
     return token->expires_ms != 0 && token->expires_ms <= local_now_us() / 1000;
 }
 
-static void token_hash(const char *secret, uint8_t hash[TOKEN_HASH_BYTES])
+void token_hash(const char *secret, uint8_t hash[TOKEN_HASH_BYTES])
 {
     (void)crypto_generichash(hash, TOKEN_HASH_BYTES, (const uint8_t *)secret, strlen(secret), NULL,
                              0);
+}
+
+/* Writes the first `size - 1` hexadecimal digits of a keyed hash. */
+static void token_derive(const uint8_t key[TOKEN_HASH_BYTES], const char *text, char *out,
+                         size_t size)
+{
+    uint8_t hash[TOKEN_HASH_BYTES];
+    (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)text, strlen(text), key,
+                             TOKEN_HASH_BYTES);
+    (void)sodium_bin2hex(out, size, hash, size / 2);
+}
+
+void token_derive_s3(const char *secret, struct token_s3 *s3)
+{
+    char labelled[sizeof "s3" + TOKEN_FILE_BYTES_MAX];
+    uint8_t key[TOKEN_HASH_BYTES];
+    (void)snprintf(labelled, sizeof labelled, "s3%s", secret);
+    token_hash(labelled, key);
+    explicit_bzero(labelled, sizeof labelled);
+    token_derive(key, "s3-id", s3->id, sizeof s3->id);
+    token_hash(secret, key);
+    token_derive(key, s3->id, s3->secret, sizeof s3->secret);
+}
+
+static void token_enable_s3(struct token *token, const char *secret)
+{
+    struct token_s3 s3;
+    token_derive_s3(secret, &s3);
+    token_hash(s3.id, token->s3_hash);
+    token->has_s3 = true;
 }
 
 /* Finds the space of a token of release 0.3, which stored only a name. The space with that name is
@@ -125,6 +156,10 @@ static meshsync_status token_decode(meshsync_node *node, meshsync_snapshot *snap
     memcpy(token->name, bytes.data + TOKEN_HEAD_BYTES, MESHSYNC_NAME_BYTES_MAX);
     memcpy(token->space, bytes.data + TOKEN_HEAD_BYTES + sizeof token->name,
            MESHSYNC_NAME_BYTES_MAX);
+    token->has_s3 = bytes.len >= TOKEN_WITH_S3_BYTES;
+    if (token->has_s3) {
+        memcpy(token->s3_hash, bytes.data + TOKEN_BYTES, sizeof token->s3_hash);
+    }
     if (token->space[0] == '\0') {
         return MESHSYNC_OK;
     }
@@ -167,17 +202,53 @@ static meshsync_status token_find(meshsync_node *node, meshsync_bytes hash, stru
     return status;
 }
 
-meshsync_status token_check(meshsync_node *node, const char *secret, struct token *token)
+meshsync_status token_find_s3(meshsync_node *node, const char *id, uint8_t hash[TOKEN_HASH_BYTES],
+                              char secret[TOKEN_S3_SECRET_BYTES])
 {
-    uint8_t hash[TOKEN_HASH_BYTES];
-    token_hash(secret, hash);
+    uint8_t wanted[TOKEN_HASH_BYTES];
+    const meshsync_bytes key = {wanted, sizeof wanted};
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_status status = MESHSYNC_OK;
+    token_hash(id, wanted);
+    (void)pthread_mutex_lock(&shared.lock);
+    const bool provisioned = shared.provisioned.has_s3 &&
+                             sodium_memcmp(wanted, shared.provisioned.s3_hash, sizeof wanted) == 0;
+    if (provisioned) {
+        memcpy(hash, shared.hash, TOKEN_HASH_BYTES);
+    }
+    (void)pthread_mutex_unlock(&shared.lock);
+    if (!provisioned) {
+        status = tokens_space(node, &space);
+        status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, NULL) : status;
+        if (status == MESHSYNC_OK) {
+            status = meshsync_get(snapshot, TOKENS_BY_S3, &(meshsync_path){&key, 1}, &entry, NULL);
+        }
+        if (status == MESHSYNC_OK && entry.value.bytes.len != TOKEN_HASH_BYTES) {
+            status = MESHSYNC_E_STORE_CORRUPT;
+        } else if (status == MESHSYNC_OK) {
+            memcpy(hash, entry.value.bytes.data, TOKEN_HASH_BYTES);
+        }
+        meshsync_snapshot_close(snapshot);
+    }
+    if (status == MESHSYNC_OK) {
+        token_derive(hash, id, secret, TOKEN_S3_SECRET_BYTES);
+    }
+    return status;
+}
+
+meshsync_status token_check(meshsync_node *node, const uint8_t hash[TOKEN_HASH_BYTES],
+                            struct token *token)
+{
     (void)pthread_mutex_lock(&shared.lock);
     const bool provisioned =
-        shared.provisioned.role != 0 && sodium_memcmp(hash, shared.hash, sizeof hash) == 0;
+        shared.provisioned.role != 0 && sodium_memcmp(hash, shared.hash, TOKEN_HASH_BYTES) == 0;
     *token = provisioned ? shared.provisioned : (struct token){.name = ""};
     (void)pthread_mutex_unlock(&shared.lock);
     const meshsync_status status =
-        provisioned ? MESHSYNC_OK : token_find(node, (meshsync_bytes){hash, sizeof hash}, token);
+        provisioned ? MESHSYNC_OK
+                    : token_find(node, (meshsync_bytes){hash, TOKEN_HASH_BYTES}, token);
     return status == MESHSYNC_E_NOT_FOUND || token_expired(token) || token->orphaned
                ? MESHSYNC_E_AUTH
                : status;
@@ -307,9 +378,11 @@ static meshsync_status token_delete(meshsync_node *node, const char *name, bool 
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
     status = status == MESHSYNC_OK ? meshsync_get(snapshot, TOKENS_BY_NAME, &path, &entry, error)
                                    : status;
-    if (status == MESHSYNC_OK && if_expired) {
-        status = token_find(node, entry.value.bytes, &token);
-        status = status == MESHSYNC_OK && !token_expired(&token) ? MESHSYNC_E_NOT_FOUND : status;
+    /* Even a token that cannot be read can be revoked. */
+    const meshsync_status found =
+        status == MESHSYNC_OK ? token_find(node, entry.value.bytes, &token) : status;
+    if (if_expired) {
+        status = found == MESHSYNC_OK && !token_expired(&token) ? MESHSYNC_E_NOT_FOUND : found;
     }
     const meshsync_condition unchanged = {.context = entry.context, .kind = MESHSYNC_IF_CONTEXT};
     const meshsync_path hash = {&entry.value.bytes, 1};
@@ -319,6 +392,10 @@ static meshsync_status token_delete(meshsync_node *node, const char *name, bool 
                  : status;
     status = status == MESHSYNC_OK ? meshsync_txn_delete(txn, TOKENS_BY_HASH, &hash, NULL, error)
                                    : status;
+    if (status == MESHSYNC_OK && token.has_s3) {
+        const meshsync_bytes id = {token.s3_hash, sizeof token.s3_hash};
+        status = meshsync_txn_delete(txn, TOKENS_BY_S3, &(meshsync_path){&id, 1}, NULL, error);
+    }
     meshsync_snapshot_close(snapshot);
     status = tokens_commit(space, txn, status, error);
     return status == MESHSYNC_E_CONFLICT ? MESHSYNC_E_NOT_FOUND : status;
@@ -365,21 +442,26 @@ static meshsync_status token_store(meshsync_space *space, const struct token *to
                                    const char *secret, meshsync_error *error)
 {
     uint8_t hash[TOKEN_HASH_BYTES];
-    uint8_t bytes[TOKEN_BYTES] = {(uint8_t)token->role};
+    uint8_t bytes[TOKEN_WITH_S3_BYTES] = {(uint8_t)token->role};
     token_hash(secret, hash);
     local_put_u64(bytes + 1, token->created_ms);
     local_put_u64(bytes + 9, token->expires_ms);
     memcpy(bytes + TOKEN_HEAD_BYTES, token->name, strlen(token->name) + 1);
     memcpy(bytes + TOKEN_HEAD_BYTES + sizeof token->name, token->space, strlen(token->space) + 1);
     memcpy(bytes + TOKEN_NAMED_BYTES, token->space_id, sizeof token->space_id);
-    const char *const collections[] = {TOKENS_BY_NAME, TOKENS_BY_HASH};
-    const meshsync_bytes keys[] = {meshsync_bytes_of(token->name), {hash, sizeof hash}};
-    const meshsync_value values[] = {meshsync_value_bytes(hash, sizeof hash),
-                                     meshsync_value_bytes(bytes, sizeof bytes)};
+    memcpy(bytes + TOKEN_BYTES, token->s3_hash, sizeof token->s3_hash);
+    const char *const collections[] = {TOKENS_BY_NAME, TOKENS_BY_HASH, TOKENS_BY_S3};
+    const meshsync_bytes keys[] = {meshsync_bytes_of(token->name),
+                                   {hash, sizeof hash},
+                                   {token->s3_hash, sizeof token->s3_hash}};
+    const meshsync_value values[] = {
+        meshsync_value_bytes(hash, sizeof hash),
+        meshsync_value_bytes(bytes, token->has_s3 ? sizeof bytes : TOKEN_BYTES),
+        meshsync_value_bytes(hash, sizeof hash)};
     const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
     meshsync_txn *txn = NULL;
     meshsync_status status = meshsync_txn_begin(space, &txn, error);
-    for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+    for (int i = 0; i < (token->has_s3 ? 3 : 2) && status == MESHSYNC_OK; i++) {
         status = meshsync_txn_put(txn, collections[i], &(meshsync_path){&keys[i], 1}, &values[i],
                                   &absent, error);
     }
@@ -415,6 +497,10 @@ meshsync_status token_create(meshsync_node *node, struct token *token,
     meshsync_status status = local_ensure(node, TOKENS_SPACE, TOKENS_BY_HASH, &space, error);
     status = status == MESHSYNC_OK ? local_ensure(node, TOKENS_SPACE, TOKENS_BY_NAME, &space, error)
                                    : status;
+    if (status == MESHSYNC_OK && token->has_s3) {
+        token_enable_s3(token, secret);
+        status = local_ensure(node, TOKENS_SPACE, TOKENS_BY_S3, &space, error);
+    }
     status = status == MESHSYNC_OK ? tokens_prune(node, error) : status;
     return status == MESHSYNC_OK ? token_store(space, token, secret, error) : status;
 }
@@ -441,6 +527,9 @@ static meshsync_status tokens_apply_settings(struct daemon *daemon, const struct
     struct token token = {.name = TOKENS_PROVISIONED, .created_ms = daemon->started_unix_ms};
     if (text != NULL && !token_role_parse(settings->http.token_role, &token.role)) {
         return daemon_fail(error, MESHSYNC_E_INVALID, "token_role must be read, write or admin");
+    }
+    if (text != NULL) {
+        token_enable_s3(&token, text);
     }
     tokens_migrate(daemon->node);
     (void)pthread_mutex_lock(&shared.lock);

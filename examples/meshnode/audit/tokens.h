@@ -12,21 +12,39 @@ enum token_role { TOKEN_READ = 1, TOKEN_WRITE = 2, TOKEN_ADMIN = 3 };
 #define TOKENS_PROVISIONED "token_file"
 enum { TOKEN_SECRET_BYTES = 48 /* Including the terminating zero. */ };
 
+enum { TOKEN_HASH_BYTES = 32, TOKEN_S3_ID_BYTES = 33, TOKEN_S3_SECRET_BYTES = 41 };
+
+/* The credentials for S3, which derive from a token's secret (docs/guides/security.md). */
+struct token_s3 {
+    char id[TOKEN_S3_ID_BYTES];
+    char secret[TOKEN_S3_SECRET_BYTES];
+};
+
 struct token {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     char space[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the only permitted space, or "" for all. */
     uint8_t space_id[MESHSYNC_SPACE_ID_BYTES]; /* Identifies that space, whatever its name. */
     bool orphaned;                             /* True if the node no longer has that space. */
     bool name_is_reused; /* The name that the token stores now belongs to another space. */
+    bool has_s3;         /* The node accepts its credentials for S3. */
+    uint8_t s3_hash[TOKEN_HASH_BYTES]; /* Of their key id. */
     enum token_role role;
     uint64_t created_ms;
     uint64_t expires_ms; /* Unix time, or 0 for never. */
 };
 
-/* Looks up a secret with one hash and one read, so a revocation applies at once. Returns E_AUTH if
+void token_hash(const char *secret, uint8_t hash[TOKEN_HASH_BYTES]);
+/* Looks up the hash of a secret with one read, so a revocation applies at once. Returns E_AUTH if
  * the secret is unknown (token->name is then ""), has expired or is orphaned. Other errors are the
  * store's. */
-meshsync_status token_check(meshsync_node *node, const char *secret, struct token *token);
+meshsync_status token_check(meshsync_node *node, const uint8_t hash[TOKEN_HASH_BYTES],
+                            struct token *token);
+
+void token_derive_s3(const char *secret, struct token_s3 *s3);
+/* Gets the hash of the token with this key id, and its secret key, or returns E_NOT_FOUND. The
+ * token must still be checked. */
+meshsync_status token_find_s3(meshsync_node *node, const char *id, uint8_t hash[TOKEN_HASH_BYTES],
+                              char secret[TOKEN_S3_SECRET_BYTES]);
 
 /* Stores a new token, and sets its created_ms. Returns E_EXISTS if a token that has not expired has
  * the name. A name that ends in '-' gets a random suffix. */

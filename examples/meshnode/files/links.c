@@ -19,6 +19,7 @@ struct links_walk {
     struct reading *reading;
     const char *collection, *pin;
     uint64_t flags; /* For reading the target of a link. */
+    uint64_t *hlc;  /* Gets the newest write on the way, unless it is NULL. */
     meshsync_status status;
     const char *problem; /* Why the last resolution returned MESHSYNC_E_NOT_FOUND. */
     bool is_file;        /* Otherwise at.path is empty or ends with a slash. */
@@ -119,6 +120,19 @@ static meshsync_status links_read_target(struct links_walk *walk)
     return status;
 }
 
+meshsync_status links_raise_time(struct reading *reading, const meshsync_entry *entry,
+                                 uint64_t *hlc)
+{
+    meshsync_sibling last = {.hlc = 0};
+    const meshsync_status status =
+        entry->kind == ENTRY_VALUE && entry->siblings_count > 0
+            ? meshsync_sibling_at(reading->snapshot, entry->siblings_count - 1, &last,
+                                  &reading->error)
+            : MESHSYNC_OK;
+    *hlc = last.hlc > *hlc ? last.hlc : *hlc;
+    return status;
+}
+
 static enum msy_walk_step links_look(void *user, struct msy_link_walk *at)
 {
     struct links_walk *walk = user;
@@ -132,6 +146,10 @@ static enum msy_walk_step links_look(void *user, struct msy_link_walk *at)
     meshsync_snapshot_release(walk->reading->snapshot);
     meshsync_status status = meshsync_get(walk->reading->snapshot, walk->collection, &path,
                                           &walk->entry, &walk->reading->error);
+    if (status == MESHSYNC_OK && walk->hlc != NULL &&
+        links_describe(&walk->entry.value).kind != MESHSYNC_CONTENT_DIRECTORY) {
+        status = links_raise_time(walk->reading, &walk->entry, walk->hlc);
+    }
     if (status == MESHSYNC_OK && links_is_link(&walk->entry)) {
         walk->status = links_read_target(walk);
         return walk->status == MESHSYNC_OK ? MSY_WALK_FOLLOW : MSY_WALK_STOP;
@@ -181,6 +199,7 @@ static struct links_walk *links_new(struct reading *reading, const char *collect
         walk->collection = collection;
         walk->pin = pin;
         walk->flags = 0;
+        walk->hlc = NULL;
     }
     return walk;
 }
@@ -209,6 +228,41 @@ meshsync_status links_get(struct reading *reading, const char *collection, meshs
                        status == MESHSYNC_OK ? "leads to a directory; name a file in it"
                                              : walk->problem);
         status = error->status;
+    }
+    free(walk);
+    return status;
+}
+
+meshsync_status links_follow(struct reading *reading, const char *collection, const char *path,
+                             struct links_target *target)
+{
+    uint8_t bytes[MESHSYNC_FILE_KEY_BYTES_MAX];
+    meshsync_bytes key = {bytes, 0};
+    memset(target, 0, offsetof(struct links_target, directory));
+    if (meshsync_file_key(path, bytes, &key.len, NULL) != MESHSYNC_OK) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    meshsync_status status = meshsync_get(reading->snapshot, collection, &(meshsync_path){&key, 1},
+                                          &target->entry, &reading->error);
+    if (status == MESHSYNC_OK && !links_is_link(&target->entry) &&
+        links_describe(&target->entry.value).kind != MESHSYNC_CONTENT_DIRECTORY) {
+        return links_raise_time(reading, &target->entry, &target->hlc);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    struct links_walk *walk = links_new(reading, collection, NULL);
+    if (walk == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    walk->hlc = &target->hlc;
+    status = links_resolve(walk, meshsync_bytes_of(path));
+    if (status == MESHSYNC_OK) {
+        target->entry = walk->entry;
+        target->is_directory = !walk->is_file;
+        target->has_links = walk->at.links > 0;
+        memcpy(target->directory, walk->at.path, walk->at.len);
+        target->directory[walk->at.len] = '\0';
     }
     free(walk);
     return status;

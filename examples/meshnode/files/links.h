@@ -11,6 +11,19 @@
 meshsync_status links_get(struct reading *reading, const char *collection, meshsync_bytes key,
                           meshsync_entry *entry);
 
+struct links_target {
+    bool is_directory, has_links;
+    uint64_t hlc;         /* The newest write of the entry and of the links on the way. */
+    meshsync_entry entry; /* Unless it is a directory. */
+    char directory[MESHSYNC_FILE_PATH_BYTES_MAX + 1]; /* Empty, or ends with a slash. */
+};
+/* Finds the entry or directory to which a path of any length leads, or returns E_NOT_FOUND. */
+meshsync_status links_follow(struct reading *reading, const char *collection, const char *path,
+                             struct links_target *target);
+/* Raises *hlc to the newest write of the entry that the snapshot has read last. */
+meshsync_status links_raise_time(struct reading *reading, const meshsync_entry *entry,
+                                 uint64_t *hlc);
+
 struct links_selection {
     const char *collection;
     const char *pin; /* Gets the links whose targets are too long for their references. */

@@ -2,7 +2,7 @@
 /* Decides whether a request may proceed, by its framing, host, origin, token and route. */
 #include <string.h>
 
-#include "http/request.h"
+#include "http/gateway.h"
 
 static const char *const header_names[HEADER_COUNT] = {
     [HEADER_HOST] = "Host",
@@ -121,7 +121,7 @@ static bool admit_site(struct request *request, const struct settings_http *sett
 bool request_authenticate(struct request *request)
 {
     struct token token = {.name = ""};
-    const meshsync_status status = token_check(request->ctx.node, request->secret, &token);
+    const meshsync_status status = token_check(request->ctx.node, request->token_hash, &token);
     if (request->token.name[0] == '\0') {
         request->token = token;
     }
@@ -160,9 +160,37 @@ static bool admit_rights(struct request *request)
                           token->space);
 }
 
-static bool admit_api(struct request *request)
+const char *request_header(const struct request *request, const char *name)
+{
+    return mhd.lookup_connection_value(request->connection, MHD_HEADER_KIND, name);
+}
+
+bool request_admit_bearer(struct request *request)
 {
     const char *header = request->headers[HEADER_AUTHORIZATION];
+    if (header == NULL || strncasecmp(header, "Bearer ", strlen("Bearer ")) != 0) {
+        return request_refuse(
+            request, 401, "a token is required; create one with 'meshnode token create', and %s",
+            request->gateway != NULL ? "set HF_TOKEN to it"
+                                     : "send it as 'Authorization: Bearer TOKEN'");
+    }
+    header += strlen("Bearer ");
+    request->secret = header + strspn(header, " ");
+    token_hash(request->secret, request->token_hash);
+    return request_authenticate(request);
+}
+
+static bool admit_connection(struct request *request)
+{
+    request->closes =
+        !connection_admit(http_connection_entry(request->connection), request->token.name);
+    return !request->closes ||
+           request_refuse(request, 503, "the node has %d connections; close some, or try again",
+                          HTTP_CONNECTIONS_MAX);
+}
+
+static bool admit_api(struct request *request, bool is_link)
+{
     bool known = false;
     for (const struct http_route *route = http_routes;
          route->method != NULL && request->route == NULL; route++) {
@@ -171,20 +199,9 @@ static bool admit_api(struct request *request)
             request->route = strcmp(route->method, request->method) == 0 ? route : NULL;
         }
     }
-    if (header == NULL || strncasecmp(header, "Bearer ", strlen("Bearer ")) != 0) {
-        return request_refuse(request, 401,
-                              "a token is required; create one with 'meshnode token create', and "
-                              "send it as 'Authorization: Bearer TOKEN'");
-    }
-    header += strlen("Bearer ");
-    request->secret = header + strspn(header, " ");
-    if (!request_authenticate(request)) {
+    if (!(is_link ? request_authenticate(request) : request_admit_bearer(request)) ||
+        !admit_connection(request)) {
         return false;
-    }
-    if (!connection_admit(http_connection_entry(request->connection), request->token.name)) {
-        request->closes = true;
-        return request_refuse(request, 503, "the node has %d connections; close some, or try again",
-                              HTTP_CONNECTIONS_MAX);
     }
     if (request->route == NULL) {
         char methods[64];
@@ -201,7 +218,7 @@ static bool admit_api(struct request *request)
 bool request_admit(struct request *request, const struct http_call *call)
 {
     request->closes = !admit_framing(request, call);
-    if (request->closes) {
+    if (request->closes || !gateway_select(request)) {
         return false;
     }
     const struct settings *settings = daemon_settings_hold(request->server->daemon);
@@ -210,10 +227,21 @@ bool request_admit(struct request *request, const struct http_call *call)
     if (!allowed || (request->cross_origin && strcmp(request->method, "OPTIONS") == 0)) {
         return allowed;
     }
+    if (request->gateway != NULL) {
+        request->route = &request->gateway->protocol->route;
+        request->flags = request->route->flags;
+        return request->gateway->protocol->admit(request) && admit_connection(request);
+    }
+    const bool is_link = strcmp(request->method, "GET") == 0 &&
+                         strncmp(request->sent, "/download/", strlen("/download/")) == 0;
+    if (is_link && !download_link_open(request, request->sent + strlen("/download/"))) {
+        return false;
+    }
     if (request->text[0] == '/' && strncmp(request->text, "/v1/", strlen("/v1/")) != 0) {
         return strcmp(request->method, "GET") == 0 ||
                request_refuse(request, 405, "pages can only be read; the API is under /v1/");
     }
     const char *problem = http_target_parse(request->text, &request->target);
-    return problem == NULL ? admit_api(request) : request_refuse(request, 400, "%s", problem);
+    return problem == NULL ? admit_api(request, is_link)
+                           : request_refuse(request, 400, "%s", problem);
 }

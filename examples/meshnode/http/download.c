@@ -10,6 +10,7 @@
 #include "commands/read_snapshot.h"
 #include "commit.h"
 #include "files/links.h"
+#include "files/listing.h"
 #include "http/request.h"
 
 enum {
@@ -22,6 +23,7 @@ struct download {
     struct owned_value file;
     meshsync_content *content; /* NULL for a plain value. */
     uint64_t first, count;
+    char range[80];
 };
 
 void download_free(struct download *download)
@@ -33,15 +35,15 @@ void download_free(struct download *download)
     }
 }
 
-static bool download_has_bytes(const meshsync_value *value)
+bool download_new(struct request *request, const meshsync_value *value)
 {
-    meshsync_content_description about = {.size = sizeof about};
-    if (value->type == MESHSYNC_VALUE_CONTENT) {
-        return meshsync_content_describe(value, &about, NULL) == MESHSYNC_OK &&
-               about.kind != MESHSYNC_CONTENT_DIRECTORY && about.kind != MESHSYNC_CONTENT_SYMLINK;
-    }
-    return value->type == MESHSYNC_VALUE_BYTES || value->type == MESHSYNC_VALUE_STRING ||
-           value->type == MESHSYNC_VALUE_JSON || value->type == MESHSYNC_VALUE_MSGPACK;
+    request->download = calloc(1, sizeof *request->download);
+    return request->download != NULL && owned_value_copy(&request->download->file, value);
+}
+
+const char *download_content_range(const struct download *download)
+{
+    return download->range;
 }
 
 static int download_get(struct request *request, struct reading *reading, struct field_path *fields)
@@ -65,18 +67,17 @@ static int download_get(struct request *request, struct reading *reading, struct
                               request->argv[1])
                    : reading_fail(reading, status);
     }
-    if (entry.kind != ENTRY_VALUE || !download_has_bytes(&entry.value)) {
+    if (!listing_is_file(&entry)) {
         return cli_fail(ctx, MESHSYNC_E_TYPE,
                         "the value is not a file, bytes or text; read it under keys/");
     }
     char *context = base64_text(entry.context.data, entry.context.len);
     const bool good = (entry.context.len == 0 || request_set_etag(request, context)) &&
-                      owned_value_copy(&request->download->file, &entry.value);
+                      download_new(request, &entry.value);
     free(context);
     return good ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Copies the value, since a long transfer would outlive the snapshot. */
 static int download_find(struct request *request)
 {
     struct reading reading;
@@ -183,36 +184,42 @@ static unsigned download_range(struct request *request, char header[80])
     return kind == HTTP_RANGE_VALID ? 206 : 200;
 }
 
-bool respond_file(struct request *request)
+bool download_send(struct request *request, const char *name, const char *const *headers)
 {
-    struct download *download = calloc(1, sizeof *download);
-    char range[80];
+    struct download *download = request->download;
     char disposition[DOWNLOAD_DISPOSITION_BYTES];
-    request->download = download;
-    if (download == NULL || !request_check(request, download_find(request))) {
-        return download != NULL && respond_result(request);
-    }
     download->count = value_length(&download->file.value);
     unsigned status = respond_condition(request);
-    status = status == 200 ? download_range(request, range) : status;
-    if (status == 416) {
-        return respond(
-            request, status,
-            mhd.create_response_from_buffer(request->err.len, request->err.data,
-                                            MHD_RESPMEM_PERSISTENT),
-            (const char *[]){"Content-Type", "application/json", "Content-Range", range, NULL});
-    }
+    status = status == 200 ? download_range(request, download->range) : status;
     const bool sends = status != 304 && !request->head;
-    if (status == 412 || (sends && !request_check(request, download_open(request)))) {
+    if (status >= 400 || (sends && !request_check(request, download_open(request)))) {
         return respond_result(request);
     }
     const size_t part =
         download->count < DOWNLOAD_PART_BYTES ? (size_t)download->count + 1 : DOWNLOAD_PART_BYTES;
-    return respond(
-        request, status,
-        mhd.create_response_from_callback(download->count, part, download_more, request, NULL),
-        (const char *[]){"Content-Type", "application/octet-stream", "Content-Disposition",
-                         download_disposition(request->argv[2], disposition), "Content-Range",
-                         status == 206 ? range : NULL, "Accept-Ranges", "bytes", "ETag",
-                         request->etag, NULL});
+    struct MHD_Response *response =
+        mhd.create_response_from_callback(download->count, part, download_more, request, NULL);
+    if (response != NULL && !respond_add(response, headers)) {
+        mhd.destroy_response(response);
+        response = NULL;
+    }
+    return respond(request, status, response,
+                   (const char *[]){"Content-Type", "application/octet-stream",
+                                    "Content-Disposition", download_disposition(name, disposition),
+                                    "Accept-Ranges", "bytes", "ETag", request->etag, NULL});
+}
+
+bool respond_file(struct request *request)
+{
+    if (!request_check(request, download_find(request))) {
+        return respond_result(request);
+    }
+    /* A link cannot renew itself. */
+    const bool links = request->secret != NULL && request_header(request, "Meshsync-Link") != NULL;
+    char *link = links ? download_link_create(request) : NULL;
+    const bool good =
+        (!links || link != NULL) &&
+        download_send(request, request->argv[2], (const char *[]){"Meshsync-Link", link, NULL});
+    free(link);
+    return good;
 }

@@ -85,12 +85,13 @@ static bool execute_list(struct request *request, const void *data, size_t len)
            execute_send(request, data, len);
 }
 
-/* Collects the result of a query, which is sent whole or not at all. */
+/* Collects the result of a query or a page of files, which is sent whole or not at all. */
 static bool execute_result(struct request *request, const void *data, size_t len)
 {
     if (request->out.len + len > HTTP_BODY_BYTES_MAX) {
-        return request_refuse(request, 413,
-                              "the result exceeds 16 MiB; add LIMIT, or use 'meshnode sql'");
+        return request_refuse(request, 413, "the result exceeds 16 MiB; %s",
+                              request->gateway != NULL ? "ask for smaller pages"
+                                                       : "add LIMIT, or use 'meshnode sql'");
     }
     if (request->out.len > 0 && request->server->bodies_bytes >= HTTP_BODIES_BYTES_MAX / 2) {
         return request_refuse(request, 503, "too many large results are being sent; try again");
@@ -105,6 +106,9 @@ static bool execute_write(void *self, enum io_stream stream, const void *data, s
     struct request *request = self;
     if (stream == IO_ERR) {
         return http_buffer_append(&request->err, data, len);
+    }
+    if (request->gateway != NULL) {
+        return execute_result(request, data, len);
     }
     return (request->flags & ROUTE_EVENTS) != 0  ? execute_send(request, data, len)
            : (request->flags & ROUTE_QUERY) != 0 ? execute_result(request, data, len)

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "audit/audit.h"
+#include "http/gateway.h"
 #include "metrics/metrics.h"
 
 enum {
@@ -88,11 +89,12 @@ bool request_refuse(struct request *request, unsigned status, const char *format
 void *request_begin(void *server, const char *target)
 {
     const size_t bytes = strlen(target) + 1;
-    struct request *request = calloc(1, sizeof *request + bytes);
+    struct request *request = calloc(1, sizeof *request + 2 * bytes);
     if (request == NULL) {
         return NULL;
     }
     memcpy(request->text, target, bytes);
+    request->sent = memcpy(request->text + bytes, target, bytes);
     request->server = server;
     request->channel = (struct channel)CHANNEL_INITIALIZER;
     daemon_context(request->server->daemon, &request->ctx);
@@ -150,7 +152,8 @@ static bool request_on_headers(struct request *request, const struct http_call *
     const uint64_t bytes = length != NULL ? strtoull(length, NULL, 10) : 0;
     const uint32_t upload = ROUTE_FILE | ROUTE_BODY;
     if (admitted && request_body_fits(request, bytes) && request->route != NULL &&
-        request_arguments(request) && request_reserve(request) && idempotency_prepare(request)) {
+        (request->gateway != NULL || request_arguments(request)) && request_reserve(request) &&
+        idempotency_prepare(request)) {
         http_connection_touch(request->connection);
         if ((request->flags & upload) == upload) {
             request_spawn(request);
@@ -211,6 +214,9 @@ static bool request_on_end(struct request *request)
     }
     if (request->route == NULL) {
         return respond_page(request);
+    }
+    if (request->gateway != NULL) {
+        return request->gateway->protocol->respond(request);
     }
     if (!io_alive(&request->ctx.io) || !request_await_version(request) ||
         !request_complete_arguments(request)) {
@@ -276,6 +282,13 @@ static void request_audit(struct request *request, unsigned status)
     }
     access.command = route != NULL ? route->command : request->method;
     access.detail = route == NULL && status == 403 ? "the host or origin is not allowed" : NULL;
+    if (request->gateway != NULL && route != NULL) {
+        const struct gateway *gateway = request->gateway;
+        access.space = gateway->space;
+        access.collection = gateway->collection;
+        access.key = gateway->path != NULL ? meshsync_bytes_of(gateway->path) : (meshsync_bytes){0};
+        access.detail = kind == AUDIT_DENIED ? gateway->code : gateway->version;
+    }
     access.status = request->threaded ? MESHSYNC_OK : request->ctx.status;
     audit_record(&access);
 }
@@ -300,6 +313,7 @@ void request_end(void *state)
     idempotency_end(request);
     free(request->page.next);
     download_free(request->download);
+    gateway_free(request->gateway);
     request->server->commands -= request->counted ? 1 : 0;
     request->server->bodies_bytes -= request->body.len + request->list_bytes;
     io_fini(&request->ctx.io);

@@ -4,6 +4,8 @@
  *
  *     admit.c -> arguments.c -> the body -> execute.c or download.c -> respond.c
  *
+ * For S3 and the Hub, gateway.h replaces the stages between admit.c and respond.c.
+ *
  * A stage that returns false has reported an error on the request's command context, and the later
  * stages before respond.c are skipped.
  */
@@ -80,7 +82,9 @@ struct request {
     bool cross_origin; /* Origin is one of the listed origins. */
     bool closes;       /* The response does not wait for the body, and ends the connection. */
     const char *headers[HEADER_COUNT];
-    const char *secret;
+    const char *secret; /* NULL if a signature or a link stands for the token. */
+    uint8_t token_hash[TOKEN_HASH_BYTES];
+    struct gateway *gateway; /* NULL unless the request is for S3 or the Hub. */
     struct token token;
     struct http_target target;
     const struct http_route *route; /* NULL for a page or a preflight request. */
@@ -115,8 +119,9 @@ struct request {
     pthread_t thread;
     struct channel channel;
     struct download *download;
-    unsigned status; /* The status that was sent, or 0. */
-    char text[];     /* The request target. */
+    unsigned status;  /* The status that was sent, or 0. */
+    const char *sent; /* The request target. */
+    char text[];      /* A copy of it, which is decoded in place. */
 };
 
 /* ---- request.c ---- */
@@ -136,6 +141,10 @@ bool http_buffer_append(struct http_buffer *buffer, const void *data, size_t len
 /* ---- admit.c ---- */
 /* Checks the headers and the token, and finds the route. */
 bool request_admit(struct request *request, const struct http_call *call);
+/* Checks the token in the Authorization header. */
+bool request_admit_bearer(struct request *request);
+/* Returns any header, or NULL. */
+const char *request_header(const struct request *request, const char *name);
 /* Checks the token again, since it may have expired or been revoked. */
 bool request_authenticate(struct request *request);
 
@@ -184,6 +193,10 @@ bool respond_result(struct request *request);
 /* Sends a page, or the answer to a preflight request. */
 bool respond_page(struct request *request);
 bool respond_file(struct request *request);
+/* Sends whatever has been printed. */
+bool respond_output(struct request *request, unsigned status, const char *const *headers);
+/* Adds headers as respond() does. */
+bool respond_add(struct MHD_Response *response, const char *const *headers);
 /* Adds the common headers, and sends and releases a response, which may be NULL. `headers` holds
  * names and values in turn, and ends with NULL. A header whose value is NULL is omitted. */
 bool respond(struct request *request, unsigned status, struct MHD_Response *response,
@@ -194,6 +207,18 @@ unsigned respond_condition(struct request *request);
 unsigned respond_status(const struct request *request);
 /* Lists the methods that the path has. */
 const char *respond_methods(const struct request *request, char text[64]);
+/* Copies the value to send, since a long transfer would outlive its snapshot. */
+bool download_new(struct request *request, const meshsync_value *value);
+/* Sends that value or a range of it, if the conditions hold for `etag`. */
+bool download_send(struct request *request, const char *name, const char *const *headers);
+/* Returns the Content-Range header. */
+const char *download_content_range(const struct download *download);
 void download_free(struct download *download);
+
+/* ---- download_link.c ---- */
+/* Returns the text that follows /download/, which the caller frees, or NULL if out of memory. */
+char *download_link_create(const struct request *request);
+/* Gives the request the target and the token of a link. */
+bool download_link_open(struct request *request, const char *text);
 
 #endif

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "http/request.h"
+#include "http/gateway.h"
 #include "ml/rules.h"
 #include "ui/assets.h"
 
 enum { RESPOND_WARNING_BYTES_MAX = 1024 /* Proxies limit the size of headers. */ };
 
-static bool respond_add(struct MHD_Response *response, const char *const *headers)
+bool respond_add(struct MHD_Response *response, const char *const *headers)
 {
     for (; headers[0] != NULL; headers += 2) {
         if (headers[1] != NULL && !mhd.add_response_header(response, headers[0], headers[1])) {
@@ -23,8 +23,18 @@ static bool respond_add(struct MHD_Response *response, const char *const *header
 bool respond(struct request *request, unsigned status, struct MHD_Response *response,
              const char *const *headers)
 {
-    const char *const common[] = {"X-Content-Type-Options", "nosniff", "Cache-Control", "no-store",
-                                  NULL};
+    const char *const common[] = {
+        "X-Content-Type-Options",
+        "nosniff",
+        "Cache-Control",
+        "no-store",
+        "WWW-Authenticate",
+        status == 401 ? "Bearer" : NULL,
+        "Retry-After",
+        status == 503 ? "1" : NULL,
+        "Content-Range",
+        status == 206 || status == 416 ? download_content_range(request->download) : NULL,
+        NULL};
     const char *const cors[] = {"Access-Control-Allow-Origin",
                                 request->headers[HEADER_ORIGIN],
                                 "Access-Control-Expose-Headers",
@@ -46,6 +56,13 @@ bool respond(struct request *request, unsigned status, struct MHD_Response *resp
 static struct MHD_Response *response_of(const void *data, size_t len)
 {
     return mhd.create_response_from_buffer(len, (void *)(uintptr_t)data, MHD_RESPMEM_PERSISTENT);
+}
+
+bool respond_output(struct request *request, unsigned status, const char *const *headers)
+{
+    io_flush(&request->ctx.io);
+    return !request->ctx.io.broken &&
+           respond(request, status, response_of(request->out.data, request->out.len), headers);
 }
 
 bool respond_page(struct request *request)
@@ -138,11 +155,13 @@ static bool respond_error(struct request *request)
         daemon_log(MESHSYNC_LOG_ERROR, "http", "a request failed: %s",
                    meshsync_strerror(request->ctx.status));
     }
+    if (request->gateway != NULL) {
+        return gateway_respond_error(request);
+    }
     return respond(request, status, response_of(request->err.data, len + (len < request->err.len)),
-                   (const char *[]){"Content-Type", "application/json", "WWW-Authenticate",
-                                    status == 401 ? "Bearer" : NULL, "Allow",
+                   (const char *[]){"Content-Type", "application/json", "Allow",
                                     status == 405 ? respond_methods(request, methods) : NULL,
-                                    "Retry-After", status == 503 ? "1" : NULL, NULL});
+                                    NULL});
 }
 
 /* Returns the message of the first warning or error as a JSON string in ASCII, or NULL. The caller

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "http/listener.h"
+#include "reader/utf8.h"
 
 #define DIGITS "0123456789"
 
@@ -72,6 +73,72 @@ const char *http_target_parse(char *text, struct http_target *target)
 bool http_text_is(struct http_text text, const char *word)
 {
     return text.len == strlen(word) && memcmp(text.data, word, text.len) == 0;
+}
+
+const char *http_parameter(const struct http_target *target, const char *name)
+{
+    for (size_t i = 0; i < target->parameters_count; i++) {
+        if (http_text_is(target->parameters[i].name, name)) {
+            return target->parameters[i].value.data;
+        }
+    }
+    return NULL;
+}
+
+const char *http_target_join(struct http_target *target, size_t first)
+{
+    if (first >= target->segments_count) {
+        return "";
+    }
+    struct http_text *whole = &target->segments[first];
+    for (size_t i = first + 1; i < target->segments_count; i++) {
+        whole->data[whole->len++] = '/';
+        memmove(whole->data + whole->len, target->segments[i].data, target->segments[i].len + 1);
+        whole->len += target->segments[i].len;
+    }
+    target->segments_count = first + 1;
+    return whole->data;
+}
+
+void http_escape_url(const char *text, const char *kept, http_put_fn put, void *user)
+{
+    while (*text != '\0') {
+        char escape[sizeof "%00"];
+        size_t len =
+            strspn(text, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-._~" DIGITS);
+        len += strspn(text + len, kept);
+        if (len > 0) {
+            put(user, text, len);
+            text += len;
+        } else {
+            put(user, escape, (size_t)snprintf(escape, sizeof escape, "%%%02X", (uint8_t)*text++));
+        }
+    }
+}
+
+bool http_escape_xml(const char *text, http_put_fn put, void *user)
+{
+    /* XML also excludes U+FFFE and U+FFFF. */
+    const bool is_unicode = utf8_valid((const uint8_t *)text, strlen(text)) &&
+                            strstr(text, "\xef\xbf\xbe") == NULL &&
+                            strstr(text, "\xef\xbf\xbf") == NULL;
+    bool is_exact = true;
+    for (const char *at = text; *at != '\0'; at++) {
+        const uint8_t byte = (uint8_t)*at;
+        const bool is_markup = strchr("<>&\t\n\r", byte) != NULL;
+        if (is_markup || byte < ' ' || (byte >= 0x80 && !is_unicode)) {
+            char escape[sizeof "&#255;"] = "?";
+            if (is_markup) {
+                (void)snprintf(escape, sizeof escape, "&#%u;", byte);
+            }
+            put(user, text, (size_t)(at - text));
+            put(user, escape, strlen(escape));
+            text = at + 1;
+            is_exact = is_exact && is_markup;
+        }
+    }
+    put(user, text, strlen(text));
+    return is_exact;
 }
 
 enum http_range http_range_parse(const char *text, uint64_t size, uint64_t *first, uint64_t *count)

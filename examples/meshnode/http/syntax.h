@@ -31,6 +31,16 @@ struct http_target {
  * NULL on success. */
 const char *http_target_parse(char *text, struct http_target *target);
 bool http_text_is(struct http_text text, const char *word);
+/* Returns the value of the first parameter with this name, or NULL. */
+const char *http_parameter(const struct http_target *target, const char *name);
+/* Makes one segment of those from `first` on, and returns it, or "" if there are none. */
+const char *http_target_join(struct http_target *target, size_t first);
+
+typedef void (*http_put_fn)(void *user, const char *text, size_t len);
+/* Writes text with %XX for every byte that is neither unreserved nor in `kept`. */
+void http_escape_url(const char *text, const char *kept, http_put_fn put, void *user);
+/* Writes text for XML 1.0. Returns false if it had to replace a character with '?'. */
+bool http_escape_xml(const char *text, http_put_fn put, void *user);
 
 enum http_range { HTTP_RANGE_IGNORED, HTTP_RANGE_VALID, HTTP_RANGE_OUTSIDE };
 /* Parses a Range header. Only a valid one sets *first and *count. */

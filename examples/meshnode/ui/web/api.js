@@ -35,7 +35,8 @@ export async function request(path, options = {}) {
   }
   const token = session.token;
   const response = await fetch(`v1/${path}`,
-    { ...options, cache: "no-store", headers: { Authorization: `Bearer ${token}` } });
+    { ...options, cache: "no-store",
+      headers: { ...options.headers, Authorization: `Bearer ${token}` } });
   if (response.ok) {
     return response;
   }

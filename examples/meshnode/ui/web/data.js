@@ -5,6 +5,7 @@ import { h } from "./dom.js";
 import { count, encode, label, number, query, quote, span } from "./format.js";
 import { isObject, stringify } from "./json.js";
 import { keyPage } from "./key.js";
+import { uploadCard } from "./upload.js";
 import { brief, describe, shorten } from "./values.js";
 import {
   badge, card, command, empty, loaded, muted, notice, sentence, step, table, tag,
@@ -117,7 +118,9 @@ export function data(page) {
         muted(`${kind(collection)} · ${number(collection.entries)}`)))),
       !current ? h("div.card", {}, empty("data", "No such collection",
         `This space has no collection named ${label(name)}.`))
-        : key === undefined ? keyList(page, current, path, version)
+        : key === undefined
+          ? h("div.stack", { key: "keys" }, keyList(page, current, path, version),
+            uploadCard(page, current, path))
           : keyPage(page, current, key, path, version));
   });
 }

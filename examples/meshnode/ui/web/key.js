@@ -2,10 +2,10 @@
 // The page of one key in the data browser: its current value and its history.
 import { request, session, use } from "./api.js";
 import { h } from "./dom.js";
-import { count, encode, hlcTime, label, query, quote, time, visible } from "./format.js";
-import { isObject, stringify } from "./json.js";
-import { brief, describe, full, save, siblings } from "./values.js";
-import { badge, card, command, empty, loaded, muted, pager, sentence, tag } from "./widgets.js";
+import { count, encode, hlcTime, label, query, time, visible } from "./format.js";
+import { stringify } from "./json.js";
+import { brief, describe, full, save, saveLink, siblings } from "./values.js";
+import { badge, card, empty, loaded, muted, pager, sentence, tag } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Bytes, Change, Collection, Entry, Op, Page} from "./shapes.js" */
 
@@ -13,19 +13,20 @@ const PAGE_CHANGES = 20;
 const PAGE_ELEMENTS = 200;
 const INLINE_CHARACTERS_MAX = 26;
 const CHANGE_OPS_MAX = 100;
-/** A download passes through the browser's memory, because a link cannot carry the token. */
-const DOWNLOAD_BYTES_MAX = 256e6;
 
 /** The latest download of a file. */
 let download = { url: "", busy: false, error: "" };
 
-/** @param {string} url @param {string} name */
+/** A first request finds any error, and gets a link from which the browser saves the file itself.
+ * @param {string} url @param {string} name */
 async function fetchFile(url, name) {
   const mine = { url, busy: true, error: "" };
   download = mine;
   session.redraw();
   try {
-    save(name, await (await request(url)).blob());
+    const { headers, body } = await request(url, { headers: { "Meshsync-Link": "1" } });
+    await body?.cancel();
+    saveLink(name, `download/${headers.get("Meshsync-Link")}`);
   } catch (error) {
     mine.error = sentence(`the download failed: ${/** @type {Error} */ (error).message}`);
   }
@@ -33,22 +34,18 @@ async function fetchFile(url, name) {
   session.redraw();
 }
 
-/** @param {Page} page @param {Collection} collection @param {Entry} entry @param {string} url */
-function downloadButton(page, collection, entry, url) {
+/** @param {Collection} collection @param {Entry} entry @param {string} url */
+function downloadButton(collection, entry, url) {
   const name = label(entry.key).replace(/.*\//, "");
   const { type, data } = describe(entry);
   // The page reformats these types, so their exact bytes come from the node.
   if (collection.type === "map" || collection.columns || !/^(file|json|msgpack)$/.test(type)) {
     return h("button.button", { onclick: () => save(name, data) }, "Download");
   }
-  if (type === "file" && isObject(entry.value) && Number(entry.value.size) > DOWNLOAD_BYTES_MAX) {
-    const words = [page.space.name, collection.name, label(entry.key)].map(quote).join(" ");
-    return command(`meshnode get --file FILE -- ${words}`);
-  }
   const { busy, error } = download.url === url ? download : { busy: false, error: "" };
   return [h("span.failure", { role: "alert" }, error),
     h("button.button", { "aria-disabled": busy, onclick: () => busy || fetchFile(url, name) },
-      busy ? "Downloading…" : "Download")];
+      busy ? "Starting…" : "Download")];
 }
 
 /** @param {Op} op */
@@ -118,7 +115,7 @@ export function keyPage(page, collection, key, path, version) {
   return h("div.stack", { key: `${path} ${encode(key)}` },
     h("a.back", { href: link({ key: undefined, skip: undefined, older: undefined }),
       "data-focus": true }, `← Keys of ${label(collection.name)}`),
-    card(label(key), entry && downloadButton(page, collection, entry, url("files")),
+    card(label(key), entry && downloadButton(collection, entry, url("files")),
       value.error?.status === 404
         ? empty("plain", "No current value", "The key was deleted, has expired or never existed.")
         : loaded(value, (lines) => (entry ? currentValue(page, entry)

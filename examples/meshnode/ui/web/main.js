@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The frame of the dashboard: signing in, navigation, themes and polling.
 import { POLL_MS, session, sweep, use } from "./api.js";
+import { clients } from "./clients.js";
 import { conflicts } from "./conflicts.js";
 import { data } from "./data.js";
 import { h, patch } from "./dom.js";
@@ -34,6 +35,8 @@ const VIEWS = [
   { name: "data", title: "Data", show: data, about: "This node's copy of the data, with history." },
   { name: "versions", title: "Versions", show: versions,
     about: "The versions of a pushed path, and the files that differ between them." },
+  { name: "clients", title: "Clients", show: clients,
+    about: "Settings with which S3 and Hugging Face clients read this space's files." },
   { name: "sql", title: "SQL", show: sql, about: "Read-only queries on this node's copy." },
   { name: "drift", title: "Drift", show: drift,
     about: "The distributions of two versions or two sites, side by side." },

@@ -18,7 +18,7 @@
  * @typedef {{name: string, type: string}} Column
  * @typedef {{name: string, type: string, entries: number, digest: string, key?: Column[],
  *   columns?: Column[], clash?: string, clashes?: string[], ttl_ms?: number}} Collection
- * @typedef {{name: string, changes: number, entries: number, left: boolean}} Space
+ * @typedef {{name: string, id: string, changes: number, entries: number, left: boolean}} Space
  * @typedef {{name: string, hlc: string}} Tag
  * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string,
  *   reason: string,

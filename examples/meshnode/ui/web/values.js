@@ -73,13 +73,16 @@ function dump(bytes) {
   return lines.join("\n");
 }
 
+/** Lets the browser download an address. @param {string} name @param {string} href */
+export function saveLink(name, href) {
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+}
+
 /** Hands data to the browser as a download. @param {string} name @param {BlobPart} data */
 export function save(name, data) {
-  const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
-  link.download = name;
-  link.click();
-  URL.revokeObjectURL(link.href);
+  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
+  saveLink(name, href);
+  URL.revokeObjectURL(href);
 }
 
 /** Shows a value at length. @param {Valued} item */

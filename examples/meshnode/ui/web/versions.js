@@ -78,6 +78,10 @@ function differenceCard(page, all, to) {
     changedFiles(page, from, to));
 }
 
+/** Has a line only if the space is that of a pushed path.
+ * @param {Page} page @returns {Resource<Pushed>} */
+export const anyVersion = (page) => use(`${page.path}/versions`, page.period, { lines: 1 });
+
 /** @param {Page} page */
 export function versions(page) {
   /** @type {Resource<Pushed>} */

@@ -15,6 +15,7 @@ const ICONS = {
   files: "M3 5h6l2 3h10v11H3z",
   data: "M4 6a8 3 0 1 0 16 0A8 3 0 1 0 4 6v12a8 3 0 0 0 16 0V6M4 12a8 3 0 0 0 16 0",
   versions: "M12 3 3 8l9 5 9-5zM3 12l9 5 9-5M3 16l9 5 9-5",
+  clients: "M5 5h14v10H5zM2 19h20",
   sql: "M3 4h18v16H3zM7 9l3 3-3 3M13 15h4",
   drift: "M3 20h18M6 20v-6M10 20V5M14 20V9M18 20v-4",
   good: `${RING}M8 12l3 3 5-6`,

@@ -1,0 +1,309 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What the S3 and Hub protocols share: finding spaces, versions and files, and reporting errors. */
+#include "http/gateway.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/internal_collections.h"
+#include "http/server.h"
+#include "http/sigv4.h"
+
+/* The tags that commits have named lately, by the first byte of their digests. Without this,
+ * each download by commit would read all tags. */
+static struct {
+    pthread_mutex_t lock;
+    char tags[UINT8_MAX + 1][MESHSYNC_NAME_BYTES_MAX + 1];
+} gateway_hints = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+bool gateway_select(struct request *request)
+{
+    const struct gateway_protocol *protocol =
+        sigv4_is_claimed(request->headers[HEADER_AUTHORIZATION], request->sent) ? &gateway_s3
+        : strncmp(request->sent, "/hf/", strlen("/hf/")) == 0                   ? &gateway_hub
+                                                                                : NULL;
+    if (protocol == NULL) {
+        return true;
+    }
+    request->gateway = calloc(1, sizeof *request->gateway);
+    if (request->gateway == NULL) {
+        return request_check(request, no_memory(&request->ctx));
+    }
+    request->gateway->protocol = protocol;
+    request->gateway->reading.ctx = &request->ctx;
+    return true;
+}
+
+void gateway_free(struct gateway *gateway)
+{
+    if (gateway != NULL) {
+        reading_close(&gateway->reading);
+        listed_fini(&gateway->listing.page);
+        free(gateway);
+    }
+}
+
+bool gateway_parse(struct request *request, size_t offset)
+{
+    const struct http_target *target = &request->target;
+    const char *problem = strstr(request->sent, "%00") != NULL
+                              ? "the URL contains %00, which no path can contain"
+                              : http_target_parse(request->text + offset, &request->target);
+    for (size_t i = 0; problem == NULL && i < target->parameters_count; i++) {
+        const struct http_parameter *each = &target->parameters[i];
+        if (http_parameter(target, each->name.data) != each->value.data) {
+            problem = "a parameter is repeated; give it once";
+        }
+    }
+    return problem == NULL || request_refuse(request, 400, "%s", problem);
+}
+
+struct request *gateway_code(struct request *request, const char *code)
+{
+    request->gateway->code = code;
+    return request;
+}
+
+bool gateway_check(struct request *request, meshsync_status status)
+{
+    const meshsync_error *error = &request->gateway->reading.error;
+    return status == MESHSYNC_OK ||
+           request_check(request,
+                         cli_error(&request->ctx, status, error->status == status ? error : NULL));
+}
+
+/* Clients remember a 404, and take a 403 for one. Only an explicit refusal may give those. */
+static unsigned gateway_status(const struct request *request)
+{
+    const unsigned status = respond_status(request);
+    if (request->refusal != 0) {
+        return status;
+    }
+    return status == 412 ? 409 : status == 403 || status == 404 || status > 503 ? 503 : status;
+}
+
+bool gateway_respond_error(struct request *request)
+{
+    const unsigned status = gateway_status(request);
+    json_t *line = json_loads(request->err.data, JSON_DISABLE_EOF_CHECK, NULL);
+    const char *message =
+        json_string_value(json_object_get(json_object_get(line, "error"), "message"));
+    reading_close(&request->gateway->reading);
+    io_discard(&request->ctx.io);
+    request->ctx.io.broken = false;
+    request->out.len = 0;
+    const bool good = request->gateway->protocol->respond_error(
+        request, status, message != NULL ? message : meshsync_strerror(request->ctx.status));
+    json_decref(line);
+    return good;
+}
+
+bool gateway_send(struct request *request, const char *const *headers)
+{
+    reading_close(&request->gateway->reading);
+    listed_fini(&request->gateway->listing.page);
+    io_flush(&request->ctx.io);
+    return request->code != CLI_EXIT_DONE ? respond_result(request)
+                                          : respond_output(request, 200, headers);
+}
+
+/* ---- Spaces, versions and files ---- */
+
+static meshsync_status gateway_find_space(meshsync_node *node, const char *name,
+                                          meshsync_space **space)
+{
+    char hex[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    meshsync_status status = meshsync_space_find(node, name, space, NULL);
+    if (status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_INVALID) {
+        return status;
+    }
+    for (uint32_t i = 0; (status = meshsync_space_at(node, i, space)) == MESHSYNC_OK; i++) {
+        const uint8_t *id = meshsync_space_id(*space);
+        if (id != NULL &&
+            strcmp(sodium_bin2hex(hex, sizeof hex, id, MESHSYNC_SPACE_ID_BYTES), name) == 0) {
+            break;
+        }
+    }
+    return status;
+}
+
+bool gateway_open_space(struct request *request, const char *name)
+{
+    struct gateway *gateway = request->gateway;
+    struct reading *reading = &gateway->reading;
+    const meshsync_status status = gateway_find_space(request->ctx.node, name, &reading->space);
+    const char *found = status == MESHSYNC_OK ? meshsync_space_name(reading->space) : NULL;
+    (void)snprintf(gateway->space_name, sizeof gateway->space_name, "%s",
+                   found != NULL ? found : name);
+    gateway->space = gateway->space_name;
+    if (!http_may_use_space(&request->ctx, gateway->space)) {
+        return request_refuse(request, 403, "this token is limited to the space '%s'",
+                              request->token.space);
+    }
+    if (status == MESHSYNC_E_END) {
+        return request_refuse(
+            gateway_code(request, gateway->protocol->no_space), 404,
+            "there is no space '%.64s' on this node; 'meshnode space list' shows the spaces", name);
+    }
+    request->ctx.space = reading->space;
+    return gateway_check(request, status) &&
+           gateway_check(request,
+                         msy_revision_pushed(reading->space, &gateway->pushed, &reading->error));
+}
+
+bool gateway_is_complete(struct request *request)
+{
+    struct reading *reading = &request->gateway->reading;
+    meshsync_catch_up state = {.size = sizeof state};
+    if (request->gateway->commit[0] != '\0') {
+        return true;
+    }
+    return gateway_check(request,
+                         meshsync_space_catch_up_get(reading->space, &state, &reading->error)) &&
+           (state.caught_up != 0 || request_refuse(request, 503, "%s", state.message));
+}
+
+static meshsync_status gateway_find_commit(struct gateway *gateway, const char *commit)
+{
+    struct reading *reading = &gateway->reading;
+    struct msy_revision *revision = &gateway->revision;
+    meshsync_tag tag = {.size = sizeof tag};
+    uint8_t digest[GATEWAY_COMMIT_DIGITS / 2];
+    char name[sizeof tag.name];
+    (void)sodium_hex2bin(digest, sizeof digest, commit, GATEWAY_COMMIT_DIGITS, NULL, NULL, NULL);
+    (void)pthread_mutex_lock(&gateway_hints.lock);
+    memcpy(name, gateway_hints.tags[digest[0]], sizeof name);
+    (void)pthread_mutex_unlock(&gateway_hints.lock);
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        status = msy_revision_find(reading->space, name, false, revision, &reading->error);
+        if (status == MESHSYNC_OK ? memcmp(revision->digest, digest, sizeof digest) == 0
+                                  : status != MESHSYNC_E_NOT_FOUND && tag.name[0] != '\0') {
+            break;
+        }
+        memcpy(name, tag.name, sizeof name);
+        do {
+            status = meshsync_tag_next(reading->space, name, &tag, &reading->error);
+            memcpy(name, tag.name, sizeof name);
+        } while (status == MESHSYNC_OK &&
+                 (tag.clash != 0 || memcmp(tag.digest, digest, sizeof digest) != 0));
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+static bool gateway_lacks_version(struct request *request, const char *name)
+{
+    const struct gateway *gateway = request->gateway;
+    const char *remedy = gateway->pushed != NULL ? "'meshnode log' lists the versions"
+                         : strcmp(name, "main") == 0
+                             ? "name a tag, or run 'meshnode tag SPACE main --as TAG'"
+                             : "'meshnode tag SPACE' lists the tags";
+    return gateway_is_complete(request) &&
+           request_refuse(gateway_code(request, gateway->protocol->no_version), 404,
+                          "'%s' has no version '%.64s' on this node; %s", gateway->space, name,
+                          remedy);
+}
+
+bool gateway_open_version(struct request *request, const char *name)
+{
+    struct gateway *gateway = request->gateway;
+    struct reading *reading = &gateway->reading;
+    struct msy_revision *revision = &gateway->revision;
+    reading_close(reading);
+    gateway->commit[0] = '\0';
+    if (name == NULL) {
+        *revision = (struct msy_revision){.hlc = 0};
+        return gateway_check(
+            request, meshsync_snapshot_open(reading->space, &reading->snapshot, &reading->error));
+    }
+    /* A tag may be named after a commit of Git. */
+    const bool is_commit = gateway_is_commit(name);
+    meshsync_status status = msy_revision_find(
+        reading->space, name, gateway->pushed != NULL && !is_commit, revision, &reading->error);
+    if (status == MESHSYNC_E_NOT_FOUND && is_commit) {
+        status = gateway_find_commit(gateway, name);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? gateway_lacks_version(request, name)
+                                              : gateway_check(request, status);
+    }
+    (void)pthread_mutex_lock(&gateway_hints.lock);
+    memcpy(gateway_hints.tags[revision->digest[0]], revision->tag, sizeof revision->tag);
+    (void)pthread_mutex_unlock(&gateway_hints.lock);
+    (void)sodium_bin2hex(gateway->commit, sizeof gateway->commit, revision->digest,
+                         GATEWAY_COMMIT_DIGITS / 2);
+    return gateway_check(request, meshsync_snapshot_open_at(reading->space, revision->tag,
+                                                            &reading->snapshot, &reading->error));
+}
+
+meshsync_status gateway_probe(struct gateway *gateway, const char *collection)
+{
+    if (gateway->pushed != NULL) {
+        return strcmp(collection, gateway->pushed) == 0 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
+    }
+    return msy_collection_is_reserved(collection) ? MESHSYNC_E_NOT_FOUND
+                                                  : listing_probe(&gateway->reading, collection);
+}
+
+bool gateway_open_collection(struct request *request, const char *name)
+{
+    struct gateway *gateway = request->gateway;
+    const meshsync_status status = gateway_probe(gateway, name);
+    return status != MESHSYNC_E_NOT_FOUND
+               ? gateway_check(request, status)
+               : request_refuse(gateway_code(request, gateway->protocol->no_collection), 404,
+                                "this version of '%s' has no files in a collection '%.64s'",
+                                gateway->space, name);
+}
+
+bool gateway_open_file(struct request *request, const char *collection, const char *path)
+{
+    struct gateway *gateway = request->gateway;
+    struct links_target target;
+    char id[LISTING_ID_BYTES];
+    const meshsync_status status = msy_collection_is_reserved(collection)
+                                       ? MESHSYNC_E_NOT_FOUND
+                                       : links_follow(&gateway->reading, collection, path, &target);
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID ||
+        (status == MESHSYNC_OK && (target.is_directory || !listing_is_file(&target.entry)))) {
+        return gateway_is_complete(request) && gateway_open_collection(request, collection) &&
+               request_refuse(gateway_code(request, gateway->protocol->no_file), 404,
+                              "this version has no file '%.200s'", path);
+    }
+    if (status != MESHSYNC_OK) {
+        return gateway_check(request, status);
+    }
+    gateway->hlc = gateway->revision.hlc != 0 ? gateway->revision.hlc : target.hlc;
+    listing_file_id(&target.entry.value, id);
+    const bool good = request_set_etag(request, id) && download_new(request, &target.entry.value);
+    reading_close(&gateway->reading);
+    return good || gateway_check(request, MESHSYNC_E_NO_MEMORY);
+}
+
+/* ---- Pages ---- */
+
+bool gateway_resume(struct request *request, const char *text)
+{
+    struct gateway *gateway = request->gateway;
+    if (text == NULL || text[0] == '\0') {
+        return true;
+    }
+    gateway->listing.after = gateway->cursor.key;
+    return gateway_cursor_parse(text, &gateway->cursor) ||
+           request_refuse(request, 400, "the continuation token is invalid; list from the start");
+}
+
+bool gateway_suspend(struct request *request)
+{
+    const struct gateway *gateway = request->gateway;
+    const struct listed_array *page = &gateway->listing.page;
+    struct gateway_cursor cursor = gateway->cursor;
+    if (!gateway->listing.has_more || page->count == 0) {
+        return true;
+    }
+    (void)stpcpy(cursor.key, page->at[page->count - 1]->name);
+    request->page.next = gateway_cursor_format(&cursor);
+    return request->page.next != NULL || gateway_check(request, MESHSYNC_E_NO_MEMORY);
+}

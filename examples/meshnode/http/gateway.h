@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Serves files through the protocols of S3 and of the Hugging Face Hub (docs/reference/gateway.md).
+ * As in request.h, a function that returns false has reported an error, unless it sends a response.
+ */
+#ifndef MESHNODE_HTTP_GATEWAY_H
+#define MESHNODE_HTTP_GATEWAY_H
+
+#include "files/links.h"
+#include "http/gateway_syntax.h"
+#include "http/request.h"
+#include "workcopy/revision.h"
+
+#define GATEWAY_NOW "now"
+
+struct gateway_protocol {
+    struct http_route route; /* For the metrics, the access log and the limits. */
+    /* Parses the target, and authenticates the request. */
+    bool (*admit)(struct request *request);
+    bool (*respond)(struct request *request);
+    bool (*respond_error)(struct request *request, unsigned status, const char *message);
+    const char *no_space, *no_version, *no_collection, *no_file; /* Error codes. */
+};
+extern const struct gateway_protocol gateway_s3, gateway_hub;
+
+struct gateway {
+    const struct gateway_protocol *protocol;
+    const char *code; /* Of the error, or NULL to derive it from the status. */
+    const char *space, *version, *collection, *path; /* As far as known, for the access log. */
+    const char *pushed;           /* The only collection of a pushed path, or NULL. */
+    struct msy_revision revision; /* Zeros for the current state. */
+    char commit[GATEWAY_COMMIT_DIGITS + 1];
+    uint64_t hlc; /* The time of the file. */
+    struct reading reading;
+    struct file_listing listing;
+    struct gateway_cursor cursor;
+    char space_name[MESHSYNC_NAME_BYTES_MAX + 1];
+    char prefix[LISTING_NAME_BYTES];
+};
+
+/* Sets request->gateway if the request uses one of the protocols. */
+bool gateway_select(struct request *request);
+void gateway_free(struct gateway *gateway);
+bool gateway_respond_error(struct request *request);
+
+/* Parses the target from this offset on. Afterwards, none of its texts contains a zero. */
+bool gateway_parse(struct request *request, size_t offset);
+/* Sets the protocol's code for the error that follows, and returns the request. */
+struct request *gateway_code(struct request *request, const char *code);
+/* Reports a failure of the library, which never means "not found". */
+bool gateway_check(struct request *request, meshsync_status status);
+
+/* Opens a space by its name or id, if the token covers it. */
+bool gateway_open_space(struct request *request, const char *name);
+/* Opens a snapshot at a tag, alias or commit, or of the current state if `name` is NULL. */
+bool gateway_open_version(struct request *request, const char *name);
+/* Checks that a tag is open or the node has caught up. Otherwise it cannot tell what is missing. */
+bool gateway_is_complete(struct request *request);
+/* Returns E_NOT_FOUND unless the version has a collection that is served. */
+meshsync_status gateway_probe(struct gateway *gateway, const char *collection);
+/* Checks that the version has this collection. */
+bool gateway_open_collection(struct request *request, const char *name);
+/* Prepares the download of a file, and closes the snapshot. */
+bool gateway_open_file(struct request *request, const char *collection, const char *path);
+/* Reads a cursor, unless it is NULL, and lets the listing continue there. */
+bool gateway_resume(struct request *request, const char *text);
+/* Sets request->page.next if the listing has another page. */
+bool gateway_suspend(struct request *request);
+/* Sends the output, unless there was an error. */
+bool gateway_send(struct request *request, const char *const *headers);
+
+/* Lists a bucket into gateway->listing. */
+bool s3_list(struct request *request);
+/* Like gateway_open_version(), for the first part of a key. */
+bool s3_open_version(struct request *request, const char *name);
+
+#endif

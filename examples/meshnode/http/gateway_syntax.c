@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parses the paths of the Hub protocol, and converts cursors to and from text. */
+#include "http/gateway_syntax.h"
+
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "values/values.h"
+
+enum { CURSOR_BYTES = sizeof(struct gateway_cursor) + 32 };
+
+static bool hub_segment_is(const struct http_target *target, size_t at, const char *word)
+{
+    return at < target->segments_count && http_text_is(target->segments[at], word);
+}
+
+size_t hub_path_begin(const struct http_target *target, struct hub_path *path)
+{
+    const bool is_api = hub_segment_is(target, 0, "api") && (hub_segment_is(target, 1, "models") ||
+                                                             hub_segment_is(target, 1, "datasets"));
+    const bool is_dataset = hub_segment_is(target, is_api ? 1 : 0, "datasets");
+    const size_t at = is_api ? 2 : is_dataset ? 1 : 0;
+    *path = (struct hub_path){.action = is_api ? HUB_INFO : HUB_FILE,
+                              .kind = is_dataset ? "datasets" : "models",
+                              .space = at < target->segments_count ? target->segments[at].data : "",
+                              .revision = "main",
+                              .path = ""};
+    return at + 1;
+}
+
+bool hub_path_end(struct http_target *target, size_t at, bool is_short, struct hub_path *path)
+{
+    const size_t count = target->segments_count;
+    const char *verb = path->action == HUB_FILE ? "resolve" : "revision";
+    if (at < count &&
+        !(is_short && (hub_segment_is(target, at, verb) || hub_segment_is(target, at, "tree")))) {
+        path->collection = target->segments[at++].data;
+    }
+    if (at + 2 > count) {
+        return at == count && path->action == HUB_INFO;
+    }
+    if (path->action == HUB_INFO && hub_segment_is(target, at, "tree")) {
+        path->action = HUB_TREE;
+    } else if (!hub_segment_is(target, at, verb)) {
+        return false;
+    }
+    /* Some clients do not escape the slashes in a revision that ends the path. */
+    path->revision =
+        path->action == HUB_INFO ? http_target_join(target, at + 1) : target->segments[at + 1].data;
+    path->path = http_target_join(target, at + 2);
+    return true;
+}
+
+bool gateway_is_commit(const char *text)
+{
+    return strspn(text, "0123456789abcdef") == GATEWAY_COMMIT_DIGITS &&
+           text[GATEWAY_COMMIT_DIGITS] == '\0';
+}
+
+char *gateway_cursor_format(const struct gateway_cursor *cursor)
+{
+    char plain[CURSOR_BYTES];
+    (void)snprintf(plain, sizeof plain, "%" PRIu64 " %s %s", cursor->hlc, cursor->commit,
+                   cursor->key);
+    return base64_text(plain, strlen(plain));
+}
+
+bool gateway_cursor_parse(const char *text, struct gateway_cursor *cursor)
+{
+    char plain[CURSOR_BYTES];
+    size_t len = 0;
+    if (sodium_base642bin((uint8_t *)plain, sizeof plain - 1, text, strlen(text), NULL, &len, NULL,
+                          sodium_base64_VARIANT_URLSAFE_NO_PADDING) != 0) {
+        return false;
+    }
+    plain[len] = '\0';
+    char *key = plain;
+    const char *time = strsep(&key, " ");
+    const char *commit = strsep(&key, " ");
+    if (key == NULL || strlen(key) >= sizeof cursor->key ||
+        !parse_u64(time, UINT64_MAX, &cursor->hlc) ||
+        (commit[0] != '\0' && !gateway_is_commit(commit))) {
+        return false;
+    }
+    memcpy(cursor->commit, commit, strlen(commit) + 1);
+    memcpy(cursor->key, key, strlen(key) + 1);
+    return true;
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parsers for the paths of the Hub protocol, and for the tokens that continue a listing. */
+#ifndef MESHNODE_HTTP_GATEWAY_SYNTAX_H
+#define MESHNODE_HTTP_GATEWAY_SYNTAX_H
+
+#include "files/listing.h"
+#include "http/syntax.h"
+
+enum { GATEWAY_COMMIT_DIGITS = 40 };
+
+struct hub_path {
+    enum { HUB_INFO, HUB_TREE, HUB_FILE } action;
+    const char *kind; /* "models" or "datasets". */
+    const char *space;
+    const char *collection; /* NULL if the repository is named by its space alone. */
+    const char *revision, *path;
+};
+/* Parses a target that follows "/hf", up to its space. Returns the index of the next segment. */
+size_t hub_path_begin(const struct http_target *target, struct hub_path *path);
+/* Parses the rest, and returns false if it is no route. `is_short` lets it omit the collection. */
+bool hub_path_end(struct http_target *target, size_t at, bool is_short, struct hub_path *path);
+
+/* Where a page of a listing has ended. */
+struct gateway_cursor {
+    uint64_t hlc;                           /* The time that the version's files show. */
+    char commit[GATEWAY_COMMIT_DIGITS + 1]; /* The version of `key`, or "" for the current one. */
+    char key[LISTING_NAME_BYTES];
+};
+/* Returns text that needs no escapes, which the caller frees, or NULL if out of memory. */
+char *gateway_cursor_format(const struct gateway_cursor *cursor);
+bool gateway_cursor_parse(const char *text, struct gateway_cursor *cursor);
+bool gateway_is_commit(const char *text);
+
+#endif

@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Answers the requests with which clients of the Hugging Face Hub list and download files. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "http/gateway.h"
+
+enum { HUB_ITEMS_MAX = 10000 /* In one page. Most repositories then need no second one. */ };
+
+static bool hub_admit(struct request *request)
+{
+    return gateway_parse(request, strlen("/hf")) && request_admit_bearer(request) &&
+           (strcmp(request->method, "GET") == 0 ||
+            request_refuse(request, 403,
+                           "Hub access is read-only; use 'meshnode push', the dashboard or /v1"));
+}
+
+/* A response to HEAD has no body, so a header repeats the message. */
+static bool hub_respond_error(struct request *request, unsigned status, const char *message)
+{
+    const struct gateway *gateway = request->gateway;
+    json_t *body = json_pack("{s:s}", "error", message);
+    char plain[2 * CLI_MESSAGE_BYTES_MAX] = "";
+    for (size_t i = 0; i < sizeof plain - 1 && message[i] != '\0'; i++) {
+        plain[i] = (char)(message[i] >= ' ' && message[i] <= '~' ? message[i] : '?');
+    }
+    if (body == NULL) {
+        return false;
+    }
+    json_print(&request->ctx.io, body);
+    json_decref(body);
+    return respond_output(request, status,
+                          (const char *[]){"Content-Type", "application/json", "X-Error-Code",
+                                           gateway->code, "X-Error-Message", plain, "X-Repo-Commit",
+                                           gateway->commit[0] != '\0' ? gateway->commit : NULL,
+                                           NULL});
+}
+
+static void hub_print_text(struct request *request, const char *text, size_t len)
+{
+    json_t *json = json_stringn(text, len);
+    if (json != NULL) {
+        json_print(&request->ctx.io, json);
+    } else if (utf8_valid((const uint8_t *)text, len)) {
+        (void)gateway_check(request, MESHSYNC_E_NO_MEMORY);
+    } else {
+        (void)request_refuse(request, 409,
+                             "the name '%.200s' is not UTF-8; rename the file, or use S3", text);
+    }
+    json_decref(json);
+}
+
+static bool hub_list(struct request *request, const struct hub_path *path)
+{
+    struct gateway *gateway = request->gateway;
+    struct file_listing *listing = &gateway->listing;
+    const char *recursive = http_parameter(&request->target, "recursive");
+    const char *limit = http_parameter(&request->target, "limit");
+    const size_t len = strlen(path->path);
+    uint64_t count = HUB_ITEMS_MAX;
+    if (len >= MESHSYNC_FILE_PATH_BYTES_MAX ||
+        (limit != NULL && (!parse_u64(limit, HUB_ITEMS_MAX, &count) || count == 0))) {
+        return request_refuse(request, 400, "the path is too long, or limit is not 1 to %d",
+                              HUB_ITEMS_MAX);
+    }
+    (void)stpcpy(stpcpy(gateway->prefix, path->path),
+                 len > 0 && path->path[len - 1] != '/' ? "/" : "");
+    const bool is_deep =
+        path->action == HUB_INFO ||
+        (recursive != NULL && (strcasecmp(recursive, "true") == 0 || strcmp(recursive, "1") == 0));
+    listing->prefix = gateway->prefix;
+    listing->after = "";
+    listing->delimiter = is_deep ? "" : "/";
+    listing->count_max = (size_t)count;
+    listing->hlc = gateway->revision.hlc;
+    return gateway_open_collection(request, gateway->collection) &&
+           gateway_resume(request, http_parameter(&request->target, "cursor")) &&
+           gateway_check(request,
+                         listing_add_files(listing, &gateway->reading, gateway->collection, ""));
+}
+
+/* Without "siblings", clients page through the tree. They would take a part for the whole. */
+static void hub_print_info(struct request *request, const struct hub_path *path)
+{
+    const struct gateway *gateway = request->gateway;
+    const struct listed_array *page = &gateway->listing.page;
+    struct io *io = &request->ctx.io;
+    char id[2 * (MESHSYNC_NAME_BYTES_MAX + 1)];
+    (void)snprintf(id, sizeof id, "%s/%s", path->space, gateway->collection);
+    io_text(io, "{\"id\":");
+    hub_print_text(request, id, strlen(path->collection != NULL ? id : path->space));
+    io_printf(io, ",\"sha\":\"%s\",\"private\":true,\"tags\":[],\"downloads\":0,\"likes\":0",
+              gateway->commit);
+    if (!gateway->listing.has_more) {
+        io_text(io, ",\"siblings\":[");
+        for (size_t i = 0; i < page->count; i++) {
+            io_printf(io, "%s{\"size\":%" PRIu64 ",\"rfilename\":", i > 0 ? "," : "",
+                      page->at[i]->bytes);
+            hub_print_text(request, page->at[i]->name, strlen(page->at[i]->name));
+            io_text(io, "}");
+        }
+        io_text(io, "]");
+    }
+    io_text(io, "}");
+}
+
+/* Prints a file or, if `file` is NULL, a directory. */
+static void hub_print_entry(struct request *request, const char *name, size_t len,
+                            const struct listed *file)
+{
+    io_printf(&request->ctx.io, "%s{\"type\":\"%s\",\"size\":%" PRIu64 ",\"oid\":\"%s\",\"path\":",
+              request->lines++ > 0 ? "," : "", file != NULL ? "file" : "directory",
+              file != NULL ? file->bytes : 0, file != NULL ? file->id : request->gateway->commit);
+    hub_print_text(request, name, len);
+    io_text(&request->ctx.io, "}");
+}
+
+static void hub_print_tree(struct request *request)
+{
+    const struct file_listing *listing = &request->gateway->listing;
+    const char *previous = listing->after;
+    io_text(&request->ctx.io, "[");
+    for (size_t i = 0; i < listing->page.count && !request->ctx.io.broken; i++) {
+        const struct listed *item = listing->page.at[i];
+        for (const char *slash = strchr(item->name + strlen(listing->prefix), '/'); slash != NULL;
+             slash = strchr(slash + 1, '/')) {
+            const size_t len = (size_t)(slash - item->name);
+            if (strncmp(previous, item->name, len + 1) != 0) {
+                hub_print_entry(request, item->name, len, NULL);
+            }
+        }
+        if (!item->is_prefix) {
+            hub_print_entry(request, item->name, strlen(item->name), item);
+        }
+        previous = item->name;
+    }
+    io_text(&request->ctx.io, "]");
+}
+
+static bool hub_has_directory(struct request *request)
+{
+    struct gateway *gateway = request->gateway;
+    struct links_target target;
+    const size_t len = strlen(gateway->prefix);
+    if (gateway->listing.page.count > 0 || len == 0) {
+        return true;
+    }
+    gateway->prefix[len - 1] = '\0';
+    const meshsync_status status =
+        links_follow(&gateway->reading, gateway->collection, gateway->prefix, &target);
+    return status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && !target.is_directory)
+               ? request_refuse(gateway_code(request, gateway->protocol->no_file), 404,
+                                "this version has no directory '%.200s'", gateway->prefix)
+               : gateway_check(request, status);
+}
+
+static void hub_put(void *file, const char *text, size_t len)
+{
+    (void)fwrite(text, 1, len, file);
+}
+
+/* Returns the Link header, which the caller frees. Clients need an absolute URL. It names the
+ * commit, so that all pages show one version. */
+static char *hub_link(struct request *request, const struct hub_path *path)
+{
+    const struct gateway *gateway = request->gateway;
+    const char *proxy = request_header(request, "X-Forwarded-Proto");
+    const bool is_secure = request->server->cert != NULL ||
+                           (proxy != NULL && strncasecmp(proxy, "https", strlen("https")) == 0);
+    const char *const parts[] = {path->kind, path->space,     gateway->collection,
+                                 "tree",     gateway->commit, path->path};
+    char *text = NULL;
+    size_t len = 0;
+    FILE *file = open_memstream(&text, &len);
+    if (file == NULL) {
+        return NULL;
+    }
+    (void)fprintf(file, "<http%s://%s/hf/api", is_secure ? "s" : "", request->headers[HEADER_HOST]);
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        hub_put(file, "/", 1);
+        http_escape_url(parts[i], "", hub_put, file);
+    }
+    (void)fprintf(file, "?recursive=%d&limit=%zu&cursor=%s>; rel=\"next\"",
+                  gateway->listing.delimiter[0] == '\0', gateway->listing.count_max,
+                  request->page.next);
+    const bool has_failed = ferror(file) != 0;
+    if (fclose(file) != 0 || has_failed) {
+        free(text);
+        return NULL;
+    }
+    return text;
+}
+
+static bool hub_open(struct request *request, struct hub_path *path)
+{
+    struct gateway *gateway = request->gateway;
+    struct http_target *target = &request->target;
+    const size_t at = hub_path_begin(target, path);
+    /* Without a route, the first segment need not be a space. */
+    const bool has_route = target->segments_count >= (path->action == HUB_FILE ? at + 3 : at);
+    if (has_route && !gateway_open_space(request, path->space)) {
+        return false;
+    }
+    const bool is_known = has_route && hub_path_end(target, at, gateway->pushed != NULL, path);
+    gateway->collection = path->collection != NULL ? path->collection : gateway->pushed;
+    gateway->version = path->revision;
+    gateway->path = path->path;
+    if (is_known && gateway->collection != NULL) {
+        return gateway_open_version(request, path->revision);
+    }
+    if (has_route && !gateway_is_complete(request)) {
+        return false;
+    }
+    return is_known ? request_refuse(gateway_code(request, gateway->protocol->no_space), 404,
+                                     "'%s' is not a pushed path; name a repository as "
+                                     "SPACE/COLLECTION",
+                                     gateway->space)
+                    : request_refuse(request, 501,
+                                     "this route is not supported; this node lists and downloads "
+                                     "the files of a pushed path or of SPACE/COLLECTION");
+}
+
+static bool hub_respond(struct request *request)
+{
+    const struct gateway *gateway = request->gateway;
+    struct hub_path path;
+    char *link = NULL;
+    if (!hub_open(request, &path) ||
+        !(path.action == HUB_FILE ? gateway_open_file(request, gateway->collection, path.path)
+                                  : hub_list(request, &path))) {
+        return respond_result(request);
+    }
+    if (path.action == HUB_FILE) {
+        return download_send(request, path.path,
+                             (const char *[]){"X-Repo-Commit", gateway->commit, NULL});
+    }
+    if (path.action == HUB_INFO) {
+        hub_print_info(request, &path);
+    } else if (hub_has_directory(request) && gateway_suspend(request)) {
+        hub_print_tree(request);
+    }
+    if (request->page.next != NULL && (link = hub_link(request, &path)) == NULL) {
+        (void)gateway_check(request, MESHSYNC_E_NO_MEMORY);
+    }
+    const bool good = gateway_send(
+        request, (const char *[]){"Content-Type", "application/json", "Link", link, NULL});
+    free(link);
+    return good;
+}
+
+const struct gateway_protocol gateway_hub = {
+    .route = {.label = "hub", .command = "hub", .role = TOKEN_READ, .flags = ROUTE_WAITS},
+    .admit = hub_admit,
+    .respond = hub_respond,
+    .respond_error = hub_respond_error,
+    .no_space = "RepoNotFound",
+    .no_version = "RevisionNotFound",
+    .no_collection = "RepoNotFound",
+    .no_file = "EntryNotFound"};
