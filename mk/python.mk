@@ -44,6 +44,7 @@ PACKAGES_new += deltalake distributed
 # delta-spark chooses the release of pyspark that it supports.
 PACKAGES_spark := pytest pandas pyarrow deltalake delta-spark
 PACKAGES_feast := pytest feast
+PACKAGES_clients := boto3 datasets polars
 PACKAGES_lint := ruff
 PACKAGES_tools := 'setuptools>=77' build wheel 'auditwheel>=6.5' patchelf
 PACKAGES_bench := -r bench/ml/requirements.txt

@@ -28,4 +28,5 @@ EXTENDED = (
     "compat old_bindings * released",
     # Other releases of the Python packages, another way to install, and more HTTP clients.
     "wheel new python again", "python from git", "plain operate/test_http_generated",
+    "gateway/test_clients",
 )

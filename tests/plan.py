@@ -160,7 +160,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_retention", "e2e/test_folder_restore",
         "e2e/test_absent_members",
         "e2e/test_folder_layout", "e2e/test_projects", "e2e/test_pull", "e2e/test_pull_faults",
-        "e2e/test_read_keys", "e2e/test_http_versions",
+        "e2e/test_read_keys", "e2e/test_http_versions", "e2e/test_gateway",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_find_random", "python/test_text_merges", "python/test_text_conflicts",
@@ -412,6 +412,14 @@ def cold_hub(server):
     return script(f"cold/test_hub {server}", "tests/cold/test_hub.py", python=tested_python(),
                   env={"MESHSYNC_S3_SERVER": server},
                   targets=plain("meshnode", "drivers", "python"))
+
+
+def gateway(make):
+    """Real S3 and Hub clients. Only the environment "old" has torch."""
+    return [script(f"gateway/{name}", f"tests/gateway/{name}.py", needs=[venv(make, where)],
+                   python=os.path.abspath(f"{BUILD}/venv-{where}/bin/python"),
+                   env=cached_bytecode(), targets=plain("meshnode"))
+            for name, where in (("test_guide", "old"), ("test_clients", "clients"))]
 
 
 def cold_guide(make):
@@ -851,7 +859,7 @@ def beyond_check(make):
     slow = [job for job in functional(slow=True) if job.name != "plain fault/test_alloc_api"]
     return [*slow, *python_campaign(make), *compatibility(make), *consumers(make), *tooling(),
             # Real HTTP clients, Prometheus and a browser.
-            *scripts("operate", stems("tests/operate/test_*.py")),
+            *scripts("operate", stems("tests/operate/test_*.py")), *gateway(make),
             script("docs site", "tests/docs/test_site.py", BUILD, *make.argv("docs"),
                    targets=plain("python")),
             *scripts("portability", ["test_systems"]),

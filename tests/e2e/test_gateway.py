@@ -1,0 +1,286 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The S3 and Hub endpoints list what the file system would, keep to a token's rights, and fetch
+missing bytes once. They never report unavailable data as missing, or a part as the whole."""
+
+import os
+import random
+import xml.etree.ElementTree as ElementTree
+from concurrent.futures import ThreadPoolExecutor
+
+from gateway_support import SECONDS, Gateway, error_of, escape
+from http_support import Api, C, Reply, S, aborted
+from sharers import Machine
+from support import Place, main, until
+
+ODD = "x&<y>]]> \"q\"\\ 100%+é\u202e\r\nSet-Cookie: a"
+BIG = random.Random(1).randbytes(6 << 20)
+
+
+def walk(folder, name, links=()):
+    """Yields what a listing should have. The kernel resolves the links."""
+    yield name, None
+    for path in folder.iterdir():
+        if path.is_file():
+            yield name + path.name, path.stat().st_size
+        elif path.is_dir() and not path.is_symlink():
+            yield from walk(path, f"{name}{path.name}/", links)
+        elif path.is_dir() and not any(at.is_relative_to(path.resolve()) for at in (*links, path)):
+            yield from walk(path.resolve(), f"{name}{path.name}/", (*links, path))
+
+
+def listings(checks, api, ada, client):
+    rng = random.Random(int(os.environ.get("MESHSYNC_SEED", "1")))
+    root = ada.home.resolve() / "tree"
+    folders = [root, root / ("l" * 200), root / ("l" * 200) / ("m" * 236)]
+    folders[-1].mkdir(parents=True)
+    paths = list(folders)
+    for number in range(130):
+        path = rng.choice(folders[:3] + folders) / ("d" + "".join(
+            rng.choices(["", ".", "-", "0", " ", "é", "z" * 45], k=rng.randrange(3))))
+        if os.path.lexists(path):
+            continue
+        if number % 8 == 0:
+            path.mkdir()
+            folders.append(path)
+        elif number % 8 == 1:
+            path.symlink_to(os.path.relpath(rng.choice(rng.choice((paths, folders))), path.parent))
+        else:
+            path.write_bytes(rng.randbytes(3 * number))
+        paths.append(path)
+    (root / "broken").symlink_to("nothing")
+    (root / "empty").mkdir()
+    ada.must("push", "tree")
+    everything = dict(walk(root, "main/"))
+    names = sorted(everything)
+    for _ in range(120):
+        near = rng.choice(names)
+        prefix = near[:rng.choice((5, near.rindex("/") + 1, rng.randint(5, len(near))))]
+        after = rng.choice(("", "", near, near[:-1], rng.choice(names)))
+        delimiter, wanted = rng.choice(("", "/", "/", ".", "/d")), {}
+        for name, size in everything.items():
+            head, found, _ = name[len(prefix):].partition(delimiter or "\0")
+            if name.startswith(prefix) and (found or size is not None):
+                wanted[prefix + head + found] = None if found else size
+        query = (prefix, delimiter, after, rng.randint(1, 2 + len(wanted)), rng.choice((1, 2)))
+        checks.equal(client.list("tree", *query),
+                     sorted(item for item in wanted.items() if item[0] > after), f"list {query}")
+    files = [name[5:] for name in names if everything[name] is not None]
+    for name in rng.sample(files, 40):
+        checks.equal(client.s3(f"/tree/main/{name}").body, (root / name).read_bytes(), name)
+    parents = {name[:at] for name in files for at, letter in enumerate(name) if letter == "/"}
+    checks.equal(sorted((entry["path"], entry["type"]) for entry in
+                        client.tree("api/models/tree/files/tree/main?recursive=True&limit=7")),
+                 sorted([(name, "file") for name in files] + [(p, "directory") for p in parents]),
+                 "the pages of a recursive tree")
+    checks.equal([client.hub(f"api/models/tree/tree/main/{name}").status
+                  for name in ("empty", "broken")], [200, 404], "an empty directory exists")
+
+
+def versions(checks, api, ada, client):
+    for name in ("c", "c.1"):
+        api.put(f"{C}/{name}?type=register")
+    for tag in ("v1", "v1.1"):
+        for key in ("c/files/a", "c/keys/b", "c.1/files/a"):
+            api.put(f"{C}/{key}", tag)
+        api.put(f"{S}/tags/{tag}")
+    checks.equal([name for name, _ in client.list("s", "", count=2)],
+                 [f"{tag}/{key}" for tag in ("now", "v1.1", "v1") for key in ("c.1/a", "c/a", "c/b")
+                  ], "a whole bucket is in byte order")
+    checks.that("main --as TAG" in client.hub("api/models/s/c").json()["error"], "main's remedy")
+    ada.must("tag", "s", "main", "--as", "v1")
+    ada.must("tag", "s", "team/best", "--as", "main")
+    pages = client.pages("s", "main/c/", count=1)
+    tree = client.tree("api/models/s/c/tree/team%2Fbest?limit=1")
+    before, _, _ = client.s3("/s/main/c/b").headers, next(pages), next(tree)
+    ada.must("tag", "s", "main", "--as", "v1.1")
+    checks.equal((next(pages), next(tree)["size"]), ([("main/c/b", 2)], 2), "pages keep a version")
+    after = client.s3("/s/main/c/b").headers
+    checks.that(after["x-amz-meta-mtime"] > before["x-amz-meta-mtime"], "a move changes the time")
+    for headers, status in (({"If-Match": before["ETag"]}, 412), ({"Range": "bytes=4-"}, 416),
+                            ({"If-Match": after["ETag"].strip('"'), "Range": "bytes=-1"}, 206),
+                            ({"If-None-Match": after["ETag"]}, 304),
+                            ({"If-Unmodified-Since": after["Last-Modified"]}, 200),
+                            ({"If-Unmodified-Since": "Fri, 24 May 2013 00:00:00 GMT"}, 412)):
+        checks.equal(error_of(client.s3("/s/main/c/b", headers=headers))[0], status, f"{headers}")
+    for path, code in (("x/c/resolve/v1/a", "RepoNotFound"), ("s/x/resolve/v1/a", "RepoNotFound"),
+                       ("api/models/s", "RepoNotFound"), ("s/c/resolve/now/a", "RevisionNotFound"),
+                       (f"s/c/resolve/{'0' * 40}/a", "RevisionNotFound"),
+                       ("s/c/resolve/v1/%0D%0A%FF", "EntryNotFound")):
+        reply = client.hub(path, "HEAD")
+        checks.equal((reply.status, reply.headers["X-Error-Code"]), (404, code), path)
+    for query, status in (({"prefix": "v9/c/"}, 404), ({"prefix": "v1/x/"}, 404),
+                          ({"prefix": "v1/c/x/"}, 200), ({"max-keys": 0}, 200),
+                          ({"location": ""}, 200), ({"versions": ""}, 501), ({"max-keys": -1}, 400),
+                          ({"prefix": "v" * 5000}, 400), ({"prefix": "v" * 99 + "/"}, 404),
+                          ({"list-type": 2, "continuation-token": "x"}, 400)):
+        checks.equal(error_of(client.s3("/s", query))[0], status, f"{query}"[:80])
+    commit = client.hub("api/models/s/c/revision/v1").json()["sha"]
+    api.node.stop()
+    api.start()
+    checks.equal(Gateway.of(api.node).hub(f"s/c/resolve/{commit}/a").body, b"v1", "an old commit")
+
+
+def names(checks, api, ada, client):
+    ada.write(f"odd/{ODD}", "text")
+    ada.must("push", "odd")
+    checks.equal((ElementTree.fromstring(client.s3("/odd", {"prefix": "main/"}).body)
+                  .findtext(".//{*}Key"), client.hub("api/models/odd").json()["siblings"]),
+                 (f"main/{ODD}", [{"rfilename": ODD, "size": 4}]), "a name stays text")
+    for reply in client.s3(f"/odd/main/{ODD}"), client.hub(f"odd/resolve/main/{escape(ODD)}"):
+        checks.equal((reply.body, reply.headers["Set-Cookie"]), (b"text", None), "and in headers")
+    ada.write("odd/\x01\udcff", "x")
+    ada.must("push", "odd")
+    checks.equal((client.list("odd", "main/")[0], error_of(client.s3("/odd")),
+                  client.hub("api/models/odd").status),
+                 (("main/\x01\udcff", 1), (400, "InvalidArgument"), 409), "no name is omitted")
+
+
+def pushed(checks, api, ada, client):
+    ids = {}
+    for text, *options in (("one", "--tag", "v1"), ("two",), ("side", "--detach")):
+        ada.write("model.bin", text)
+        ids[text] = ada.must("push", "model.bin", "--json", *options).one()["version"]
+    for name, text in (("main", b"two"), ("v1", b"one"), (ids["side"], b"side"),
+                       (ids["one"][5:13], b"one")):
+        checks.equal([client.s3(f"/model.bin/{name}/model.bin").body,
+                      *(client.hub(f"{repository}/resolve/{name}/model.bin").body for repository in
+                        ("model.bin", "model.bin/files", "datasets/model.bin"))], [text] * 4, name)
+    checks.equal(client.s3("/model.bin/now/model.bin").body, b"two", "now is a whole version")
+
+
+def rights(checks, api, ada, client):
+    api.reload("token_file = " + api.place.write("token", "0123456789abcdef" * 2)
+               + "\naudit_reads = yes")
+    keys = api.node.json("token", "create", "token_file", "--s3").one()
+    checks.equal(Gateway(client.url, keys).s3("/s/v1/c/a").body, b"v1", "the pair of token_file")
+    own = Gateway.of(api.node, "own", "--space", "s")
+    brief = Gateway.of(api.node, "brief", "--expires", "1s")
+    ids = {line["name"]: line["id"] for line in api.get("/v1/spaces").lines()}
+    checks.equal([name.text for name in ElementTree.fromstring(own.s3("/").body)
+                  .iterfind(".//{*}Name")], ["s"], "a token lists only its space")
+    checks.equal(own.s3(f"/{ids['s']}/v1/c/a").body, b"v1", "a space by its id")
+    checks.equal(own.hub("s/c/resolve/v1/b").body, b"v1", "the Hub takes the same token")
+    checks.equal([[line.get(name) for name in ("command", "space", "detail", "collection", "key")]
+                  for line in api.node.json("audit", "log", "--who", "own", "--limit=2").lines()],
+                 [["hub", "s", "v1", "c", "b"], ["s3", "s", "v1", "c", "a"]], "the access log")
+    for other in ("odd", ids["odd"], "missing", "_local"):
+        checks.equal((own.s3(f"/{other}").status, own.hub(f"api/models/{other}").status),
+                     (403, 403), f"the space {other}")
+    checks.equal(error_of(client.s3("/_local")), (404, "NoSuchBucket"), "tokens are not served")
+    wrong = Gateway(own.url, own.keys | {"secret_access_key": client.keys["secret_access_key"]})
+    link = own.sign("GET", "/s/v1/c/a", expires=7200, age=3600)[0]
+    for reply, error in ((Reply(own.open(link)), (200, False)),
+                         (Reply(own.open(link.replace("/a?", "/b?"))),
+                          (403, "SignatureDoesNotMatch")),
+                         (wrong.s3("/s"), (403, "SignatureDoesNotMatch")),
+                         (own.s3("/s", age=1200), (403, "RequestTimeTooSkewed")),
+                         (own.s3("/s", expires=9, age=-1200), (403, "RequestTimeTooSkewed")),
+                         (own.s3("/s", expires=9, age=10), (403, "AccessDenied")),
+                         (own.s3("/s", expires=604801), (400, "InvalidRequest")),
+                         (own.s3("/s", headers={"host": "other.example"}), (403, "AccessDenied")),
+                         (own.s3("/s/now/c/a", method="DELETE"), (403, "AccessDenied"))):
+        checks.equal(error_of(reply), error, f"{reply}")
+    checks.that(b"s3v4" in own.open("/s?AWSAccessKeyId=a&Signature=b").read(), "version 2's remedy")
+    asks = {"Meshsync-Link": "1"}
+    saved = "/download/" + api.ask("HEAD", f"{C}/c/files/a?at=v1", None, asks,
+                                   token=own.keys["token"]).headers["Meshsync-Link"]
+    reply = Reply(own.open(saved, asks))
+    checks.equal((reply.body, reply.headers["Meshsync-Link"], own.open(saved[:-8]).status,
+                  own.open(saved, method="DELETE").status), (b"v1", None, 401, 405),
+                 "a browser's link gives one file, and nothing else")
+    ada.write("large", BIG * 4)
+    ada.must("put", "s", "c", "large", "--file", "large", "--content")
+    running = own.open(*own.sign("GET", "/s/now/c/large"))
+    ada.must("token", "revoke", "own")
+    checks.that(aborted(running) is not None, "a revocation aborts a download")
+    checks.equal((own.open(link).status, own.open(saved).status, own.hub("api/models/s/c").status),
+                 (403, 401, 401), "a revocation ends links")
+    checks.that(until(lambda: brief.s3("/s").status == 403, SECONDS), "credentials expire")
+    log = api.node.json("audit", "log").out
+    checks.that("SignatureDoesNotMatch" in log and own.keys["access_key_id"] not in log,
+                "denials are logged without the key id")
+
+
+def cache_of(place, name, ticket):
+    node = place.node(name)
+    assert node.run("space", "join", ticket).code == 0
+    assert node.run("content", "want", "data", "ask").code == 0
+    assert node.start(extra=("--http", "0"))
+    return node, Gateway.of(node)
+
+
+def crowd(checks, client):
+    with ThreadPoolExecutor(8) as pool:
+        checks.that(all(pool.map(lambda turn: BIG == (
+            client.s3("/data/main/big") if turn % 2 else client.hub("data/resolve/main/big")).body,
+            range(8))), "simultaneous downloads of a missing file")
+
+
+def from_peers(checks, api, ada, client):
+    for name, data in (("big", BIG), ("half", BIG[::-1]), ("never", BIG[7:200_000])):
+        ada.write(f"data/{name}", data)
+    ada.must("push", "data")
+    ticket = ada.must("space", "invite", "data").out.strip()
+    api.node.stop()
+    node, client = cache_of(api.place, "cache", ticket)
+    checks.equal([reply.status for reply in (
+        client.s3("/data"), client.s3("/data/main/big"), client.s3("/data/now/big"),
+        client.hub("api/models/data"), client.hub("data/resolve/main/big"),
+        client.hub("data/files/resolve/main/big"))], [503] * 6, "a space that has not arrived")
+    api.start(peers=[node.address()])
+    assert until(lambda: client.s3("/data/main/big", method="HEAD").status == 200, SECONDS)
+    client.list("data", "")
+    checks.equal(node.json("content", "info", "data").one()["stored_bytes"], 0, "nothing fetched")
+    crowd(checks, client)
+    received = node.json("content", "info", "data").one()["received_bytes"]
+    checks.that(0.99 < received / len(BIG) < 1.5, "the file is fetched once", received)
+    client.s3("/data/main/half", headers={"Range": "bytes=0-9"})
+    api.node.stop()
+    crowd(checks, client)
+    half = client.open(*client.sign("GET", "/data/main/half"))
+    with ThreadPoolExecutor() as pool:  # Each waits 30 seconds for a source.
+        hub, part = pool.submit(client.hub, "data/resolve/main/never"), pool.submit(aborted, half)
+        checks.equal((error_of(client.s3("/data/main/never")), hub.result().status),
+                     ((503, "ServiceUnavailable"), 503), "bytes without a source")
+        checks.that(half.status == 200 and part.result() is not None, "a part is aborted")
+    node.run("content", "want", "data", "none")
+    checks.equal(client.s3("/data/main/never").status, 503, "bytes that a rule excludes")
+
+
+def from_storage(checks, place):
+    ben, eve = Machine(place, "ben"), Machine(place, "eve")
+    ben.write("data/big", BIG)
+    ben.must("push", "data", "--to", place.path("storage"), "--tag", "v1")
+    node, client = cache_of(place, "reader", ben.share("data"))
+    assert until(lambda: client.s3("/data/main/big", method="HEAD").status == 200, SECONDS)
+    crowd(checks, client)
+    os.rename(place.path("storage"), place.path("away"))
+    crowd(checks, client)
+    os.rename(place.path("away"), place.path("storage"))
+    eve.must("clone", ben.share("data", "--write"))
+    ben.write("data/new", BIG[5:9000])
+    ben.must("push", "data")
+    node.run("storage", "sync", "data")
+    checks.that(client.s3("/data/main/new").body == BIG[5:9000], "main follows a push")
+    eve.write("data/other", "x")
+    eve.must("push", "data", "--offline")
+    eve.run("push", "data")
+    eve.must("storage", "sync", "data")
+    node.run("storage", "sync", "data")
+    reply = client.hub("api/models/data")
+    checks.that(reply.status == 409 and b"2 latest versions" in reply.body, "two heads", reply)
+    checks.equal(client.list("data", "v1/"), [("v1/big", len(BIG))], "tags work meanwhile")
+
+
+def test(checks):
+    with Place("gateway") as place:
+        api, ada = Api(checks, place), Machine(place, "ada")
+        ada.env["MESHNODE_DIR"] = api.node.folder
+        for step in (listings, versions, names, pushed, rights, from_peers):
+            step(checks, api, ada, Gateway.of(api.node))
+        from_storage(checks, place)
+
+
+if __name__ == "__main__":
+    main(test)
