@@ -38,6 +38,11 @@ def medians(*works) -> list[float]:
     return [statistics.median(own) for own in times]
 
 
+def cpu_ms(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return 1000 * (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
 def curl(client: Gateway, keys: list[str], parallel: int):
     """Returns a function that downloads the keys through presigned links."""
     links = (client.url + client.sign("GET", f"/bucket/main/{key}", expires=9999)[0]
@@ -51,9 +56,9 @@ def curl(client: Gateway, keys: list[str], parallel: int):
 
 def row(work: str, ours: float, base: float, least: float = 0, most: float = 0) -> bool:
     met = ours / base >= least and (not most or ours / base <= most)
+    target = f"at most {most}" if most else f"at least {least}" if least else "none"
     print(f"| {work} | {ours:,.1f} | {base:,.1f} | {ours / base:.2f} | "
-          f"{f'at most {most}' if most else f'at least {least}'}{'' if met else ', missed'} |",
-          flush=True)
+          f"{target}{'' if met else ', missed'} |", flush=True)
     return met
 
 
@@ -112,8 +117,11 @@ def measure(args: argparse.Namespace, place: Place, minio: Minio):
             (f"{args.mebibytes:,} MiB, 4 clients: MiB/s", ["large"] * 4, 4, 4 * args.mebibytes),
             ("100 kB, 1 client: objects/s", small, 1, len(small)),
             ("100 kB, 8 clients: objects/s", small, 8, len(small))):
+        before = {pid: cpu_ms(pid) for pid in (node.process.pid, minio.process.pid)}
         times = medians(*(curl(client, keys, parallel) for client in both))
         yield row(f"{name}, beside MinIO", *(amount / seconds for seconds in times), least=0.7)
+        row("The same: ms of the server's CPU",
+            *((cpu_ms(pid) - ms) / ROUNDS for pid, ms in before.items()))
     yield row("32 downloads: MiB of heap, beside the limit", heap_mib(ours, node.process.pid), 64,
               most=1)
     fill(ada, "few", FEW)

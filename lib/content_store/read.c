@@ -15,6 +15,8 @@
 #include "system/thread.h"
 
 enum {
+    /* About 16 average chunks. It bounds the memory of each reader. */
+    READ_SPAN_BYTES_MAX = 1 << 20,
     READ_CHUNKS_MAX = 16,  /* Hashed together, and still within the processor's cache. */
     READ_LOOKUPS_MAX = 16, /* Another process repeats a lookup if compaction has moved the bytes. */
     READ_WRITE_BACK_BYTES = 8 << 20,
@@ -316,8 +318,7 @@ meshsync_status msy_cstore_reader_new(struct msy_cstore *store, const struct msy
     reader->store = store;
     reader->root = *root;
     msy_cstore_tree_init(&reader->tree, store, root);
-    msy_buf_init(&reader->verified, store->options.alloc,
-                 (size_t)READ_CHUNKS_MAX * MSY_CHUNK_BYTES_MAX);
+    msy_buf_init(&reader->verified, store->options.alloc, READ_SPAN_BYTES_MAX);
     *out = reader;
     return MESHSYNC_OK;
 }
@@ -386,7 +387,8 @@ static meshsync_status read_plan(struct msy_cstore_reader *reader, uint64_t offs
         if (status == MESHSYNC_OK && item.root.size > MSY_CHUNK_BYTES_MAX) {
             status = MESHSYNC_E_NOT_FOUND; /* The reference is false. */
         }
-        if (status != MESHSYNC_OK || (span->count > 0 && item.repeats > 1)) {
+        if (status != MESHSYNC_OK || (span->count > 0 && item.repeats > 1) ||
+            span->len + item.root.size > READ_SPAN_BYTES_MAX) {
             return span->count > 0 ? MESHSYNC_OK : status;
         }
         span->offset = span->count == 0 ? item.offset : span->offset;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores API tokens in the local space "_local". One collection maps the hash of a secret to its
- * token, and two others map a name and the hash of an S3 key id to that hash. Secrets are random, so a fast hash suffices. */
+ * token, and two others map a name and the hash of an S3 key id to that hash. Secrets are
+ * random, so a fast hash suffices. */
 #include "audit/tokens.h"
 
 #include <sodium.h>

@@ -269,7 +269,6 @@ static meshsync_status listing_take(struct listing_walk *walk, meshsync_bytes ke
 
 static meshsync_status listing_run(struct listing_walk *walk);
 
-/* NOLINTBEGIN(misc-no-recursion): LISTING_DEPTH_MAX bounds it. */
 static meshsync_status listing_enter(struct listing_walk *walk, const struct listed *link)
 {
     if (walk->depth == LISTING_DEPTH_MAX || ++walk->listing->links > LISTING_LINKS_MAX) {
@@ -396,7 +395,6 @@ static meshsync_status listing_run(struct listing_walk *walk)
     free(walk);
     return status;
 }
-/* NOLINTEND(misc-no-recursion) */
 
 meshsync_status listing_add_files(struct file_listing *listing, struct reading *reading,
                                   const char *collection, const char *root)
