@@ -25,8 +25,8 @@ class CheckError(Exception):
 
 def ingest(space, name, rows, zoom=1.0):
     columns = dict(zip(FEATURES, (X[rows, :4] * [zoom, 1, zoom, zoom**2]).T, strict=True))
-    space.table("samples").load({"id": rows, "benign": BENIGN[rows], **columns}, key="id",
-                                job="ingest", inputs=[name])
+    space.table("samples").load({"id": list(map(str, rows)), "benign": BENIGN[rows], **columns},
+                                key="id", job="ingest", inputs=[name])
 
 
 def train(space, tag):
