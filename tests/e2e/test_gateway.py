@@ -3,15 +3,17 @@
 """The S3 and Hub endpoints list what the file system would, keep to a token's rights, and fetch
 missing bytes once. They never report unavailable data as missing, or a part as the whole."""
 
+import json
 import os
 import random
+import tarfile
 import xml.etree.ElementTree as ElementTree
 from concurrent.futures import ThreadPoolExecutor
 
 from gateway_support import SECONDS, Gateway, error_of, escape
 from http_support import Api, C, Reply, S, aborted
 from sharers import Machine
-from support import Place, main, until
+from support import ROOT, Place, main, until
 
 ODD = "x&<y>]]> \"q\"\\ 100%+é\u202e\r\nSet-Cookie: a"
 BIG = random.Random(1).randbytes(6 << 20)
@@ -23,6 +25,8 @@ def walk(folder, name, links=()):
     for path in folder.iterdir():
         if path.is_file():
             yield name + path.name, path.stat().st_size
+        elif not path.exists():
+            yield name + path.name, path.lstat().st_size
         elif path.is_dir() and not path.is_symlink():
             yield from walk(path, f"{name}{path.name}/", links)
         elif path.is_dir() and not any(at.is_relative_to(path.resolve()) for at in (*links, path)):
@@ -66,7 +70,7 @@ def listings(checks, api, ada, client):
         checks.equal(client.list("tree", *query),
                      sorted(item for item in wanted.items() if item[0] > after), f"list {query}")
     files = [name[5:] for name in names if everything[name] is not None]
-    for name in rng.sample(files, 40):
+    for name in rng.sample([name for name in files if (root / name).exists()], 40):
         checks.equal(client.s3(f"/tree/main/{name}").body, (root / name).read_bytes(), name)
     parents = {name[:at] for name in files for at, letter in enumerate(name) if letter == "/"}
     checks.equal(sorted((entry["path"], entry["type"]) for entry in
@@ -202,6 +206,79 @@ def rights(checks, api, ada, client):
                 "denials are logged without the key id")
 
 
+def unfit(checks, api, ada, client):
+    ada.write("links/d/a", "a")
+    for name, target in (("d/broken", "nothing"), ("e", "d")):
+        (ada.home / "links" / name).symlink_to(target)
+    ada.must("push", "links")
+    checks.equal(client.list("links", "main/e/"), [("main/e/a", 1), ("main/e/broken", 7)],
+                 "a broken link is listed")
+    for name, status in (("d/broken", 409), ("e/broken", 409), ("e/other", 404), ("e", 404)):
+        checks.equal((client.s3(f"/links/main/{name}").status,
+                      client.hub(f"links/resolve/main/{name}", "HEAD").status), (status,) * 2, name)
+    api.put(f"{C}/u?type=register")
+    for key in ("good/a", "1/../a", "2//a", "3/", "4/a\0b", "5/./a"):
+        api.put(f"{C}/u/{'keys' if key == '5/./a' else 'files'}/?key={escape(key, '')}", "x")
+    api.put(f"{S}/tags/u")
+    for directory in ("", "1/", "2/", "3/", "4/", "5/"):
+        for reply in (client.s3("/s", {"prefix": f"u/u/{directory}"}),
+                      client.hub(f"api/models/s/u/tree/u/{directory}?recursive=1")):
+            checks.that(reply.status == 409 and b"relative path" in reply.body, directory, reply)
+    checks.equal((len(client.list("s", "u/u/", "/")), client.list("s", "u/u/good/")),
+                 (6, [("u/u/good/a", 1)]), "listings that do not reach those keys")
+
+
+def erased(checks, api, ada, client):
+    def statuses(tag):
+        return [reply.status for reply in (
+            client.s3("/cut", {"prefix": f"{tag}/"}), client.hub(f"api/models/cut/revision/{tag}"),
+            client.hub(f"api/models/cut/tree/{tag}"), client.s3(f"/cut/{tag}/c"),
+            client.hub(f"cut/resolve/{tag}/c"), client.s3(f"/cut/{tag}/a"))]
+
+    intact, incomplete = [200, 200, 200, 404, 404, 200], [410] * 5 + [200]
+    for tag, files in (("before", "ab"), ("with", "c")):
+        for name in files:
+            ada.write(f"cut/{name}", name)
+        ada.must("push", "cut", "--tag", tag)
+    ada.must("erase", "cut", "files", "c")
+    (ada.home / "cut/c").unlink()
+    ada.must("push", "cut", "--tag", "after")
+    checks.equal([statuses(tag) for tag in ("before", "with", "after")],
+                 [intact, incomplete, intact], "only the version that had an erased file fails")
+    ada.must("erase", "cut", "files", "b")
+    checks.equal(statuses("before"), incomplete, "a second erasure")
+    checks.that(("with/", None) in client.list("cut", "", "/"), "the versions are still listed")
+    ada.must("erase", "s", "c.1", "a")
+    checks.equal([client.s3("/s", {"prefix": prefix}).status
+                  for prefix in ("v1/", "v1/c.1/", "v1/c/", "now/c")], [410, 410, 200, 200],
+                 "a collection whose only file was erased")
+
+
+def proxied(checks, api, ada, client):
+    api.reload("hosts = mesh.example")
+    for host, said, scheme in (("mesh.example", None, "https"), ("mesh.example", "http", "https"),
+                               ("192.0.2.1:8701", None, "https"), ("localhost", "https", "https"),
+                               ("localhost", None, "http"), ("[::1]:8701", "http", "http")):
+        headers = {"Host": host} | ({"X-Forwarded-Proto": said} if said else {})
+        link = client.hub("api/models/tree/tree/main?limit=1", headers=headers).headers["Link"]
+        checks.that(link.startswith(f"<{scheme}://{host}/hf/"), f"the next page of {headers}", link)
+
+
+def kept(checks, place):
+    """The store has the spaces s and other, and a token with S3 keys for s."""
+    with tarfile.open(os.path.join(ROOT, "tests/vectors/token-s3-0.5.tar.xz")) as archive:
+        archive.extractall(place.folder)
+        keys = json.load(archive.extractfile("kept.json"))
+    node = place.node("kept")
+    assert node.start(extra=("--http", "0"))
+    client = Gateway(Gateway.of(node).url, keys)
+    checks.equal((client.s3("/s/v1/c/a").body, client.hub("s/c/resolve/v1/a").body,
+                  error_of(client.s3("/other"))), (b"kept", b"kept", (403, "AccessDenied")),
+                 "a kept token has its keys and its scope")
+    node.run("token", "revoke", keys["name"])
+    checks.that(b"access key is unknown" in client.s3("/s").body, "a revocation deletes its key id")
+
+
 def cache_of(place, name, ticket):
     node = place.node(name)
     assert node.run("space", "join", ticket).code == 0
@@ -277,9 +354,11 @@ def test(checks):
     with Place("gateway") as place:
         api, ada = Api(checks, place), Machine(place, "ada")
         ada.env["MESHNODE_DIR"] = api.node.folder
-        for step in (listings, versions, names, pushed, rights, from_peers):
+        for step in (listings, versions, names, pushed, rights, unfit, erased, proxied,
+                     from_peers):
             step(checks, api, ada, Gateway.of(api.node))
         from_storage(checks, place)
+        kept(checks, place)
 
 
 if __name__ == "__main__":

@@ -19,6 +19,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "base/moved_path.h", "secure/ticket_flags.h", "workcopy/lookup.h",
                       "workcopy/session.h", "base/hide_keys.h", "storage/storage.h",
+                      "workcopy/erased_tag.h",
                       "workcopy/revision.h",
                       "bucket/bucket.h", "bucket/program.h", "bucket/worker.h",
                       "system/pulse.h", "system/thread.h", "files/erased_letter.h",

@@ -23,6 +23,7 @@ struct links_walk {
     meshsync_status status;
     const char *problem; /* Why the last resolution returned MESHSYNC_E_NOT_FOUND. */
     bool is_file;        /* Otherwise at.path is empty or ends with a slash. */
+    bool is_link;        /* The last name of the path is a link. */
     meshsync_entry entry;
     struct msy_link_walk at;
 };
@@ -151,6 +152,7 @@ static enum msy_walk_step links_look(void *user, struct msy_link_walk *at)
         status = links_raise_time(walk->reading, &walk->entry, walk->hlc);
     }
     if (status == MESHSYNC_OK && links_is_link(&walk->entry)) {
+        walk->is_link = walk->is_link || at->rest[0] == '\0';
         walk->status = links_read_target(walk);
         return walk->status == MESHSYNC_OK ? MSY_WALK_FOLLOW : MSY_WALK_STOP;
     }
@@ -177,6 +179,7 @@ static meshsync_status links_resolve(struct links_walk *walk, meshsync_bytes pat
     size_t len = 0;
     walk->at.len = 0;
     walk->is_file = false;
+    walk->is_link = false;
     walk->status = MESHSYNC_E_NOT_FOUND;
     if (path.len > 0 && path.len < sizeof text) {
         memcpy(text, path.data, path.len);
@@ -257,6 +260,7 @@ meshsync_status links_follow(struct reading *reading, const char *collection, co
     }
     walk->hlc = &target->hlc;
     status = links_resolve(walk, meshsync_bytes_of(path));
+    target->is_link = walk->is_link;
     if (status == MESHSYNC_OK) {
         target->entry = walk->entry;
         target->is_directory = !walk->is_file;

@@ -13,6 +13,7 @@ meshsync_status links_get(struct reading *reading, const char *collection, meshs
 
 struct links_target {
     bool is_directory, has_links;
+    bool is_link;         /* The path itself names a link. This is set after E_NOT_FOUND too. */
     uint64_t hlc;         /* The newest write of the entry and of the links on the way. */
     meshsync_entry entry; /* Unless it is a directory. */
     char directory[MESHSYNC_FILE_PATH_BYTES_MAX + 1]; /* Empty, or ends with a slash. */

@@ -224,44 +224,69 @@ static bool listing_is_cycle(const struct listing_walk *walk, const char *direct
     return walk != NULL;
 }
 
-/* Queues the entry that the snapshot has read last, unless it is no file or directory. */
+/* A client could store a key such as "../a" outside its copy, and a copy without it would look
+ * complete. It therefore fails the listing, unless a valid common prefix stands for it. */
+static meshsync_status listing_take_invalid(struct listing_walk *walk)
+{
+    const size_t root = strlen(walk->root);
+    (void)stpcpy(stpcpy(walk->name, walk->root), walk->path + strlen(walk->stored));
+    const size_t cut = listing_cut(walk->listing, walk->name);
+    if (!listing_starts(walk->name, walk->listing->prefix)) {
+        return MESHSYNC_OK;
+    }
+    if (cut > root && msy_file_path_is_valid(
+                          (meshsync_bytes){(const uint8_t *)walk->name + root, cut - root - 1})) {
+        return listing_enqueue(walk, &(struct listed){.is_prefix = false});
+    }
+    return msy_fail(&walk->reading->error, MESHSYNC_E_STATE,
+                    "the key '%.80s' in '%s' is not a relative path; rename it, or list a "
+                    "directory without it",
+                    walk->path, walk->collection);
+}
+
+/* Queues the entry that the snapshot has read last, unless it is no file, link or directory. */
 static meshsync_status listing_take(struct listing_walk *walk, meshsync_bytes key,
                                     const meshsync_entry *entry)
 {
     struct links_target *target = &walk->target;
-    struct listed item = {.hlc = walk->hlc};
     meshsync_status status = MESHSYNC_OK;
     meshsync_bytes path = key;
-    const bool is_content = entry->value.type == MESHSYNC_VALUE_CONTENT;
-    if (is_content ? !msy_file_path_of(key, &entry->value, &path)
-                   : !listing_is_file(entry) || !msy_file_path_is_valid(key) ||
-                         !utf8_valid(key.data, key.len)) {
+    const bool is_file = listing_is_file(entry);
+    if (!is_file && entry->value.type != MESHSYNC_VALUE_CONTENT) {
         return MESHSYNC_OK;
     }
+    const bool is_valid = msy_file_path_of(key, &entry->value, &path);
+    path = is_valid ? path : key;
     memcpy(walk->path, path.data, path.len);
     walk->path[path.len] = '\0';
     if (!listing_starts(walk->path, walk->stored)) {
         return MESHSYNC_OK;
     }
-    if (!listing_is_file(entry)) {
+    if (!is_valid) {
+        return listing_take_invalid(walk);
+    }
+    /* A broken link keeps this size and id, so that clients ask for it and get its error. */
+    struct listed item = {.hlc = walk->hlc, .bytes = value_length(&entry->value)};
+    listing_file_id(&entry->value, item.id);
+    if (!is_file) {
         status = links_follow(walk->reading, walk->collection, walk->path, target);
-        if (status != MESHSYNC_OK ||
-            (target->is_directory ? listing_is_cycle(walk, target->directory)
-                                  : !listing_is_file(&target->entry))) {
-            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        if (status != MESHSYNC_OK
+                ? status != MESHSYNC_E_NOT_FOUND
+                : target->is_directory && listing_is_cycle(walk, target->directory)) {
+            return status;
         }
-        entry = &target->entry;
+        if (status == MESHSYNC_OK && !target->is_directory && listing_is_file(&target->entry)) {
+            item.bytes = value_length(&target->entry.value);
+            listing_file_id(&target->entry.value, item.id);
+        }
+        status = MESHSYNC_OK;
         item.hlc = target->hlc > item.hlc ? target->hlc : item.hlc;
         item.is_prefix = target->is_directory;
         item.target = target->is_directory && target->has_links ? target->directory : NULL;
     }
-    if (!item.is_prefix) {
-        item.bytes = value_length(&entry->value);
-        listing_file_id(&entry->value, item.id);
-    }
     if (walk->listing->hlc != 0) {
         item.hlc = walk->listing->hlc;
-    } else if (entry != &target->entry) {
+    } else if (is_file) {
         status = links_raise_time(walk->reading, entry, &item.hlc);
     }
     return status == MESHSYNC_OK ? listing_enqueue(walk, &item) : status;

@@ -7,9 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "base/internal_collections.h"
 #include "http/server.h"
 #include "http/sigv4.h"
+#include "workcopy/erased_tag.h"
 
 /* The tags that commits have named lately, by the first byte of their digests. Without this,
  * each download by commit would read all tags. */
@@ -17,6 +19,15 @@ static struct {
     pthread_mutex_t lock;
     char tags[UINT8_MAX + 1][MESHSYNC_NAME_BYTES_MAX + 1];
 } gateway_hints = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* The latest results of gateway_verify(), since each one takes a read of a whole version. */
+static struct {
+    pthread_mutex_t lock;
+    struct gateway_verdict {
+        uint8_t id[crypto_generichash_BYTES];
+        bool is_intact;
+    } at[UINT8_MAX + 1];
+} gateway_verdicts = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 bool gateway_select(struct request *request)
 {
@@ -247,9 +258,55 @@ meshsync_status gateway_probe(struct gateway *gateway, const char *collection)
                                                   : listing_probe(&gateway->reading, collection);
 }
 
+meshsync_status gateway_verify(struct gateway *gateway, const char *collection)
+{
+    struct reading *reading = &gateway->reading;
+    struct gateway_verdict verdict = {.is_intact = false};
+    char text[4 * (MESHSYNC_NAME_BYTES_MAX + 1)];
+    uint32_t absent = 0;
+    if (gateway->commit[0] == '\0' || msy_collection_is_reserved(collection)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_erased_tag_count(reading->space, reading->snapshot, collection,
+                                                  &absent, &reading->error);
+    if (status != MESHSYNC_OK || absent == 0) {
+        return status;
+    }
+    /* The loss of another file raises the count, and so needs a new verdict. */
+    (void)snprintf(text, sizeof text, "%s %u %.64s\n%.64s", gateway->commit, absent, gateway->space,
+                   collection);
+    (void)crypto_generichash(verdict.id, sizeof verdict.id, (const uint8_t *)text, strlen(text),
+                             NULL, 0);
+    struct gateway_verdict *slot = &gateway_verdicts.at[verdict.id[0]];
+    (void)pthread_mutex_lock(&gateway_verdicts.lock);
+    const bool is_known = memcmp(slot->id, verdict.id, sizeof verdict.id) == 0;
+    verdict.is_intact = slot->is_intact;
+    (void)pthread_mutex_unlock(&gateway_verdicts.lock);
+    if (!is_known) {
+        status = msy_erased_tag_verify(reading->space, gateway->revision.tag, &verdict.is_intact,
+                                       &reading->error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        (void)pthread_mutex_lock(&gateway_verdicts.lock);
+        *slot = verdict;
+        (void)pthread_mutex_unlock(&gateway_verdicts.lock);
+    }
+    return verdict.is_intact
+               ? MESHSYNC_OK
+               : msy_fail(&reading->error, MESHSYNC_E_FORGOTTEN,
+                          "version %s is incomplete, because data in '%s' was erased; "
+                          "%s a new version, or read the other files by name",
+                          gateway->revision.tag, collection,
+                          gateway->pushed != NULL ? "push" : "tag");
+}
+
 bool gateway_open_collection(struct request *request, const char *name)
 {
     struct gateway *gateway = request->gateway;
+    if (!gateway_check(request, gateway_verify(gateway, name))) {
+        return false;
+    }
     const meshsync_status status = gateway_probe(gateway, name);
     return status != MESHSYNC_E_NOT_FOUND
                ? gateway_check(request, status)
@@ -261,16 +318,23 @@ bool gateway_open_collection(struct request *request, const char *name)
 bool gateway_open_file(struct request *request, const char *collection, const char *path)
 {
     struct gateway *gateway = request->gateway;
-    struct links_target target;
+    struct links_target target = {.is_link = false};
     char id[LISTING_ID_BYTES];
     const meshsync_status status = msy_collection_is_reserved(collection)
                                        ? MESHSYNC_E_NOT_FOUND
                                        : links_follow(&gateway->reading, collection, path, &target);
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID ||
         (status == MESHSYNC_OK && (target.is_directory || !listing_is_file(&target.entry)))) {
-        return gateway_is_complete(request) && gateway_open_collection(request, collection) &&
-               request_refuse(gateway_code(request, gateway->protocol->no_file), 404,
-                              "this version has no file '%.200s'", path);
+        if (!gateway_is_complete(request) || !gateway_open_collection(request, collection)) {
+            return false;
+        }
+        return target.is_link && !target.is_directory
+                   ? request_refuse(request, 409,
+                                    "the symbolic link '%.200s' leads to no file of this "
+                                    "collection; repair it, or exclude it from the copy",
+                                    path)
+                   : request_refuse(gateway_code(request, gateway->protocol->no_file), 404,
+                                    "this version has no file '%.200s'", path);
     }
     if (status != MESHSYNC_OK) {
         return gateway_check(request, status);

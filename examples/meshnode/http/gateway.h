@@ -58,7 +58,9 @@ bool gateway_open_version(struct request *request, const char *name);
 bool gateway_is_complete(struct request *request);
 /* Returns E_NOT_FOUND unless the version has a collection that is served. */
 meshsync_status gateway_probe(struct gateway *gateway, const char *collection);
-/* Checks that the version has this collection. */
+/* Returns E_FORGOTTEN if files of the collection were erased from the version. */
+meshsync_status gateway_verify(struct gateway *gateway, const char *collection);
+/* Checks that the version has this collection, with all its files. */
 bool gateway_open_collection(struct request *request, const char *name);
 /* Prepares the download of a file, and closes the snapshot. */
 bool gateway_open_file(struct request *request, const char *collection, const char *path);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "http/gateway.h"
+#include "http/listener.h"
 
 enum { HUB_ITEMS_MAX = 10000 /* In one page. Most repositories then need no second one. */ };
 
@@ -161,14 +162,25 @@ static void hub_put(void *file, const char *text, size_t len)
     (void)fwrite(text, 1, len, file);
 }
 
+/* A client sends its token to the next page's address, and a proxy may have ended TLS without
+ * saying so. Plain HTTP is therefore safe only within the client's machine. */
+static bool hub_is_plain(const struct request *request)
+{
+    const char *host = request->headers[HEADER_HOST];
+    const char *proxy = request_header(request, "X-Forwarded-Proto");
+    char address[64];
+    char message[CLI_MESSAGE_BYTES_MAX];
+    bool is_loopback = false;
+    (void)snprintf(address, sizeof address, "%.*s:80", (int)http_host_length(host), host);
+    return request->server->cert == NULL && (proxy == NULL || strcasecmp(proxy, "http") == 0) &&
+           http_address_check(address, &is_loopback, message) && is_loopback;
+}
+
 /* Returns the Link header, which the caller frees. Clients need an absolute URL. It names the
  * commit, so that all pages show one version. */
 static char *hub_link(struct request *request, const struct hub_path *path)
 {
     const struct gateway *gateway = request->gateway;
-    const char *proxy = request_header(request, "X-Forwarded-Proto");
-    const bool is_secure = request->server->cert != NULL ||
-                           (proxy != NULL && strncasecmp(proxy, "https", strlen("https")) == 0);
     const char *const parts[] = {path->kind, path->space,     gateway->collection,
                                  "tree",     gateway->commit, path->path};
     char *text = NULL;
@@ -177,7 +189,8 @@ static char *hub_link(struct request *request, const struct hub_path *path)
     if (file == NULL) {
         return NULL;
     }
-    (void)fprintf(file, "<http%s://%s/hf/api", is_secure ? "s" : "", request->headers[HEADER_HOST]);
+    (void)fprintf(file, "<http%s://%s/hf/api", hub_is_plain(request) ? "" : "s",
+                  request->headers[HEADER_HOST]);
     for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
         hub_put(file, "/", 1);
         http_escape_url(parts[i], "", hub_put, file);

@@ -38,6 +38,16 @@ static meshsync_status s3_collect(struct file_listing *listing, struct listed_ar
                : MESHSYNC_E_NO_MEMORY;
 }
 
+static meshsync_status s3_add_files(struct gateway *gateway, const char *collection,
+                                    const char *root)
+{
+    const meshsync_status status =
+        listing_wants(&gateway->listing, root) ? gateway_verify(gateway, collection) : MESHSYNC_OK;
+    return status == MESHSYNC_OK
+               ? listing_add_files(&gateway->listing, &gateway->reading, collection, root)
+               : status;
+}
+
 static bool s3_list_collections(struct request *request, const char *root)
 {
     struct gateway *gateway = request->gateway;
@@ -64,11 +74,11 @@ static bool s3_list_collections(struct request *request, const char *root)
         (void)s3_child(each, root, name);
         status = gateway_probe(gateway, name);
         if (status == MESHSYNC_E_NOT_FOUND) {
-            status = MESHSYNC_OK;
+            status = gateway_verify(gateway, name); /* All its files may have been erased. */
             continue;
         }
         status = status == MESHSYNC_OK ? listing_add_directory(listing, each) : status;
-        status = status == MESHSYNC_OK ? listing_add_files(listing, reading, name, each) : status;
+        status = status == MESHSYNC_OK ? s3_add_files(gateway, name, each) : status;
     }
     listed_fini(&roots);
     return gateway_check(request, status);
@@ -91,8 +101,7 @@ static bool s3_list_version(struct request *request, const char *name)
     listing->hlc = resumes ? cursor->hlc : gateway->revision.hlc;
     const bool good = gateway->pushed == NULL
                           ? s3_list_collections(request, root)
-                          : gateway_check(request, listing_add_files(listing, &gateway->reading,
-                                                                     gateway->pushed, root));
+                          : gateway_check(request, s3_add_files(gateway, gateway->pushed, root));
     if (listing->page.count > before) {
         memcpy(cursor->commit, gateway->commit, sizeof cursor->commit);
         cursor->hlc = listing->hlc;
