@@ -160,9 +160,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_get(meshsync_sp
                                                                      meshsync_error *error);
 
 /**
- * Get a guest that was first seen after its ticket had closed, and that the storage's dates do not
- * show to have come in time. It may have backdated its join, so it gets
- * no new keys until it is confirmed or is granted a role.
+ * Get a guest that was first seen after its ticket had closed. It may have backdated its join, so
+ * it gets no new keys until it is confirmed or is granted a role.
  *
  * @param[out] device  Receives MESHSYNC_NODE_ID_BYTES bytes.
  *

@@ -161,9 +161,8 @@ struct bucket_call {
     uint64_t offset;
     const void *input; /* One of these two has `len` bytes, unless `len` is 0. */
     void *output;
-    size_t len;         /* Becomes the length of the output. */
-    char *token;        /* A listing's BUCKET_TOKEN_BYTES, which the reply's replace; or NULL. */
-    uint64_t stored_ms; /* Of the reply. */
+    size_t len;  /* Becomes the length of the output. */
+    char *token; /* A listing's BUCKET_TOKEN_BYTES, which the reply's replace; or NULL. */
 };
 
 static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *worker,
@@ -197,7 +196,6 @@ static meshsync_status bucket_call_on(struct msy_bucket *bucket, struct worker *
     }
     if (status == MESHSYNC_OK && call->output != NULL) {
         call->len = (size_t)worker->reply.len;
-        call->stored_ms = worker->reply.stored_ms;
         memcpy(call->output, worker->memory, call->len);
     }
     if (status == MESHSYNC_OK && call->token != NULL) {
@@ -307,17 +305,6 @@ meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const
     return !msy_bucket_is_backend(backend)
                ? MESHSYNC_OK
                : bucket_pages(backend->user, BUCKET_LIST_DELETED, prefix, visit, user, error);
-}
-
-meshsync_status msy_bucket_date(const meshsync_cold_tier *backend, const char *name,
-                                uint64_t *stored_ms, meshsync_error *error)
-{
-    uint8_t byte = 0;
-    struct bucket_call call = {.operation = BUCKET_GET, .name = name, .output = &byte, .len = 1};
-    const meshsync_status status =
-        msy_bucket_is_backend(backend) ? bucket_call(backend->user, &call, error) : MESHSYNC_OK;
-    *stored_ms = call.stored_ms;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 static void bucket_cancel_calls(void *bucket)

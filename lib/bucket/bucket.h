@@ -66,10 +66,6 @@ bool msy_bucket_is_backend(const meshsync_cold_tier *backend);
 meshsync_status msy_bucket_list_deleted(const meshsync_cold_tier *backend, const char *prefix,
                                         meshsync_cold_listed_fn visit, void *user,
                                         meshsync_error *error);
-/* Gets the Unix time at which the server received an object. It is 0 if the object is absent, the
- * server does not say, or the backend is no bucket. */
-meshsync_status msy_bucket_date(const meshsync_cold_tier *backend, const char *name,
-                                uint64_t *stored_ms, meshsync_error *error);
 struct bucket_counters msy_bucket_counters(struct msy_bucket *bucket);
 
 #endif

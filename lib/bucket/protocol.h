@@ -51,7 +51,6 @@ struct bucket_reply {
     uint32_t equal_parts; /* 1 if BUCKET_BEGIN found that the parts must have one size. */
     uint64_t len;
     uint64_t object_bytes; /* The size of the whole object, if BUCKET_GET read any of it. */
-    uint64_t stored_ms;    /* The Unix time in its Last-Modified, or 0. */
     meshsync_error error;  /* Its status is the result. */
     char token[BUCKET_TOKEN_BYTES];
 };

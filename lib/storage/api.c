@@ -258,6 +258,7 @@ static meshsync_status api_sync(struct msy_storage *storage, const struct storag
                                 meshsync_error *error)
 {
     (void)call;
+    storage->state->is_sync = true;
     return msy_storage_has_flag(storage, MESHSYNC_STORAGE_RECEIVE) &&
                    msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR)
                ? msy_fail(error, MESHSYNC_E_INVALID,

@@ -239,20 +239,6 @@ bool msy_directory_has_weak_listings(const char *path)
             stat(path, &root) == 0 && major(root.st_dev) == 0);
 }
 
-meshsync_status msy_directory_date(const char *path, const char *name, uint64_t *stored_ms,
-                                   meshsync_error *error)
-{
-    struct directory_at at;
-    struct stat found = {.st_mode = 0};
-    int failure = directory_open(path, name, false, &at);
-    if (failure == 0 && fstatat(at.fd, at.leaf, &found, AT_SYMLINK_NOFOLLOW) != 0) {
-        failure = errno;
-    }
-    directory_close(&at);
-    *stored_ms = S_ISREG(found.st_mode) ? (uint64_t)found.st_ctime * 1000 : 0;
-    return directory_fail(path, "read", name, failure == ENOENT ? 0 : failure, error);
-}
-
 struct directory_sweep {
     char *path;
     meshsync_error *error;

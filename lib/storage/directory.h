@@ -14,8 +14,5 @@ meshsync_status msy_directory_create(const char *path, meshsync_error *error);
 bool msy_directory_has_weak_listings(const char *path);
 /* Deletes the temporary files of killed writers. A running writer starts its file again. */
 meshsync_status msy_directory_sweep(char *path, meshsync_error *error);
-/* Gets the Unix time of an object's last status change, which no user can set, or 0 without one. */
-meshsync_status msy_directory_date(const char *path, const char *name, uint64_t *stored_ms,
-                                   meshsync_error *error);
 
 #endif

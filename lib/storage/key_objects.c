@@ -2,10 +2,7 @@
 /* A key object is an envelope with keys, and a signed manifest that every member can decrypt. */
 #include "storage/key_objects.h"
 
-#include "bucket/bucket.h"
 #include "secure/aead.h"
-#include "storage/backend.h"
-#include "storage/directory.h"
 #include "storage/key_rules.h"
 
 enum {
@@ -199,16 +196,6 @@ meshsync_status msy_keys_delete(struct msy_storage *storage, struct msy_grant_cu
 }
 
 /* ---- Reading ---- */
-
-meshsync_status msy_keys_date(const struct msy_storage *storage,
-                              const struct msy_known_grant *known, uint64_t *stored_ms,
-                              meshsync_error *error)
-{
-    char name[GRANT_NAME_BYTES] = "";
-    return msy_backend_is_directory(storage)
-               ? msy_directory_date(storage->url, grant_name(known, name), stored_ms, error)
-               : msy_bucket_date(&storage->backend, grant_name(known, name), stored_ms, error);
-}
 
 struct grant_reader {
     struct msy_storage *storage;

@@ -19,9 +19,5 @@ meshsync_status msy_keys_upload(struct msy_storage *storage, meshsync_bytes reci
 /* Deletes an object, and leaves the cursor before the next one. */
 meshsync_status msy_keys_delete(struct msy_storage *storage, struct msy_grant_cursor *at,
                                 meshsync_error *error);
-/* Gets the Unix time at which the storage says that it received an object, or 0 if unknown. */
-meshsync_status msy_keys_date(const struct msy_storage *storage,
-                              const struct msy_known_grant *known, uint64_t *stored_ms,
-                              meshsync_error *error);
 
 #endif

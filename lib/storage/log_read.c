@@ -6,7 +6,6 @@
 
 #include "courier/receipt.h"
 #include "log/log.h"
-#include "storage/guests.h"
 #include "storage/key_objects.h"
 #include "storage/key_rules.h"
 #include "storage/log_envelope.h"
@@ -323,7 +322,6 @@ static meshsync_status scan_round(struct log_scan *scan, meshsync_error *error)
     msy_error_clear(&storage->state->unusable);
     const meshsync_status applied = scan_apply(scan); /* Keep what came before a failure. */
     meshsync_status status = msy_storage_look(storage, error);
-    status = status == MESHSYNC_OK ? msy_guests_confirm_timely(storage, error) : status;
     status = status == MESHSYNC_OK ? scan_count(scan) : status;
     msy_relay_view_close(&storage->state->view);
     for (size_t i = 0; i < scan->count; i++) {

@@ -18,8 +18,13 @@ struct pack_listing {
     struct msy_packs *packs;
     struct msy_pack_table *table;
     const char *prefix;
-    uint64_t fingerprint;
+    uint64_t fingerprint, stamp;
 };
+
+static uint64_t pack_stamp(const uint8_t *id, uint64_t bytes)
+{
+    return msy_get_be64(id + MSY_STORAGE_KEY_ID_BYTES) ^ bytes;
+}
 
 static meshsync_status pack_listed(void *user, const char *name, uint64_t bytes)
 {
@@ -29,6 +34,7 @@ static meshsync_status pack_listed(void *user, const char *name, uint64_t bytes)
     if (!msy_pack_parse_name(listing->prefix, name, id)) {
         return MESHSYNC_OK;
     }
+    listing->stamp += pack_stamp(id, msy_pack_plain_bytes(bytes));
     listing->fingerprint += msy_get_be64(id + MSY_STORAGE_KEY_ID_BYTES);
     const meshsync_status status =
         listing->table != NULL ? msy_packs_enter(listing->packs, listing->table, id, &number)
@@ -67,11 +73,36 @@ meshsync_status msy_packs_exist(struct msy_packs *packs, bool *exist)
     return status;
 }
 
-meshsync_status msy_packs_fingerprint(struct msy_packs *packs, uint64_t *fingerprint)
+uint64_t msy_packs_stamp(const struct msy_packs *packs, uint64_t *count)
+{
+    uint64_t stamp = 0;
+    *count = 0;
+    for (uint32_t i = 1; i < packs->packs.end; i++) {
+        const struct msy_pack *pack = &packs->packs.items[i];
+        stamp += pack->is_listed ? pack_stamp(pack->id, pack->bytes) : 0;
+        *count += pack->is_listed ? 1 : 0;
+    }
+    return stamp;
+}
+
+meshsync_status msy_packs_match(struct msy_packs *packs, uint64_t stamp, bool *matches)
 {
     struct pack_listing listing = {.packs = packs};
+    const meshsync_status status = pack_list(&listing, NULL, MSY_PACK_PACKS);
+    *matches = status == MESHSYNC_OK && listing.stamp == stamp;
+    packs->idle_names = *matches ? listing.fingerprint : 0;
+    return status;
+}
+
+meshsync_status msy_packs_fingerprint(struct msy_packs *packs, uint64_t *fingerprint)
+{
+    /* A visit without news lists the packs only once. */
+    const bool reuses =
+        packs->idle_names != 0 && packs->storage->received + packs->storage->sent == 0;
+    struct pack_listing listing = {.packs = packs, .fingerprint = reuses ? packs->idle_names : 0};
+    packs->idle_names = 0;
     meshsync_status status = pack_list(&listing, NULL, MSY_PACK_INDEXES);
-    status = status == MESHSYNC_OK ? pack_list(&listing, NULL, MSY_PACK_PACKS) : status;
+    status = status == MESHSYNC_OK && !reuses ? pack_list(&listing, NULL, MSY_PACK_PACKS) : status;
     *fingerprint = listing.fingerprint;
     return status;
 }
@@ -267,7 +298,8 @@ meshsync_status msy_packs_apply_chosen(struct msy_packs *packs, const struct msy
     struct msy_pack_job *job = NULL;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 1; i < table->end && status == MESHSYNC_OK; i++) {
-        if (table->items[i].is_chosen &&
+        /* Two prunes would keep each other busy by renewing the marker of a deleted pack. */
+        if (table->items[i].is_chosen && (deletes || table->items[i].is_listed) &&
             (status = msy_pack_jobs_next(&packs->requests, &job)) == MESHSYNC_OK) {
             job->object.backend = &packs->storage->backend;
             msy_pack_name(prefix, table->items[i].id, job->object.name);

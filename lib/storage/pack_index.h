@@ -9,6 +9,10 @@
 meshsync_status msy_packs_refresh(struct msy_packs *packs);
 
 meshsync_status msy_packs_exist(struct msy_packs *packs, bool *exist);
+/* Hashes the names and sizes of the packs in the map, and counts them. */
+uint64_t msy_packs_stamp(const struct msy_packs *packs, uint64_t *count);
+/* Lists the packs, and compares them with such a stamp. */
+meshsync_status msy_packs_match(struct msy_packs *packs, uint64_t stamp, bool *matches);
 /* Lists the indexes and the packs, and gets a fingerprint of their names. */
 meshsync_status msy_packs_fingerprint(struct msy_packs *packs, uint64_t *fingerprint);
 /* Indexes the packs that no index describes. Also merges small indexes and, if `purges` is set,

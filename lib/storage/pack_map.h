@@ -82,8 +82,9 @@ struct msy_packs {
     struct msy_pack_job *filling; /* The next upload, or NULL. */
     meshsync_status failed;       /* Of an upload. Nothing can be flushed afterwards. */
     uint64_t uploaded_bytes, indexed_bytes;
-    uint64_t erasures; /* Of the session, before the push chose its files. */
-    uint64_t sent;     /* The fingerprint of the contents before the envelope. */
+    uint64_t erasures;   /* Of the session, before the push chose its files. */
+    uint64_t sent;       /* The fingerprint of the contents before the envelope. */
+    uint64_t idle_names; /* The fingerprint of the packs, if this visit found them unchanged. */
     bool is_pruning, must_confirm;
 };
 

@@ -11,6 +11,7 @@ enum {
      * and five with rclone. */
     PACK_SETTLE_MS = 15 * 60 * 1000,
     PACK_GARBAGE_SHARE = 10, /* Pruning rewrites a pack to free at least this part of it. */
+    PACK_SEARCHES_MAX = 16,  /* Of an erasure. All running members rewrite packs at that time. */
     PACK_ATTEMPTS_MAX = 4    /* While other members keep deleting or adding packs. */
 };
 
@@ -307,7 +308,7 @@ meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, u
         (pruner.needs_history && mark == ~(examined + listed))) {
         return status;
     }
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < PACK_ATTEMPTS_MAX; i++) {
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < PACK_SEARCHES_MAX; i++) {
         status = pack_prune_once(&pruner);
         if (msy_files_ended(status) == MESHSYNC_OK && pack_awaits_writers(&pruner)) {
             return msy_packs_mark_put(packs, MSY_PACKS_ERASED, ~(examined + listed));

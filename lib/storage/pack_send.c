@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Uploads the contents of a node's store during a visit. A fingerprint of the contents that were
- * last confirmed lets a visit without new files skip all requests. */
+/* Uploads the contents of a node's store during a visit. Fingerprints of the contents and packs
+ * that were last confirmed let a visit without news skip all but one listing. */
 #include "storage/pack_send.h"
 
 #include <stdlib.h>
@@ -12,10 +12,12 @@
 #include "files/worker.h"
 #include "storage/pack_index.h"
 #include "storage/pack_write.h"
+#include "storage/state.h"
 
 /* The row has its number, the checksum of the URL, and the marks. */
 enum { PACK_MARKS_AT = 5, PACK_MARKS_BYTES = PACK_MARKS_AT + 8 * MSY_PACKS_MARKS };
-enum { PACK_ORDER_BYTES = 80 }; /* Of a path, to put the files of a directory together. */
+enum { PACK_PAGE_NAMES = 1000 }; /* One request lists this many. */
+enum { PACK_ORDER_BYTES = 80 };  /* Of a path, to put the files of a directory together. */
 
 static meshsync_status pack_marks_read(const struct msy_packs *packs, uint8_t row[PACK_MARKS_BYTES])
 {
@@ -38,12 +40,17 @@ static meshsync_status pack_marks_read(const struct msy_packs *packs, uint8_t ro
     return status;
 }
 
+static uint8_t *pack_mark(uint8_t *row, enum msy_packs_mark mark)
+{
+    return row + PACK_MARKS_AT + sizeof(uint64_t) * mark;
+}
+
 meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,
                                    uint64_t *value)
 {
     uint8_t row[PACK_MARKS_BYTES];
     const meshsync_status status = pack_marks_read(packs, row);
-    *value = msy_get_be64(row + PACK_MARKS_AT + sizeof *value * mark);
+    *value = msy_get_be64(pack_mark(row, mark));
     return status;
 }
 
@@ -52,7 +59,7 @@ meshsync_status msy_packs_mark_put(struct msy_packs *packs, enum msy_packs_mark 
 {
     uint8_t row[PACK_MARKS_BYTES];
     const meshsync_status status = pack_marks_read(packs, row);
-    msy_put_be64(row + PACK_MARKS_AT + sizeof value * mark, value);
+    msy_put_be64(pack_mark(row, mark), value);
     return status == MESHSYNC_OK ? msy_relay_submit(packs->storage->space, MSY_REPLICA_RELAY,
                                                     msy_bytes(row, sizeof row), packs->error)
                                  : status;
@@ -67,7 +74,8 @@ struct pack_sender {
     struct msy_packs *packs;
     struct msy_files_space *own;
     struct msy_files_space rows; /* Reads the worker's rows without the turn. */
-    struct msy_buf unsent;
+    struct msy_buf unsent, parts;
+    uint64_t lost;              /* See MSY_PACKS_LOST. */
     uint64_t current, complete; /* Fingerprints of the contents, and of those that are here. */
     bool has_gaps;              /* The storage lacks a content that this node lacks too. */
     struct msy_cstore_use use;
@@ -103,6 +111,21 @@ static meshsync_status pack_list_unsent(struct pack_sender *sender,
     return msy_buf_append(&sender->unsent, &unsent, sizeof unsent);
 }
 
+/* A content in a retired pack is not lost, because the prune will copy it. */
+static meshsync_status pack_count_lost(struct pack_sender *sender,
+                                       const struct msy_content_root *root)
+{
+    const meshsync_status status = msy_packs_cover(
+        sender->packs, root, (struct msy_cstore_range){0, root->size}, true, &sender->parts);
+    const struct msy_pack_part *parts = (const void *)sender->parts.data;
+    bool is_lost = false;
+    for (size_t i = 0; i < sender->parts.len / sizeof *parts; i++) {
+        is_lost = is_lost || parts[i].extent == 0;
+    }
+    sender->lost += is_lost ? 1 : 0;
+    return status;
+}
+
 /* Computes the fingerprints and, with `lists`, compares the contents with the map. */
 static meshsync_status pack_survey(struct pack_sender *sender, bool lists)
 {
@@ -121,7 +144,8 @@ static meshsync_status pack_survey(struct pack_sender *sender, bool lists)
         sender->complete += is_current && info.is_complete ? msy_get_be64(info.root.id + 8) : 0;
         if (is_current && lists && !msy_packs_have(sender->packs, &info.root)) {
             sender->has_gaps = sender->has_gaps || !info.is_complete;
-            status = info.is_complete ? pack_list_unsent(sender, &info.root) : MESHSYNC_OK;
+            status = info.is_complete ? pack_list_unsent(sender, &info.root)
+                                      : pack_count_lost(sender, &info.root);
         }
     }
     return msy_files_ended(status);
@@ -149,7 +173,7 @@ static meshsync_status pack_send_missing(struct pack_sender *sender)
             msy_error_clear(packs->error);
             sender->has_gaps = true;
             sender->complete -= msy_get_be64(unsent[i].root.id + 8);
-            status = MESHSYNC_OK;
+            status = pack_count_lost(sender, &unsent[i].root);
         }
     }
     return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
@@ -178,37 +202,81 @@ static meshsync_status pack_sender_open(struct pack_sender *sender)
         return status;
     }
     sender->rows.store = sender->own->store;
-    /* The files of a pushed path bypass the store, whose index is then not worth waiting for. */
-    return totals.complete_count == 0 && msy_packs_is_pushed(packs) ? MESHSYNC_E_END
-                                                                    : msy_packs_await_uses(packs);
+    /* The files of a pushed path bypass the store, whose index only a sync waits for. */
+    return totals.complete_count == 0 && msy_packs_is_pushed(packs) &&
+                   !packs->storage->state->is_sync
+               ? MESHSYNC_E_END
+               : msy_packs_await_uses(packs);
+}
+
+/* True for a node's own visit that has uploaded no changes, and thus confirms nothing. */
+static bool pack_is_polling(const struct msy_storage *storage)
+{
+    return storage->state->is_background && storage->sent == 0;
+}
+
+/* Returns E_END if the last confirmation still holds. */
+static meshsync_status pack_recall(struct pack_sender *sender)
+{
+    struct msy_packs *packs = sender->packs;
+    uint8_t row[PACK_MARKS_BYTES];
+    meshsync_status status = pack_marks_read(packs, row);
+    status = status == MESHSYNC_OK ? pack_survey(sender, false) : status;
+    const uint64_t sent = msy_get_be64(pack_mark(row, MSY_PACKS_SENT));
+    bool holds = status == MESHSYNC_OK &&
+                 (sent == sender->current || sent == sender->current + sender->complete);
+    const bool has_contents = sender->current != packs->storage->erasures;
+    if (holds && has_contents &&
+        (msy_get_be64(pack_mark(row, MSY_PACKS_COUNT)) <= PACK_PAGE_NAMES ||
+         !pack_is_polling(packs->storage))) {
+        status = msy_packs_match(packs, msy_get_be64(pack_mark(row, MSY_PACKS_STAMP)), &holds);
+    }
+    sender->lost = holds ? msy_get_be64(pack_mark(row, MSY_PACKS_LOST)) : 0;
+    return holds ? MESHSYNC_E_END : status;
+}
+
+static meshsync_status pack_remember(const struct pack_sender *sender)
+{
+    struct msy_packs *packs = sender->packs;
+    uint8_t row[PACK_MARKS_BYTES];
+    uint64_t count = 0;
+    const meshsync_status status = pack_marks_read(packs, row);
+    msy_put_be64(pack_mark(row, MSY_PACKS_SENT),
+                 sender->current + (sender->has_gaps ? sender->complete : 0));
+    msy_put_be64(pack_mark(row, MSY_PACKS_STAMP), msy_packs_stamp(packs, &count));
+    msy_put_be64(pack_mark(row, MSY_PACKS_COUNT), count);
+    msy_put_be64(pack_mark(row, MSY_PACKS_LOST), sender->lost);
+    return status == MESHSYNC_OK ? msy_relay_submit(packs->storage->space, MSY_REPLICA_RELAY,
+                                                    msy_bytes(row, sizeof row), packs->error)
+                                 : status;
 }
 
 static meshsync_status pack_send(struct msy_packs *packs, bool is_forced, bool confirms)
 {
     struct pack_sender *sender = msy_new(packs->alloc, sizeof *sender);
-    uint64_t mark = 0;
     if (sender == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     sender->packs = packs;
     msy_buf_init(&sender->unsent, packs->alloc, MSY_PACK_LIST_BYTES_MAX);
-    sender->rows.row = sender->unsent;
+    sender->rows.row = sender->parts = sender->unsent;
     meshsync_status status = pack_sender_open(sender);
-    if (status == MESHSYNC_OK && !is_forced &&
-        (status = msy_packs_mark_get(packs, MSY_PACKS_SENT, &mark)) == MESHSYNC_OK &&
-        (status = pack_survey(sender, false)) == MESHSYNC_OK &&
-        (mark == sender->current || mark == sender->current + sender->complete)) {
-        status = MESHSYNC_E_END;
-    }
+    status = status == MESHSYNC_OK && !is_forced ? pack_recall(sender) : status;
     status = status == MESHSYNC_OK ? pack_send_missing(sender) : status;
     packs->must_confirm = status == MESHSYNC_OK && !confirms;
     packs->sent = confirms ? packs->sent : sender->current;
     /* A later reference may not be in the envelope, so only the next visit can confirm it. */
     if (status == MESHSYNC_OK && confirms && packs->sent == sender->current) {
-        status = msy_packs_mark_put(packs, MSY_PACKS_SENT,
-                                    sender->current + (sender->has_gaps ? sender->complete : 0));
-        status = msy_storage_unless_full(status);
+        status = msy_storage_unless_full(pack_remember(sender));
     }
+    /* This is no failure: a peer may have sent a change before it has uploaded the file. */
+    if (sender->lost > 0 && !packs->must_confirm && !packs->storage->state->is_background) {
+        msy_log_write(&packs->storage->space->node->log, MSY_LOG_WARN, "packs",
+                      "files that are neither in the storage nor on this node: %llu; sync or push "
+                      "on a device that has them",
+                      (unsigned long long)sender->lost);
+    }
+    msy_buf_fini(&sender->parts);
     msy_files_release(sender->own);
     msy_buf_fini(&sender->unsent);
     msy_buf_fini(&sender->rows.row);
@@ -223,5 +291,9 @@ meshsync_status msy_packs_send(struct msy_packs *packs, bool is_forced)
 
 meshsync_status msy_packs_confirm(struct msy_packs *packs)
 {
-    return packs->must_confirm ? pack_send(packs, true, true) : MESHSYNC_OK;
+    /* Makes up for a listing that was skipped before the envelope. */
+    const bool lists = packs->storage->state->is_background && !pack_is_polling(packs->storage) &&
+                       !packs->must_confirm && packs->idle_names == 0;
+    const meshsync_status status = lists ? msy_packs_send(packs, false) : MESHSYNC_OK;
+    return status == MESHSYNC_OK && packs->must_confirm ? pack_send(packs, true, true) : status;
 }

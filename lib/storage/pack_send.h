@@ -5,8 +5,8 @@
 
 #include "storage/pack_map.h"
 
-/* Uploads the live and tagged contents of this node's store that the storage lacks. It makes no
- * request if they are the same as at the last confirmation, unless `is_forced` is set. */
+/* Uploads the live and tagged contents of this node's store that the storage lacks. It only lists
+ * the packs if both are the same as at the last confirmation, unless `is_forced` is set. */
 meshsync_status msy_packs_send(struct msy_packs *packs, bool is_forced);
 /* After the envelope, repeats that for the packs that were retired meanwhile. */
 meshsync_status msy_packs_confirm(struct msy_packs *packs);
@@ -20,6 +20,9 @@ enum msy_packs_mark {
     MSY_PACKS_ERASED,
     MSY_PACKS_RETIRED, /* The packs whose deletion waits, and since when. */
     MSY_PACKS_RETIRED_MS,
+    MSY_PACKS_STAMP, /* These three belong to MSY_PACKS_SENT. See msy_packs_stamp(). */
+    MSY_PACKS_COUNT,
+    MSY_PACKS_LOST, /* The number of contents that were neither there nor here. */
     MSY_PACKS_MARKS
 };
 meshsync_status msy_packs_mark_get(struct msy_packs *packs, enum msy_packs_mark mark,

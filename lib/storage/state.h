@@ -32,6 +32,7 @@ struct msy_storage_state {
     bool is_unsaved; /* The node is full, so only this session has the latest ledger. */
     bool heard_other;
     bool is_background;
+    bool is_sync;            /* The visit is the whole call, and no part of a push or pull. */
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
     bool defers_outcome;     /* A visit stores only its final result. */
     meshsync_error unusable; /* Why that read could not use an envelope, or has the status OK. */

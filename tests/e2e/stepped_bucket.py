@@ -1,14 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """A bucket in memory that counts requests, and lets a test decide whose request runs next."""
 
-import email.utils
 import http.server
 import os
 import re
 import signal
 import subprocess
 import threading
-import time
 import urllib.parse
 
 from sharers import Machine
@@ -52,7 +50,7 @@ class Bucket(http.server.ThreadingHTTPServer):
     def __init__(self, place):
         super().__init__(("127.0.0.1", 0), Handler)
         self.place, self.objects, self.requests, self.actors = place, {}, [], {}
-        self.dates, self.ahead_s, self.is_read_only = {}, 0, False
+        self.is_read_only = False
         self.changed = threading.Condition()
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
@@ -76,7 +74,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         if verb != "GET" and self.is_read_only:
             return 403, {}, b"<Error><Code>AccessDenied</Code></Error>"
         if verb == "PUT":
-            self.objects[name], self.dates[name] = body, time.time() + self.ahead_s
+            self.objects[name] = body
             return 200, {}, b""
         if verb == "DELETE":
             self.objects.pop(name, None)
@@ -85,9 +83,7 @@ class Bucket(http.server.ThreadingHTTPServer):
             return 404, {}, b"<Error><Code>NoSuchKey</Code></Error>"
         first, last = map(int, re.findall(r"\d+", wanted))
         data, size = self.objects[name][first:last + 1], len(self.objects[name])
-        return 206, {"Content-Range": f"bytes {first}-{first + len(data) - 1}/{size}",
-                     "Last-Modified": email.utils.formatdate(self.dates.get(name), usegmt=True)
-                     }, data
+        return 206, {"Content-Range": f"bytes {first}-{first + len(data) - 1}/{size}"}, data
 
     def names(self, prefix):
         return [name for name in self.objects if name.startswith(prefix)]

@@ -85,9 +85,10 @@ def after_the_ticket_expired(checks, place):
         ada.must("push", "d", "--to", URL)
         ticket = ada.share("d", "--write")
         timely.must("clone", ticket, "d")
+        ada.must("push", "d")
         bucket.is_read_only = True
         checks.that("read key" in reader.must("clone", ticket, "d").err, "read-only credentials")
-        bucket.is_read_only, bucket.ahead_s = False, 2 * 86400
+        bucket.is_read_only = False
         late.must("clone", ticket, "d")  # Its clock is two days behind.
         for machine in ada, timely, late, reader:
             machine.env |= fast_clock() | {"FAKETIME": "+2d", "DONT_FAKE_MONOTONIC": "1"}
@@ -98,7 +99,7 @@ def after_the_ticket_expired(checks, place):
         key = ada.must("share", "d", "--read-key", "reader", "--json").one()["key"]
         timely.must(*pull)
         checks.equal((timely.text("d/x"), late.run(*pull).code, late.text("d/x")), ("2", 5, "1"),
-                     "the bucket's dates decide")
+                     "only a guest that a member saw in time reads on")
         bucket.is_read_only = True
         answer = reader.run(*pull)
         checks.that(answer.code == 5 and "read key" in answer.err, "an unknown clone", answer)

@@ -169,6 +169,68 @@ def erasure_after_compaction(scene, checks):
     erasure_beside_an_offline_tag(scene, checks, compacts=True)
 
 
+def tag_of_a_swept_file(scene, checks):
+    disk, a, b = begin(scene)
+    do(b, "content", "want", "s", "ask")
+    put_file(scene, a, "k")
+    version = do(a, "put", "s", "c", "other", "v")["version"]
+    sync(a, b)
+    do(a, "put", "s", "c", "k", "replaced")
+    put_file(scene, a, "gone")
+    sync(a, b)
+    do(a, "space", "compact", "s")
+    a.run("erase", "s", "c", "gone")
+    sync(b, a, b)
+    checks.equal(size(disk) // 400_000, 0, "a replaced file has left with the erased one")
+    answer = b.run("tag", "s", "old", "--at", version, seconds=SECONDS)
+    checks.that(answer.code == 5 and "history" in answer.err, "no tag can promise it", answer)
+
+
+def lost_packs(scene, checks):
+    def roll_back():
+        shutil.rmtree(disk)
+        shutil.copytree(backup, disk)
+
+    def truncate():
+        for pack in disk.glob("packs/*"):
+            os.truncate(pack, 5000)
+
+    def delete():
+        shutil.rmtree(disk / "packs")
+
+    disk, a, b = begin(scene)
+    do(b, "content", "want", "s", "ask")
+    backup = shutil.copytree(disk, scene.place.path("backup"))
+    for key, (lose, verb) in zip("wxyz", [(roll_back, "sync"), (delete, "sync"), (truncate, "sync"),
+                                          (delete, "repair")], strict=True):
+        text = put_file(scene, a, key)
+        sync(a, b)
+        lose()
+        for _ in range(2):
+            answer = b.run("storage", "sync", "s", seconds=SECONDS)
+            checks.that("neither in the storage" in answer.err, "a loss is reported", answer)
+        do(a, "storage", verb, "s")
+        checks.equal(b.run("storage", "sync", "s", seconds=SECONDS).err, "", "until it is repaired")
+        checks.that(value(b, key) == text, f"{verb} uploads again after {lose.__name__}")
+
+    put_file(scene, a, "k")
+    version = do(a, "put", "s", "c", "other", "v")["version"]
+    sync(a)
+    do(a, "put", "s", "c", "k", "replaced")
+    delete()
+    sync(a, b)
+    answer = b.run("tag", "s", "old", "--at", version, seconds=SECONDS)
+    checks.that("may be missing" in answer.err and "c/k" in answer.err, "a tag warns", answer)
+
+    disk = disk.with_name("pushed")
+    do(a, "push", scene.place.path("file"), "--to", disk)
+    delete()
+    for verb in "sync", "repair":
+        checks.that("or push" in a.run("storage", verb, "file").err, f"{verb} of a pushed path")
+    do(a, "push", scene.place.path("file"))
+    checks.equal(a.run("storage", "sync", "file").err, "", "a push uploads its files again")
+
+
 def tags_after_acknowledging(scene, checks):
     def tag_and_replace(key):
         do(b, "tag", "s", key)
@@ -320,7 +382,7 @@ def revocation(scene, checks):
 def late_guest(scene, checks):
     _, a, b = begin(scene)
     timely, guest = (scene.join(a, name, "--expires", "1h") for name in ("timely", "guest"))
-    sync(timely)
+    sync(timely, b, guest)  # To the members, the last looks like a join with forged dates.
     later = os.environ | fast_clock() | {"FAKETIME": "+2h", "DONT_FAKE_MONOTONIC": "1",
                                          "NO_FAKE_STAT": "1"}
     for node in a, b, timely:
@@ -328,11 +390,10 @@ def late_guest(scene, checks):
     do(b, "put", "s", "c", "k", "v")
     do(b, "wait", "s", "--storage")
     sync(timely, a)
-    checks.equal((value(timely, "k"), status(a)["unconfirmed"]), ("v", []), "a guest came in time")
-    # Its clock and the storage's are behind, but the members have seen the ticket expire.
-    checks.equal(guest.run("storage", "sync", "s").code, 5, "a backdated join")
+    checks.equal(value(timely, "k"), "v", "a guest was seen in time")
     guest.run = partial(guest.run, env=later)
-    sync(a)
+    checks.equal((guest.run("storage", "sync", "s").code, value(guest, "k")), (5, ""),
+                 "the storage's dates give no keys")
     checks.equal(status(a)["unconfirmed"], [id_of(guest)], "a late guest is named")
     scene.finds(a, "storage-guest")
     do(a, "storage", "confirm", "s", id_of(guest))
@@ -390,7 +451,8 @@ def test(checks):
     run_scenes(checks, guide, never_together, setbacks, erasure, revocation, late_guest, configured,
                live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
                erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
-               erasure_on_the_nfs_server, pruning_on_the_nfs_server)
+               erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs,
+               tag_of_a_swept_file)
 
 
 if __name__ == "__main__":

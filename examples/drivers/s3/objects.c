@@ -3,7 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/date.h"
 #include "base/error.h"
 #include "drivers/s3/client.h"
 
@@ -137,9 +136,6 @@ meshsync_status s3_get(struct s3_client *client)
     const meshsync_status status = download_run(client, &download);
     client->reply.len = request->len - download.len;
     client->reply.object_bytes = download.object_bytes;
-    if (!msy_date_parse(s3_field(&client->response, S3_LAST_MODIFIED), &client->reply.stored_ms)) {
-        client->reply.stored_ms = 0;
-    }
     memcpy(client->reply.token, download.etag, sizeof download.etag);
     return status;
 }

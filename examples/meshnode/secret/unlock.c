@@ -134,12 +134,13 @@ static const char *unlock_variable(const char *name, const char *other)
     return value != NULL ? value : getenv(other);
 }
 
-/* A command prints no log, but only the log says that the key was open to other users, or that
- * the clock is too far behind for a time to live. */
+/* A command prints no log, but only the log says that the key was open to other users, that
+ * the clock is too far behind for a time to live, or that a storage lacks files. */
 static void unlock_log(void *user, int32_t level, const char *component, const char *message)
 {
     if (level == MESHSYNC_LOG_WARN &&
-        (strcmp(component, "identity") == 0 || strcmp(component, "ttl") == 0)) {
+        (strcmp(component, "identity") == 0 || strcmp(component, "ttl") == 0 ||
+         strcmp(component, "packs") == 0)) {
         cli_warn(user, "%s", message);
     }
 }

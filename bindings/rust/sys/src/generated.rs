@@ -4506,7 +4506,7 @@ unsafe extern "C" {
     pub fn meshsync_storage_recover(node: *mut meshsync_node, name: *const c_char, url: *const c_char, key: *const c_char, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Describe the storage of a space, without contacting it.
     pub fn meshsync_storage_get(space: *mut meshsync_space, info: *mut meshsync_storage_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Get a guest that was first seen after its ticket had closed, and that the storage's dates do not show to have come in time. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
+    /// Get a guest that was first seen after its ticket had closed. It may have backdated its join, so it gets no new keys until it is confirmed or is granted a role.
     pub fn meshsync_storage_unconfirmed_at(space: *mut meshsync_space, index: u32, device: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Confirm such a guest, and upload the keys for it.
     pub fn meshsync_storage_confirm(space: *mut meshsync_space, device: *const u8, error: *mut meshsync_error) -> meshsync_status;
