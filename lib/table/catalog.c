@@ -7,6 +7,7 @@
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "state/point_read.h"
+#include "table/notice.h"
 #include "table/retype.h"
 #include "table/txn_rows.h"
 
@@ -427,7 +428,7 @@ static meshsync_status build_record(struct msy_catalog *catalog, const uint8_t *
         return MESHSYNC_OK;
     }
     const meshsync_status status = msy_layout_cache_add(&catalog->layouts, id, payload, &cached);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !msy_notice_is(cached->layout)) {
         const bool listed = cached->listed == catalog->builds;
         cached->listed = catalog->builds;
         cached->rank = listed && cached->rank < record.rank ? cached->rank : record.rank;

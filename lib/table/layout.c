@@ -15,9 +15,6 @@ enum {
 
 static const char layout_domain[] = "meshsync table layout";
 
-/* The name of the key in msy_layout_notice(). It fits in the messages of 0.3 and 0.4. */
-#define LAYOUT_NOTICE "(upgrade to meshsync 0.5)"
-
 /* Returns NULL, or the reason why a column is not valid. */
 static const char *layout_check(meshsync_bytes name, const meshsync_type *type, bool key)
 {
@@ -26,9 +23,6 @@ static const char *layout_check(meshsync_bytes name, const meshsync_type *type, 
     }
     if (!key && msy_bytes_equal(name, msy_key_name("key"))) {
         return "the name is reserved for the row's key; rename the column";
-    }
-    if (key && msy_bytes_equal(name, msy_key_name(LAYOUT_NOTICE))) {
-        return "the name is reserved; rename the column";
     }
     if (!msy_type_valid(type)) {
         return "the type is not valid";
@@ -195,22 +189,6 @@ meshsync_status msy_layout_new(struct msy_alloc *alloc, struct msy_columns colum
     }
     msy_buf_fini(&encoding);
     return status == MESHSYNC_E_NO_MEMORY ? msy_fail(error, status, "out of memory") : status;
-}
-
-bool msy_layout_notice(const struct msy_layout *layout, struct msy_layout *notice)
-{
-    /* No columns, and three key columns of the type duration_ns, because Python shows their names
-     * if it gets another number of values. The final zero belongs to the last type. */
-    static const char encoding[] =
-        "\x01\x00\x03\x19" LAYOUT_NOTICE "\x18\x00\x06to use\x18\x00\x0athis table\x18";
-    _Static_assert(sizeof LAYOUT_NOTICE == 0x19 + 1, "the encoding has the name's length");
-    bool needed = false;
-    for (uint32_t i = 0; i < layout->columns_count + layout->key_count; i++) {
-        needed = needed || msy_type_is_extended(&layout->columns[i].type);
-    }
-    *notice = (struct msy_layout){.encoding = msy_bytes(encoding, sizeof encoding)};
-    layout_identify(notice);
-    return needed;
 }
 
 void msy_layout_begin_form(const struct msy_layout *layout, struct msy_buf *out)

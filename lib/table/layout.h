@@ -43,10 +43,6 @@ meshsync_status msy_layout_parse(struct msy_alloc *alloc, meshsync_bytes encodin
                                  struct msy_layout **layout);
 /* Initializes `out` with the encoding of a layout that has these columns, up to its form. */
 void msy_layout_begin_form(const struct msy_layout *layout, struct msy_buf *out);
-/* Returns true if releases before 0.5 ignore the layout, and would take its table for one without
- * columns. Sets the id and encoding of a layout that only they accept. Its key makes their reads
- * and writes fail with a message that names the remedy. */
-bool msy_layout_notice(const struct msy_layout *layout, struct msy_layout *notice);
 /* layout may be NULL. */
 void msy_layout_free(struct msy_layout *layout);
 

@@ -4,6 +4,7 @@
 
 #include "base/path_encoding.h"
 #include "secure/crypto.h"
+#include "table/notice.h"
 #include "table/txn_rows.h"
 
 /* Writes `array`, which was encoded with the status `encoded`, and empties it. */
@@ -79,7 +80,7 @@ meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
         records_add(txn, msy_layout_path(path, table, layout->id, device), &array,
                     msy_layout_record_write(&record, &array), error);
     msy_buf_fini(&array);
-    return status;
+    return status == MESHSYNC_OK ? msy_notice_add(txn, table, layout, listing, error) : status;
 }
 
 meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catalog *catalog,

@@ -13,7 +13,7 @@
 #include "table/checker.h"
 #include "table/form.h"
 #include "table/key_encoding.h"
-#include "table/records_write.h"
+#include "table/notice.h"
 #include "table/row_encoding.h"
 
 static meshsync_status write_no_memory(meshsync_error *error)
@@ -98,11 +98,9 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
         return msy_fail(error, status, "the layouts of table \"%s\" cannot be read", table->name);
     }
     status = exists ? MESHSYNC_OK : record_add(table, txn, path, &record, error);
-    struct msy_layout notice;
-    if (status == MESHSYNC_OK && !exists && record.rank == 0 &&
-        msy_layout_notice(layout, &notice)) {
-        const struct msy_listing listing = {record.generation, 0, table->space->node->id};
-        status = msy_records_add_layout(txn, table->name, &notice, listing, error);
+    if (status == MESHSYNC_OK && !exists) {
+        const struct msy_listing listing = {record.generation, record.rank, table->space->node->id};
+        status = msy_notice_add(txn, table->name, layout, listing, error);
     }
     recorded->txn = status == MESHSYNC_OK ? txn->handle : NULL;
     memcpy(recorded->id, layout->id, sizeof layout->id);

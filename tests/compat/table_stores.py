@@ -4,6 +4,7 @@
 package is in PYTHONPATH. The write actions made tests/vectors/tables-*.tar.gz.
 usage: table_stores.py ACTION FOLDER, where ACTION names a function in ACTIONS"""
 
+import contextlib
 import importlib.util
 import sys
 import tempfile
@@ -312,6 +313,53 @@ def check_exact_mixed(folder):
             expect("in Arrow", table.to_arrow().to_pylist()[1], {"id": 2, **table[2]})
 
 
+# The declared key of each table, a row that gets a struct, and one that does not.
+EXTENDED = {"typed": ({"id": "i8"}, 1, 2), "plain": (None, "a", "b")}
+
+
+def write_unextended(folder):
+    with ms.open(folder, network=False) as node:
+        for name, (key, *rows) in EXTENDED.items():
+            node.space("lab").table(name, {"n": "i8"}, key=key).update({k: {"n": 0} for k in rows})
+
+
+def extend(folder):
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        for name, (_, first, _) in EXTENDED.items():
+            space.table(name, {"n": "i8", "s": "struct[x:i8]"})[first] = {"n": 1, "s": {"x": 7}}
+        space.create_bundle(f"{folder}/../extended.bundle")
+
+
+def use_extended_before_0_5(folder):
+    """No handle replaces a row with a struct, even one that was opened before the column came."""
+    refusals = (ms.Error, TypeError, ValueError)
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        early = {name: [space.table(name), space.table(name, key=key),
+                        space.table(name, {"n": "i8"}, key=key)]
+                 for name, (key, _, _) in EXTENDED.items()}
+        node.apply_bundle(f"{folder}/../extended.bundle")
+        for name, (key, first, second) in EXTENDED.items():
+            for at, table in enumerate([space.table(name), space.table(name, {"n": "i8"}, key=key),
+                                        *early[name]]):
+                try:
+                    table[first] = {"n": 2}
+                except refusals as error:
+                    expect(error, at > 0 or "upgrade to meshsync 0.5" in str(error), True)
+                else:
+                    raise AssertionError(f"handle {at} replaced a row of {name}")
+                with contextlib.suppress(*refusals):  # If this works, the row must stay readable.
+                    table[second] = {"n": 0}
+
+
+def check_extended(folder):
+    with ms.open(folder, network=False) as node:
+        for name, (_, first, second) in EXTENDED.items():
+            expect(name, dict(node.space("lab").table(name)),
+                   {first: {"n": 1, "s": {"x": 7}}, second: {"n": 0, "s": None}})
+
+
 def read_as_0_2(folder):
     """Read a replica of write_0_3(). Rows must be right or raise, with any schema or none."""
     with ms.open(folder, network=False) as node:
@@ -359,7 +407,8 @@ def check_types_as_0_2(snapshot, name, errors, as_map):
 ACTIONS = {action.__name__: action for action in (
     write_0_2, check_0_2, write_0_3, check_0_3, write_files_0_3, check_files_0_3, read_as_0_2,
     check_mixed, write_altered_0_3, check_altered_0_3, write_bulk_0_4, check_bulk_0_4,
-    write_exact_0_5, check_exact_0_5, use_exact_before_0_5, check_exact_mixed)}
+    write_exact_0_5, check_exact_0_5, use_exact_before_0_5, check_exact_mixed, write_unextended,
+    extend, use_extended_before_0_5, check_extended)}
 
 if __name__ == "__main__":
     ACTIONS[sys.argv[1]](sys.argv[2])

@@ -71,11 +71,15 @@ def exact_tables(checks, place, release):
     with tarfile.open(f"{releases.ROOT}/tests/vectors/tables-exact-0.5.tar.gz") as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(os.path.dirname(writer.folder))
+    stores(checks, CURRENT, "write_unextended", writer)
     copy(checks, writer, relay)
     copy(checks, relay, reader)
     stores(checks, CURRENT, "check_exact_0_5", reader)
     stores(checks, releases.python_package(release), "use_exact_before_0_5", relay)
+    stores(checks, CURRENT, "extend", writer)
+    stores(checks, releases.python_package(release), "use_extended_before_0_5", relay)
     stores(checks, CURRENT, "check_exact_mixed", relay)
+    stores(checks, CURRENT, "check_extended", relay)
 
 
 def test(checks):

@@ -81,6 +81,10 @@ static meshsync_status table_read(struct api_world *world, meshsync_table *table
     meshsync_status status = meshsync_table_get_info(table, snapshot, &info, error);
     status = status == MESHSYNC_OK ? meshsync_table_copy_columns(table, snapshot, "rows", error)
                                    : status;
+    int32_t ordered = 0;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_column_ordered(table, snapshot, "n", &ordered, error);
+    }
     status = status == MESHSYNC_OK ? meshsync_table_inspect(table, snapshot, &info, error) : status;
     status = status == MESHSYNC_OK ? meshsync_table_get(table, snapshot, key, &row, error) : status;
     assert_true(status != MESHSYNC_OK || row.cells[0].integer == 7);
