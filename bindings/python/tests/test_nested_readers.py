@@ -112,8 +112,27 @@ def test_the_order_of_categories_is_not_ignored_silently(tmp_path):
         assert list(table.find(risk=["low"], word=ms.Range(ge="low"))) == [1]
         with pytest.raises(ms.WrongType, match="ordered categories"):
             table.find(risk=ms.Range(ge="low"))
+        with pytest.warns(UserWarning, match="'risk' by value, not by the order"):
+            node.space("s").set_rules("t", {"x-prefer": {"column": "risk"}})
+        with warnings.catch_warnings(action="error"):
+            node.space("s").set_rules("t", {"x-prefer": {"column": "word"}})
     for query, warns in {"max(risk) FROM t": True, "id FROM t WHERE risk > 'low'": True,
                          "id FROM t ORDER BY risk": True, "max(word) FROM t GROUP BY risk": False,
                          "id FROM t ORDER BY CASE risk WHEN 'low' THEN 0 END": False}.items():
         said = meshnode(tmp_path, "sql", "s", f"SELECT {query}").stderr
         assert (b"order of its categories" in said) == warns, query
+
+
+def test_sql_warns_of_utc_days_in_another_zone(tmp_path):
+    pa = pytest.importorskip("pyarrow")
+    zones = {"at": "Asia/Tokyo", "id": "Asia/Tokyo", "utc": "UTC", "naive": None}
+    source = pa.table({name: pa.array([0, 1], pa.timestamp("s", zones[name])) for name in zones})
+    with ms.open(tmp_path, network=False) as node:
+        node.space("s").create_table("t", source, key="id")
+    for result, count in {"date(at), time(at)": 1, "strftime('%H', id)": 1, "substr(at, 1, 10)": 1,
+                          "date(max(at), 'start of month')": 1,
+                          "date(at, '+9 hours'), date(at)": 1,
+                          "at, date(utc), date(naive), unixepoch(at), strftime('%s', at)": 0,
+                          "date(at, '+0 hours'), strftime('%H', at, '+09:00')": 0}.items():
+        said = meshnode(tmp_path, "sql", "s", f"SELECT {result} FROM t").stderr
+        assert said.count(b"in UTC, not in") == said.count(b"Asia/Tokyo") == count, result

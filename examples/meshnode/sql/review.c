@@ -2,9 +2,13 @@
 /* Warns of operations that SQLite allows, but that rarely mean what was intended, such as comparing
  * text with a number. SQLite has no hook for them, so this follows the values through the EXPLAIN
  * listing of a query that has run. That format may change, so only warnings depend on it. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include <meshsync/arrow.h>
+
+#include "base/buf.h"
 #include "base/cell_kinds.h"
 #include "sql/sql.h"
 
@@ -20,7 +24,9 @@ enum {
     FORM_DECIMAL = 128,
     FORM_NAN = 256,
     FORM_ZONED = 512, /* A time with an offset, or from a column in UTC. */
-    FORM_LOCAL = 1024
+    FORM_LOCAL = 1024,
+    FORM_SHIFT = 2048, /* A modifier that chooses a zone, such as '+2 hours'. */
+    FORM_EPOCH = 4096  /* The format '%s', which is the same in all zones. */
 };
 enum { AFFINITY_BLOB = 'A', AFFINITY_TEXT = 'B', AFFINITY_MASK = 0x47 /* Higher ones: numbers. */ };
 
@@ -61,6 +67,15 @@ static unsigned review_text(const char *text)
     }
     (void)strtod(text, &end);
     return end != text && end[strspn(end, " ")] == '\0' ? FORM_DIGITS : FORM_WORDS;
+}
+
+static unsigned review_constant(const char *text)
+{
+    const bool shifts = strcasestr(text, " hour") != NULL || strcasestr(text, " minute") != NULL ||
+                        sqlite3_stricmp(text, "localtime") == 0 ||
+                        sqlite3_strglob("[-+]??:??", text) == 0;
+    return review_text(text) | (shifts ? FORM_SHIFT : 0) |
+           (strcmp(text, "%s") == 0 ? FORM_EPOCH : 0);
 }
 
 void sql_review_note(struct sql_column *column, const struct sql_value *value)
@@ -228,10 +243,63 @@ static void review_compare(struct review *review, struct review_value a, struct 
     }
 }
 
+/* Only the Arrow form of a column has the name of its zone. */
+static void review_zone(struct review *review, struct review_value value)
+{
+    if ((value.forms & FORM_ZONED) == 0 || value.column == NULL || value.column->name == NULL ||
+        value.column->class != SQL_TIME || value.table->parts->handle == NULL) {
+        return;
+    }
+    const struct sql_part *part = value.table->parts;
+    const meshsync_bytes no_keys = {NULL, 0};
+    const meshsync_arrow_options options = {.size = sizeof options, .keys = &no_keys, .exact = 1};
+    struct ArrowSchema schema;
+    struct ArrowArray array;
+    if (meshsync_table_to_arrow(part->handle, part->snapshot, &options, &schema, &array, NULL) !=
+        MESHSYNC_OK) {
+        return; /* SQL also reads tables that Arrow cannot hold. */
+    }
+    for (int64_t i = 0; i < schema.n_children; i++) {
+        const struct ArrowSchema *field = schema.children[i];
+        const char *format = field->dictionary != NULL ? field->dictionary->format : field->format;
+        if (strcmp(field->name, value.column->name) == 0 &&
+            sqlite3_strglob("ts?:?*", format) == 0 &&
+            !review_is(format + 4, "UTC utc Etc/UTC GMT Etc/GMT Z +00:00")) {
+            char zone[48], problem[192];
+            msy_text_escape(format + 4, zone, sizeof zone);
+            (void)snprintf(problem, sizeof problem,
+                           "takes days and hours in UTC, not in %s; give an offset, as in "
+                           "date(x, '+2 hours'), or '+0 hours' for UTC",
+                           zone);
+            review_warn(review, value, problem);
+        }
+    }
+    schema.release(&schema);
+    array.release(&array);
+}
+
+/* A checked function has its name as the first argument. */
+static void review_calendar(struct review *review)
+{
+    const bool formats = review_is(review->p4, ":strftime");
+    const int time = review->p2 + 1 + formats;
+    /* The listing lacks the number of arguments, but P1 has a bit for each constant one. */
+    const bool modified = (review->p1 & (4 << formats)) != 0;
+    if ((review_get(&review->registers, time - 1).forms & FORM_EPOCH) == 0 &&
+        !(modified && (review_get(&review->registers, time + 1).forms & FORM_SHIFT) != 0)) {
+        review_zone(review, review_get(&review->registers, time));
+    }
+}
+
 static struct review_value review_call(struct review *review)
 {
     const char *name = review->p4;
     const struct review_value first = review_get(&review->registers, review->p2);
+    if (review_is(name, ":date :time :datetime :strftime")) {
+        review_calendar(review);
+    } else if (review_is(name, "substr substring")) {
+        review_zone(review, first);
+    }
     if (review_is(name, ":operand :whole")) {
         review_decimal(review, first);
     }
@@ -313,7 +381,7 @@ static void review_tables(struct review *review)
 
 static unsigned review_parameter(const json_t *json)
 {
-    return json_is_text(json)                     ? review_text(json_string_value(json))
+    return json_is_text(json)                     ? review_constant(json_string_value(json))
            : json_object_get(json, "b64") != NULL ? FORM_BYTES
            : json_is_integer(json) || json_is_boolean(json) || json_number_text(json) != NULL
                ? FORM_NUMBER
@@ -378,7 +446,7 @@ static void review_step(struct review *review, sqlite3_stmt *statement)
         forms = FORM_NUMBER;
     } else if (review_is(op, "String8 Blob")) {
         target = review->p2;
-        forms = op[0] == 'B' ? FORM_BYTES : review_text(review->p4);
+        forms = op[0] == 'B' ? FORM_BYTES : review_constant(review->p4);
     } else if (review_is(op, "Variable")) {
         target = review->p2;
         forms = review_parameter(sql_parameter(review->query, statement, review->p1));

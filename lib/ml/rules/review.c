@@ -236,6 +236,22 @@ static meshsync_status review_sample(struct review *at, meshsync_error *error)
                : status;
 }
 
+static meshsync_status review_preferred(struct review *at, meshsync_error *error)
+{
+    const char *name = msy_ml_current_name(at->info.names, at->info.names_count, at->set->column);
+    int32_t ordered = 0;
+    review_column(at, at->set->column, NULL);
+    const meshsync_status status =
+        name != NULL && at->info.exact != 0
+            ? meshsync_table_column_ordered(at->table, at->snapshot, name, &ordered, error)
+            : MESHSYNC_OK;
+    if (ordered != 0) {
+        review_warn(at->out, "\"x-prefer\" ranks column", name,
+                    " by value, not by the order of its categories; prefer a column of numbers");
+    }
+    return status;
+}
+
 static meshsync_status review_table(struct review *at, meshsync_error *error)
 {
     meshsync_status status = meshsync_table_get_info(at->table, at->snapshot, &at->info, error);
@@ -247,7 +263,7 @@ static meshsync_status review_table(struct review *at, meshsync_error *error)
     }
     review_row(at, at->set->root);
     if (at->set->column != NULL) {
-        review_column(at, at->set->column, NULL);
+        status = review_preferred(at, error);
     }
     /* Dicts may omit an optional member, so that is suspect only beside a name without a rule. */
     bool suspect = at->sampled == NULL;
@@ -258,7 +274,7 @@ static meshsync_status review_table(struct review *at, meshsync_error *error)
     if (!suspect) {
         at->out[0] = '\0';
     }
-    return MESHSYNC_OK;
+    return status;
 }
 
 /* Writes the warnings about columns. Returns E_NOT_FOUND if no rules apply. */
