@@ -44,14 +44,22 @@ func structCell(c *raw.Call, value any, column raw.Type, depth int) raw.Cell {
 	}
 	members, rest := membersOf(c, column), maps.Clone(named)
 	items := raw.Make[raw.Cell](c, len(members))
+	var lacking []string
 	for i, member := range members {
 		name := raw.GoString(member.Name)
+		if _, has := named[name]; !has && follow(c, value).Kind() == reflect.Struct {
+			lacking = append(lacking, name)
+		}
 		within(c, "field", name, func() { items[i] = rawCell(c, named[name], member.Type, depth+1) })
 		items[i].Name = member.Name
 		delete(rest, name)
 	}
 	for name := range rest {
 		c.Failf(raw.E_TYPE, "the column has no member %q; tag the field with the member's name", name)
+	}
+	if lacking != nil {
+		c.Failf(raw.E_TYPE, "%T lacks the member %q, which the write would clear; "+
+			"add the field, or use a map", value, lacking[0])
 	}
 	return cellOfItems(column, items)
 }

@@ -56,6 +56,7 @@ func TestNestedColumns(t *testing.T) {
 	fails(t, update(object{"Turns": []object{{"Role": 1}}}), ErrType, "Role")
 	fails(t, update(object{"Votes": map[int][]string{1 << 20: nil}}), ErrType, "out of range")
 	fails(t, update(object{"Votes": 1}), ErrType, "use a map")
+	fails(t, update(object{"Turns": []*struct{ Role string }{{"x"}}}), ErrType, `lacks the member "Image"`)
 	type misspelled struct{ Turns []*struct{ ROLE *string } }
 	fails(t, errOf(reading[key, misspelled](space, "chats").Get(k)), ErrType, "tag the field")
 }
