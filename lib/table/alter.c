@@ -63,7 +63,15 @@ static meshsync_status alter_add(struct msy_catalog *catalog, meshsync_column co
     }
     if (status == MESHSYNC_OK && msy_names_find(catalog, column.name) != NULL) {
         struct msy_alteration record = {.kind = MSY_ALTER_ADD, .name = msy_key_name(column.name)};
-        column.name = msy_names_unused(catalog, column.name);
+        /* Another node may concurrently add a column with a common suffix such as _2. */
+        const size_t len = strlen(column.name);
+        char *stem = msy_new(catalog->alloc, len + 2);
+        if (stem != NULL) {
+            memcpy(stem, column.name, len + 1);
+            stem[len] = '_';
+        }
+        column.name = stem != NULL ? msy_names_unused(catalog, stem) : NULL;
+        msy_free(catalog->alloc, stem, len + 2);
         if (column.name == NULL) {
             return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         }

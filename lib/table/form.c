@@ -21,6 +21,7 @@ void msy_form_free(struct msy_form *form)
     }
     msy_name_index_fini(&form->index, alloc);
     msy_free(alloc, form->columns, form->cap * sizeof *form->columns);
+    msy_buf_fini(&form->extended);
     msy_arena_fini(&form->added);
     msy_arena_fini(&form->arena);
     msy_free(alloc, form, sizeof *form);
@@ -100,6 +101,7 @@ void msy_form_settle(struct msy_form *form)
     }
     form->parts += form->changed;
     form->changed = false;
+    form->input_metadata = NULL;
 }
 
 /* ---- Decoding ---- */
@@ -272,6 +274,9 @@ static meshsync_status form_merge(struct msy_form *form, const struct msy_catalo
                                    : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < root.children_count; i++) {
         status = form_merge_field(form, catalog, root.children[i].name, &root.children[i]);
+        if (status == MESHSYNC_OK && form->parts > 0) {
+            status = msy_form_merge_feature(form, catalog, schema->metadata, root.children[i].name);
+        }
     }
     if (status == MESHSYNC_OK && form->parts == 0) {
         form->metadata = schema->metadata;
@@ -314,6 +319,7 @@ meshsync_status msy_form_read(const struct msy_catalog *catalog, struct msy_allo
     }
     msy_arena_init(&form->arena, alloc);
     msy_arena_init(&form->added, alloc);
+    msy_buf_init(&form->extended, alloc, INT32_MAX);
     form->rank = catalog->recorded_count;
     struct msy_cached_layout **parts = (struct msy_cached_layout **)msy_arena_take(
         &form->arena, catalog->layouts.count * sizeof *parts);

@@ -34,7 +34,10 @@ struct msy_form {
     uint32_t count, cap;
     uint32_t leading; /* This many columns come first in Arrow, in this order. */
     struct msy_name_index index;
-    const char *metadata; /* Of the schema, or NULL. */
+    const char *metadata;       /* Of the schema, or NULL. */
+    struct msy_buf extended;    /* Holds the metadata if later parts have added to it. */
+    const char *input_metadata; /* For the next part, or NULL. */
+    const char *mislabelled; /* The current name of a column whose parts differ in class names. */
     struct msy_categories *categories;
     size_t category_bytes;
     uint32_t parts; /* Number of layouts that have a part of the form. */
@@ -74,10 +77,20 @@ void msy_form_settle(struct msy_form *form);
 
 /* ---- form_names.c ---- */
 
+/* Reads a key or a value of valid Arrow metadata. */
+meshsync_bytes msy_form_metadata_next(const char **metadata);
 /* Gives the columns their current names, also in the metadata, and removes the dropped ones. The
  * form then serves only for reading. */
 meshsync_status msy_form_show(struct msy_form *form, const struct msy_catalog *catalog,
                               struct msy_alloc *alloc);
+
+/* ---- form_features.c ---- */
+
+/* Returns true if valid metadata, which may be NULL, has the features of a Hugging Face data set. */
+bool msy_form_has_features(const char *metadata);
+/* Adds the feature of a column from the metadata of a later part. Returns E_NO_MEMORY or OK. */
+meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_catalog *catalog,
+                                       const char *metadata, const char *column);
 
 /* ---- form_erased.c ---- */
 

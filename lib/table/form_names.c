@@ -95,8 +95,7 @@ static bool renamed_value(struct renamer *at, const char *path, struct msy_json_
     return remains;
 }
 
-/* Reads a key or a value of valid Arrow metadata. */
-static meshsync_bytes renamed_read(const char **metadata)
+meshsync_bytes msy_form_metadata_next(const char **metadata)
 {
     uint32_t len = 0;
     memcpy(&len, *metadata, sizeof len);
@@ -112,8 +111,8 @@ static const char *renamed_metadata(struct renamer *at, const char *metadata)
     metadata += sizeof count;
     for (uint32_t i = 0; i < count && !at->failed; i++) {
         const char *pair = metadata;
-        const char *key = msy_arena_text(at->arena, renamed_read(&metadata));
-        const meshsync_bytes value = renamed_read(&metadata);
+        const char *key = msy_arena_text(at->arena, msy_form_metadata_next(&metadata));
+        const meshsync_bytes value = msy_form_metadata_next(&metadata);
         meshsync_bytes json;
         at->failed |= key == NULL;
         renamed_append(at, pair, (size_t)((const char *)value.data - pair));

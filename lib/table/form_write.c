@@ -102,7 +102,8 @@ static meshsync_status form_check(const struct form_checker *checker,
     }
     if (form == MSY_ARROW_NULL) {
         return form_misfit(checker, field, cell,
-                           "it has the null type; drop the column and load it with a type");
+                           "it has the null type; create the table with its type in the schema, or "
+                           "add a new column");
     }
     if (form == MSY_ARROW_TICKS && cell->integer % field->factor != 0) {
         return form_misfit(checker, field, cell,
@@ -241,8 +242,7 @@ static void form_put_field(const struct msy_arrow_field *field, const char *name
 
 static void form_put_part(const struct msy_form *form, struct msy_buf *out)
 {
-    struct ArrowSchema root = {
-        .format = "+s", .name = "", .metadata = form->parts == 0 ? form->metadata : NULL};
+    struct ArrowSchema root = {.format = "+s", .name = "", .metadata = form->input_metadata};
     for (uint32_t i = 0; i < form->count; i++) {
         root.n_children += form->columns[i].changed;
     }

@@ -32,6 +32,9 @@ static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_f
     if (column == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    if (msy_form_has_features(load->schema.metadata)) {
+        load->form->input_metadata = load->schema.metadata;
+    }
     field->required = field->required && creates; /* Earlier rows have no value. */
     column->applies = field->exact && at != MSY_NAME_ABSENT &&
                       msy_type_equal(&field->own, &known->columns[at].type);
@@ -48,7 +51,7 @@ meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catal
     struct msy_form *form = load->form;
     meshsync_status status = MESHSYNC_OK;
     if (form->parts == 0) {
-        form->metadata = load->schema.metadata;
+        form->input_metadata = load->schema.metadata;
         form->changed = true;
     }
     for (uint32_t i = 0; i < load->input.children_count && status == MESHSYNC_OK; i++) {

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides which rows and cells a load can leave out. Writing them would override the concurrent
  * edits of other nodes. */
+#include <float.h>
 #include <math.h>
 
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
 #include "table/cell_same.h"
 #include "table/row_write.h"
+#include "table/survey.h"
 
 bool msy_row_write_expires(const struct msy_row_write *write)
 {
@@ -46,6 +48,45 @@ static bool unchanged_bytes(const meshsync_cell *a, const meshsync_cell *b)
     return same;
 }
 
+static double unchanged_digits(meshsync_bytes decimal)
+{
+    double value = decimal.data[decimal.len - 1] < 0x80 ? 0 : -1;
+    for (size_t i = decimal.len; i-- > 0;) {
+        value = value * 256 + decimal.data[i];
+    }
+    return value;
+}
+
+/* Returns true if some part of `given` is what a less exact tool makes of the stored one. */
+static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cell *given)
+{
+    const int32_t kind = given->type.kind;
+    bool rounded = false;
+    if (!msy_type_equal(&stored->type, &given->type)) {
+        return false;
+    }
+    if (!msy_type_is_scalar(&given->type)) {
+        for (size_t i = 0;
+             stored->items_count == given->items_count && i < given->items_count && !rounded; i++) {
+            const meshsync_cell *item = &given->items[i];
+            rounded = msy_cell_is_null(&stored->items[i])
+                          ? msy_kind_is_float(item->type.kind) && msy_type_is_scalar(&item->type) &&
+                                isnan(item->real)
+                          : unchanged_is_rounded(&stored->items[i], item);
+        }
+    } else if (kind == MESHSYNC_KIND_DECIMAL && !msy_bytes_equal(stored->bytes, given->bytes)) {
+        const double digits = unchanged_digits(stored->bytes);
+        rounded = fabs(digits - unchanged_digits(given->bytes)) <= 4 * DBL_EPSILON * fabs(digits);
+    } else if (kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_LOCAL_TIME_NS ||
+               kind == MESHSYNC_KIND_DURATION_NS) {
+        const int64_t rest = stored->integer % 1000;
+        const int64_t step = given->integer / 1000 - stored->integer / 1000;
+        rounded =
+            rest != 0 && given->integer % 1000 == 0 && (step == 0 || step == (rest < 0 ? -1 : 1));
+    }
+    return rounded;
+}
+
 /* Some sources cannot express every value. If cell i is their version of the stored cell,
  * the write takes the stored cell instead. */
 static meshsync_status unchanged_restore(const struct msy_row_write *write, uint32_t i,
@@ -74,6 +115,11 @@ static meshsync_status unchanged_restore(const struct msy_row_write *write, uint
         *cell = *stored;
         cell->name = name;
         cell->type = *type;
+    } else if (unchanged_is_rounded(stored, cell)) {
+        msy_survey_warn(write->table, msy_names_current(&write->table->catalog, cell->name),
+                        "is loaded with less exact copies of its values, as DuckDB and pandas make "
+                        "of nanoseconds, long decimals and missing items; if that is not intended, "
+                        "undo the load and leave the column out");
     }
     return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
 }

@@ -15,6 +15,7 @@
 #include "table/key_encoding.h"
 #include "table/notice.h"
 #include "table/row_encoding.h"
+#include "table/survey.h"
 
 static meshsync_status write_no_memory(meshsync_error *error)
 {
@@ -472,6 +473,14 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     if (status != MESHSYNC_OK) {
         table->stored.key = write->key;
         return msy_row_fail(&table->stored, NULL, status, inner.message, error);
+    }
+    if (base.entry.siblings_count > 1 && table->stored.hides &&
+        write->condition.kind == MESHSYNC_IF_ANY &&
+        memchr(result.roles, MSY_CELL_KEPT, result.layout->columns_count) != NULL) {
+        msy_survey_warn(table, NULL,
+                        "had a conflict in a row that is partly written, so its other cells keep "
+                        "only the last write; to keep concurrent edits, merge conflicts first, or "
+                        "copy them from the row's history");
     }
     return msy_txn_add(write->txn, &intent, error);
 }

@@ -239,13 +239,14 @@ meshsync_status msy_survey(meshsync_table *table, meshsync_snapshot *snapshot,
     return MESHSYNC_OK;
 }
 
-void msy_survey_warn_of_conflicts(const meshsync_table *table)
+void msy_survey_warn(const meshsync_table *table, const char *column, const char *problem)
 {
     meshsync_node *node = table->space->node;
-    struct survey_cache *cache = table->conflicts_read > 0 ? survey_cache_of(node) : NULL;
+    struct survey_cache *cache = survey_cache_of(node);
     struct msy_survey mark = {.lsn = 0};
     const uintptr_t space = (uintptr_t)table->space->handle;
-    const meshsync_bytes parts[] = {msy_bytes(&space, sizeof space), msy_key_name(table->name)};
+    const meshsync_bytes parts[] = {msy_bytes(&space, sizeof space), msy_key_name(table->name),
+                                    msy_key_name(problem)};
     if (cache == NULL) {
         return;
     }
@@ -255,9 +256,19 @@ void msy_survey_warn_of_conflicts(const meshsync_table *table)
     (void)pthread_mutex_unlock(&node->lock);
     survey_keep(cache, node, &mark);
     if (!warned) {
-        msy_log_write(&node->log, MSY_LOG_WARN, "api",
-                      "table \"%s\" has rows with conflicts, of which reads show only the last "
-                      "write; merge the conflicts to combine edits of different cells",
-                      table->name);
+        char shown[48];
+        msy_text_escape(column != NULL ? column : "", shown, sizeof shown);
+        msy_log_write(&node->log, MSY_LOG_WARN, "api", "%s%s%stable \"%s\" %s",
+                      column != NULL ? "column \"" : "", shown, column != NULL ? "\" of " : "",
+                      table->name, problem);
+    }
+}
+
+void msy_survey_warn_of_conflicts(const meshsync_table *table)
+{
+    if (table->conflicts_read > 0) {
+        msy_survey_warn(table, NULL,
+                        "has rows with conflicts, of which reads show only the last "
+                        "write; merge the conflicts to combine edits of different cells");
     }
 }

@@ -18,7 +18,9 @@ enum msy_survey_finding {
 meshsync_status msy_survey(meshsync_table *table, meshsync_snapshot *snapshot,
                            const meshsync_arrow_options *options, uint32_t *findings,
                            meshsync_error *error);
-/* Logs a warning if the acquired table has read conflicts, unless the node recently did so. */
+/* Logs a problem of an acquired table, unless the node recently did so. column may be NULL. */
+void msy_survey_warn(const meshsync_table *table, const char *column, const char *problem);
+/* Does that if the table has read conflicts. */
 void msy_survey_warn_of_conflicts(const meshsync_table *table);
 
 #endif

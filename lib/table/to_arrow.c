@@ -15,6 +15,7 @@
 #include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
+#include "table/survey.h"
 #include "table/value_cells.h"
 
 enum {
@@ -132,6 +133,12 @@ meshsync_status msy_export_plan(struct msy_exporter *at)
         status = msy_form_read(&at->table->catalog, at->alloc, &at->form);
         if (status == MESHSYNC_OK) {
             status = msy_form_hide_erased(at->form, &at->snapshot->view, at->table->name);
+        }
+        if (status == MESHSYNC_OK && at->form->mislabelled != NULL) {
+            msy_survey_warn(at->table, at->form->mislabelled,
+                            "was created concurrently with different class names, so the labels of "
+                            "one site read as the wrong classes; drop the column, and load it "
+                            "again with one list of names");
         }
         status = status == MESHSYNC_OK ? msy_form_show(at->form, &at->table->catalog, at->alloc)
                                        : status;

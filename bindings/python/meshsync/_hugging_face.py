@@ -76,6 +76,10 @@ def check_classes(schemas: dict[str, Any]) -> None:
         info = json.loads((schema.metadata or {}).get(b"huggingface", "{}")).get("info", {})
         for name, feature in (info.get("features") or {}).items():
             names = _class_names(feature) if name in schema.names else []
-            if names and seen.setdefault(name, (place, names))[1] != names:
+            known = seen.setdefault(name, (place, names))[1] if names else []
+            if known != names:
+                grows = all(a and b and b[:len(a)] == a for a, b in zip(known, names))
+                remedy = ("load it as a new column, or into a new table, with all classes" if grows
+                          else "renumber it with align_labels_with_mapping()")
                 raise Invalid(f"column {name!r} has other class names in {place} than in "
-                              f"{seen[name][0]}: renumber it with align_labels_with_mapping()")
+                              f"{seen[name][0]}: {remedy}")

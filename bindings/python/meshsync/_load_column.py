@@ -367,7 +367,7 @@ class Column:
                 raise self.error(rows[held.argmin()], values[held.argmin()],
                                  "is outside the range or the precision of a time", Overflow)
         elif values.dtype.kind in "iu" and self.depth > 0:
-            self._observe_kind("int", values.tolist(), rows)
+            self._observe_kind("int", numpy.ma.filled(values, 0).tolist(), rows)
         elif values.dtype.kind in "iu" and self.declared == "time":
             filled = numpy.ma.filled(values, 0)
             ends = (filled.argmin(), filled.argmax())

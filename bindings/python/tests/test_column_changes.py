@@ -282,3 +282,13 @@ def test_an_exact_table_keeps_its_types_and_metadata(space):
     found = table.to_arrow()
     assert found["b"].to_pylist() == [1, 2, None, None] and found.field("b").nullable
     assert found["a"].chunk(0).dictionary.to_pylist() == ["y", "x", "z", "new", "newer"]
+
+
+def test_a_reused_name_stays_apart_from_a_numbered_one(sites, exchange):
+    table = fill(sites[0])
+    exchange(*sites)
+    table.drop_column("n")
+    table.add_column("n", int)
+    sites[1].table("t").load([{"id": 2, "n_2": 77}], add_columns=True)
+    exchange(*sites)
+    assert sites[0].table("t")[2] == {"label": "cat", "old": 20, "n": None, "n_2": 77}

@@ -133,6 +133,9 @@ def test_an_erased_category_is_hidden_and_reported_with_a_remedy(tmp_path, pa):
         for rows in (table.to_arrow(), pa.table(table), space.at("before")["t"].to_arrow()):
             assert rows["x"].chunk(0).dictionary.to_pylist() == ["kept name"]
         assert other.to_arrow().equals(source[1:])
+        other.add_column("n", int)
+        other.drop_column("x")
+        assert "category" in {copy.kind for copy in space.erase("other", 1).copies}
         node.space("new").create_table("t", frame(pa, rows["x"].cast("string")), key="id")
         space.leave(erase=True)
     ms.shrink(tmp_path)
@@ -198,3 +201,24 @@ def test_what_cannot_return_is_refused_by_column(space, pa):
                    categories(pa, [0], ["a" * 2**21, "b" * 2**21])):
         with pytest.raises(ms.Error, match='column "x".*nothing was written'):
             space.create_table("t", frame(pa, values), key="id")
+
+
+def test_loading_rounded_copies_warns(space, pa, caplog):
+    long, short = Decimal("-1.123456789012345678"), Decimal("-1.1234567890123457")
+    cases = [(pa.duration("ns"), 1001, 1000, True), (pa.duration("ns"), 1001, 5000, False),
+             (pa.decimal128(38, 18), long, short, True), (pa.decimal128(38, 18), long, -1, False),
+             (pa.struct({"t": pa.timestamp("ns")}), {"t": -1}, {"t": -1000}, True),
+             (pa.list_(pa.float64()), [None], [float("nan")], True)]
+    for at, (kind, stored, given, _) in enumerate(cases):
+        table = space.create_table(f"t{at}", frame(pa, pa.array([stored], kind)), key="id")
+        table.load(frame(pa, pa.array([given], kind)))
+    space.node.close()
+    for at, case in enumerate(cases):
+        assert (f'"t{at}" is loaded with less exact' in caplog.text) == case[-1], case
+
+
+def test_masked_items_are_missing(space, pa):
+    masked = pytest.importorskip("numpy").ma.array([1, 2], mask=[False, True])
+    table = space.create_table("t", frame(pa, [[5]]), key="id")
+    table.load([{"id": 0, "x": masked}])
+    assert table[0] == {"x": [1, None]}

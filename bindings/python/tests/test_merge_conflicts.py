@@ -137,3 +137,18 @@ def test_a_nested_value_is_one_cell(sites, exchange):
     sites[0].branch("t", "b")
     sites[0].table("b")["j"] = first
     assert sites[0].merge("b").changes == 1 and a["j"] == first
+
+
+def test_a_partial_write_warns_of_the_edits_that_it_replaces(sites, exchange, caplog):
+    for name in ("patched", "loaded", "whole", "merged"):
+        a, b, _ = start(sites, exchange, ["k"], name=name)
+        a.patch("k", {"a": 1})
+        b.patch("k", {"b": 2})
+    exchange(*sites)
+    sites[0].table("patched").patch("k", {"c": 3})
+    sites[0].table("loaded").load([{"key": "k", "e": 3}], add_columns=True)
+    sites[0].table("whole")["k"] = ZEROS
+    sites[0].table("merged").merge_conflicts()
+    sites[0].node.close()
+    assert [line.split('"')[1] for line in caplog.messages if "partly written" in line] == [
+        "patched", "loaded"]

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Hugging Face data sets go from one site to another with equal rows and features."""
 
+import contextlib
 import os
 
 import pytest
@@ -72,3 +73,29 @@ def test_other_class_names_and_several_splits_are_refused(space):
     table = space.create_table("t", colours(), key="id")
     with pytest.raises(ms.Invalid, match="'label' has other class names"):
         table.load(pictures([None], ("dog", "cat")))
+
+
+def test_added_columns_keep_their_features(space):
+    source = colours()
+    for name, first in ("a", source.select_columns(["id", "mask"])), ("b", [{"id": 0, "n": 1}]):
+        table = space.create_table(name, first, key="id")
+        table.load(source, add_columns=True)
+        found = datasets.Dataset(table.to_arrow()).features
+        assert all(found[one] == source.features[one] for one in ("image", "label", "objects"))
+        with pytest.raises(ms.Invalid, match="renumber"):
+            table.load(pictures([None], ("dog", "cat")))
+        with pytest.raises(ms.Invalid, match="with all classes"):
+            table.load(pictures([None], ("cat", "dog", "fox")))
+
+
+@pytest.mark.filterwarnings("ignore::meshsync.ConflictWarning")
+def test_concurrent_class_names_warn(tmp_path, exchange, caplog):
+    with contextlib.closing(pytest.importorskip("test_sites").Sites(tmp_path, 2)) as sites:
+        for space, names in zip(sites.spaces, [("cat", "dog"), ("dog", "cat")]):
+            space.create_table("t", pictures([None], names), key="id")
+            space.create_table("same", pictures([None]).add_column(names[0], [1]), key="id")
+        exchange(*sites.spaces)
+        for name in ("t", "same"):
+            space.table(name).to_arrow()
+    (said,) = (line for line in caplog.messages if "different class names" in line)
+    assert 'column "label" of table "t"' in said

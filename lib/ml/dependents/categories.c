@@ -25,8 +25,8 @@ static meshsync_status categories_report_column(struct msy_command *call, meshsy
     msy_text_escape(column, shown, sizeof shown);
     (void)snprintf(
         reason, sizeof reason,
-        "the stored schema of \"%.64s\" still lists the categories of column \"%s\"; if they "
-        "must go, copy the data to a new space with that column as plain strings, and run "
+        "the schema of \"%.48s\" still stores the categories of column \"%s\", and reads renumber "
+        "unordered ones; to destroy them, copy the data to a new space as plain strings, and run "
         "'meshnode space leave --erase' for this one on every node",
         collection, shown);
     msy_command_raw(call, "");
@@ -46,9 +46,14 @@ meshsync_status msy_categories_report(struct msy_command *call, meshsync_space *
     meshsync_snapshot *snapshot = NULL;
     struct ArrowSchema schema = {.release = NULL};
     struct ArrowArray array = {.release = NULL};
-    meshsync_status status = msy_dependents_columns(space, collection, &table, &info, call->error);
-    if (status == MESHSYNC_OK && info.exact != 0 &&
-        (status = meshsync_snapshot_open(space, &snapshot, call->error)) == MESHSYNC_OK) {
+    /* The stored names include those of dropped columns. */
+    const meshsync_table_options stored = {
+        .size = sizeof stored, .missing_ok = 1, .naming = MESHSYNC_NAMING_STORED};
+    meshsync_status status = meshsync_table_open(space, collection, &stored, &table, call->error);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, call->error) : status;
+    status = status == MESHSYNC_OK ? meshsync_table_get_info(table, snapshot, &info, call->error)
+                                   : status;
+    if (status == MESHSYNC_OK && info.exact != 0) {
         status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, call->error);
     }
     meshsync_snapshot_close(snapshot);
