@@ -86,7 +86,7 @@ meshsync_status msy_form_show(struct msy_form *form, const struct msy_catalog *c
 
 /* ---- form_features.c ---- */
 
-/* Returns true if valid metadata, which may be NULL, has the features of a Hugging Face data set. */
+/* Returns true if valid metadata, which may be NULL, has Hugging Face features. */
 bool msy_form_has_features(const char *metadata);
 /* Adds the feature of a column from the metadata of a later part. Returns E_NO_MEMORY or OK. */
 meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_catalog *catalog,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Releases before 0.5 ignore layouts with newer types, and would overwrite rows without their cells.
+/* Releases before 0.5 ignore layouts with newer types, and would overwrite rows without such cells.
  * Notices are layouts that only they list, and that make them fail instead. */
 #ifndef MSY_TABLE_NOTICE_H
 #define MSY_TABLE_NOTICE_H
