@@ -86,12 +86,39 @@ fn other_form(cell: &Cell, form: usize) -> Option<Cell> {
     })
 }
 
+fn has_local_time(cell: &Cell) -> bool {
+    match cell {
+        Cell::Clock(text) => text.contains('T'),
+        Cell::List(items) => items.iter().any(has_local_time),
+        Cell::Map(entries) => entries.iter().any(|(k, v)| has_local_time(k) || has_local_time(v)),
+        _ => false,
+    }
+}
+
+fn digits(time: &str) -> String {
+    time.replace(|c| !matches!(c, '1'..='9'), "")
+}
+
+fn truncation(column: Option<&str>) -> Error {
+    let place = column.map(|name| format!("column {name:?}: ")).unwrap_or_default();
+    Error::mismatch(format!(
+        "{place}the type holds only part of the time; use one with a date and a time"
+    ))
+}
+
 /// Some parsers of dates or of times of day accept a whole time, and discard the other part.
 fn is_truncated(stored: &Cell, read: &Cell) -> bool {
     match (stored, read) {
         (Cell::List(a), Cell::List(b)) => a.iter().zip(b).any(|(a, b)| is_truncated(a, b)),
-        (Cell::Temporal { text, is_time: true, .. }, Cell::Str(read)) => {
-            let [all, kept] = [text, read].map(|t| t.replace(|c| !matches!(c, '1'..='9'), ""));
+        (Cell::Map(a), Cell::Map(b)) => a.iter().filter(|a| has_local_time(&a.0) || has_local_time(&a.1)).any(|a| {
+            let is_same = |key: &Cell| *key == a.0 || matches!((&a.0, key), (Cell::Clock(a), Cell::Str(b)) if digits(a) == digits(b));
+            match b.iter().find(|b| is_same(&b.0)) {
+                Some(b) => is_truncated(&a.1, &b.1),
+                None => b.iter().any(|b| is_truncated(&a.0, &b.0)),
+            }
+        }),
+        (Cell::Temporal { text, is_time: true, .. } | Cell::Clock(text), Cell::Str(read)) => {
+            let [all, kept] = [digits(text), digits(read)];
             kept.len() < all.len() && all.contains(&kept)
         }
         _ => false,
@@ -104,6 +131,13 @@ fn parts(row: &Cell) -> Vec<(Option<&str>, &Cell)> {
         Cell::Map(cells) => cells.iter().map(|(name, cell)| (name.as_name(), cell)).collect(),
         Cell::List(cells) => cells.iter().map(|cell| (None, cell)).collect(),
         cell => vec![(None, cell)],
+    }
+}
+
+fn part<'a>(row: &'a Cell, name: Option<&str>, at: usize) -> Option<&'a Cell> {
+    match name {
+        Some(name) => row.field(name),
+        None => parts(row).get(at).map(|part| part.1),
     }
 }
 
@@ -128,11 +162,7 @@ impl Search<'_> {
     }
 
     fn output<'o>(&self, attempt: &'o Attempt, at: usize) -> Option<&'o Cell> {
-        let output = attempt.output.as_ref().ok()?;
-        match self.stored[at].0 {
-            Some(name) => output.field(name),
-            None => parts(output).get(at).map(|part| part.1),
-        }
+        part(attempt.output.as_ref().ok()?, self.stored[at].0, at)
     }
 
     fn blamed(&self, attempt: &Attempt) -> Option<usize> {
@@ -189,10 +219,7 @@ impl Search<'_> {
         for at in done {
             let (name, stored) = self.stored[at];
             if self.output(&last, at).is_some_and(|read| is_truncated(stored, read)) {
-                let place = name.map(|name| format!("column {name:?}: ")).unwrap_or_default();
-                return Err(Error::mismatch(format!(
-                    "{place}the type holds only part of the time; use one with a date and a time"
-                )));
+                return Err(truncation(name));
             }
         }
         Ok(best)
@@ -209,8 +236,17 @@ pub fn fit(read: Read, row: &Cell) -> Result<Cell> {
 /// Converts a row or a key to the user's type.
 pub fn convert<T: Serialize + DeserializeOwned>(row: &Cell) -> Result<T> {
     let read = |row: &Cell| restoring(row, || verified_with_refusals(|| T::deserialize(row)));
-    match read(row) {
-        (Ok(value), refusals) if refusals.is_empty() => Ok(value),
-        _ => read(&fit(attempt::<T>, row)?).0,
+    let value = match read(row) {
+        (Ok(value), refusals) if refusals.is_empty() => value,
+        _ => read(&fit(attempt::<T>, row)?).0?,
+    };
+    // Unlike a time in UTC, a local time may be truncated in its usual form.
+    if let Some(Ok(output)) = has_local_time(row).then(|| Cell::of(&value)) {
+        for (at, (name, stored)) in parts(row).into_iter().enumerate() {
+            if part(&output, name, at).is_some_and(|read| is_truncated(stored, read)) {
+                return Err(truncation(name));
+            }
+        }
     }
+    Ok(value)
 }

@@ -26,6 +26,7 @@ mod field_types;
 mod file;
 mod forms;
 mod key_fields;
+mod members;
 mod missing;
 mod node;
 mod nulls;

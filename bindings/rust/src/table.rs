@@ -103,6 +103,8 @@ impl<'a, K, R> TableDefinition<'a, K, R> {
 struct Handle {
     raw: *mut sys::meshsync_table,
     key: Vec<sys::meshsync_type>,
+    /// The names of renamed and dropped columns that the definition does not declare.
+    former: Vec<String>,
     key_names: Vec<String>,
     read_back: Option<ReadBack>,
     columns: HashMap<String, sys::meshsync_type>,
@@ -190,6 +192,7 @@ impl Handle {
                 insert_mode,
                 read_back: schema.read_back,
                 key: vec![],
+                former: vec![],
                 key_names: vec![key_fields::UNTYPED.into()],
                 columns: [].into(),
                 space: space.clone(),
@@ -205,6 +208,8 @@ impl Handle {
             }
             let columns = slice(info.columns, info.columns_count).iter().chain(&columns);
             table.columns = columns.map(|column| (text_at(column.name), column.type_)).collect();
+            let names = slice(info.names, info.names_count).iter().map(|one| text_at(one.name));
+            table.former = names.filter(|name| !table.columns.contains_key(name)).collect();
             Ok(table)
         }
     }
@@ -320,6 +325,21 @@ impl Handle {
         error.within(format_args!("key {text}"))
     }
 
+    /// An optional field with a former name would always read as missing.
+    fn check_former(&self, row: &impl Serialize) -> Result<()> {
+        if self.former.is_empty() {
+            return Ok(());
+        }
+        let cells = Cell::of(row).unwrap_or(Cell::Null);
+        let skipped = if let Outline::Struct(names) = outline(row) { names } else { vec![] };
+        let is_field =
+            |name: &&String| cells.field(name).is_some() || skipped.contains(&name.as_str());
+        let Some(name) = self.former.iter().find(is_field) else { return Ok(()) };
+        Err(Error::mismatch(format!(
+            "column {name:?} was renamed or dropped; update the field, or declare it in columns()"
+        )))
+    }
+
     fn convert<T: Serialize + DeserializeOwned>(
         &self,
         key: &[u8],
@@ -332,6 +352,7 @@ impl Handle {
         };
         let key_cells = || self.key_cells(key);
         cell.and_then(|row| key_fields::convert_row(row, &self.key_names, key_cells, policy))
+            .and_then(|row| self.check_former(&row).map(|()| row))
             .map_err(|error| self.name_key(key, error))
     }
 
@@ -359,6 +380,7 @@ impl Handle {
             self.check_offsets(row, &stored)?;
             self.check_spans(row)?;
             self.check_floats(&stored)?;
+            crate::members::check(row, self.columns.iter())?;
             // A map would not read the key back, so the library refuses it as an unknown column.
             if let (Cell::Map(cells), outline @ (Outline::Struct(_) | Outline::Flattened)) =
                 (&mut stored, outline(row))

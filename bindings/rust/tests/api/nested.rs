@@ -53,8 +53,8 @@ fn nested_values_read_back() -> Outcome {
 fn nothing_is_guessed() -> Outcome {
     let (_folder, space) = lab(offline())?;
     let kind = "struct[x:f8,at:time]";
-    assert_eq!(through::<Json>(&space, kind, One { x: 0.1 })?, json!({"x": 0.1, "at": null}));
-    fails(through::<One<f32>>(&space, kind, One { x: 0.1 }), Type, "rounded");
+    assert_eq!(through::<Json>(&space, kind, json!({"x": 0.1}))?, json!({"x": 0.1, "at": null}));
+    fails(through::<One<f32>>(&space, kind, json!({"x": 0.1})), Type, "rounded");
     fails(through::<One<f64>>(&space, kind, json!({})), Type, "missing");
     fails(through::<Json>(&space, kind, json!({"y": 1})), Type, "no member \"y\"");
     fails(through::<Json>(&space, kind, json!({"at": "2026-07-01T01:30+02:00"})), Type, "offset");
@@ -70,5 +70,37 @@ fn nothing_is_guessed() -> Outcome {
     let txn = space.begin_write()?;
     let mut table = txn.open_table(narrow.columns(&[("x", "struct[x:f4]")]).verified())?;
     fails(table.insert("k", &One { x: One { x: 0.1 } }), Type, "rounds the float");
+    Ok(())
+}
+
+/// Ignores a time of day, as `jiff::civil::Date` does.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "String")]
+struct Date(String);
+
+impl From<String> for Date {
+    fn from(text: String) -> Self {
+        Self(text.chars().take(10).collect())
+    }
+}
+
+#[test]
+fn nothing_is_lost() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    let lacks = "lacks the member \"y\"";
+    fails(through::<Json>(&space, "struct[x:i8,y:i8]", One { x: 1 }), Type, lacks);
+    let deep = BTreeMap::from([(7, [Some(One { x: 1 })])]);
+    fails(through::<Json>(&space, "map[i8,list[struct[x:i8,y:i8]]]", deep), Type, lacks);
+
+    let (day, at) = ("2026-07-01", "2026-07-01T01:30:00");
+    assert_eq!(through::<Date>(&space, "local_time", day)?.0, day);
+    fails(through::<Date>(&space, "local_time", at), Type, "part");
+    fails(
+        through::<One<Vec<Date>>>(&space, "struct[x:list[local_time]]", One { x: [at] }),
+        Type,
+        "part",
+    );
+    let keyed = BTreeMap::from([(at, 1)]);
+    fails(through::<BTreeMap<Date, i8>>(&space, "map[local_time,i1]", keyed), Type, "part");
     Ok(())
 }

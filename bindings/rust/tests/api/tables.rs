@@ -216,3 +216,29 @@ fn json_holds_unit_structs() -> Outcome {
     fails(other, ErrorKind::Type, "invalid type");
     Ok(())
 }
+
+#[test]
+#[allow(unsafe_code)]
+fn a_renamed_column_does_not_read_as_none() -> Outcome {
+    use std::ptr::{null, null_mut};
+    let (_folder, space) = lab(offline())?;
+    through::<i64>(&space, "i8", 7)?;
+    // SAFETY: the space outlives the handle, and the null arguments are optional.
+    unsafe {
+        let (mut raw, old, new) = (null_mut(), c"x".as_ptr(), c"y".as_ptr());
+        assert_eq!(
+            sys::meshsync_table_open(space.as_raw(), c"i8".as_ptr(), null(), &mut raw, null_mut()),
+            0
+        );
+        assert_eq!(
+            sys::meshsync_table_rename_column(raw, old, new, null(), null_mut(), null_mut()),
+            0
+        );
+        sys::meshsync_table_close(raw);
+    }
+    let (txn, table) =
+        (space.begin_read()?, TableDefinition::<String, One<Option<i64>>>::new("i8"));
+    fails(txn.open_table(table)?.get("k"), ErrorKind::Type, "renamed");
+    assert_eq!(txn.open_table(table.columns(&[("x", "i8")]))?.get("k")?.unwrap().x, Some(7));
+    Ok(())
+}
