@@ -63,7 +63,9 @@ def shares(checks, place):
     answer = a.run("share", *share)
     checks.that(answer.code > 0 and "--overwrite" in answer.err, "a replacement asks", answer)
     a.write("t.csv", "id,label,n,new\n1,cat,1,\n2,cat,2,\n3,cat,3.5,x\n")
-    checks.that("erases nothing" in a.must("share", *share).err, "a share drops the column")
+    said = a.must("share", *share).err
+    checks.that("erases nothing" in said, "a share drops the column")
+    checks.that("'new' rewrites rows" in said, "and warns that deleted rows can return")
     checks.equal(clone(), ["id,label,n,new", "1,dog,1.0,", "3,cat,3.5,x"], "both edits survive")
     a.must("collection", "t", "t", "--drop-column", "new")
     checks.equal(clone()[0], "id,label,n", "a clone follows although no row has changed")

@@ -126,6 +126,13 @@ int mirror_reshape(const struct mirror *mirror, struct cli_context *ctx, const c
         /* The load adds a column without values, and leaves its type open. */
         if (reshape_find(stored->columns, stored->columns_count, column.name) == NULL &&
             (column.type.kind != 0 || reshape_was_named(stored, column.name))) {
+            if (column.type.kind != 0 && stored->columns_count > 0 && stored->by_column == 0 &&
+                reshape_find_writer(ctx, &error) == MESHSYNC_OK) {
+                cli_warn(ctx,
+                         "filling column '%s' rewrites rows; if another writer has deleted one "
+                         "and not sent that yet, the row returns and must be deleted again",
+                         column.name);
+            }
             column.type.kind = column.type.kind != 0 ? column.type.kind : MESHSYNC_KIND_STR;
             status = meshsync_table_add_column(table, &column, NULL, NULL, &error);
         }
