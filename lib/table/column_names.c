@@ -102,7 +102,7 @@ static bool names_in_key(const struct msy_catalog *catalog, const char *name)
 
 const char *msy_names_unused(struct msy_catalog *catalog, const char *name)
 {
-    char text[MESHSYNC_COLUMN_NAME_BYTES_MAX];
+    char text[MESHSYNC_COLUMN_NAME_BYTES_MAX / 2]; /* A stack frame has at most 4 KiB. */
     const char *stem = strlen(name) < sizeof text - NAMES_SUFFIX_BYTES ? name : "column";
     unsigned number = 2;
     do {
