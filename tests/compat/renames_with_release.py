@@ -52,7 +52,7 @@ def test(checks):
         assert new.start()
         do(old, "space", "join", do(new, "space", "invite", "s")["ticket"])
         assert old.start() and until(lambda: row(old, "new"), 60)
-        checks.equal(row(old, "new"), {"a": 4, "b": None, "c": None, "b__2": "x"}, "the old names")
+        checks.equal(row(old, "new"), {"a": 4, "b": None, "c": None, "b_2": "x"}, "the old names")
         do(old, "put", "s", "t", "old", '{"a":5,"b":6,"c":7}')
         assert until(lambda: row(new, "old"), 60)
         checks.equal(row(new, "old"), {"z": 5, "c": 7, "b": None}, "the release revives nothing")
