@@ -122,8 +122,11 @@ static bool examine_file(struct examine *at, const char *local)
         msy_folder_version_find(at->facts, &at->record->held.content) < 0) {
         seen.known = &at->record->held;
     }
-    const enum msy_observed result = msy_folder_observe(at->folder, &seen);
+    enum msy_observed result = msy_folder_observe(at->folder, &seen);
     seen.known = known;
+    if (result == MSY_SEEN_OPEN && known == NULL && msy_live_adopt(at->folder, &seen, at->facts)) {
+        result = MSY_SEEN_PRESENT;
+    }
     at->batch->has_missed |= known == NULL && result != MSY_SEEN_PRESENT;
     if (examine_is_captured(at, &seen, result)) {
         return false;

@@ -369,6 +369,41 @@ enum msy_observed msy_live_ingest(struct msy_folder *folder, struct msy_observat
 
 /* ---- Records of open files ---- */
 
+/* Reading is costly, so a file that has waited already is compared only with a likely version. */
+static bool live_may_equal(const struct msy_observation *seen,
+                           const struct msy_folder_version *version)
+{
+    const struct msy_disk_stamp *stamp = &seen->found.stamp;
+    if (seen->is_database) { /* Its size and mtime leave out the pages in its journal. */
+        return seen->open_ms == 0;
+    }
+    /* An idle file's version may be only a part, which msy_live_observe() notes. */
+    return live_is_recent(stamp) && stamp->size == version->content.root.size &&
+           (seen->open_ms == 0 || stamp->mtime_ns == version->mtime_ns);
+}
+
+bool msy_live_adopt(struct msy_folder *folder, struct msy_observation *seen,
+                    const struct msy_folder_facts *facts)
+{
+    struct msy_observation now = *seen;
+    bool may_equal = false;
+    for (int32_t i = 0; i < facts->versions_count; i++) {
+        may_equal |= live_may_equal(seen, &facts->versions[i]);
+    }
+    if (!may_equal ||
+        (now.is_database ? live_copy(folder, &now, msy_clock_mono_ms() + LIVE_RETRY_MS)
+                         : msy_folder_ingest(folder, &now)) != MSY_SEEN_PRESENT) {
+        return false;
+    }
+    if (msy_folder_version_find(facts, &now.found.content) < 0 ||
+        !msy_live_secure(folder, &now.found)) {
+        msy_folder_unshare(folder, &now.found, now.found.local);
+        return false;
+    }
+    *seen = now;
+    return true;
+}
+
 void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
                    const struct msy_observation *seen, enum msy_observed result)
 {

@@ -16,6 +16,10 @@ bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *co
 bool msy_live_must_secure(const struct msy_folder *folder, const struct msy_folder_copy *copy);
 /* Like msy_folder_ingest(), but keeps a copy of a small file that is often rewritten. */
 enum msy_observed msy_live_ingest(struct msy_folder *folder, struct msy_observation *seen);
+/* For an open file without a record, as after a repair. If it equals a live version, completes the
+ * observation and returns true, so that the next write is an edit of that version. */
+bool msy_live_adopt(struct msy_folder *folder, struct msy_observation *seen,
+                    const struct msy_folder_facts *facts);
 /* Gives the record the problem MSY_WAIT_OPEN if the observed file is unfinished. */
 void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
                    const struct msy_observation *seen, enum msy_observed result);

@@ -3,9 +3,11 @@
 """Tests that a stale directory undoes no deletion, edit or erasure, whatever history its node
 lacks, and that folders resume over every route. Arguments select cases by name."""
 
+import contextlib
 import os
 import shutil
 import socket
+import sqlite3
 import subprocess
 import sys
 import time
@@ -152,6 +154,35 @@ def old_node(lab: Lab, event: str) -> None:
     write(lab.there / "offline", "new")
     lab.lose_node(event)
     lab.expect("only the new file is published", "deleted renamed", offline="new")
+
+
+def running_job(lab: Lab, event: str, journal: str) -> None:
+    """Files that stay open while the node loses its records continue their synced versions."""
+    lab.begin()
+    do(lab.b, "backup", lab.backup)
+    (lab.there / "log").write_text("first\n" * 20000)
+    lab.settle()
+    with (contextlib.closing(sqlite3.connect(lab.there / "db")) as database,
+          (lab.there / "log").open("ab", 0) as log, (lab.there / "edited").open("r+b", 0) as half):
+        database.executescript(f"pragma journal_mode = {journal}; create table steps (step)")
+        do(lab.b, "tag", "s", "before")
+        lab.settle()
+        half.write(b"new")
+        lab.lose_node(event)
+        lab.equal([item["path"] for item in lab.settle()["items"]], ["edited"], "unfinished files")
+        lab.equal((lab.here / "edited").read_text()[:3], "old", "a half-written file of equal size")
+        os.pwrite(half.fileno(), b"old", 0)
+        half.close()
+        log.write(b"second\n")
+        database.executescript("insert into steps values (2)")
+        (lab.there / "deleted").unlink()
+        lab.equal(do(lab.b, "tag", "s", "after").err, "", "the tag's warnings")
+        lab.settle()
+        lab.equal({path.name for path in lab.here.glob("[!.]*")},
+                  {"db", "edited", "erased", "log", "same"}, "no conflict copy or deleted file")
+        lab.equal((lab.here / "log").read_text().split()[-1], "second", "the end of the log")
+    with contextlib.closing(sqlite3.connect(lab.here / "db")) as received:
+        lab.equal(received.execute("select step from steps").fetchall(), [(2,)], "the database")
 
 
 def offline_work_after_compaction(lab: Lab) -> None:
@@ -422,6 +453,7 @@ def indirect(lab: Lab, route: str, role: str) -> None:
 CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, (flag,)) for case in (old_directory, copied_node, ignored_at_first,
                                    renamed_while_asleep) for flag in (False, True)),
+    (running_job, ("repair", "delete")), (running_job, ("restore", "wal")),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
                               outdated_peer, renamed_while_open, dropped, name_used_again,
