@@ -18,10 +18,12 @@ ROUNDS = 3
 
 def play(world: World, events: list[str]) -> None:
     world.set_up()
+    signer = None
     if world.chance(0.6):
         device = world.pick(lambda device: device.role == "member")
         role = world.random.choice(("admin --level 2", "signer"))
         world.founder.cli(f"access grant lab {device.id} {role}")
+        signer = device if role == "signer" else None
     go_offline(world.pick(lambda device: device.writes and device is not world.route.hub))
     for feature in world.features:
         feature.contend()
@@ -33,6 +35,10 @@ def play(world: World, events: list[str]) -> None:
     for number, names in enumerate(choose_events(world, events or [*EVENTS]), 1):
         play_round(world, names)
         world.sync(world.devices if number == ROUNDS else [world.pick()])
+    if signer and signer in world.revoked:
+        # It may have sealed its excluded changes, and only --stolen voids such a snapshot.
+        world.founder.cli(f"access revoke lab {signer.id} --stolen")
+        world.sync(world.devices)
     if world.revoked:
         return_of_the_revoked(world)
     inspect_stores(world)
