@@ -57,6 +57,27 @@ static double unchanged_digits(meshsync_bytes decimal)
     return value;
 }
 
+static bool unchanged_is_nan(const meshsync_cell *cell)
+{
+    return msy_kind_is_float(cell->type.kind) && msy_type_is_scalar(&cell->type) &&
+           isnan(cell->real);
+}
+
+/* Returns true if the cells are equal once pandas has made NaN of the missing items. */
+static bool unchanged_but_for_gaps(const meshsync_cell *stored, const meshsync_cell *given)
+{
+    if (!msy_type_has_items(&stored->type)) {
+        return msy_cell_equal(stored, given) ||
+               (msy_cell_is_null(stored) && unchanged_is_nan(given));
+    }
+    bool same =
+        msy_type_equal(&stored->type, &given->type) && stored->items_count == given->items_count;
+    for (size_t i = 0; same && i < given->items_count; i++) {
+        same = unchanged_but_for_gaps(&stored->items[i], &given->items[i]);
+    }
+    return same;
+}
+
 /* Returns true if some part of `given` is what a less exact tool makes of the stored one. */
 static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cell *given)
 {
@@ -70,8 +91,7 @@ static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cel
              stored->items_count == given->items_count && i < given->items_count && !rounded; i++) {
             const meshsync_cell *item = &given->items[i];
             rounded = msy_cell_is_null(&stored->items[i])
-                          ? msy_kind_is_float(item->type.kind) && msy_type_is_scalar(&item->type) &&
-                                isnan(item->real)
+                          ? unchanged_is_nan(item)
                           : unchanged_is_rounded(&stored->items[i], item);
         }
     } else if (kind == MESHSYNC_KIND_DECIMAL && !msy_bytes_equal(stored->bytes, given->bytes)) {
@@ -102,13 +122,14 @@ static meshsync_status unchanged_restore(const struct msy_row_write *write, uint
     const meshsync_type *type = &write->layout->columns[i].type;
     if (msy_cell_is_null(cell)) {
         same = typed->keep_nan && !typed->rewrite && msy_kind_is_float(type->kind) &&
-               msy_type_is_scalar(type) && msy_type_is_scalar(&stored->type) &&
-               msy_kind_is_float(stored->type.kind) && isnan(stored->real);
+               msy_type_is_scalar(type) && unchanged_is_nan(stored);
     } else if (typed->quoted[i] && msy_type_equal(&stored->type, type)) {
         const meshsync_type text = {.kind = MESHSYNC_KIND_STR, .lists = type->lists};
         meshsync_cell given;
         status = msy_cell_convert(cell, &text, &write->table->write_arena, &given, NULL);
         same = status == MESHSYNC_OK && unchanged_bytes(stored, &given);
+    } else if (typed->keep_nan && !typed->rewrite && write->table->form != NULL) {
+        same = stored->items_count > 0 && unchanged_but_for_gaps(stored, cell);
     }
     if (same) {
         const char *name = cell->name;

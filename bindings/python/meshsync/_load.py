@@ -203,6 +203,9 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
                          is_nested=column.kind == "json", is_local="local" in column.leaf().zones)
         if column.is_vector_with_gaps():
             target.note_gaps(column.name)
+        if target.exact and column.quotes_json():
+            target.warnings.append(f"column {column.name!r} has the type json, so its JSON texts "
+                                   "were stored as strings: parse them with json.loads()")
 
     def batches() -> Iterator[Array]:
         start = 0

@@ -156,6 +156,14 @@ def _json(value: Any) -> str:
     return json.dumps(_plain(value), ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 
+def _is_json_text(text: str) -> bool:
+    try:
+        json.loads(text)
+    except (ValueError, RecursionError):
+        return False
+    return True
+
+
 def _entries(value: Any) -> list[dict[str, Any]]:
     return [{"key": key, "value": item} for key, item in pairs_of(value)]
 
@@ -553,6 +561,12 @@ class Column:
         """Return whether only missing items kept a new column from being vectors."""
         return (self.format == "+L" and not self.declared and self.items is not None and
                 self.items.kind == "float" and len(self.shapes) == 1 and min(self.shapes)[0] > 1)
+
+    def quotes_json(self) -> bool:
+        """Return whether a part of the type json got only strings, of which the first is JSON."""
+        if self.declared == "json":
+            return self.first.keys() == {"str"} and _is_json_text(self.first["str"][1])
+        return any(part and part.quotes_json() for part in (self.items, *self.members.values()))
 
     def leaf(self) -> Column:
         """Return the innermost items of a list, or else the column itself."""

@@ -222,3 +222,17 @@ def test_masked_items_are_missing(space, pa):
     table = space.create_table("t", frame(pa, [[5]]), key="id")
     table.load([{"id": 0, "x": masked}])
     assert table[0] == {"x": [1, None]}
+
+
+def test_missing_items_survive_pandas(space, pa):
+    pytest.importorskip("pandas")
+    table = space.create_table("t", frame(pa, [{"v": [float("nan"), None]}]), key="id")
+    assert table.load(table.to_pandas()).unchanged == 1
+    assert repr(table[0]) == "{'x': {'v': [nan, None]}}"
+
+
+def test_json_text_from_python_warns(space, pa):
+    for name, kind, value in ("a", "json", {"n": 1}), ("b", "list[struct[m:json]]", [{"m": [1]}]):
+        table = space.create_table(name, [{"id": 0, "x": value}], key="id", schema={"x": kind})
+        with pytest.warns(ms.ArgumentWarning, match="json.loads"):
+            table.load(table.to_arrow().to_pylist())
