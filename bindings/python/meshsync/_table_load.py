@@ -20,6 +20,7 @@ from ._load_dataset import DataSet
 from ._load_exact import from_exact_columns, from_exact_pandas, has_arrow_type
 from ._load_file import FileOptions, choice, files_of, from_file, name_of, open_data_set
 from ._load_files import from_files
+from ._load_restore import restored
 from ._policy import Span
 from ._portable import typed_key
 from ._schema import Schema
@@ -292,6 +293,8 @@ class LoadMixin(_core.Table):
                 if source.rows and source.rows.schema.metadata and not creates:
                     own = sys.modules["pyarrow"].table(cast(Any, self).gather([])).schema
                     check_classes({"the table": own, "the input": source.rows.schema})
+                if target.exact and not creates:
+                    source = restored(source, target, self)
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.

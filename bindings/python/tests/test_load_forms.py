@@ -236,3 +236,13 @@ def test_json_text_from_python_warns(space, pa):
         table = space.create_table(name, [{"id": 0, "x": value}], key="id", schema={"x": kind})
         with pytest.warns(ms.ArgumentWarning, match="json.loads"):
             table.load(table.to_arrow().to_pylist())
+
+
+def test_a_null_type_stays_until_it_gets_a_value(space, pa):
+    for name, value, kind in (("a", None, pa.string()),
+                              ("b", [{"m": None}], pa.list_(pa.struct({"m": pa.int32()})))):
+        table = space.create_table(name, frame(pa, [value]), key="id")
+        table.load(frame(pa, pa.array([value], kind)).to_reader())
+        assert read(pa, table).equals(frame(pa, [value]))
+    space.table("a").load(frame(pa, [None, 5]).to_reader(1))
+    assert read(pa, space.table("a")).equals(frame(pa, [None, 5]))
