@@ -2,6 +2,8 @@
 """An exact table keeps its Arrow schema through later writes, at other sites, and at tags."""
 
 import io
+import subprocess
+import sys
 import uuid
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
@@ -203,14 +205,16 @@ def test_what_cannot_return_is_refused_by_column(space, pa):
             space.create_table("t", frame(pa, values), key="id")
 
 
-def test_loading_rounded_copies_warns(space, pa, caplog):
+@pytest.mark.parametrize("by_column", [False, True])
+def test_loading_rounded_copies_warns(space, pa, caplog, by_column):
     long, short = Decimal("-1.123456789012345678"), Decimal("-1.1234567890123457")
     cases = [(pa.duration("ns"), 1001, 1000, True), (pa.duration("ns"), 1001, 5000, False),
              (pa.decimal128(38, 18), long, short, True), (pa.decimal128(38, 18), long, -1, False),
              (pa.struct({"t": pa.timestamp("ns")}), {"t": -1}, {"t": -1000}, True),
              (pa.list_(pa.float64()), [None], [float("nan")], True)]
     for at, (kind, stored, given, _) in enumerate(cases):
-        table = space.create_table(f"t{at}", frame(pa, pa.array([stored], kind)), key="id")
+        table = space.create_table(f"t{at}", frame(pa, pa.array([stored], kind)), key="id",
+                                   by_column=by_column)
         table.load(frame(pa, pa.array([given], kind)))
     space.node.close()
     for at, case in enumerate(cases):
@@ -246,3 +250,14 @@ def test_a_null_type_stays_until_it_gets_a_value(space, pa):
         assert read(pa, table).equals(frame(pa, [value]))
     space.table("a").load(frame(pa, [None, 5]).to_reader(1))
     assert read(pa, space.table("a")).equals(frame(pa, [None, 5]))
+
+
+def test_a_script_shows_a_warning_of_its_last_statement(tmp_path):
+    script = """if True:
+        import decimal, sys, meshsync
+        rows = [{"id": 1, "x": decimal.Decimal("1.1234567890123456" + end)} for end in ("78", "")]
+        space = meshsync.open(sys.argv[1], network=False).space("lab")
+        space.create_table("t", rows[:1], key="id").load(rows[1:])"""
+    done = subprocess.run([sys.executable, "-c", script, tmp_path], capture_output=True, text=True,
+                          timeout=120, check=True)
+    assert "less exact copies" in done.stderr
