@@ -147,12 +147,12 @@ def _explain(error: Error, frame: Any) -> None:
         error.__class__ = Overflow
 
 
-def _warn_of_conversions(table: str, target: Target) -> None:
+def _warn_of_conversions(table: str, target: Target, wrote: bool) -> None:
     for column in map(FileColumn._make, target.file_columns):
         is_local = column.has_local and column.kind in ("time", "time_ns")
         target.note_type(column.name, is_text=not column.is_json_number,
                          is_nested=column.kind == "json", is_local=is_local)
-        if is_local and target.exact and not target.creates and (
+        if wrote and is_local and target.exact and not target.creates and (
                 column.name in target.columns or column.name in target.key):
             target.warnings.append(f"column {column.name!r} has a time zone, so its times without "
                                    "an offset were taken for UTC: give them an offset")
@@ -322,7 +322,7 @@ class LoadMixin(_core.Table):
         cast(Any, self)._columns_added()
         cast(Any, self.space)._review_rules(self)
         if result:
-            _warn_of_conversions(self.name, target)
+            _warn_of_conversions(self.name, target, result > result.unchanged)
         for warning in dict.fromkeys(target.warnings):
             _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
                             warning)

@@ -3,6 +3,7 @@
 
 import io
 import json
+import warnings
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from zoneinfo import ZoneInfo
@@ -189,7 +190,9 @@ def test_nan_in_a_json_list_stays_a_number(space):
 def test_text_without_an_offset_warns_in_a_column_with_a_zone(space):
     table = space.create_table("t", [{"id": 1, "at": NOON.astimezone(UTC)}], key="id")
     with pytest.warns(ms.ArgumentWarning, match="taken for UTC"):
-        table.load(json_lines([{"id": 1, "at": NOON}]))
+        table.load(json_lines([{"id": 2, "at": NOON}]))
+    with warnings.catch_warnings(action="error"):
+        assert table.load(json_lines([{"id": 2, "at": NOON}])).unchanged == 1
 
 
 @pytest.mark.parametrize("source", ["arrow", "pandas", "polars", "jsonl"])
