@@ -88,6 +88,9 @@ meshsync_status msy_form_show(struct msy_form *form, const struct msy_catalog *c
 
 /* Returns true if valid metadata, which may be NULL, has Hugging Face features. */
 bool msy_form_has_features(const char *metadata);
+/* Returns true if the metadata's column `input` has the classes of a column, and further ones. */
+bool msy_form_gains_classes(const struct msy_form *form, const char *column, const char *metadata,
+                            const char *input);
 /* Adds the feature of a column from the metadata of a later part. Returns E_NO_MEMORY or OK. */
 meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_catalog *catalog,
                                        const char *metadata, const char *column);

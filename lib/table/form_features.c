@@ -72,15 +72,35 @@ static meshsync_bytes features_next_names(struct msy_json_span *rest)
     return msy_bytes(from, (size_t)(to - from));
 }
 
-/* The other members of a feature differ between the versions of that library. */
-static bool features_agree(struct msy_json_span a, struct msy_json_span b)
+enum { FEATURES_MORE = 1, FEATURES_FEWER = 2, FEATURES_OTHER = 3 };
+
+/* Compares the class names of `given` with those of `own`, and returns 0 if they agree. The other
+ * members of a feature differ between the versions of that library. */
+static int features_compare(struct msy_json_span own, struct msy_json_span given)
 {
-    for (;;) {
-        const meshsync_bytes left = features_next_names(&a), right = features_next_names(&b);
-        if (left.len == 0 || right.len == 0 || !msy_bytes_equal(left, right)) {
-            return left.len == 0 || right.len == 0;
+    int found = 0;
+    while (own.len > 0 && given.len > 0) {
+        const meshsync_bytes a = features_next_names(&own), b = features_next_names(&given);
+        if (a.len == 0 || b.len == 0) {
+            break;
         }
+        const size_t common = (a.len < b.len ? a.len : b.len) + 1; /* With the closing quote. */
+        found |= memcmp(a.data, b.data, common) != 0 ? FEATURES_OTHER
+                 : a.len < b.len                     ? FEATURES_MORE
+                 : a.len > b.len                     ? FEATURES_FEWER
+                                                     : 0;
     }
+    return found;
+}
+
+bool msy_form_gains_classes(const struct msy_form *form, const char *column, const char *metadata,
+                            const char *input)
+{
+    meshsync_bytes entry;
+    const struct msy_json_span given = features_get(features_find(metadata, &entry), input).value;
+    return given.len > 0 &&
+           features_compare(features_get(features_find(form->metadata, &entry), column).value,
+                            given) == FEATURES_MORE;
 }
 
 /* Inserts bytes into the form's metadata, and adds to the length or count at `counter`. */
@@ -124,14 +144,25 @@ meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_c
         all = features_find(form->metadata, &entry);
     }
     const struct features_member own = features_get(all, column);
-    if (own.name.len > 0 && form->mislabelled == NULL && !features_agree(own.value, given.value)) {
+    const int classes = features_compare(own.value, given.value);
+    if (classes == FEATURES_OTHER && form->mislabelled == NULL) {
         form->mislabelled = msy_names_current(catalog, column);
     }
-    if (own.name.len > 0 || all.len == 0) {
+    if ((own.name.len > 0 && classes != FEATURES_MORE) || all.len == 0) {
         return status;
     }
     const size_t at = (size_t)(all.at - form->metadata) + all.len - 1;
     const size_t counter = (size_t)((const char *)entry.data - form->metadata) - sizeof(uint32_t);
+    if (own.name.len > 0) { /* JSON allows spaces in the place of the former value. */
+        const size_t old = (size_t)(own.value.at - form->metadata);
+        status =
+            features_insert(form, old + own.value.len, msy_bytes(given.value.at, given.value.len),
+                            counter, given.value.len);
+        if (status == MESHSYNC_OK) {
+            memset(form->extended.data + old, ' ', own.value.len);
+        }
+        return status;
+    }
     const size_t len = (size_t)(given.value.at - given.name.at) + given.value.len;
     const bool follows = msy_json_count(msy_bytes(all.at, all.len)) > 0;
     status = features_insert(form, at, msy_bytes(given.name.at, len), counter, len);

@@ -45,6 +45,24 @@ static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_f
                : MESHSYNC_OK;
 }
 
+static meshsync_status load_keep_classes(struct msy_load *load, const struct msy_arrow_field *field)
+{
+    struct msy_form *form = load->form;
+    const char *name = load_stored_name(load, field->name);
+    const uint32_t at = msy_name_index_find(&form->index, msy_key_name(name));
+    if (at == MSY_NAME_ABSENT ||
+        !msy_form_gains_classes(form, name, load->schema.metadata, field->name)) {
+        return MESHSYNC_OK;
+    }
+    form->input_metadata = load->schema.metadata;
+    form->changed = form->columns[at].changed = true;
+    return strcmp(name, field->name) == 0
+               ? MESHSYNC_OK
+               : load_field_failed(
+                     load, MESHSYNC_E_INVALID, field,
+                     "it gains classes only under its first name: rename it back for this load");
+}
+
 meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catalog *catalog,
                                    bool creates)
 {
@@ -64,6 +82,7 @@ meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catal
             i != load->line_input) {
             status = load_keep_field(load, field, creates);
         }
+        status = status == MESHSYNC_OK ? load_keep_classes(load, field) : status;
     }
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         struct msy_form_column *column = msy_form_find(

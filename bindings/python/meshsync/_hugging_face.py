@@ -69,7 +69,11 @@ def _class_names(feature: Any) -> list[Any]:
     return [names for part in parts for names in _class_names(part)]
 
 
-def check_classes(schemas: dict[str, Any]) -> None:
+def _continues(short: list[Any], long: list[Any]) -> bool:
+    return len(short) == len(long) and all(a and b and b[:len(a)] == a for a, b in zip(short, long))
+
+
+def check_classes(schemas: dict[str, Any], may_grow: bool = False) -> None:
     """Refuse to combine rows in which the same label stands for different classes."""
     seen: dict[str, tuple[str, list[Any]]] = {}
     for place, schema in schemas.items():
@@ -78,8 +82,14 @@ def check_classes(schemas: dict[str, Any]) -> None:
             names = _class_names(feature) if name in schema.names else []
             known = seen.setdefault(name, (place, names))[1] if names else []
             if known != names:
-                grows = all(a and b and b[:len(a)] == a for a, b in zip(known, names))
-                remedy = ("load it as a new column, or into a new table, with all classes" if grows
+                grows = _continues(known, names) or _continues(names, known)
+                # The library compares the lists in the spelling of `datasets`.
+                if grows and may_grow and all(
+                        json.dumps({"names": one})[1:-1].encode() in source.metadata[b"huggingface"]
+                        for source, lists in zip(schemas.values(), (known, names))
+                        for one in lists):
+                    continue
+                remedy = ("give both the same list of classes" if grows
                           else "renumber it with align_labels_with_mapping()")
                 raise Invalid(f"column {name!r} has other class names in {place} than in "
                               f"{seen[name][0]}: {remedy}")

@@ -292,7 +292,7 @@ class LoadMixin(_core.Table):
                           _source(frame, of_file, target, into, rules[3]))
                 if source.rows and source.rows.schema.metadata and not creates:
                     own = sys.modules["pyarrow"].table(cast(Any, self).gather([])).schema
-                    check_classes({"the table": own, "the input": source.rows.schema})
+                    check_classes({"the table": own, "the input": source.rows.schema}, True)
                 if target.exact and not creates:
                     source = restored(source, target, self)
                 report = cleanup.enter_context(_reporter(progress, source.total))

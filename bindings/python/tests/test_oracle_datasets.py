@@ -84,8 +84,10 @@ def test_added_columns_keep_their_features(space):
         assert all(found[one] == source.features[one] for one in ("image", "label", "objects"))
         with pytest.raises(ms.Invalid, match="renumber"):
             table.load(pictures([None], ("dog", "cat")))
-        with pytest.raises(ms.Invalid, match="with all classes"):
-            table.load(pictures([None], ("cat", "dog", "fox")))
+        for names in ("cat", "dog", "fox"), ("cat", "dog"):
+            table.load(pictures([None], names))
+            found = datasets.Dataset(table.to_arrow()).features
+            assert found["label"].names == ["cat", "dog", "fox"]
 
 
 @pytest.mark.filterwarnings("ignore::meshsync.ConflictWarning")
