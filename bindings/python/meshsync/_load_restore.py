@@ -39,7 +39,24 @@ def _mapped(array: Any, own: Any, path: Path, visit: Callable[[Any, Any, Path], 
                                       offset=array.offset, children=[items])
 
 
-def restored(source: Source, target: Target, table: Any) -> Source:
+def _typed(array: Any, own: Any, counts_times: bool) -> Any:
+    """Restore a UUID from its bytes, a tensor from its elements, or a time from nanoseconds."""
+    pyarrow, kind = require("pyarrow", "Arrow data"), array.type
+    types, extension = pyarrow.types, getattr(own, "extension_name", "")
+    if extension == "arrow.uuid" and str(kind).removeprefix("large_").startswith(
+            ("binary", "fixed_size_binary")):
+        return own.wrap_array(array.cast("large_binary").cast(own.storage_type))
+    if (extension == "arrow.fixed_shape_tensor" and len(own.shape) > 1 and kind.num_fields
+            and types.is_primitive(getattr(kind, "value_type", kind))
+            and kind.value_type != pyarrow.null()):
+        tensor = pyarrow.fixed_shape_tensor(kind.value_type, own.shape, permutation=own.permutation)
+        return tensor.wrap_array(array.cast(tensor.storage_type))
+    if counts_times and kind == pyarrow.int64() and getattr(own, "unit", "") == "ns":
+        return array.cast(own)
+    return array
+
+
+def restored(source: Source, target: Target, table: Any, from_pandas: bool) -> Source:
     """Return the source with the table's types. A null type stays until it gets a value."""
     if source.rows is None:
         return source
@@ -53,7 +70,11 @@ def restored(source: Source, target: Target, table: Any) -> Source:
         if own == pyarrow.null() != array.type:
             (empty if array.null_count == len(array) else filled).add(path)
             return array if path in filled else pyarrow.nulls(len(array))
-        return array
+        try:
+            return _typed(array, own, from_pandas and len(path) > 1)
+        except pyarrow.ArrowException as error:
+            raise WrongType(f"column {path[0]!r} does not fit {own} ({error}): correct the "
+                            "length of its values") from None
 
     def column(name: str, array: Any) -> Any:
         return _mapped(array, kinds[name], (name,), visit) if name in kinds else array

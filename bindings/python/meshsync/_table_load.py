@@ -294,7 +294,7 @@ class LoadMixin(_core.Table):
                     own = sys.modules["pyarrow"].table(cast(Any, self).gather([])).schema
                     check_classes({"the table": own, "the input": source.rows.schema}, True)
                 if target.exact and not creates:
-                    source = restored(source, target, self)
+                    source = restored(source, target, self, _hides_nan(frame))
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
