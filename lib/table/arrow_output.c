@@ -325,6 +325,9 @@ static meshsync_status output_array(struct msy_arrow_builder *builder, const cha
     const struct msy_arrow_field *field = builder->field;
     const bool indices = field != NULL && builder->builds == MSY_BUILDS_INDICES;
     struct ArrowSchema like = field != NULL ? *field->schema : output_plain(builder, 0, text);
+    if (builder->builds == MSY_BUILDS_STRUCTS) {
+        like.n_children = builder->members_count; /* The field may have gained members. */
+    }
     like.name = name;
     like.flags |= builder->nulls > builder->fillers ? ARROW_FLAG_NULLABLE : 0;
     like.format = indices && builder->width != (size_t)field->width ? "i" : like.format;

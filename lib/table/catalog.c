@@ -270,6 +270,13 @@ static meshsync_status build_type(struct catalog_build *build, const meshsync_co
         if (msy_type_equal(&catalog->columns[i].type, &column->type)) {
             return MESHSYNC_OK;
         }
+        /* Structs that sites have extended or ordered differently are one type. */
+        if (msy_kind_has_members(column->type.kind) &&
+            msy_type_widen(&catalog->columns[i].type, &column->type)) {
+            catalog->slots[at].type = catalog->columns[catalog->slots[at].first].type;
+            catalog->has_retyped = catalog->slots[at].retyped = true;
+            return MESHSYNC_OK;
+        }
         last = i;
     }
     if (!msy_array_grow(catalog->alloc, &catalog->columns, &catalog->columns_cap, next + 1,

@@ -72,9 +72,40 @@ static void type_widen_decimal(const meshsync_type *a, const meshsync_type *b, m
     out->precision = (uint8_t)(digits < MSY_DECIMAL_DIGITS_MAX ? digits : MSY_DECIMAL_DIGITS_MAX);
 }
 
-/* Only a type without values widens to a struct or a map. */
+/* Widens the members of equal names, and appends those that only `more` has. */
+static bool type_unite(meshsync_type *type, const struct msy_members *own,
+                       const struct msy_members *more)
+{
+    struct msy_members_draft draft;
+    meshsync_type united = *type;
+    bool holds = true;
+    msy_members_begin(&draft, type->kind);
+    for (uint32_t i = 0; i < own->count && holds; i++) {
+        meshsync_type member = own->items[i].type;
+        const meshsync_type *other = msy_member_type(more, own->items[i].name);
+        holds = other == NULL || msy_type_equal(&member, other) ||
+                (msy_type_widen(&member, other) && member.kind != MESHSYNC_KIND_JSON);
+        msy_members_add(&draft, msy_key_name(own->items[i].name), &member);
+    }
+    for (uint32_t i = 0; i < more->count; i++) {
+        if (msy_member_type(own, more->items[i].name) == NULL) {
+            msy_members_add(&draft, msy_key_name(more->items[i].name), &more->items[i].type);
+        }
+    }
+    holds =
+        msy_members_end(&draft, holds ? MESHSYNC_OK : MESHSYNC_E_TYPE, &united) == MESHSYNC_OK &&
+        msy_type_valid(&united);
+    *type = holds ? united : *type;
+    return holds;
+}
+
 static bool type_widen_members(meshsync_type *type, const meshsync_type *other)
 {
+    const struct msy_members *own = msy_members_of(type), *more = msy_members_of(other);
+    if (own != NULL && more != NULL) {
+        return own->kind == more->kind && type->lists == other->lists &&
+               type_unite(type, own, more);
+    }
     const meshsync_type *full = type->kind == MESHSYNC_KIND_NULL ? other : type;
     const meshsync_type *empty = full == type ? other : type;
     const bool holds =

@@ -39,8 +39,7 @@ struct msy_form_column *msy_form_find(const struct msy_form *form, const char *n
                : NULL;
 }
 
-/* Gives each dictionary of a field an empty list. */
-static bool form_attach(struct msy_form *form, struct msy_arrow_field *field)
+bool msy_form_attach(struct msy_form *form, struct msy_arrow_field *field)
 {
     if (field->form == MSY_ARROW_DICTIONARY) {
         field->categories = msy_categories_new(&form->arena);
@@ -52,7 +51,7 @@ static bool form_attach(struct msy_form *form, struct msy_arrow_field *field)
     }
     bool good = true;
     for (uint32_t i = 0; i < field->children_count && good; i++) {
-        good = form_attach(form, &field->children[i]);
+        good = msy_form_attach(form, &field->children[i]);
     }
     return good;
 }
@@ -63,7 +62,7 @@ struct msy_form_column *msy_form_set(struct msy_form *form, const char *name,
     struct msy_alloc *alloc = form->arena.alloc;
     uint32_t at = msy_name_index_find(&form->index, msy_key_name(name));
     name = msy_arena_text(&form->arena, msy_key_name(name));
-    if (name == NULL || !form_attach(form, field)) {
+    if (name == NULL || !msy_form_attach(form, field)) {
         return NULL;
     }
     if (at == MSY_NAME_ABSENT) {
@@ -165,15 +164,27 @@ static meshsync_status form_decode(struct form_decoder *decoder, uint32_t depth,
 
 /* ---- Merging ---- */
 
-/* Returns true if each of two fields of one type holds the values of the other. */
-static bool form_agree(const struct msy_arrow_field *a, const struct msy_arrow_field *b)
+/* Returns the child of `other` that corresponds to child i of a field of its form, or NULL. */
+static const struct msy_arrow_field *form_peer(const struct msy_arrow_field *field, uint32_t i,
+                                               const struct msy_arrow_field *other, bool entries)
 {
-    bool agree = a->form == b->form && a->children_count == b->children_count &&
-                 a->schema->flags == b->schema->flags &&
+    return field->form == MSY_ARROW_STRUCT && !entries
+               ? msy_form_member(other, field->children[i].name, i)
+               : &other->children[i];
+}
+
+/* Returns true if two fields within one type agree on the parts that both have, and `a` requires no others. */
+static bool form_agree(const struct msy_arrow_field *a, const struct msy_arrow_field *b,
+                       bool entries)
+{
+    if (b == NULL || a->form == MSY_ARROW_NULL || b->form == MSY_ARROW_NULL) {
+        return !a->required;
+    }
+    bool agree = a->form == b->form && a->schema->flags == b->schema->flags &&
                  (a->form == MSY_ARROW_DICTIONARY || a->form == MSY_ARROW_BINARY ||
                   a->form == MSY_ARROW_LIST || strcmp(a->schema->format, b->schema->format) == 0);
     for (uint32_t i = 0; agree && i < a->children_count; i++) {
-        agree = form_agree(&a->children[i], &b->children[i]);
+        agree = form_agree(&a->children[i], form_peer(a, i, b, entries), a->form == MSY_ARROW_MAP);
     }
     return agree;
 }
@@ -181,8 +192,11 @@ static bool form_agree(const struct msy_arrow_field *a, const struct msy_arrow_f
 /* Appends the stored categories of a field to those of one that agrees with it. */
 static meshsync_status form_merge_categories(struct msy_form *form,
                                              const struct msy_arrow_field *from,
-                                             const struct msy_arrow_field *to)
+                                             const struct msy_arrow_field *to, bool entries)
 {
+    if (from == NULL || from->form != to->form) {
+        return MESHSYNC_OK;
+    }
     const struct form_node *node = (const struct form_node *)(const void *)from->schema;
     meshsync_status status = MESHSYNC_OK;
     if (to->categories != NULL) {
@@ -203,7 +217,8 @@ static meshsync_status form_merge_categories(struct msy_form *form,
         }
     }
     for (uint32_t i = 0; i < to->children_count && status == MESHSYNC_OK; i++) {
-        status = form_merge_categories(form, &from->children[i], &to->children[i]);
+        status = form_merge_categories(form, form_peer(to, i, from, entries), &to->children[i],
+                                       to->form == MSY_ARROW_MAP);
     }
     return status;
 }
@@ -240,7 +255,9 @@ static meshsync_status form_merge_field(struct msy_form *form, const struct msy_
         field->required = false;
         ((struct ArrowSchema *)(uintptr_t)field->schema)->flags |= ARROW_FLAG_NULLABLE; /* Ours. */
     }
-    const bool applies = field->inexact == NULL && msy_type_equal(&field->own, &type);
+    const bool applies = field->inexact == NULL &&
+                         (msy_type_has_items(&field->own) ? msy_form_is_within(field, &type)
+                                                          : msy_type_equal(&field->own, &type));
     const uint32_t at = msy_name_index_find(&form->index, msy_key_name(name));
     struct msy_form_column *column = at != MSY_NAME_ABSENT ? &form->columns[at] : NULL;
     if (column == NULL || !column->applies) {
@@ -253,8 +270,12 @@ static meshsync_status form_merge_field(struct msy_form *form, const struct msy_
         form->has_required |= field->required && !in_key;
         form->has_narrow_key |= field->narrow && in_key;
     }
-    column->disputed |= applies && !form_agree(column->field, field);
-    return applies && !column->disputed ? form_merge_categories(form, field, column->field)
+    column->disputed |= applies && !(form_agree(column->field, field, false) &&
+                                     form_agree(field, column->field, false));
+    if (applies && !column->disputed && !msy_form_graft(form, column->field, field, true)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    return applies && !column->disputed ? form_merge_categories(form, field, column->field, false)
                                         : MESHSYNC_OK;
 }
 
@@ -273,9 +294,11 @@ static meshsync_status form_merge(struct msy_form *form, const struct msy_catalo
     status = status == MESHSYNC_OK ? msy_arrow_parse(schema, &form->arena, NULL, NULL, &root, NULL)
                                    : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < root.children_count; i++) {
+        const uint32_t grafts = form->grafts;
         status = form_merge_field(form, catalog, root.children[i].name, &root.children[i]);
         if (status == MESHSYNC_OK && form->parts > 0) {
-            status = msy_form_merge_feature(form, catalog, schema->metadata, root.children[i].name);
+            status = msy_form_merge_feature(form, catalog, schema->metadata, root.children[i].name,
+                                            form->grafts > grafts);
         }
     }
     if (status == MESHSYNC_OK && form->parts == 0) {
@@ -335,6 +358,14 @@ meshsync_status msy_form_read(const struct msy_catalog *catalog, struct msy_allo
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = form_merge(form, catalog, parts[i]);
+    }
+    for (uint32_t i = 0; i < form->count && status == MESHSYNC_OK; i++) {
+        struct msy_form_column *column = &form->columns[i];
+        meshsync_type type = {0};
+        if (column->applies && msy_type_has_items(&column->field->own)) {
+            column->applies = form_column_type(catalog, column->name, &type, &column->in_key) &&
+                              msy_form_arrange(column->field, &type);
+        }
     }
     msy_form_settle(form);
     return status;

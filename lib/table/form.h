@@ -40,8 +40,9 @@ struct msy_form {
     const char *mislabelled; /* The current name of a column whose parts differ in class names. */
     struct msy_categories *categories;
     size_t category_bytes;
-    uint32_t parts; /* Number of layouts that have a part of the form. */
-    uint32_t rank;  /* The rank for the next one. */
+    uint32_t grafts; /* Number of fields that msy_form_graft() has taken. */
+    uint32_t parts;  /* Number of layouts that have a part of the form. */
+    uint32_t rank;   /* The rank for the next one. */
     bool changed, has_required, has_narrow_key;
 };
 
@@ -70,10 +71,29 @@ struct msy_form_column *msy_form_find(const struct msy_form *form, const char *n
  * if memory runs out. */
 struct msy_form_column *msy_form_set(struct msy_form *form, const char *name,
                                      struct msy_arrow_field *field);
+/* Gives each dictionary of a field an empty list. */
+bool msy_form_attach(struct msy_form *form, struct msy_arrow_field *field);
 /* Removes the categories that are not recorded. form may be NULL. */
 meshsync_status msy_form_revert(struct msy_form *form);
 /* Takes all changes as recorded. */
 void msy_form_settle(struct msy_form *form);
+
+/* ---- form_members.c ---- */
+
+/* Finds a child by name, starting at position `hint`. field may be NULL. */
+struct msy_arrow_field *msy_form_member(const struct msy_arrow_field *field, const char *name,
+                                        uint32_t hint);
+/* Returns true if a field has the type, except for null types and the set and order of members. */
+bool msy_form_is_within(const struct msy_arrow_field *field, const meshsync_type *type);
+/* Gives such a field the type and its order. Returns false if it lacks a part of the type. */
+bool msy_form_arrange(struct msy_arrow_field *field, const meshsync_type *type);
+/* Replaces null types by those of `from`, and appends its further members if `adds` is true.
+ * Returns false if memory runs out. */
+bool msy_form_graft(struct msy_form *form, struct msy_arrow_field *to,
+                    const struct msy_arrow_field *from, bool adds);
+/* Does the same to a type, whose field is `kept` or NULL. Returns E_INVALID beyond the limits. */
+meshsync_status msy_form_grow_type(meshsync_type *type, const struct msy_arrow_field *kept,
+                                   const struct msy_arrow_field *input, bool adds);
 
 /* ---- form_names.c ---- */
 
@@ -93,7 +113,7 @@ bool msy_form_gains_classes(const struct msy_form *form, const char *column, con
                             const char *input);
 /* Adds the feature of a column from the metadata of a later part. Returns E_NO_MEMORY or OK. */
 meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_catalog *catalog,
-                                       const char *metadata, const char *column);
+                                       const char *metadata, const char *column, bool grew);
 
 /* ---- form_erased.c ---- */
 

@@ -129,7 +129,7 @@ static meshsync_status features_insert(struct msy_form *form, size_t at, meshsyn
 }
 
 meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_catalog *catalog,
-                                       const char *metadata, const char *column)
+                                       const char *metadata, const char *column, bool grew)
 {
     static const char blank[] = "\x0b\0\0\0huggingface\x18\0\0\0{\"info\":{\"features\":{}}}";
     meshsync_bytes entry;
@@ -148,7 +148,7 @@ meshsync_status msy_form_merge_feature(struct msy_form *form, const struct msy_c
     if (classes == FEATURES_OTHER && form->mislabelled == NULL) {
         form->mislabelled = msy_names_current(catalog, column);
     }
-    if ((own.name.len > 0 && classes != FEATURES_MORE) || all.len == 0) {
+    if ((own.name.len > 0 && classes != FEATURES_MORE && !(grew && classes == 0)) || all.len == 0) {
         return status;
     }
     const size_t at = (size_t)(all.at - form->metadata) + all.len - 1;

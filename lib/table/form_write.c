@@ -101,9 +101,9 @@ static meshsync_status form_check(const struct form_checker *checker,
         return status == MESHSYNC_OK ? form_category(checker, field, cell) : status;
     }
     if (form == MSY_ARROW_NULL) {
-        return form_misfit(checker, field, cell,
-                           "it has the null type; create the table with its type in the schema, or "
-                           "add a new column");
+        return form_misfit(
+            checker, field, cell,
+            "it has the null type; first load a value from a frame, Arrow data or dicts");
     }
     if (form == MSY_ARROW_TICKS && cell->integer % field->factor != 0) {
         return form_misfit(checker, field, cell,
@@ -221,6 +221,7 @@ static void form_put_field(const struct msy_arrow_field *field, const char *name
     const struct msy_categories *list = field->categories;
     struct ArrowSchema head = *field->schema;
     head.name = name;
+    head.n_children = list != NULL ? 0 : field->children_count;
     head.flags = (head.flags & MSY_FORM_ARROW_FLAGS) | (field->required ? 0 : ARROW_FLAG_NULLABLE) |
                  (list != NULL ? MSY_FORM_DICTIONARY | (list->open ? MSY_FORM_OPEN : 0) : 0);
     form_put_head(&head, out);

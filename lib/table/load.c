@@ -367,6 +367,14 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
     if (!msy_type_widen(&wide, type) || !msy_retype_widens(type, &wide)) {
         return false;
     }
+    meshsync_type grown = *type;
+    if (msy_kind_has_members(type->kind) && load->options.add_columns == 0 &&
+        msy_form_grow_type(&grown, NULL, &load->input.children[load->sources[i].input], true) ==
+            MESHSYNC_OK &&
+        !msy_type_equal(&grown, type)) {
+        (void)msy_fail(&load->error, cause.status, "%s, or set add_columns", cause.message);
+        return true;
+    }
     (void)msy_fail(&load->error, cause.status,
                    "%s; to keep it, declare the column as %s and set widen", cause.message,
                    meshsync_type_format(&wide, text));

@@ -267,6 +267,45 @@ static meshsync_status plan_new_untyped(struct msy_load *load, const struct plan
     return msy_table_release(table, status);
 }
 
+/* Gives stored column i the input's new members, and its types for parts of the null type. */
+static meshsync_status plan_grow(struct msy_load *load, const struct msy_catalog *catalog,
+                                 struct plan_input *inputs, uint32_t i, bool *widens)
+{
+    const struct msy_arrow_field *field = &load->input.children[load->sources[i].input];
+    const bool adds = load->options.add_columns != 0;
+    meshsync_type type = load->columns[i].type;
+    if (!field->exact || field->inexact != NULL || !msy_type_has_items(&type)) {
+        return MESHSYNC_OK;
+    }
+    const char *name = msy_names_stored(catalog, field->name);
+    const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(name));
+    if (slot >= catalog->recorded_count ||
+        !msy_catalog_has_type(catalog, &catalog->slots[slot], &type)) {
+        return MESHSYNC_OK; /* The caller has declared another type. */
+    }
+    struct msy_form *form = load->form;
+    struct msy_form_column *kept = msy_form_find(form, name, &type);
+    const meshsync_status status =
+        msy_form_grow_type(&type, kept != NULL ? kept->field : NULL, field, adds);
+    if (status != MESHSYNC_OK) { /* Beyond the limits, the conversion refuses the new members. */
+        return status == MESHSYNC_E_INVALID ? MESHSYNC_OK : status;
+    }
+    *widens |= !msy_type_equal(&type, &load->columns[i].type);
+    plan_store(load, inputs, load->sources[i].input, &type);
+    if (form != NULL && kept != NULL) {
+        form->grafts = 0;
+        if (!msy_form_graft(form, kept->field, field, adds)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        kept->applies = msy_form_arrange(kept->field, &type);
+        form->changed |= kept->changed = form->grafts > 0;
+        if (kept->changed && msy_form_has_features(load->schema.metadata)) {
+            form->input_metadata = load->schema.metadata;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static bool plan_has_rows(struct msy_load *load, const char *table)
 {
     meshsync_scan *scan = NULL;
@@ -316,6 +355,10 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     status =
         plan_new_columns(load, inputs, msy_table_name(table),
                          load->options.add_columns != 0 || info->columns_count + given.count == 0);
+    bool widens = table->catalog.widens;
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        status = plan_grow(load, &table->catalog, inputs, i, &widens);
+    }
     load->by_column = info->by_column != 0;
     const meshsync_table_options options = {.size = sizeof options,
                                             .columns = load->columns,
@@ -325,7 +368,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
                                             .by_column = load->by_column ? 1 : 0,
                                             .missing_ok = 1,
                                             .naming = table->catalog.naming,
-                                            .widen = table->catalog.widens};
+                                            .widen = widens};
     if (status == MESHSYNC_OK) {
         status = meshsync_table_open((meshsync_space *)load->space->handle, msy_table_name(table),
                                      &options, &load->table, &load->error);

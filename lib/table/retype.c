@@ -2,11 +2,44 @@
 /* Resolves changes of a column's type. See retype.h. */
 #include "table/retype.h"
 
+#include "table/form.h"
+#include "table/type_members.h"
+
 bool msy_retype_widens(const meshsync_type *from, const meshsync_type *to)
 {
-    meshsync_type common = *from;
+    const bool named = msy_kind_has_members(to->kind); /* The members may have any order. */
+    meshsync_type common = named ? *to : *from;
     return to->kind != MESHSYNC_KIND_JSON && !msy_type_equal(from, to) &&
-           msy_type_widen(&common, to) && msy_type_equal(&common, to);
+           msy_type_widen(&common, named ? from : to) && msy_type_equal(&common, to);
+}
+
+/* An exact table stores a nested null type as text. Gives such parts the types that `to` has. */
+static meshsync_type retype_fill(const meshsync_type *from, const meshsync_type *to)
+{
+    const struct msy_members *own = msy_members_of(from), *more = msy_members_of(to);
+    meshsync_type filled = *from;
+    struct msy_members_draft draft;
+    if (own == NULL || more == NULL || from->kind != to->kind || from->lists != to->lists) {
+        return from->kind == MESHSYNC_KIND_STR && from->lists <= to->lists ? *to : *from;
+    }
+    msy_members_begin(&draft, from->kind);
+    for (uint32_t i = 0; i < own->count; i++) {
+        const meshsync_column *member = &own->items[i];
+        const meshsync_type *other = msy_member_type(more, member->name);
+        const meshsync_type type = other != NULL ? retype_fill(&member->type, other) : member->type;
+        msy_members_add(&draft, msy_key_name(member->name), &type);
+    }
+    return msy_members_end(&draft, MESHSYNC_OK, &filled) == MESHSYNC_OK ? filled : *from;
+}
+
+/* Returns what a widening to `to` makes of a type. */
+static meshsync_type retype_apply(const struct msy_catalog *catalog, meshsync_type type,
+                                  const meshsync_type *to)
+{
+    if (msy_type_has_items(&type) && !msy_type_equal(&type, to) && msy_form_exists(catalog)) {
+        type = retype_fill(&type, to);
+    }
+    return msy_retype_widens(&type, to) ? *to : type;
 }
 
 /* Returns the type of a name in a layout, or NULL. The layout may be NULL. */
@@ -60,11 +93,15 @@ struct msy_field msy_retype_resolve(const struct msy_catalog *catalog,
         const struct msy_cached_layout *cached = catalog->layouts.items[i];
         const bool applies = cached->listed == catalog->builds && cached->retyped;
         const meshsync_type *type = applies ? retype_find(cached->layout, field.name) : NULL;
-        field.type = type != NULL && msy_retype_widens(&field.type, type) ? *type : field.type;
+        field.type = type != NULL ? retype_apply(catalog, field.type, type) : field.type;
     }
     const meshsync_type *declared = retype_find(catalog->declared, field.name);
-    if (declared != NULL && ((field.tentative && retype_replaces(&field.type, declared)) ||
-                             (catalog->widens && msy_retype_widens(&field.type, declared)))) {
+    const meshsync_type wide = declared != NULL && catalog->widens
+                                   ? retype_apply(catalog, field.type, declared)
+                                   : field.type;
+    if (declared != NULL &&
+        ((field.tentative && retype_replaces(&field.type, declared)) ||
+         (msy_type_equal(&wide, declared) && !msy_type_equal(&wide, &field.type)))) {
         field.type = *declared;
         field.retyping = true;
         field.tentative = false;

@@ -28,6 +28,14 @@ static inline const meshsync_column *msy_member_at(const struct msy_members *mem
     return &members->items[members->kind == MESHSYNC_KIND_MAP ? i % 2 : i];
 }
 
+/* Returns NULL if there is no such member. */
+static inline const meshsync_type *msy_member_type(const struct msy_members *members,
+                                                   const char *name)
+{
+    const uint32_t at = msy_name_index_find(&members->index, msy_bytes(name, strlen(name)));
+    return at != MSY_NAME_ABSENT ? &members->items[at].type : NULL;
+}
+
 /* Collects the members of a type. The names of a map's two members are ignored. */
 struct msy_members_draft {
     struct msy_alloc alloc;

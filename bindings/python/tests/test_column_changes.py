@@ -292,3 +292,61 @@ def test_a_reused_name_stays_apart_from_a_numbered_one(sites, exchange):
     sites[1].table("t").load([{"id": 2, "n_2": 77}], add_columns=True)
     exchange(*sites)
     assert sites[0].table("t")[2] == {"label": "cat", "old": 20, "n": None, "n_2": 77}
+
+
+@pytest.mark.optional
+@pytest.mark.parametrize("by_column", [False, True])
+def test_a_struct_gains_members_and_types(space, by_column):
+    pa = pytest.importorskip("pyarrow")
+    values = [[{"role": "u", "name": None, "calls": []}],
+              [{"name": "n", "calls": [{"n": 1}]}], [{"tool": 1.5, "calls": [{"ok": True}]}]]
+    rows = [{"id": at, "x": value} for at, value in enumerate(values)]
+    table = space.create_table("t", rows[:1], key="id", by_column=by_column)
+    space.tag("first")
+    table.load(rows[1:2])
+    with pytest.raises(ms.WrongType, match="add_columns"):
+        table.load(rows[2:])
+    last = table.load(rows[2:], add_columns=True)
+    calls = pa.list_(pa.struct({"n": pa.int64(), "ok": pa.bool_()}))
+    wanted = pa.array(values, pa.list_(pa.struct(
+        {"role": pa.string(), "name": pa.string(), "calls": calls, "tool": pa.float64()})))
+    assert table.to_arrow()["x"].chunk(0).equals(wanted)
+    assert [row["x"] for row in table.values()] == wanted.to_pylist()
+    assert table.load(rows).unchanged == 3
+    assert space.at("first")["t"].to_arrow().to_pylist() == rows[:1]
+    space.undo(load=last)
+    assert table.to_arrow()["x"][1].as_py()[0]["calls"][0]["n"] == 1
+
+
+def test_a_member_is_widened_by_name(space):
+    space.create_table("t", [{"id": 1, "x": {"a": 1, "s": "text"}}], key="id")
+    with pytest.raises(ms.Error):
+        space.table("t", {"x": "struct[a:i8,s:i8]"}, widen=True)
+    space.table("t", {"x": "struct[b:str,a:f8,s:str]"}, widen=True)
+    assert repr(space.table("t")[1]) == "{'x': {'b': None, 'a': 1.0, 's': 'text'}}"
+
+
+def test_a_new_member_is_no_edit_for_a_merge(space):
+    table = space.create_table("t", [{"id": 1, "x": {"a": 1}}], key="id")
+    space.branch("t", "b")
+    space.table("b").load([{"id": 2, "x": {"b": 2}}], add_columns=True)
+    table[1] = {"x": {"a": 5}}
+    assert space.merge("b").changes == 1
+    assert [row["x"] for row in space.table("t").values()] == [{"a": 5, "b": None},
+                                                               {"a": None, "b": 2}]
+
+
+@pytest.mark.optional
+def test_sites_extend_and_order_structs_differently(sites, exchange):
+    pa = pytest.importorskip("pyarrow")
+    sites[0].create_table("t", [{"id": 0, "x": {"m": None, "n": None}}], key="id")
+    exchange(*sites)
+    rows = [{"id": 1, "x": {"m": 1, "u": "u"}, "p": {"a": 1, "b": "2"}},
+            {"id": 2, "x": {"n": 2.5, "v": "v"}, "p": {"b": "3", "a": 4}}]
+    for site, row in zip(sites, rows):
+        site.table("t").load([row], add_columns=True)
+    exchange(*sites)
+    here, there = (site.table("t").to_arrow() for site in sites[:2])
+    assert here.equals(there) and here["x"].type["v"].type == here["p"].type["b"].type == pa.utf8()
+    assert here.to_pylist()[1:] == [row | {"x": dict.fromkeys("mnuv") | row["x"]} for row in rows]
+    assert sites[1].table("t").load(rows).unchanged == 2

@@ -168,7 +168,18 @@ uint64_t msy_side_hash_cell(uint64_t seed, const meshsync_cell *cell)
 {
     const uint64_t kind = (uint64_t)cell->type.kind;
     const int64_t exact_max = INT64_C(1) << 53;
-    if (cell->type.lists > 0 || kind == MESHSYNC_KIND_STRUCT || kind == MESHSYNC_KIND_MAP) {
+    if (cell->type.lists == 0 && kind == MESHSYNC_KIND_STRUCT) {
+        uint64_t sum = 0; /* A struct may gain members, in any order. */
+        for (size_t i = 0; i < cell->items_count; i++) {
+            const meshsync_cell *member = &cell->items[i];
+            const meshsync_bytes name = {(const uint8_t *)member->name, strlen(member->name)};
+            sum += msy_side_is_null(member)
+                       ? 0
+                       : msy_side_hash_cell(digest_keyed(seed, 0, name), member);
+        }
+        return digest_number(seed + kind, sum);
+    }
+    if (cell->type.lists > 0 || kind == MESHSYNC_KIND_MAP) {
         seed = digest_number(~seed, cell->items_count);
         for (size_t i = 0; i < cell->items_count; i++) {
             seed = msy_side_hash_cell(seed, &cell->items[i]);
