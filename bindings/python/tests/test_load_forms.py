@@ -276,3 +276,10 @@ def test_a_table_takes_its_own_output(space, pa, tool):
     output = (module.from_arrow(table.to_arrow()) if tool == "duckdb" else
               getattr(table, f"to_{tool}")())
     assert table.load(output).unchanged == 2
+
+
+def test_a_plain_load_of_only_keys_gives_empty_rows(space):
+    table = space.table("t", key={"id": int})
+    table.load([{"id": 1}])
+    table[2] = "a value"
+    assert table[1] == {} and dict(space.table("t").items()) == {1: {}, 2: "a value"}
