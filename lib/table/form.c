@@ -116,6 +116,7 @@ struct form_decoder {
     struct msy_cursor cursor;
     struct msy_arena *arena;
     uint64_t fields;
+    bool has_categories;
 };
 
 static meshsync_status form_decode(struct form_decoder *decoder, uint32_t depth,
@@ -157,6 +158,7 @@ static meshsync_status form_decode(struct form_decoder *decoder, uint32_t depth,
     if (status == MESHSYNC_OK && (flags & MSY_FORM_DICTIONARY) != 0) {
         node->categories = msy_prefixed_read(cursor);
         decoder->fields += 1;
+        decoder->has_categories |= node->categories.len > 0;
         status = form_decode(decoder, depth + 1, &schema->dictionary);
     }
     return status;
@@ -322,6 +324,27 @@ bool msy_form_exists(const struct msy_catalog *catalog)
         exists = form_is_part(catalog, catalog->layouts.items[i]);
     }
     return exists;
+}
+
+meshsync_status msy_form_find_former(const struct msy_catalog *catalog, struct msy_arena *arena,
+                                     bool *found)
+{
+    *found = false;
+    for (uint32_t i = 0; i < catalog->layouts.count && !*found; i++) {
+        const struct msy_cached_layout *cached = catalog->layouts.items[i];
+        struct form_decoder decoder = {.arena = arena};
+        struct ArrowSchema *schema = NULL;
+        uint32_t number = 0;
+        if (cached->layout->form.len > 0 && !form_is_part(catalog, cached)) {
+            msy_cursor_init(&decoder.cursor, cached->layout->form);
+            (void)msy_cursor_be32(&decoder.cursor, &number);
+            if (form_decode(&decoder, 0, &schema) == MESHSYNC_E_NO_MEMORY) {
+                return MESHSYNC_E_NO_MEMORY;
+            }
+            *found = decoder.has_categories;
+        }
+    }
+    return MESHSYNC_OK;
 }
 
 /* A part starts with its number, so the bytes give the order of the writes. */

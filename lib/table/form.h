@@ -57,6 +57,9 @@ static inline uint32_t msy_form_indices(const struct msy_arrow_field *field)
 /* ---- form.c ---- */
 
 bool msy_form_exists(const struct msy_catalog *catalog);
+/* Finds out whether a drop or an undo has left categories in the store. */
+meshsync_status msy_form_find_former(const struct msy_catalog *catalog, struct msy_arena *arena,
+                                     bool *found);
 /* Reads a form, which is empty if the table has none. It does not depend on the catalog afterwards.
  * Returns E_NO_MEMORY or OK. Free *out in either case. */
 meshsync_status msy_form_read(const struct msy_catalog *catalog, struct msy_alloc *alloc,

@@ -3,6 +3,7 @@
  * way. If one has to widen, the rows are read a second time, so that every value is converted from
  * its stored form. */
 #include "table/to_arrow.h"
+#include "base/former_categories.h"
 
 #include <stdio.h>
 
@@ -650,6 +651,12 @@ meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *s
                                 at->form != NULL ? at->form->metadata : NULL, schema, array);
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = export_column(at, order[i], schema->children[i], array->children[i]);
+    }
+    if (status == MESHSYNC_OK && !at->fixed && at->options.exact != 0 && at->options.keys != NULL &&
+        at->options.keys_count == 0 && at->table->catalog.naming == MESHSYNC_NAMING_STORED) {
+        bool former = false;
+        status = msy_form_find_former(&at->table->catalog, &at->scratch, &former);
+        schema->name = former ? MSY_FORMER_CATEGORIES : schema->name;
     }
     status = status == MESHSYNC_OK ? msy_form_revert(at->form) : status;
     if (status != MESHSYNC_OK) {

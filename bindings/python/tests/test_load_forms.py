@@ -283,3 +283,13 @@ def test_a_plain_load_of_only_keys_gives_empty_rows(space):
     table.load([{"id": 1}])
     table[2] = "a value"
     assert table[1] == {} and dict(space.table("t").items()) == {1: {}, 2: "a value"}
+
+
+def test_an_erasure_reports_the_categories_of_a_dropped_table(space, pa):
+    for name, values, count in ("a", categories(pa, [0], ["name"]), 1), ("b", ["name"], 0):
+        space.create_table(name, frame(pa, values), key="id")
+        space.drop(name)
+        assert len(space.erase(name, "0").copies) == count
+        space.create_table(name, frame(pa, ["other"]), key="id")
+        assert ["dropped table" in one.reason for one in space.erase(name, 0).copies] == [
+            True] * count

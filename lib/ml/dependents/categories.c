@@ -7,6 +7,7 @@
 #include <meshsync/arrow.h>
 
 #include "base/buf.h"
+#include "base/former_categories.h"
 
 static bool categories_exist(const struct ArrowArray *array)
 {
@@ -22,13 +23,18 @@ static meshsync_status categories_report_column(struct msy_command *call, meshsy
 {
     char reason[MSY_REASON_BYTES];
     char shown[48];
-    msy_text_escape(column, shown, sizeof shown);
+    char owner[104] = "a dropped table or an undone load";
+    if (column != NULL) {
+        msy_text_escape(column, shown, sizeof shown);
+        (void)snprintf(owner, sizeof owner, "column \"%s\", and reads renumber unordered ones",
+                       shown);
+    }
     (void)snprintf(
         reason, sizeof reason,
-        "the schema of \"%.48s\" still stores the categories of column \"%s\", and reads renumber "
-        "unordered ones; to destroy them, copy the data to a new space as plain strings, and run "
+        "the schema of \"%.48s\" still stores the categories of %.91s; to destroy them, copy the "
+        "data to a new space as plain strings, and run "
         "'meshnode space leave --erase' for this one on every node",
-        collection, shown);
+        collection, owner);
     msy_command_raw(call, "");
     return msy_command_report(call, (meshsync_dependent){.kind = "category",
                                                          .space = meshsync_space_name(space),
@@ -41,7 +47,6 @@ meshsync_status msy_categories_report(struct msy_command *call, meshsync_space *
 {
     const meshsync_bytes no_keys = {NULL, 0};
     const meshsync_arrow_options options = {.size = sizeof options, .keys = &no_keys, .exact = 1};
-    meshsync_table_info info = {.size = sizeof info};
     meshsync_table *table = NULL;
     meshsync_snapshot *snapshot = NULL;
     struct ArrowSchema schema = {.release = NULL};
@@ -51,9 +56,7 @@ meshsync_status msy_categories_report(struct msy_command *call, meshsync_space *
         .size = sizeof stored, .missing_ok = 1, .naming = MESHSYNC_NAMING_STORED};
     meshsync_status status = meshsync_table_open(space, collection, &stored, &table, call->error);
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, call->error) : status;
-    status = status == MESHSYNC_OK ? meshsync_table_get_info(table, snapshot, &info, call->error)
-                                   : status;
-    if (status == MESHSYNC_OK && info.exact != 0) {
+    if (status == MESHSYNC_OK) {
         status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, call->error);
     }
     meshsync_snapshot_close(snapshot);
@@ -65,6 +68,9 @@ meshsync_status msy_categories_report(struct msy_command *call, meshsync_space *
         if (categories_exist(array.children[i])) {
             status = categories_report_column(call, space, collection, schema.children[i]->name);
         }
+    }
+    if (status == MESHSYNC_OK && strcmp(schema.name, MSY_FORMER_CATEGORIES) == 0) {
+        status = categories_report_column(call, space, collection, NULL);
     }
     schema.release(&schema);
     array.release(&array);
