@@ -446,6 +446,7 @@ static meshsync_status build_record(struct msy_catalog *catalog, const uint8_t *
         cached->rank = listed && cached->rank < record.rank ? cached->rank : record.rank;
         cached->untyped = (listed && cached->untyped) || record.rank == MSY_RANK_UNTYPED;
         cached->retyped = (listed && cached->retyped) || record.rank == MSY_RANK_RETYPED;
+        catalog->has_form |= cached->layout->form.len > 0;
         catalog->has_marks |= cached->untyped || cached->retyped;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -676,7 +677,7 @@ static meshsync_status catalog_build(struct catalog_read *read)
         catalog->type != 0 && ((read->schema.flags & MSY_SCHEMA_DROPPED) == 0 || read->has_rows);
     catalog->generation = catalog->first_generation = 0;
     catalog->mismatch.status = MESHSYNC_OK;
-    catalog->has_marks = catalog->translates = false;
+    catalog->has_marks = catalog->has_form = catalog->translates = false;
     catalog->alterations.count = 0;
     catalog->declared = NULL;
     msy_names_clear(&catalog->names, catalog->alloc);

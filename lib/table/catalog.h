@@ -79,6 +79,7 @@ struct msy_catalog {
     bool has_plain_keys; /* True if the table has columns that were recorded without a key. */
     bool has_moved_key;  /* True if two keys have one column in different positions. */
     bool has_undone;     /* True if a layout has the rank MSY_RANK_UNDONE. */
+    bool has_form;       /* True if a listed layout has a part of a form. */
     bool has_marks;      /* True if a record has the rank MSY_RANK_UNTYPED or MSY_RANK_RETYPED. */
     bool has_tentative, has_retyped, has_retyping; /* True if some slot has that flag. */
     meshsync_error mismatch; /* Why the declared columns contradict the table's, or MESHSYNC_OK. */

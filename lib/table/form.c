@@ -39,23 +39,6 @@ struct msy_form_column *msy_form_find(const struct msy_form *form, const char *n
                : NULL;
 }
 
-bool msy_form_attach(struct msy_form *form, struct msy_arrow_field *field)
-{
-    if (field->form == MSY_ARROW_DICTIONARY) {
-        field->categories = msy_categories_new(&form->arena);
-        if (field->categories == NULL) {
-            return false;
-        }
-        field->categories->next = form->categories;
-        form->categories = field->categories;
-    }
-    bool good = true;
-    for (uint32_t i = 0; i < field->children_count && good; i++) {
-        good = msy_form_attach(form, &field->children[i]);
-    }
-    return good;
-}
-
 struct msy_form_column *msy_form_set(struct msy_form *form, const char *name,
                                      struct msy_arrow_field *field)
 {
@@ -175,7 +158,7 @@ static const struct msy_arrow_field *form_peer(const struct msy_arrow_field *fie
                : &other->children[i];
 }
 
-/* Returns true if two fields within one type agree on the parts that both have, and `a` requires no others. */
+/* Returns true if two fields agree on their common parts, and `a` requires no others. */
 static bool form_agree(const struct msy_arrow_field *a, const struct msy_arrow_field *b,
                        bool entries)
 {

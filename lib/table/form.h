@@ -74,8 +74,6 @@ struct msy_form_column *msy_form_find(const struct msy_form *form, const char *n
  * if memory runs out. */
 struct msy_form_column *msy_form_set(struct msy_form *form, const char *name,
                                      struct msy_arrow_field *field);
-/* Gives each dictionary of a field an empty list. */
-bool msy_form_attach(struct msy_form *form, struct msy_arrow_field *field);
 /* Removes the categories that are not recorded. form may be NULL. */
 meshsync_status msy_form_revert(struct msy_form *form);
 /* Takes all changes as recorded. */
@@ -83,6 +81,8 @@ void msy_form_settle(struct msy_form *form);
 
 /* ---- form_members.c ---- */
 
+/* Gives each dictionary of a field an empty list. */
+bool msy_form_attach(struct msy_form *form, struct msy_arrow_field *field);
 /* Finds a child by name, starting at position `hint`. field may be NULL. */
 struct msy_arrow_field *msy_form_member(const struct msy_arrow_field *field, const char *name,
                                         uint32_t hint);

@@ -100,6 +100,23 @@ bool msy_form_arrange(struct msy_arrow_field *field, const meshsync_type *type)
     return true;
 }
 
+bool msy_form_attach(struct msy_form *form, struct msy_arrow_field *field)
+{
+    if (field->form == MSY_ARROW_DICTIONARY) {
+        field->categories = msy_categories_new(&form->arena);
+        if (field->categories == NULL) {
+            return false;
+        }
+        field->categories->next = form->categories;
+        form->categories = field->categories;
+    }
+    bool good = true;
+    for (uint32_t i = 0; i < field->children_count && good; i++) {
+        good = msy_form_attach(form, &field->children[i]);
+    }
+    return good;
+}
+
 /* Copies a field, because its members may move. */
 static bool growth_copy(struct msy_arena *arena, struct msy_arrow_field *to,
                         const struct msy_arrow_field *from)

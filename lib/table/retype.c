@@ -2,7 +2,6 @@
 /* Resolves changes of a column's type. See retype.h. */
 #include "table/retype.h"
 
-#include "table/form.h"
 #include "table/type_members.h"
 
 bool msy_retype_widens(const meshsync_type *from, const meshsync_type *to)
@@ -36,7 +35,7 @@ static meshsync_type retype_fill(const meshsync_type *from, const meshsync_type 
 static meshsync_type retype_apply(const struct msy_catalog *catalog, meshsync_type type,
                                   const meshsync_type *to)
 {
-    if (msy_type_has_items(&type) && !msy_type_equal(&type, to) && msy_form_exists(catalog)) {
+    if (msy_type_has_items(&type) && !msy_type_equal(&type, to) && catalog->has_form) {
         type = retype_fill(&type, to);
     }
     return msy_retype_widens(&type, to) ? *to : type;

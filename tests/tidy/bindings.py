@@ -38,7 +38,7 @@ PACKAGE_LAYERS = (
     ("_columns", "_load_column"),
     ("_batches", "_key_ranges", "_load"),
     ("_lazy", "_load_arrow"),
-    ("_hugging_face", "_load_exact"),
+    ("_hugging_face", "_load_exact", "_load_restore"),
     ("_load_dataset", "_load_sheet"),
     ("_load_file", "_publish_formats"),
     ("_load_files",),
