@@ -63,6 +63,7 @@ content_close:content content_save:options content_get_info:options content_fetc
 content_wait:token content_wait:options content_verify:options content_clean:options
 mailbox_create:address mailbox_create:ticket mailbox_ticket:address space_relay_add:label
 mailbox_repair:rebuilt storage_add:label storage_add:options storage_sync:options
+storage_recover:label
 folder_add:options folder_get:pattern folder_get:count folder_release:pattern folder_release:count
 folder_restore:pattern folder_restore:count folder_approve:pattern folder_approve:count
 folder_publish:pattern folder_publish:count

@@ -103,6 +103,7 @@ def test_queries_follow_renamed_and_dropped_columns(space):
             table.find(where)
 
 
+@pytest.mark.optional
 def test_the_order_of_categories_is_not_ignored_silently(tmp_path):
     pa = pytest.importorskip("pyarrow")
     columns = {name: pa.DictionaryArray.from_arrays([0, 1], ["low", "high"], ordered=name == "risk")
@@ -123,6 +124,7 @@ def test_the_order_of_categories_is_not_ignored_silently(tmp_path):
         assert (b"order of its categories" in said) == warns, query
 
 
+@pytest.mark.optional
 def test_sql_warns_of_utc_days_in_another_zone(tmp_path):
     pa = pytest.importorskip("pyarrow")
     zones = {"at": "Asia/Tokyo", "id": "Asia/Tokyo", "utc": "UTC", "naive": None}

@@ -118,9 +118,15 @@ static void check_types(meshsync::space &space)
     CHECK(through<string>(space, "bytes", meshsync::bytes("\xff", 2)).value() == string("\xff", 2));
     CHECK(through<string>(space, "json", meshsync::json("{\"a\":1}")).value() == "{\"a\":1}");
     CHECK(through<string>(space, "decimal(9,2)", meshsync::json("\"1.5\"")).value() == "1.50");
-    CHECK(through<string>(space, "local_time", meshsync::json("\"2026-07-01T01:30\"")).value() == "2026-07-01 01:30:00");
-    CHECK(through<string>(space, "struct[a:i1,b:str]", meshsync::json("{\"a\":1}")).value() == "{\"a\":1,\"b\":null}");
-    CHECK(through<std::vector<meshsync::cell>>(space, "map[i1,f8]", meshsync::json("{\"7\":1}")).value().at(0).as<int>().value() == 7);
+    CHECK(through<string>(space, "local_time", meshsync::json("\"2026-07-01T01:30\"")).value() ==
+          "2026-07-01 01:30:00");
+    CHECK(through<string>(space, "struct[a:i1,b:str]", meshsync::json("{\"a\":1}")).value() ==
+          "{\"a\":1,\"b\":null}");
+    CHECK(through<std::vector<meshsync::cell>>(space, "map[i1,f8]", meshsync::json("{\"7\":1}"))
+              .value()
+              .at(0)
+              .as<int>()
+              .value() == 7);
     CHECK(through<string>(space, "bytes", meshsync::msgpack("\x01", 1)).status() ==
           MESHSYNC_E_INVALID);
 
