@@ -35,7 +35,8 @@ static struct msy_arrow_field *growth_inner(const struct msy_arrow_field *field)
 static meshsync_type growth_inner_type(meshsync_type type)
 {
     if (type.lists == 0) {
-        return msy_members_of(&type)->items[1].type;
+        const struct msy_members *members = msy_members_of(&type);
+        return members != NULL ? members->items[1].type : msy_type_of(MESHSYNC_KIND_NULL);
     }
     type.lists -= 1;
     return type;
@@ -88,6 +89,9 @@ bool msy_form_arrange(struct msy_arrow_field *field, const meshsync_type *type)
         return msy_form_arrange(growth_inner(field), &inner);
     }
     const struct msy_members *members = msy_members_of(type);
+    if (members == NULL) {
+        return false;
+    }
     for (uint32_t i = 0; i < members->count; i++) {
         struct msy_arrow_field *found = msy_form_member(field, members->items[i].name, i);
         if (found == NULL || !msy_form_arrange(found, &members->items[i].type)) {
