@@ -263,21 +263,6 @@ def test_a_script_shows_a_warning_of_its_last_statement(tmp_path):
     assert "less exact copies" in done.stderr
 
 
-@pytest.mark.parametrize("tool", ["pandas", "polars", "duckdb"])
-def test_a_table_takes_its_own_output(space, pa, tool):
-    module, tensor = pytest.importorskip(tool), pa.fixed_shape_tensor(pa.float32(), [2, 2])
-    ids = pa.array([uuid.UUID(int=7).bytes, None], pa.uuid())
-    source = pa.table({
-        "id": [1, 2], "uuid": ids,
-        "tensor": tensor.wrap_array(pa.array([[1, 2, 3, 4], None], tensor.storage_type)),
-        "times": pa.array([[{"t": 2**60 + 1}], [{}]],
-                          pa.list_(pa.struct({"t": pa.timestamp("ns")})))})
-    table = space.create_table("t", source, key="id")
-    output = (module.from_arrow(table.to_arrow()) if tool == "duckdb" else
-              getattr(table, f"to_{tool}")())
-    assert table.load(output).unchanged == 2
-
-
 def test_a_plain_load_of_only_keys_gives_empty_rows(space):
     table = space.table("t", key={"id": int})
     table.load([{"id": 1}])

@@ -9,6 +9,7 @@ import random
 import re
 from datetime import datetime
 from decimal import Decimal
+import uuid
 
 import duckdb
 import numpy as np
@@ -185,3 +186,18 @@ def test_random_tables_are_published_as_their_source_would_be(space, tmp_path):
         pq.write_table(source.select(names), tmp_path / "source")
         assert found.select(names).schema == pq.read_schema(tmp_path / "source"), seed
         assert space.create_table(f"u{seed}", tmp_path / str(seed)).to_arrow().equals(found), seed
+
+
+@pytest.mark.parametrize("tool", ["pandas", "polars", "duckdb"])
+def test_a_table_takes_its_own_output(space, tool):
+    tensor = pa.fixed_shape_tensor(pa.float32(), [2, 2])
+    ids = pa.array([uuid.UUID(int=7).bytes, None], pa.uuid())
+    source = pa.table({
+        "id": [1, 2], "uuid": ids,
+        "tensor": tensor.wrap_array(pa.array([[1, 2, 3, 4], None], tensor.storage_type)),
+        "times": pa.array([[{"t": 2**60 + 1}], [{}]],
+                          pa.list_(pa.struct({"t": pa.timestamp("ns")})))})
+    table = space.create_table("t", source, key="id")
+    output = (duckdb.from_arrow(table.to_arrow()) if tool == "duckdb" else
+              getattr(table, f"to_{tool}")())
+    assert table.load(output).unchanged == 2
