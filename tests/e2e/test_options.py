@@ -33,7 +33,7 @@ def listed():
     names = re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", command(None, "help").out, re.M)
     found = {}
     for name in names:
-        lines = re.findall(r"^  (?:-\w,|   ) --([a-z-]+)( [A-Z])?(.*)$",
+        lines = re.findall(r"^  (?:-\w,|   ) --([a-z0-9-]+)( [A-Z])?(.*)$",
                            command(None, "help", *name.split()).out.split("\noptions:")[1], re.M)
         found[name] = {option: (value != "", rest.endswith("may be repeated"))
                        for option, value, rest in lines
