@@ -4,6 +4,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -123,8 +124,18 @@ void http_connection_touch(struct MHD_Connection *connection)
                                     (unsigned)HTTP_STALL_S_MAX);
 }
 
+/* By default, glibc raises these limits until each thread's heap keeps a whole freed request. */
+static void listener_limit_idle_heaps(void)
+{
+#ifdef M_MMAP_THRESHOLD
+    (void)mallopt(M_MMAP_THRESHOLD, 2 << 20);
+    (void)mallopt(M_TRIM_THRESHOLD, 4 << 20);
+#endif
+}
+
 bool http_transport_check(const char *cert, const char *key, char message[CLI_MESSAGE_BYTES_MAX])
 {
+    listener_limit_idle_heaps();
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     (void)pthread_once(&once, library_load_once);
     if (!library_loaded) {
