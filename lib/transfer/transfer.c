@@ -263,14 +263,18 @@ static void transfer_on_message(struct xfer_peer *peer, const struct msy_content
 
 static void transfer_apply_budget(struct xfer_peer *peer)
 {
-    const struct msy_transfer *transfer = peer->space->transfer;
+    struct msy_transfer *transfer = peer->space->transfer;
     for (uint32_t i = 0; i < peer->requests.end; i++) {
         struct xfer_request *request = peer->requests.items[i];
         if (request == NULL) {
             continue;
         }
-        request->charged_bytes = 0;
-        if (transfer->budget_bytes == 0 && request->source != NULL &&
+        /* The reported budget counts only the bytes that have arrived. */
+        request->charged_bytes = transfer->round_bytes != UINT64_MAX
+                                     ? xfer_min(request->charged_bytes, transfer->budget_bytes)
+                                     : 0;
+        transfer->budget_bytes -= request->charged_bytes;
+        if (transfer->round_bytes == 0 && request->source != NULL &&
             request->kind <= MSY_GET_FINE && request->lane / 2 != MSY_TRANSFER_WAITED) {
             msy_xfer_part_salvage(request);
             msy_xfer_remnant_save(request->source->fetch);

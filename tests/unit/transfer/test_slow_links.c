@@ -158,6 +158,10 @@ static void each_round_advances_by_about_its_budget(void **state)
         for (uint64_t round = 1; tnet.nodes[1].completed == 0; round++) {
             const uint64_t before = tnet.nodes[0].to[1].bytes;
             tnet_budget(i % 2, budget, budget);
+            if (i % 2 == 1 && round % 2 == 0) { /* A repeat, while requests are in flight. */
+                tnet_run(1);
+                tnet_budget(1, budget, budget);
+            }
             tnet_run(2000);
             tnet_budget(i % 2, 0, 0);
             assert_in_range(tnet.nodes[0].to[1].bytes - before, 1, budget + 1000);
