@@ -295,6 +295,7 @@ static void address_check_route(struct msy_mesh *mesh)
     }
     if (address_is_rationed(mesh, chosen)) {
         mesh->presence->recheck_at_ms = mesh->now_ms + MSY_RECHECK_SESSION_MS;
+        mesh->presence->recheck_link = mesh->link_next;
     }
     address_dial(mesh, chosen);
 }
@@ -428,6 +429,9 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
     }
     if (address == NULL) {
         return;
+    }
+    if (link->number == mesh->presence->recheck_link && link->live_ms == 0) {
+        mesh->presence->recheck_at_ms = mesh->now_ms; /* No session was opened. */
     }
     bool lasted = link->live_ms != 0 && mesh->now_ms - link->live_ms >= good_ms;
     address->link = 0;

@@ -79,6 +79,7 @@ struct msy_presence {
     uint64_t addresses_at_ms; /* Earliest time at which an address is due for dialling. */
     uint64_t heal_at_ms;      /* When to dial the next unreachable device, or MSY_NEVER. */
     uint64_t recheck_at_ms;   /* Earliest anti-entropy dial of an address that probably works. */
+    uint32_t recheck_link;    /* Number of the link of the last such dial. */
     char listening[MSY_LISTENING_MAX][MSY_ADDRESS_BYTES_MAX];
     uint32_t listening_count;
     /* LAN discovery. */
