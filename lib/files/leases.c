@@ -20,7 +20,8 @@ enum {
     LEASE_ERASED_MAX = 1024, /* Readers of contents that were erased before these time out. */
     LEASE_RANGE_BYTES_MIN = 64 << 10,         /* About one chunk, so less would save no room. */
     LEASE_LINGER_MS = 3 * MSY_FILES_SLICE_MS, /* Lets another caller renew the lease. */
-    LEASE_RETRY_MS = 20                       /* After the disk was full. */
+    LEASE_RETRY_MS = 20,                      /* After the disk was full. */
+    LEASE_WAIT_FACTOR = 4 /* A demand waits at least this many times as long as it has worked. */
 };
 
 struct lease {
@@ -402,6 +403,16 @@ static struct msy_demand leases_fit(struct msy_files_space *own, struct msy_dema
     return demand;
 }
 
+/* On a slow host, starting many fetches uses up the caller's time. Without a wait, the caller would
+ * repeat its demand at once, and the fetches would get the turn for only one chunk in between. */
+static uint64_t leases_deadline(const struct msy_files *files, uint64_t deadline_ms)
+{
+    const uint64_t now_ms = msy_node_mono_ms(files->node);
+    const uint64_t least_ms =
+        now_ms + msy_files_min((now_ms - files->now_ms) * LEASE_WAIT_FACTOR, LEASE_MS / 2);
+    return deadline_ms > least_ms ? deadline_ms : least_ms;
+}
+
 meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_demand *asked,
                                   uint64_t deadline_ms, struct msy_files_state *state,
                                   meshsync_error *error)
@@ -429,6 +440,7 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
     if (demand->is_hint) {
         return status;
     }
+    deadline_ms = leases_deadline(own->files, deadline_ms);
     for (msy_cursor_init(&in, demand->roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
         status = leases_await(own, demand, &root, deadline_ms, state);
         state->done_count += status == MESHSYNC_OK ? 1 : 0;
