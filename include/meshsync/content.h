@@ -108,7 +108,7 @@ typedef enum meshsync_content_flag {
                                            instead of fetching them. */
     MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask peers and their peers, for up to 5 s. */
     MESHSYNC_CONTENT_DROP_CACHE = 32, /**< clean: also remove all cached contents, and those that
-                                           await a hand-over if the space's storage holds them. */
+                                           await a hand-over if the storage returns them intact. */
     MESHSYNC_CONTENT_DROP_REPLACED = 64, /**< clean: also remove replaced contents that no tag, pin
                                              or history policy retains. */
     MESHSYNC_CONTENT_DROP_OLD = 128 /**< clean: also remove this node's copies of the deleted and

@@ -469,7 +469,7 @@ static meshsync_status manage_release_stored(struct msy_content_call *call)
     status = status == MESHSYNC_OK ? msy_pack_hooks.release(packs) : status;
     msy_pack_hooks.close(packs);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED && status != MESHSYNC_E_NO_MEMORY) {
-        msy_log_write(&call->space->node->log, MSY_LOG_WARN, "files",
+        msy_log_write(&call->space->node->log, MSY_LOG_WARN, "packs",
                       "the files that await a hand-over stay on this node: %s",
                       call->error.message);
         msy_error_clear(&call->error);

@@ -11,10 +11,6 @@ meshsync_status msy_packs_send(struct msy_packs *packs, bool is_forced);
 /* After the envelope, repeats that for the packs that were retired meanwhile. */
 meshsync_status msy_packs_confirm(struct msy_packs *packs);
 
-/* Lists the storage, and ends the hand-over of the contents that it holds, which become cache. Only
- * a clean does this, because the storage may be lost later. Warns of the contents that stay. */
-meshsync_status msy_packs_release(struct msy_packs *packs);
-
 /* Waits until the content store knows all references. */
 meshsync_status msy_packs_await_uses(struct msy_packs *packs);
 bool msy_packs_is_pushed(const struct msy_packs *packs);

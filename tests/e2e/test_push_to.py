@@ -161,6 +161,15 @@ def frees_the_node(checks, team):
                 "an uploaded file is kept until a clean")
     aside = team.disk.rename(team.disk.with_name("aside"))
     checks.that(is_left_after_cleaning(team.first["val/0.jpg"]), "it stays without the storage")
+    for lost in ("*", "log"):
+        shutil.copytree(aside, team.disk)
+        for path in team.disk.glob(lost):
+            if path.name != "packs":
+                shutil.rmtree(path) if path.is_dir() else path.unlink()
+        fails(checks, ada.run("content", "clean", "images", "--cache"), 0, "stay on this node")
+        checks.that(holds(ada.home / "meshnode-data", team.first["val/0.jpg"]),
+                    f"or if the storage has its packs, but has lost {lost}")
+        shutil.rmtree(team.disk)
     aside.rename(team.disk)
     shutil.rmtree(team.disk / "packs")
     ada.must("push", "images", "--to", team.disk)
@@ -177,6 +186,28 @@ def frees_the_node(checks, team):
     checks.that(not is_left_after_cleaning(offline["val/0.jpg"]), "until it is uploaded")
     team.pulls(ada, team.first, "--at", "first")
     team.pulls(ada, offline, "--at", "offline")
+
+
+def damaged_before_clean(checks, team):
+    """A clean keeps a file whose copy in the storage is damaged, so that a repair can upload it."""
+    ada = team.ada
+    ada.must("push", "images", "--tag", "first")
+    ada.write("images/val/0.jpg", old := os.urandom(3000000))
+    ada.must("push", "images", "--tag", "second")
+    second = ada.tree("images")
+    edit(ada, "val/0.jpg")
+    ada.must("push", "images", "--to", team.disk)
+    pack = max((team.disk / "packs").iterdir(), key=lambda path: path.stat().st_size)
+    pack.chmod(0o600)
+    with open(pack, "r+b") as file:
+        file.seek(pack.stat().st_size // 2)
+        file.write(bytes(16))
+    fails(checks, ada.run("content", "clean", "images", "--cache"), 0, f"{pack.name} is damaged")
+    checks.that(holds(ada.home / "meshnode-data", old), "the only intact copy stays")
+    pack.unlink()
+    ada.must("storage", "repair", "images")
+    team.pulls(ada, second, "--at", "second")
+    team.pulls(ada, team.first, "--at", "first")
 
 
 def served_before(checks, team):
@@ -386,8 +417,8 @@ def bucket(checks, team):
 
 
 def test(checks):
-    for case in (streaming, mistakes, outage, pins, frees_the_node, served_before, losses, removal,
-                 replaced, names, restored, fallback, bucket):
+    for case in (streaming, mistakes, outage, pins, frees_the_node, damaged_before_clean,
+                 served_before, losses, removal, replaced, names, restored, fallback, bucket):
         if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
             with Place("push-to") as place:
                 case(checks, Team(checks, place))
