@@ -3,12 +3,13 @@
 """`clone`, `sync` and `tag` are silent only if they have the bytes that are on the sharer's disk.
 Single files and the targets of links can be shared, and no output has a misleading name."""
 
+import json
 import os
 import shutil
 import subprocess
 import sys
 
-from sharers import Machine
+from sharers import Machine, first_line
 from support import MESHNODE, Place, main, until
 from test_share import refused
 
@@ -145,8 +146,25 @@ def folder(checks, a, b, c):
     checks.equal(b.run("clone", ticket, "copy").code, 0, "the node finishes an interrupted share")
 
 
+def lacking_file(checks, a, b, c):
+    """The only connected peer has edited its copy of one file."""
+    a.write("d/first", "1")
+    sharer, ticket = a.serve("d")
+    c.must("clone", ticket)
+    sharer.stop()
+    for index in range(9):
+        a.write(f"d/{index}.jpg", os.urandom(70000))
+    sharer, ticket = a.serve("d")
+    b.must("clone", ticket)
+    sharer.stop()
+    b.write("d/5.jpg", "edited")
+    peer = b.start("run", "--listen", "127.0.0.1:0", "--json")
+    address = json.loads(first_line(peer))["listening"]
+    refused(checks, c.run("clone", ticket, "--peer", address, "--timeout", "10"), "has '5.jpg'")
+
+
 def test(checks):
-    for case in (single_file, table, links, folder):
+    for case in (single_file, table, links, folder, lacking_file):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("results") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))

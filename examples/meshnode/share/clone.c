@@ -26,7 +26,7 @@
 #include "share/source.h"
 #include "values/values.h"
 
-enum { CLONE_FOLLOW_MS = 250 };
+enum { CLONE_FOLLOW_MS = 250, CLONE_REASON_BYTES = 272 };
 /* The fixed fields of a ticket, as in docs/internals/ticket.md. The rights fit their last byte. */
 enum {
     TICKET_SPACE_AT = 1,
@@ -406,6 +406,16 @@ static int clone_check_folder(struct clone *clone)
     return status == MESHSYNC_OK ? clone->code : sharing_check(sharing, status);
 }
 
+/* Skips the files that have their bytes, and wait only for others. */
+static int32_t clone_name_lacking(void *reason, const meshsync_folder_item *item)
+{
+    if (item->detail[0] == '\0') {
+        (void)snprintf(reason, CLONE_REASON_BYTES,
+                       "no connected peer has '%.200s', so start a device that has it", item->path);
+    }
+    return item->detail[0] == '\0';
+}
+
 static int clone_folder(struct clone *clone, bool *complete)
 {
     struct sharing *sharing = &clone->sharing;
@@ -430,7 +440,14 @@ static int clone_folder(struct clone *clone, bool *complete)
             *complete = status == MESHSYNC_OK && sharing->manifest.ready;
             return *complete ? clone_check_folder(clone) : sharing_check(sharing, status);
         }
-        const meshsync_content_progress now = folder_progress(info, &content);
+        meshsync_content_progress now = folder_progress(info, &content);
+        char lacking[CLONE_REASON_BYTES] = "";
+        if (content.stall == MESHSYNC_STALL_NO_SOURCE &&
+            meshsync_folder_list(space, name, MESHSYNC_FOLDER_PENDING, clone_name_lacking, lacking,
+                                 NULL) == MESHSYNC_OK &&
+            lacking[0] != '\0') {
+            now.reason = lacking;
+        }
         code = clone_keep_waiting(
             clone, now.done_bytes + info->files + info->pending_files * 2 + info->work_done_bytes,
             now);
