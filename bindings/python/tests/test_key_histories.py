@@ -91,6 +91,7 @@ class Mesh:
         self.version, self.revoked, self.was_revoked = version, False, False
         self.events = {key: [] for key in keys}
         self.known = [set() for _ in self.nodes]
+        self.decisions = [0 for _ in self.nodes]  # Revocations and grants of node 2, in turn.
         self.tags, self.tables = [], {}
         for kind, _ in keys:
             self.table(0, kind)
@@ -116,9 +117,14 @@ class Mesh:
             if b != 2 or not self.revoked:
                 request, bundle = (self.root / f"file{next(self.serial)}" for _ in range(2))
                 self.spaces[b].request_bundle(request)
+                if b == 2 and self.decisions[a] % 2:  # The sender has not seen the new grant.
+                    with pytest.raises(ms.Refused, match="was removed"):
+                        self.spaces[a].create_bundle(bundle, since=request)
+                    continue
                 self.spaces[a].create_bundle(bundle, since=request)
                 self.nodes[b].apply_bundle(bundle, trust=True)
                 self.known[b] |= self.known[a]
+                self.decisions[b] = max(self.decisions[a], self.decisions[b])
 
     def read(self, snapshot):
         tables = {kind: snapshot[kind] for kind in {kind for kind, _ in self.keys}}
@@ -180,9 +186,11 @@ class Mesh:
         elif op == "revoke" and self.version > 1 and not self.revoked:
             self.spaces[0].revoke(self.nodes[2].id)
             self.revoked = self.was_revoked = True
+            self.decisions[0] += 1
         elif op == "grant" and self.revoked:
             self.spaces[0].grant(self.nodes[2].id, "member")
             self.revoked = False
+            self.decisions[0] += 1
         elif op == "tag":
             name = f"t{next(self.serial)}"
             self.spaces[i % 2].tag(name)
