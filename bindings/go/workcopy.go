@@ -33,7 +33,7 @@ type PathOptions struct {
 	Force       bool          // Push replaces newer versions, and Pull discards local changes.
 	Detach      bool          // Push accepts any base, and leaves "main" alone.
 	CopyLinks   bool          // Push records the targets of links that lead out of the path.
-	Approve     bool          // Push includes formerly ignored files, and replaces unselected ones.
+	Approve     bool          // Push includes the files that a pull has stopped ignoring.
 	Merge       bool          // Pull keeps local changes, and merges by file.
 	AllowErased bool          // Pull accepts that erased files are missing.
 	NoFiles     bool          // Pull gets no files, and a later Push adds the new ones.
@@ -41,6 +41,8 @@ type PathOptions struct {
 	Offline     bool          // Neither contact nor wait for other machines.
 	Timeout     time.Duration // The longest wait without progress. The default is 30 seconds.
 	Grace       time.Duration // Prune spares newer uploads to the storage. The default is a week.
+	// ReplaceUnpulled lets Push replace files that a partial copy has not pulled.
+	ReplaceUnpulled bool
 	// Progress is called about ten times a second. It must not use Node.
 	Progress func(PathProgress)
 }
@@ -101,7 +103,7 @@ var pathRemedies = strings.NewReplacer(" --force", " Force", " --merge", " Merge
 	" --only", " Only", " --tag", " Tag", " --detach", " Detach", " --copy-links", " CopyLinks",
 	" --allow-erased", " AllowErased", " --approve", " Approve", " --offline", " Offline",
 	" --peer", " Peers", " --to", " To", " --storage", " Storage", " --grace", " Grace",
-	" --no-files", " NoFiles")
+	" --no-files", " NoFiles", " --replace-unpulled", " ReplaceUnpulled")
 
 func copyItems[From, To any](items *From, count int, convert func(From) To) (all []To) {
 	for _, item := range unsafe.Slice(items, count) {
@@ -154,7 +156,7 @@ func (o *PathOptions) raw(c *raw.Call) *raw.WorkcopyOptions {
 		bit(o.CopyLinks)*raw.WORKCOPY_COPY_LINKS | bit(o.Approve)*raw.WORKCOPY_APPROVE |
 		bit(o.Merge)*raw.WORKCOPY_MERGE | bit(o.AllowErased)*raw.WORKCOPY_ALLOW_ERASED |
 		bit(o.DryRun)*raw.WORKCOPY_DRY_RUN | bit(o.Offline)*raw.WORKCOPY_OFFLINE |
-		bit(o.NoFiles)*raw.WORKCOPY_NO_FILES
+		bit(o.NoFiles)*raw.WORKCOPY_NO_FILES | bit(o.ReplaceUnpulled)*raw.WORKCOPY_REPLACE_UNPULLED
 	return &raw.WorkcopyOptions{Directory: c.OrNull(o.Directory), Key: c.OrNull(o.Key),
 		Peers: cStrings(c, o.Peers), PeersCount: len(o.Peers), At: c.OrNull(o.At),
 		Only: cStrings(c, o.Only), OnlyCount: len(o.Only), Tag: c.OrNull(o.Tag),

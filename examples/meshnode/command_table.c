@@ -267,8 +267,8 @@ static const struct cli_command commands[] = {
      "Commit PATH.mesh to Git, and use 'share' to give others access. On a clone, the\n"
      "command waits until another machine holds the version, or else exits with 3.\n",
      CLI_OPTIONS(CLI_OPT_TO_STORAGE, CLI_OPT_TAG, CLI_OPT_MESSAGE, CLI_OPT_ONLY, CLI_OPT_FORCE,
-                 CLI_OPT_DETACH, CLI_OPT_COPY_LINKS, CLI_OPT_APPROVE, VERSIONS_NETWORK_OPTIONS,
-                 CREATE_OPTIONS),
+                 CLI_OPT_DETACH, CLI_OPT_COPY_LINKS, CLI_OPT_APPROVE, CLI_OPT_REPLACE_UNPULLED,
+                 VERSIONS_NETWORK_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_push},
     {"pull", "[PATH]", "Get the version that PATH.mesh pins",
      "Without PATH, pulls all pins in and below the current directory. Unpushed work is\n"

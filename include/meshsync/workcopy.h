@@ -62,9 +62,9 @@ typedef enum meshsync_workcopy_flag {
     MESHSYNC_WORKCOPY_ALLOW_ERASED = 16, /**< pull, clone: accept that erased files are missing. */
     MESHSYNC_WORKCOPY_DRY_RUN = 32,      /**< prune: only list the versions. */
     MESHSYNC_WORKCOPY_OFFLINE = 64,      /**< Neither contact nor wait for other machines. */
-    MESHSYNC_WORKCOPY_APPROVE = 128, /**< push: include files that a pull has stopped ignoring, and
-                                          replace files that it has not selected. */
-    MESHSYNC_WORKCOPY_NO_FILES = 256 /**< pull, clone: select no files, as for only adding some. */
+    MESHSYNC_WORKCOPY_APPROVE = 128,  /**< push: include files that a pull has stopped ignoring. */
+    MESHSYNC_WORKCOPY_NO_FILES = 256, /**< pull, clone: select no files, as for adding some. */
+    MESHSYNC_WORKCOPY_REPLACE_UNPULLED = 512 /**< push: replace files outside a partial copy. */
 } meshsync_workcopy_flag;
 
 /** The options of a call. Zeros select the defaults. An option that does not apply is refused. */

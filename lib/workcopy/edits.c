@@ -19,9 +19,10 @@ static void edits_note(struct msy_wc_call *call, uint64_t count, const char *fir
 static meshsync_status edits_select(struct msy_wc_call *call, struct msy_wc_edits *edits,
                                     struct msy_wc_listing *selected)
 {
-    struct msy_wc_join join = {.listings = {&edits->scan.files, &edits->base}};
+    struct msy_wc_join join = {.listings = {&edits->scan.files, &edits->base, &edits->own}};
     bool matches = edits->only[0] == '\0';
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_wc_listing_read_file(call, MSY_WC_OWN_NAME, &edits->own);
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
         const struct msy_wc_entry *found = join.at[0];
         const bool is_wanted = msy_wc_matches(edits->only, join.path);
@@ -32,10 +33,10 @@ static meshsync_status edits_select(struct msy_wc_call *call, struct msy_wc_edit
             msy_ignore_match(msy_buf_bytes(&edits->scan.ignore), msy_key_name(join.path), false);
         const struct msy_wc_entry *entry = is_wanted && is_known ? found : join.at[1];
         if (!is_pulled && entry != NULL && join.at[1] != NULL && edits->unseen[0] == '\0' &&
-            !msy_wc_entry_equal(entry, join.at[1])) {
+            !msy_wc_entry_equal(entry, join.at[1]) && !msy_wc_entry_equal(join.at[2], join.at[1])) {
             (void)msy_wc_show(join.path, edits->unseen);
         }
-        matches = matches || is_wanted;
+        matches = matches || (is_wanted && (found != NULL || join.at[1] != NULL));
         status = entry != NULL ? msy_wc_listing_add(call, selected, entry) : status;
     }
     if (status == MESHSYNC_OK && !matches) {
@@ -99,8 +100,28 @@ meshsync_status msy_wc_edits_find(struct msy_wc_call *call, struct msy_wc_edits 
     return status;
 }
 
+meshsync_status msy_wc_edits_remember(struct msy_wc_call *call, const struct msy_wc_edits *edits)
+{
+    struct msy_wc_listing own = {.count = 0};
+    struct msy_wc_join join = {.listings = {&edits->scan.files, &edits->own}};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
+        const struct msy_wc_entry *entry = join.at[!msy_wc_matches(edits->only, join.path)];
+        if (entry != NULL && !msy_wc_is_selected(call->record.state.only, join.path)) {
+            status = msy_wc_listing_add(call, &own, entry);
+        }
+    }
+    status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &own) : status;
+    if (status == MESHSYNC_OK && own.count + edits->own.count > 0) {
+        status = msy_wc_listing_write_file(call, MSY_WC_OWN_NAME, &own);
+    }
+    msy_wc_listing_fini(&own);
+    return status;
+}
+
 void msy_wc_edits_fini(struct msy_wc_edits *edits)
 {
+    msy_wc_listing_fini(&edits->own);
     msy_wc_cache_save(&edits->cache);
     msy_wc_cache_close(&edits->cache);
     msy_wc_scan_fini(&edits->scan);

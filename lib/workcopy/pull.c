@@ -183,6 +183,8 @@ static meshsync_status pull_choose(struct pull *pull, const char *at)
     /* Any name but an id may be an alias that has moved. */
     if (at != NULL && !msy_wc_is_id(msy_key_name(at)) &&
         msy_wc_storage_check_latest(call) != MESHSYNC_OK) {
+        msy_wc_note(
+            call, "--offline looks for \"%.100s\" among the versions that this machine knows", at);
         return call->error->status;
     }
     if (is_main && pull->heads.count > 1) {

@@ -385,10 +385,11 @@ static meshsync_status push_scan(struct msy_wc_push *push)
         return status;
     }
     /* Appending a line to a file that was never pulled must not discard the other lines. */
-    if (edits->unseen[0] != '\0' && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_APPROVE)) {
+    if (edits->unseen[0] != '\0' && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_REPLACE_UNPULLED)) {
         return msy_fail(call->error, MESHSYNC_E_CONFLICT,
                         "%s would replace a file of %s that was not pulled; to edit that one, "
-                        "move yours away and pull it with --only, or else push with --approve",
+                        "move yours away and pull it with --only, or else push with "
+                        "--replace-unpulled",
                         edits->unseen, call->shown);
     }
     /* An unmounted disk looks like this too. */
@@ -479,8 +480,9 @@ static meshsync_status push_record(struct msy_wc_push *push)
     struct msy_wc_call *call = push->call;
     const struct msy_wc_ref *ref = &push->version.ref;
     msy_wc_report_changes(call, &push->edits.base, &push->files, "", false);
+    meshsync_status status = msy_wc_edits_remember(call, &push->edits);
     msy_wc_edits_fini(&push->edits);
-    meshsync_status status = push_describe(push);
+    status = status == MESHSYNC_OK ? push_describe(push) : status;
     status = status == MESHSYNC_OK ? msy_wc_listing_save(call, &push->files, ref->hash) : status;
     status = status == MESHSYNC_OK ? msy_wc_push_commit(push) : status;
     if (status == MESHSYNC_OK) {
@@ -593,7 +595,8 @@ meshsync_status meshsync_workcopy_push(const char *path, const meshsync_workcopy
     static const struct msy_wc_command command = {
         "push",
         MSY_WC_TAKES_ONLY | MSY_WC_TAKES_TAG | MSY_WC_TAKES_TO | MESHSYNC_WORKCOPY_FORCE |
-            MESHSYNC_WORKCOPY_DETACH | MESHSYNC_WORKCOPY_COPY_LINKS | MESHSYNC_WORKCOPY_APPROVE,
+            MESHSYNC_WORKCOPY_DETACH | MESHSYNC_WORKCOPY_COPY_LINKS | MESHSYNC_WORKCOPY_APPROVE |
+            MESHSYNC_WORKCOPY_REPLACE_UNPULLED,
         push_run};
     return msy_wc_run(&command, path, options, report, error);
 }

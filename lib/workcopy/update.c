@@ -7,10 +7,12 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "node/git_ignore.h"
+#include "workcopy/edits.h"
 #include "workcopy/erased.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
@@ -407,6 +409,7 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
         memcpy(state->node, call->directory, sizeof state->node);
     }
     if (has_steps) {
+        (void)unlinkat(call->record.dir_fd, MSY_WC_OWN_NAME, 0); /* The steps remove those files. */
         status = msy_wc_check_steps(update);
         status = status == MESHSYNC_OK ? msy_wc_stage(update) : status;
         status = status == MESHSYNC_OK ? msy_wc_check_steps(update) : status;

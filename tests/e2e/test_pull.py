@@ -283,11 +283,15 @@ def partial_push(ada):
                      [("modified", "a"), ("added", "sub/new")], "status lists only the edits")
     ada.refuses("not pushed")
     ada.checks.that("a would replace" in ada.run("push", "d").err, "an unseen file is guarded")
-    ada.must("push", "d", "--approve")
+    ada.checks.that("a would replace" in ada.run("push", "d", "--approve").err,
+                    "the approval of ignored files is a separate one")
+    ada.must("push", "d", "--replace-unpulled")
     holds({**ONE, **mine})
-    mine["next"] = b"next"
-    ada.add({"next": b"next"})
-    ada.must("push", "d")
+    for data in (b"first", b"next"):  # The copy may edit what it has pushed.
+        mine["next"] = data
+        ada.add({"next": data})
+        ada.must("status", "d")
+        ada.must("push", "d")
     remove(ada.d / "a")
     ada.checks.that("partial copy" in ada.must("push", "d").err, "a deletion needs a selection")
 

@@ -12,7 +12,7 @@ from ._errors import of_status
 
 _CHANGES = ("added", "modified", "removed", "conflict", "erased", "outside", "withheld")
 _SWITCH = re.compile(r"(?<![\w/-])--(force|merge|detach|copy-links|allow-erased|approve|offline"
-                     r"|no-files)\b")
+                     r"|no-files|replace-unpulled)\b")
 _VALUED = re.compile(r"(?<![\w/-])--(at|only|tag|peer|to|storage|grace)\b"
                      r"(?: '?(main|push-\w+|\*\*)'?)?")
 _EPOCH = datetime.fromtimestamp(0, UTC)

@@ -19,7 +19,7 @@ from ._user_paths import expanded
 
 # In the order of their bits and numbers in workcopy.h.
 _FLAGS = ("force", "detach", "copy_links", "merge", "allow_erased", "dry_run", "offline", "approve",
-          "no_files")
+          "no_files", "replace_unpulled")
 _PHASES = ("connecting", "reading", "recording", "sending", "fetching", "installing")
 _TIMEOUT_MS_MAX = 36_525 * 86_400_000  # The library's longest duration.
 _NOTED_FILES_MAX = 20  # In a traceback. The error's reports have the others.
@@ -124,7 +124,8 @@ def _call(command: str, path: LocalPath | None, node: Node | LocalPath | None, *
 def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None,
          message: str | None = None,
          only: str | Sequence[str] | None = None, force: bool = False, detach: bool = False,
-         copy_links: bool = False, approve: bool = False, node: Node | LocalPath | None = None,
+         copy_links: bool = False, approve: bool = False, replace_unpulled: bool = False,
+         node: Node | LocalPath | None = None,
          peers: str | Sequence[str] = (), offline: bool = False, timeout: float | None = None,
          storage: LocalPath | None = None, progress: Reporter = False) -> PathReport:
     """Record exactly what is in a directory or file, and write its pin PATH.mesh.
@@ -141,8 +142,8 @@ def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None
         force: Replace versions that others have pushed meanwhile.
         detach: Accept any base, and leave "main" alone, as for a Git branch.
         copy_links: Record the targets of links that lead out of the path.
-        approve: Include the files that a pulled .meshignore has stopped ignoring, and replace
-            files that a partial copy has not pulled.
+        approve: Include the files that a pulled .meshignore has stopped ignoring.
+        replace_unpulled: Replace files that a partial copy has not pulled.
         node: An open node, or its folder. The default is $MESHNODE_DIR, the node that the path last
             used, an existing ./meshnode-data, or ~/meshnode-data.
         peers: Addresses to dial besides the known ones.
@@ -156,8 +157,9 @@ def push(path: LocalPath, *, to: LocalPath | None = None, tag: str | None = None
         Timeout: This is a clone, and no other machine holds the version yet. The pin is unchanged.
     """
     return _call("push", path, node, tag=tag, message=message, only=only, force=force,
-                 detach=detach, copy_links=copy_links, approve=approve, peers=peers,
-                 to=to, storage=storage, offline=offline, timeout=timeout, progress=progress)[0]
+                 detach=detach, copy_links=copy_links, approve=approve,
+                 replace_unpulled=replace_unpulled, peers=peers, to=to, storage=storage,
+                 offline=offline, timeout=timeout, progress=progress)[0]
 
 
 @overload

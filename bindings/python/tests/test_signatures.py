@@ -216,7 +216,8 @@ class Client(list):
 # Valid arguments, with a value for every parameter.
 CALLS = {
     "push": lambda w: dict(w.pushed | REMOTE, tag="v", message="m", only=None, force=False,
-                           detach=False, copy_links=False, approve=False, progress=False, to=None),
+                           detach=False, copy_links=False, approve=False, progress=False, to=None,
+                           replace_unpulled=False),
     "pull": lambda w: dict(w.pushed | REMOTE, at="main", only=None, force=False, merge=False,
                            allow_erased=False, no_files=False, key=None, progress=False),
     "clone": lambda w: dict(w.pushed | WAIT, ticket=w.Node.space("pushed").invite(), at="main",

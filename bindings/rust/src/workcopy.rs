@@ -50,8 +50,10 @@ pub struct Options<'a> {
     pub detach: bool,
     /// A push records the targets of links that lead out of the path.
     pub copy_links: bool,
-    /// A push includes the files that a pull has stopped ignoring, and replaces unselected ones.
+    /// A push includes the files that a pull has stopped ignoring.
     pub approve: bool,
+    /// A push replaces files that a partial copy has not pulled.
+    pub replace_unpulled: bool,
     /// A pull keeps local changes, and merges by file.
     pub merge: bool,
     /// A pull accepts that erased files are missing.
@@ -200,7 +202,7 @@ impl From<Failure> for Error {
 /// Names the fields of [`Options`] in place of the flags of `meshnode`.
 fn in_rust(message: String) -> String {
     let flags = "force merge at only tag detach copy-links allow-erased approve offline to storage \
-                 grace no-files";
+                 grace no-files replace-unpulled";
     flags.split(' ').fold(message.replace(" --peer", " Options::peers"), |message, flag| {
         message.replace(&format!(" --{flag}"), &format!(" Options::{}", flag.replace('-', "_")))
     })
@@ -306,6 +308,7 @@ impl Options<'_> {
             (self.merge, sys::MESHSYNC_WORKCOPY_MERGE),
             (self.allow_erased, sys::MESHSYNC_WORKCOPY_ALLOW_ERASED),
             (self.no_files, sys::MESHSYNC_WORKCOPY_NO_FILES),
+            (self.replace_unpulled, sys::MESHSYNC_WORKCOPY_REPLACE_UNPULLED),
             (self.dry_run, sys::MESHSYNC_WORKCOPY_DRY_RUN),
             (self.offline, sys::MESHSYNC_WORKCOPY_OFFLINE),
         ];

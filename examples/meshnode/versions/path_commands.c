@@ -43,7 +43,8 @@ static const struct {
                   {CLI_OPT_NO_FILES, MESHSYNC_WORKCOPY_NO_FILES},
                   {CLI_OPT_DRY_RUN, MESHSYNC_WORKCOPY_DRY_RUN},
                   {CLI_OPT_OFFLINE, MESHSYNC_WORKCOPY_OFFLINE},
-                  {CLI_OPT_APPROVE, MESHSYNC_WORKCOPY_APPROVE}};
+                  {CLI_OPT_APPROVE, MESHSYNC_WORKCOPY_APPROVE},
+                  {CLI_OPT_REPLACE_UNPULLED, MESHSYNC_WORKCOPY_REPLACE_UNPULLED}};
 
 static atomic_int path_signal;
 

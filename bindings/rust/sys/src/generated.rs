@@ -519,6 +519,7 @@ pub const MESHSYNC_WORKCOPY_DRY_RUN: meshsync_workcopy_flag = 32;
 pub const MESHSYNC_WORKCOPY_OFFLINE: meshsync_workcopy_flag = 64;
 pub const MESHSYNC_WORKCOPY_APPROVE: meshsync_workcopy_flag = 128;
 pub const MESHSYNC_WORKCOPY_NO_FILES: meshsync_workcopy_flag = 256;
+pub const MESHSYNC_WORKCOPY_REPLACE_UNPULLED: meshsync_workcopy_flag = 512;
 pub type meshsync_workcopy_change = i32;
 pub const MESHSYNC_WORKCOPY_ADDED: meshsync_workcopy_change = 1;
 pub const MESHSYNC_WORKCOPY_MODIFIED: meshsync_workcopy_change = 2;
