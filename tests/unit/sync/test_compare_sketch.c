@@ -282,16 +282,30 @@ static void heads_drawn(uint32_t actor, uint64_t seqs[2])
     }
 }
 
+static bool drawn_heads_differ(uint32_t actors)
+{
+    uint64_t seqs[2] = {0, 0};
+    for (uint32_t i = 0; i < actors && seqs[0] == seqs[1]; i++) {
+        heads_drawn(i, seqs);
+    }
+    return seqs[0] != seqs[1];
+}
+
 static void drawn_vectors_become_known(void **state)
 {
     uint64_t seed = number_of("MESHSYNC_SEED", 1);
     uint64_t tries = number_of("MESHSYNC_RUNGS", RUNGS);
-    uint64_t swapped = 0, asked = 0;
+    uint64_t differing = 0, swapped = 0, asked = 0;
     (void)state;
     for (uint64_t t = 0; tries_go_on(t, &tries); t++) {
         msy_prng_init(&drawn, seed + t);
         drawn_percent = (uint32_t)msy_prng_below(&drawn, t % 4 == 0 ? 101 : 12);
         uint32_t actors = (uint32_t)msy_prng_below(&drawn, t % 3 == 0 ? 1500 : 60);
+        if (t == 1) { /* With any seed, one pair differs too much for a sketch. */
+            drawn_percent = 100;
+            actors = 1500;
+        }
+        differing += drawn_heads_differ(actors) ? 1 : 0;
         open_two(2);
         put_heads(actors, heads_drawn);
         meet_again();
@@ -306,7 +320,8 @@ static void drawn_vectors_become_known(void **state)
                   "were asked for whole\n",
                   (unsigned long long)tries, (unsigned long long)seed, (unsigned long long)swapped,
                   (unsigned long long)asked);
-    assert_true(swapped > tries && asked > 0);
+    /* Both nodes count each pair, so this is more than half of the pairs that differ. */
+    assert_true(swapped > differing && asked > 0);
 }
 
 /* --- others' ways ----------------------------------------------------------------------------- */
