@@ -48,9 +48,6 @@ static bool folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
         progress->began_empty = msy_row_number(codec, progress->began_empty) != 0;
     }
     return is_since_0_4;
-    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) { /* Since release 0.5. */
-        progress->takes_over = msy_row_number(codec, progress->takes_over) != 0;
-    }
 }
 
 static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder *folder)
@@ -96,6 +93,9 @@ static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder 
     }
     if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) {
         folder->disk.copies_links = msy_row_number(codec, folder->disk.copies_links) != 0;
+    }
+    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) {
+        folder->progress.takes_over = msy_row_number(codec, folder->progress.takes_over) != 0;
     }
 }
 
@@ -501,8 +501,8 @@ void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
     for (enum msy_row_kind other = MSY_ROW_FIRST; other <= MSY_ROW_REMOVED; other++) {
         meshsync_bytes value;
         if (msy_rows_get(&folder->rows, other, record->key, &value) && value.len > 1) {
-            if (other == MSY_ROW_CHANGED && queue == other && (flags & ~value.data[0]) == 0 &&
-                strlen(queued.path) <= record->key.len) {
+            if (other == MSY_ROW_CHANGED && queue == other &&
+                (flags & ~(uint32_t)value.data[0]) == 0 && strlen(queued.path) <= record->key.len) {
                 return; /* The row says all of it already. */
             }
             flags |= value.data[0];

@@ -450,6 +450,21 @@ def indirect(lab: Lab, route: str, role: str) -> None:
         lab.equal((lab.here / "deleted").exists(), False, f"the deleted file after {event}")
 
 
+def takeover_with_restart(lab: Lab) -> None:
+    lab.begin()
+    lab.b.stop()
+    write(lab.there / "edited", "stale")
+    lab.move_on(compacts=False)
+    marker, = (path for path in (lab.there / ".meshsync", lab.there / ".meshsync/id")
+               if path.is_file())
+    space, _, folder = marker.read_text().rpartition(" ")
+    marker.write_text(f"{space} {'0' * 16}{folder[16:]}")  # As `clone` releases a copy.
+    lab.b = lab.place.node("successor")
+    lab.join()
+    lab.add()  # This process ends before the merge begins.
+    lab.expect("an edit of an unknown version", "edited erased")
+
+
 CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, (flag,)) for case in (old_directory, copied_node, ignored_at_first,
                                    renamed_while_asleep) for flag in (False, True)),
@@ -457,7 +472,8 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
                               outdated_peer, renamed_while_open, dropped, name_used_again,
-                              copied_before_first_pass, open_during_erasure)),
+                              copied_before_first_pass, open_during_erasure,
+                              takeover_with_restart)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
