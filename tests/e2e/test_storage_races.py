@@ -103,8 +103,11 @@ def every_request(team):
             is_running = paused.run(count)
             if kills:
                 paused.kill()
-            team.end(f"{first.__name__} stops after {count} requests",
-                     *(kind() for kind in kinds if kind != first), paused)
+            what = f"{first.__name__} stops after {count} requests"
+            team.end(what, *(kind() for kind in kinds if kind != first), paused)
+            # Otherwise the work that is left would grow faster than the count.
+            if kills and first != team.push:
+                team.end(f"{what}, and is repeated", first())
             if not is_running:
                 break
 
