@@ -26,8 +26,17 @@ esac
 
 rm -rf conda sources
 platform=linux-${machine#x86_}
-CONDA_OVERRIDE_GLIBC=2.28 micromamba create -qy -p "$folder/conda" --platform "$platform" \
-    --override-channels -c conda-forge "sysroot_$platform=2.28" libuv libsodium zstd expat
+# With -q, micromamba would fail without a message.
+if ! CONDA_OVERRIDE_GLIBC=2.28 micromamba create -y -p "$folder/conda" --platform "$platform" \
+    --override-channels -c conda-forge "sysroot_$platform=2.28" libuv libsodium zstd libexpat \
+    >conda.log 2>&1; then
+    tail -n 20 conda.log >&2
+    echo "manylinux: cannot install conda-forge's packages; see $folder/conda.log" >&2
+    exit 1
+fi
+# libexpat has only the shared library, which is compatible with Debian's older headers.
+cp "$root/usr/include/expat"* conda/include
+ln -s libexpat.so.1 conda/lib/libexpat.so
 for package in libuv libsodium zstd libexpat; do
     name=${package#lib}
     rm -r "$root$libdir/lib$name".* "$root/usr/include/$name"*

@@ -32,7 +32,7 @@ def check_contents(checks: support.Checks, wheel: Path, platform: str) -> None:
 
 def install_system(root: Path, machine: str, python: str) -> None:
     platform = "linux-" + machine.removeprefix("x86_")
-    run("micromamba", "create", "-qy", "--no-pyc", "-p", root / "python", "--platform", platform,
+    run("micromamba", "create", "-y", "--no-pyc", "-p", root / "python", "--platform", platform,
         "--override-channels", "-c", "conda-forge", f"python={python}", "pip",
         f"sysroot_{platform}=2.28", env={**os.environ, "CONDA_OVERRIDE_GLIBC": "2.28"})
     glibc = root / f"python/{machine}-conda-linux-gnu"
