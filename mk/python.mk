@@ -61,8 +61,9 @@ PACKAGES_old := mypy tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' $(PYTHON_PACKAG
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
     jsonschema pydantic scipy scikit-learn networkx dp-accounting
 PACKAGES_new += deltalake distributed datasets pillow
-# delta-spark chooses the release of pyspark that it supports.
-PACKAGES_spark := pytest pandas pyarrow deltalake delta-spark
+# delta-spark chooses the release of pyspark that it supports. Its version is fixed, because PyPI
+# can offer a release before Maven's mirrors have all of its jars.
+PACKAGES_spark := pytest pandas pyarrow deltalake delta-spark==4.4.1
 PACKAGES_feast := pytest feast
 PACKAGES_clients := boto3 datasets polars
 PACKAGES_lint := ruff
