@@ -321,6 +321,15 @@ static bool fork_moves_reference(const struct naive_cut *base, const struct naiv
     return false;
 }
 
+static bool contains(const struct naive_cut *cut, const struct naive_cut *part)
+{
+    bool found = true;
+    for (uint32_t i = 0; i < model->count; i++) {
+        found = found && (model_set_has(&cut->changes, i) || !model_set_has(&part->changes, i));
+    }
+    return found;
+}
+
 static void check_chain(void)
 {
     struct image_store store = image_open(0);
@@ -329,6 +338,13 @@ static void check_chain(void)
     cuts[1] = image_draw(3) == 0 ? cuts[0] : cuts[1];
     for (uint32_t i = 0; i < 2; i++) {
         exclude_some(&cuts[i], 15);
+        if (i == 1 && contains(&cuts[1], &cuts[0]) && fork_moves_reference(&cuts[0], &cuts[1])) {
+            slots[1] = image_slot(&store, &cuts[1], 0);
+            const struct msy_image_result result = image_build(&slots[1]);
+            assert_true(result.outcome == MSY_IMAGE_DONE && !result.exact);
+            image_close(&store);
+            return;
+        }
         slots[i] = hold(&store, &cuts[i]);
     }
     expect_relations(&slots[0], &cuts[0], &slots[1], &cuts[1]);
@@ -372,6 +388,8 @@ static void test_a_fork_that_moves_a_reference_makes_the_image_inexact(void **st
     reached.moved = 0;
     for_history(check_chain, 1, UINT64_C(1798706207166));
     assert_int_equal(reached.moved, 1);
+    for_history(check_chain, 1, UINT64_C(1799054673420)); /* Already between the first two cuts. */
+    assert_int_equal(reached.moved, 2);
 }
 
 /* ---- Dead marks ---- */
