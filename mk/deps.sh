@@ -23,7 +23,7 @@ check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev
     python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format
     python3-venv"
 sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
-manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq tcl python3-venv"
+manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl python3-venv"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     bindfs fuse3 e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin runsc

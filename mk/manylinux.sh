@@ -46,6 +46,10 @@ for package in libuv libsodium zstd libexpat; do
     install -D -m 644 "$(find "$unpacked/info/licenses" -name LICENSE -o -name COPYING)" \
         "$root/usr/share/licenses/lib$name"
 done
+# auditwheel expects every system to have libexpat.so.1, but small images lack it. With another
+# soname, the library is bundled.
+patchelf --set-soname libexpat-wheel.so.1 "$(realpath "$root$libdir/libexpat.so")"
+ln -s libexpat.so.1 "$root$libdir/libexpat-wheel.so.1"
 
 glibc=$folder/conda/$machine-conda-linux-gnu/sysroot
 # Debian's compilers would prefer their own C library to that of --sysroot.
