@@ -544,8 +544,8 @@ SELECTION = {"at": PUSHED_NAME, "only": PUSHED_NAME, "allow-erased": PUSHED_FLAG
 COMMANDS["push"] = Command("push absent", {
     **REMOTE, **borrowed("run", "encrypt cost"), "to": STORED_URL,
     **dict.fromkeys(("tag", "message", "only"), PUSHED_NAME),
-    **dict.fromkeys(("force", "detach", "copy-links", "approve", "replace-unpulled"),
-                    PUSHED_FLAG)})
+    **dict.fromkeys(("force", "detach", "copy-links", "approve"), PUSHED_FLAG),
+    "replace-unpulled": replace(PUSHED_FLAG, shown_by="tests/e2e/test_pull.py")})
 COMMANDS["pull"] = Command("pull absent", {
     **REMOTE, **SELECTION, "force": PUSHED_FLAG, "merge": PUSHED_FLAG})
 COMMANDS["log"] = Command("log absent", REMOTE)
