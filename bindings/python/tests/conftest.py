@@ -69,6 +69,17 @@ def encrypt_new_nodes(request, tmp_path_factory):
 
 
 @pytest.fixture
+def caplog(caplog):
+    """Another thread forwards the library's messages, so each use first drains their queue."""
+    class Drained:
+        def __getattr__(self, name):
+            ms._log.drain()
+            return getattr(caplog, name)
+
+    return Drained()
+
+
+@pytest.fixture
 def node(tmp_path):
     with ms.open(tmp_path / "node", network=False) as opened:
         yield opened
