@@ -15,6 +15,7 @@
 
 #define MSY_BRANCHES_COPY "copy"
 #define MSY_BRANCHES_BASE "base"
+#define MSY_BRANCHES_DELETED "/deleted" /* A first part that no branch has as its name. */
 
 /* More hashed parts might not fit in a path. */
 enum { MSY_BRANCHES_DEPTH_MAX = 16 };

@@ -245,12 +245,17 @@ static meshsync_status undo_defer(struct msy_undo_path *at, meshsync_status stat
     return MESHSYNC_E_END;
 }
 
-static bool undo_is_mark(meshsync_bytes path)
+/* The record of a deleted branch always stays, because the histories keep its copies. */
+static bool undo_spares_record(const struct msy_undo *undo, meshsync_bytes path)
 {
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    meshsync_bytes branch, group;
-    return msy_path_next(&path, scratch, &branch) && msy_path_next(&path, scratch, &group) &&
-           msy_bytes_equal(group, msy_key_name(MSY_BRANCHES_COPY));
+    meshsync_bytes part;
+    if (msy_path_next(&path, scratch, &part) &&
+        msy_bytes_equal(part, msy_key_name(MSY_BRANCHES_DELETED))) {
+        return true;
+    }
+    return undo->marks_only && !(msy_path_next(&path, scratch, &part) &&
+                                 msy_bytes_equal(part, msy_key_name(MSY_BRANCHES_COPY)));
 }
 
 static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, meshsync_bytes value,
@@ -267,7 +272,7 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     }
     struct msy_undo_report hidden = {.changes = 0};
     report = strcmp(at->schema.name, MSY_BRANCHES) == 0 ? &hidden : report;
-    if (report == &hidden && at->undo->marks_only && !undo_is_mark(at->path)) {
+    if (report == &hidden && undo_spares_record(at->undo, at->path)) {
         return MESHSYNC_OK;
     }
     if (at->undo->pinned != NULL) {

@@ -382,6 +382,56 @@ def test_the_commands_reach_all_branches(node, space, compacted, key):
     assert_clean(node.path)
 
 
+@pytest.mark.parametrize("end", ["kept", "deleted", "undone", "reused"])
+def test_a_copy_that_only_a_peer_remembers(pair, end):
+    here, there = pair
+    here.table("people")["bob"] = "stays"
+    here.tag("before")
+    here.branch("people", "b")
+    here.table("b")["ann"] = MARK
+    here.table("people")["ann"] = "short"
+    del here.table("b")["ann"]
+    if end != "kept":
+        here.delete_branch("b")
+    if end == "undone":
+        here.undo(to="before", mass=True)
+    if end == "reused":
+        here.table("b")["other"] = 1
+    there.wait(here.version, timeout=120)
+    here.compact(keep=0, force=True)
+    (copy,) = here.erase("people", "ann").copies
+    assert (copy.kind, copy.table) == ("dropped" if end == "reused" else "branch", "b")
+    assert MARK in cli(there.node.path, "history", "lab", "b", "ann").stdout
+    assert not here.erase("b", "ann").copies
+    there.wait(here.version, timeout=120)
+    until(lambda: there.erase().waits_for is None)
+    there.node.close()
+    assert_clean(there.node.path)
+
+
+@pytest.mark.parametrize("compacted", [False, True])
+def test_a_reused_branch_name_relates_no_sources(space, compacted):
+    for source in ("people", "orders"):
+        space.table(source)["1"] = source
+        space.branch(source, "trial")
+        space.delete_branch("trial")
+    if compacted:
+        space.compact(keep=0, force=True)
+    assert [one.table for one in space.erase("people", "1").copies] == ["trial"]
+
+
+def test_a_key_is_listed_again_after_new_writes(space):
+    space.table("people")
+    space.branch("people", "b")
+    for _ in range(2):
+        space.table("b")["ann"] = MARK
+        del space.table("b")["ann"]
+        space.compact(keep=0, force=True)
+        assert [one.table for one in space.erase("people", "ann").copies] == ["b"]
+        space.erase("b", "ann")
+        assert not space.erase("people", "ann").copies
+
+
 def test_a_dropped_table_with_a_typed_key(node, space):
     space.table("t", {"address": str}, key={"id": "i8"})[7] = {"address": MARK}
     space.drop("t")

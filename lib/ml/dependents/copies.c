@@ -6,13 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <meshsync/branch.h>
 #include <meshsync/profile.h>
 
 #include "ml/dependents/letters.h"
 #include "ml/dependents/published.h"
+#include "ml/dependents/relatives.h"
 #include "ml/dependents/sources.h"
-#include "ml/dependents/versions.h"
 
 enum {
     COPIES_MAX = 1 << 20,           /* Bounds the memory for results and for hashes of values. */
@@ -23,21 +22,10 @@ enum {
 };
 
 /* If a path is found twice, the first of these kinds is reported. */
-enum copies_kind { COPIES_EQUAL, COPIES_PROFILE, COPIES_SAME_KEY };
-
-struct copies_collection {
-    /* First, so that a visitor can cast its pointer. The type is 0 if only excluded changes have
-     * the collection. */
-    meshsync_erasable info;
-    meshsync_space *space;
-    struct copies_collection *next;
-    struct copies_collection *family;       /* Leads to the representative of related branches. */
-    const struct copies_collection *source; /* The collection that it was branched from, or NULL. */
-    size_t order;
-};
+enum copies_kind { COPIES_EQUAL, COPIES_PROFILE, COPIES_SAME_KEY, COPIES_UNSEEN };
 
 struct copies_hit {
-    struct copies_collection *collection;
+    struct msy_relative *collection;
     meshsync_path path;
     enum copies_kind kind;
 };
@@ -45,113 +33,19 @@ struct copies_hit {
 struct copies {
     struct msy_command call;
     struct msy_ml_arena arena;
-    struct copies_collection *all, *erased; /* `all` is the list for all spaces. */
-    meshsync_path *paths;                   /* The erased ones, sorted. */
+    struct msy_relatives relatives;
+    meshsync_path *paths; /* The erased ones, sorted. */
     size_t paths_count;
     uint8_t (*hashes)[COPIES_HASH_BYTES]; /* Of the erased values. */
     size_t hashes_count, hashes_capacity;
     struct copies_hit *hits;
     size_t hits_count, hits_capacity;
-    bool has_files, has_dropped, has_profile;
+    bool has_files, has_profile;
     meshsync_table_info table;
     size_t gap;
     size_t sample_len;
     uint8_t sample[COPIES_SAMPLE_BYTES];
 };
-
-/* ---- Collections and their relations ---- */
-
-static meshsync_status copies_add_collection(struct copies *search, meshsync_space *space,
-                                             const meshsync_erasable *info)
-{
-    struct copies_collection *one = msy_ml_arena_alloc(&search->arena, sizeof *one);
-    if (one == NULL) {
-        return msy_ml_no_memory(search->call.error);
-    }
-    *one = (struct copies_collection){.info = *info, .space = space, .next = search->all};
-    one->order = one->next != NULL ? one->next->order + 1 : 0;
-    search->all = one;
-    return MESHSYNC_OK;
-}
-
-static meshsync_status copies_list(struct copies *search, meshsync_space *space)
-{
-    meshsync_erasable info = {.size = sizeof info};
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK &&
-           (status = meshsync_erasable_next(space, &info, search->call.error)) == MESHSYNC_OK) {
-        status = copies_add_collection(search, space, &info);
-    }
-    return msy_versions_ended(status);
-}
-
-static struct copies_collection *copies_named(const struct copies *search,
-                                              const meshsync_space *space, const char *name)
-{
-    struct copies_collection *one = search->all;
-    while (one != NULL && (one->space != space || strcmp(one->info.name, name) != 0)) {
-        one = one->next;
-    }
-    return one;
-}
-
-static struct copies_collection *copies_family(struct copies_collection *one)
-{
-    while (one->family != NULL) {
-        one = one->family;
-    }
-    return one;
-}
-
-static void copies_relate(const struct copies *search, const char *name, const char *source_name)
-{
-    struct copies_collection *branch = copies_named(search, search->erased->space, name);
-    struct copies_collection *source = copies_named(search, search->erased->space, source_name);
-    if (branch != NULL && source != NULL && copies_family(branch) != copies_family(source)) {
-        copies_family(branch)->family = copies_family(source);
-        branch->source = source;
-    }
-}
-
-/* The commits that fill a branch have the input "SPACE/SOURCE@VERSION". */
-static void copies_read_lineage(const struct copies *search, const char *name,
-                                const meshsync_lineage *lineage)
-{
-    if (lineage == NULL || lineage->inputs_count != 1 || lineage->job == NULL ||
-        strcmp(lineage->job, "branch") != 0) {
-        return;
-    }
-    const char *slash = strchr(lineage->inputs[0], '/');
-    if (slash != NULL) {
-        char source[MESHSYNC_NAME_BYTES_MAX + 1];
-        (void)snprintf(source, sizeof source, "%.*s", (int)strcspn(slash + 1, "@"), slash + 1);
-        copies_relate(search, name, source);
-    }
-}
-
-static meshsync_status copies_relate_branches(struct copies *search)
-{
-    meshsync_space *space = search->erased->space;
-    meshsync_error *error = search->call.error;
-    meshsync_branch branch = {.size = sizeof branch};
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    meshsync_status status = MESHSYNC_OK;
-    while ((status = meshsync_branch_next(space, NULL, &branch, error)) == MESHSYNC_OK) {
-        copies_relate(search, branch.name, branch.source);
-    }
-    if (status == MESHSYNC_E_END && search->has_dropped) { /* A deleted branch has no tag. */
-        status = meshsync_history_open(space, NULL, NULL, &history, error);
-    }
-    while (status == MESHSYNC_OK &&
-           (status = meshsync_history_next(history, &change, error)) == MESHSYNC_OK) {
-        for (size_t i = 0; i < change.collections_count; i++) {
-            copies_read_lineage(search, change.collections[i], change.lineage);
-        }
-    }
-    meshsync_history_close(history);
-    return msy_versions_ended(status);
-}
 
 /* ---- Results ---- */
 
@@ -208,6 +102,16 @@ static bool copies_is_erased(const struct copies *search, meshsync_path path)
     return path.parts_count > 0;
 }
 
+static meshsync_status copies_keep(struct copies *search, struct copies_hit hit)
+{
+    const meshsync_status status =
+        copies_grow(search, &search->hits, &search->hits_capacity, search->hits_count, sizeof hit);
+    if (status == MESHSYNC_OK) {
+        search->hits[search->hits_count++] = hit;
+    }
+    return status;
+}
+
 /* Records the path that is being visited, or else the path `key`. */
 static meshsync_status copies_add(const struct msy_versions *at, meshsync_bytes key,
                                   enum copies_kind kind)
@@ -215,10 +119,10 @@ static meshsync_status copies_add(const struct msy_versions *at, meshsync_bytes 
     struct copies *search = at->user;
     meshsync_bytes parts[MESHSYNC_PATH_PARTS_MAX];
     uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
-    struct copies_hit hit = {(struct copies_collection *)(uintptr_t)at->collection,
+    struct copies_hit hit = {(struct msy_relative *)(uintptr_t)at->collection,
                              at->paths != NULL ? *at->path : copies_decode(key, parts, bytes),
                              kind};
-    if ((hit.collection == search->erased && copies_is_erased(search, hit.path)) ||
+    if ((hit.collection == search->relatives.erased && copies_is_erased(search, hit.path)) ||
         (search->hits_count > 0 &&
          copies_hit_order(&hit, &search->hits[search->hits_count - 1]) == 0)) {
         return MESHSYNC_OK;
@@ -230,33 +134,31 @@ static meshsync_status copies_add(const struct msy_versions *at, meshsync_bytes 
     }
     (void)copies_decode(key, parts, (uint8_t *)(kept + count));
     hit.path.parts = memcpy(kept, parts, count * sizeof *kept);
-    const meshsync_status status =
-        copies_grow(search, &search->hits, &search->hits_capacity, search->hits_count, sizeof hit);
-    if (status == MESHSYNC_OK) {
-        search->hits[search->hits_count++] = hit;
-    }
-    return status;
+    return copies_keep(search, hit);
 }
 
 /* Returns the public kind of a hit, or NULL if it is no copy. */
 static const char *copies_explain(const struct copies *search, const struct copies_hit *hit,
                                   char reason[MSY_REASON_BYTES])
 {
-    const struct copies_collection *one = hit->collection, *erased = search->erased;
+    const struct msy_relative *one = hit->collection, *erased = search->relatives.erased;
     const char *kind = NULL, *text = "";
     if (erased == NULL) {
         (void)snprintf(reason, MSY_REASON_BYTES,
                        "\"%s\" seems to have a copy or rename of an erased file", one->info.name);
         return "copy";
     }
-    if (copies_family(hit->collection) == copies_family(search->erased) &&
-        copies_is_erased(search, hit->path)) {
-        const struct copies_collection *other = one->source != NULL ? one->source : erased;
-        (void)snprintf(reason, MSY_REASON_BYTES, "\"%s\" %s of \"%s\"", one->info.name,
+    const enum msy_relation relation =
+        copies_is_erased(search, hit->path) ? one->relation : MSY_RELATION_NONE;
+    if (relation == MSY_RELATION_BRANCH) {
+        const struct msy_relative *other = one->source != NULL ? one->source : erased;
+        (void)snprintf(reason, MSY_REASON_BYTES, "\"%s\" %s of \"%s\"%s", one->info.name,
                        one->source == NULL ? "is the origin"
                        : one->info.dropped ? "was a branch"
                                            : "is a branch",
-                       other->info.name);
+                       other->info.name,
+                       hit->kind == COPIES_UNSEEN ? ", and other nodes' histories may have the key"
+                                                  : "");
         return "branch";
     }
     if (hit->kind == COPIES_EQUAL) {
@@ -265,6 +167,9 @@ static const char *copies_explain(const struct copies *search, const struct copi
     } else if (hit->kind == COPIES_PROFILE) {
         kind = "profile";
         text = "has or had a profile of the same columns, which may contain the values";
+    } else if (relation == MSY_RELATION_REUSED) {
+        kind = "dropped";
+        text = "may have had the key through a deleted branch, whose name is in use again";
     } else if ((one->info.dropped || erased->info.dropped) && one->info.compacted) {
         kind = "dropped";
         text = "has the same key, and the compacted history cannot rule out a deleted branch";
@@ -302,7 +207,7 @@ static meshsync_status copies_report(struct copies *search)
 
 /* ---- Equal keys and equal values ---- */
 
-static struct msy_versions copies_walk(struct copies *search, const struct copies_collection *one)
+static struct msy_versions copies_walk(struct copies *search, const struct msy_relative *one)
 {
     return (struct msy_versions){
         .call = &search->call, .space = one->space, .collection = &one->info, .user = search};
@@ -361,16 +266,20 @@ static meshsync_status copies_visit_key(const struct msy_versions *at, meshsync_
                                         const meshsync_value *value)
 {
     struct copies *search = at->user;
-    copies_read_lineage(search, at->collection->name, at->lineage);
-    search->has_dropped = search->has_dropped || at->collection->dropped;
-    if (at->collection != &search->erased->info) {
+    meshsync_status status =
+        msy_relatives_read_lineage(&search->relatives, at->collection->name, at->lineage);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    search->relatives.has_dropped = search->relatives.has_dropped || at->collection->dropped;
+    if (at->collection != &search->relatives.erased->info) {
         return copies_add(at, key, copies_is_equal(search, value) ? COPIES_EQUAL : COPIES_SAME_KEY);
     }
     if (value->type != MESHSYNC_VALUE_CONTENT && !copies_is_profile(value)) {
         copies_sample(search, at->collection->type == MESHSYNC_MAP ? key : value->bytes);
     }
-    const meshsync_status status = copies_grow(search, &search->hashes, &search->hashes_capacity,
-                                               search->hashes_count, COPIES_HASH_BYTES);
+    status = copies_grow(search, &search->hashes, &search->hashes_capacity, search->hashes_count,
+                         COPIES_HASH_BYTES);
     if (status == MESHSYNC_OK && copies_hash(value, search->hashes[search->hashes_count])) {
         search->hashes_count++;
         search->has_files = search->has_files || copies_is_file(value);
@@ -380,7 +289,7 @@ static meshsync_status copies_visit_key(const struct msy_versions *at, meshsync_
 
 static meshsync_status copies_find_keys(struct copies *search)
 {
-    struct msy_versions at = copies_walk(search, search->erased);
+    struct msy_versions at = copies_walk(search, search->relatives.erased);
     at.paths = search->paths;
     at.paths_count = search->paths_count;
     at.visit = copies_visit_key;
@@ -391,10 +300,47 @@ static meshsync_status copies_find_keys(struct copies *search)
     if (status == MESHSYNC_OK) { /* Reading the histories has validated the paths. */
         qsort(search->paths, search->paths_count, sizeof *search->paths, copies_path_order);
     }
-    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
-         one = one->next) {
+    for (const struct msy_relative *one = search->relatives.all;
+         one != NULL && status == MESHSYNC_OK; one = one->next) {
         at.collection = &one->info;
-        status = one != search->erased ? msy_versions_of_paths(&at) : MESHSYNC_OK;
+        status = one != search->relatives.erased ? msy_versions_of_paths(&at) : MESHSYNC_OK;
+    }
+    return status;
+}
+
+/* Adds a path unless its last change was an erasure. */
+static meshsync_status copies_add_unseen(struct copies *search, struct msy_relative *one,
+                                         const meshsync_path *path)
+{
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    meshsync_error *error = search->call.error;
+    meshsync_status status =
+        meshsync_history_open(one->space, one->info.name, path, &history, error);
+    status = status == MESHSYNC_OK ? meshsync_history_next(history, &change, error) : status;
+    meshsync_history_close(history);
+    status = status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : msy_versions_ended(status);
+    return status == MESHSYNC_OK && !change.erasure
+               ? copies_keep(search, (struct copies_hit){one, *path, COPIES_UNSEEN})
+               : status;
+}
+
+/* Compaction may have discarded every trace of a key here, while other nodes keep its values. */
+static meshsync_status copies_find_unseen(struct copies *search)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (struct msy_relative *one = search->relatives.all; one != NULL; one = one->next) {
+        if (one == search->relatives.erased || one->relation == MSY_RELATION_NONE ||
+            !one->info.compacted) {
+            continue;
+        }
+        for (size_t i = 0; i < search->paths_count && status == MESHSYNC_OK; i++) {
+            status = (uint8_t)i == 0 ? msy_versions_poll(&search->call) : MESHSYNC_OK;
+            if (status == MESHSYNC_OK &&
+                (one->info.type == MESHSYNC_MAP || search->paths[i].parts_count == 1)) {
+                status = copies_add_unseen(search, one, &search->paths[i]);
+            }
+        }
     }
     return status;
 }
@@ -409,7 +355,9 @@ static meshsync_status copies_visit_file(const struct msy_versions *at, meshsync
 
 static meshsync_status copies_visit_event(struct msy_versions *at, const meshsync_event *event)
 {
-    const struct copies_collection *one = copies_named(at->user, at->space, event->collection);
+    const struct copies *search = at->user;
+    const struct msy_relative *one =
+        msy_relatives_named(&search->relatives, at->space, event->collection);
     at->collection = one != NULL ? &one->info : NULL;
     return one != NULL ? at->visit(at, event->key, &event->value) : MESHSYNC_OK;
 }
@@ -418,10 +366,10 @@ static meshsync_status copies_visit_event(struct msy_versions *at, const meshsyn
 static meshsync_status copies_visit_excluded(struct msy_versions *at, const meshsync_event *event)
 {
     struct copies *search = at->user;
-    if (copies_named(search, at->space, event->collection) == NULL) {
+    if (msy_relatives_named(&search->relatives, at->space, event->collection) == NULL) {
         meshsync_erasable info = {.size = sizeof info};
         (void)snprintf(info.name, sizeof info.name, "%s", event->collection);
-        const meshsync_status status = copies_add_collection(search, at->space, &info);
+        const meshsync_status status = msy_relatives_add(&search->relatives, at->space, &info);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -442,11 +390,11 @@ static meshsync_status copies_read_history(struct msy_versions at, const char *o
 
 static meshsync_status copies_find_files(struct copies *search)
 {
-    struct msy_versions at = copies_walk(search, search->erased);
+    struct msy_versions at = copies_walk(search, search->relatives.erased);
     at.visit = copies_visit_file;
     meshsync_status status = copies_read_history(at, NULL);
-    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
-         one = one->next) {
+    for (const struct msy_relative *one = search->relatives.all;
+         one != NULL && status == MESHSYNC_OK; one = one->next) {
         at.collection = &one->info;
         status = msy_versions_retained(&at);
     }
@@ -463,7 +411,7 @@ static bool copies_has_column(const struct copies *search, const char *name)
             return true;
         }
     }
-    if (search->erased->info.dropped) { /* The names of its columns are gone. */
+    if (search->relatives.erased->info.dropped) { /* The names of its columns are gone. */
         return search->sample_len > 0;
     }
     return table->columns_count == 0 &&
@@ -508,8 +456,8 @@ static meshsync_status copies_find_profiles_in(struct copies *search, meshsync_s
     const char *suspect = NULL;
     size_t suspects_count = 0;
     meshsync_status status = MESHSYNC_OK;
-    for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
-         one = one->next) {
+    for (const struct msy_relative *one = search->relatives.all;
+         one != NULL && status == MESHSYNC_OK; one = one->next) {
         if (one->space != space || one->info.type == 0) {
             continue;
         }
@@ -534,15 +482,17 @@ static meshsync_status copies_find_profiles_in(struct copies *search, meshsync_s
 /* Profiles are usually published in another space. */
 static meshsync_status copies_find_profiles(struct copies *search)
 {
-    meshsync_space *own = search->erased->space, *space = NULL;
+    meshsync_space *own = search->relatives.erased->space, *space = NULL;
     meshsync_error *error = search->call.error;
     meshsync_table *table = NULL;
     search->table.size = sizeof search->table;
-    meshsync_status status =
-        msy_dependents_columns(own, search->erased->info.name, &table, &search->table, error);
+    meshsync_status status = msy_dependents_columns(own, search->relatives.erased->info.name,
+                                                    &table, &search->table, error);
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         status = meshsync_space_at(meshsync_space_node(own), i, &space);
-        status = status == MESHSYNC_OK && space != own ? copies_list(search, space) : status;
+        status = status == MESHSYNC_OK && space != own
+                     ? msy_relatives_list(&search->relatives, space)
+                     : status;
         status = status == MESHSYNC_OK ? copies_find_profiles_in(search, space) : status;
     }
     meshsync_table_close(table);
@@ -584,7 +534,8 @@ static meshsync_status copies_report_damaged(struct msy_command *call, const cha
 static int32_t copies_visit_survivor(void *user, const char *collection, meshsync_bytes key)
 {
     struct copies *search = user;
-    const struct copies_collection *one = copies_named(search, search->all->space, collection);
+    const struct msy_relative *one =
+        msy_relatives_named(&search->relatives, search->relatives.all->space, collection);
     if (one != NULL) {
         const struct msy_versions at = copies_walk(search, one);
         search->call.status = copies_add(&at, key, COPIES_EQUAL);
@@ -595,7 +546,7 @@ static int32_t copies_visit_survivor(void *user, const char *collection, meshsyn
 static meshsync_status copies_search_survivors(struct copies *search, meshsync_space *space)
 {
     meshsync_status status =
-        search->all != NULL
+        search->relatives.all != NULL
             ? meshsync_erasure_survivors(space, copies_visit_survivor, search, search->call.error)
             : MESHSYNC_OK;
     if (search->call.status != MESHSYNC_OK) {
@@ -609,8 +560,8 @@ static meshsync_status copies_search(struct copies *search, const meshsync_space
                                      const meshsync_erasure *erasure)
 {
     meshsync_error *error = search->call.error;
-    search->erased = copies_named(search, space, erasure->collection);
-    if (search->erased == NULL) {
+    search->relatives.erased = msy_relatives_named(&search->relatives, space, erasure->collection);
+    if (search->relatives.erased == NULL) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no register or map \"%s\"",
                         erasure->collection);
     }
@@ -624,7 +575,8 @@ static meshsync_status copies_search(struct copies *search, const meshsync_space
     }
     memcpy(search->paths, erasure->paths, search->paths_count * sizeof *search->paths);
     meshsync_status status = copies_find_keys(search);
-    status = status == MESHSYNC_OK ? copies_relate_branches(search) : status;
+    status = status == MESHSYNC_OK ? msy_relatives_mark(&search->relatives) : status;
+    status = status == MESHSYNC_OK ? copies_find_unseen(search) : status;
     status = status == MESHSYNC_OK && search->has_files ? copies_find_files(search) : status;
     status = status == MESHSYNC_OK ? copies_find_profiles(search) : status;
     /* After a failure, the copies that were found are still worth knowing. */
@@ -643,7 +595,8 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
         return msy_ml_no_memory(error);
     }
     search->call.error = error;
-    meshsync_status status = copies_list(search, space);
+    search->relatives = (struct msy_relatives){.call = &search->call, .arena = &search->arena};
+    meshsync_status status = msy_relatives_list(&search->relatives, space);
     status = status == MESHSYNC_OK ? msy_command_init(&search->call, options, error) : status;
     status = status == MESHSYNC_OK ? msy_ml_given(erasure, "erasure", error) : status;
     if (status == MESHSYNC_OK) {
