@@ -89,6 +89,18 @@ meshsync_folder_add(meshsync_space *space, const char *collection, const char *d
                     const meshsync_folder_options *options, meshsync_error *error);
 
 /**
+ * Announce that the files of a space are for a folder that will be added soon. Files that arrive
+ * earlier can then be moved into the directory, instead of being written a second time. Call it
+ * right after joining the space. It affects only speed, lasts until the node closes, and has no
+ * effect in a client.
+ *
+ * @threads Any. Does not block.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_expect(meshsync_space *space,
+                                                                       meshsync_error *error);
+
+/**
  * Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The
  * directory's .meshsync is deleted, and so are the earlier versions of its files.
  *

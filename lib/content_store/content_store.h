@@ -157,6 +157,11 @@ enum msy_cstore_flag {
     /* Fetched to become a user's file. If it arrives whole, it gets a plain file to move out. */
     MSY_CSTORE_OUTBOUND = 128
 };
+static inline bool msy_cstore_needs_outbound(uint64_t size)
+{
+    return size >= MSY_CSTORE_MOVED_BYTES_MIN && size <= MSY_CSTORE_PACKED_BYTES_MAX;
+}
+
 struct msy_cstore_info {
     struct msy_content_root root;
     uint64_t present_bytes; /* Readable here. */
@@ -434,8 +439,9 @@ struct msy_cstore_queued {
     uint64_t position;            /* Increases in the order of queueing, across all queues. */
     uint8_t priority;
 };
-/* Queues a content unless it is complete, and sets `flags` in any case. A pinned content must also
- * be local. A queued content only moves to a more urgent priority. `base` may be NULL. */
+/* Queues a content unless it is complete, and sets `flags`. A complete one does not get OUTBOUND. A
+ * pinned content must also be local. A queued content only moves to a more urgent priority. `base`
+ * may be NULL. */
 meshsync_status msy_cstore_enqueue(struct msy_cstore *store, const struct msy_content_root *root,
                                    uint8_t priority, const struct msy_content_root *base,
                                    uint32_t flags);

@@ -597,7 +597,7 @@ meshsync_status msy_cstore_enqueue(struct msy_cstore *store, const struct msy_co
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     msy_cs_end_loan(store, &record);
-    record.is.flags |= flags;
+    record.is.flags |= record_is_fetched(&record) ? flags & ~(uint32_t)MSY_CSTORE_OUTBOUND : flags;
     if ((flags & MSY_CSTORE_KEEP) != 0) {
         record.is.flags &= ~(uint64_t)MSY_CSTORE_EXPENDABLE;
     }

@@ -176,10 +176,9 @@ bool msy_collect_secure(struct msy_files_space *own, const struct msy_cstore_inf
 static meshsync_status collect_find_folder(struct msy_files_space *own,
                                            const struct msy_content_root *root)
 {
-    uint8_t key[sizeof MSY_FILES_FOLDER_ROWS + MESHSYNC_NAME_BYTES_MAX] = MSY_FILES_FOLDER_ROWS "/";
-    const size_t start = sizeof MSY_FILES_FOLDER_ROWS;
+    uint8_t bytes[MESHSYNC_NAME_BYTES_MAX];
     struct msy_cstore_use use = {.replaced_ms = 0};
-    meshsync_bytes name = {key + start, 0};
+    meshsync_bytes name = {bytes, 0};
     meshsync_status status;
     while ((status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
         if (use.place.collection.len > MESHSYNC_NAME_BYTES_MAX ||
@@ -187,11 +186,9 @@ static meshsync_status collect_find_folder(struct msy_files_space *own,
             return MESHSYNC_E_NOT_FOUND;
         }
         name.len = use.place.collection.len;
-        memcpy(key + start, use.place.collection.data, name.len);
+        memcpy(bytes, use.place.collection.data, name.len);
     }
-    return status == MESHSYNC_E_END
-               ? msy_cstore_row_get(own->store, msy_bytes(key, start + name.len), &own->row)
-               : status;
+    return status == MESHSYNC_E_END ? msy_files_find_folder(own, name) : status;
 }
 
 /* True if the store's bytes have taken the place of a file in .meshsync/old. */

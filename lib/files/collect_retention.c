@@ -32,16 +32,12 @@ static uint64_t retention_age(const struct msy_files_space *own, uint64_t then_m
 meshsync_status msy_retention_is_folder(struct msy_files_space *own, struct msy_store_txn *txn,
                                         meshsync_bytes collection, bool *is_folder)
 {
-    uint8_t key[sizeof MSY_FILES_FOLDER_ROWS + MESHSYNC_NAME_BYTES_MAX] = MSY_FILES_FOLDER_ROWS "/";
-    const size_t start = sizeof MSY_FILES_FOLDER_ROWS;
     struct msy_policy policy;
     meshsync_status status =
         msy_policy_find(txn, msy_space_in(txn, own->space->number), collection, &policy);
     *is_folder = status == MESHSYNC_OK && policy.guard.keys != 0 && policy.ttl_ms == 0;
-    if (!*is_folder && (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) &&
-        collection.len <= MESHSYNC_NAME_BYTES_MAX) {
-        memcpy(key + start, collection.data, collection.len);
-        status = msy_cstore_row_get(own->store, msy_bytes(key, start + collection.len), &own->row);
+    if (!*is_folder && (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND)) {
+        status = msy_files_find_folder(own, collection);
         *is_folder = status == MESHSYNC_OK;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

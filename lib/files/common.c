@@ -240,6 +240,18 @@ meshsync_status msy_files_row_get(struct msy_files_space *own, enum msy_files_ro
     return msy_cstore_row_get(own->store, common_key(kind, key, full), &own->row);
 }
 
+meshsync_status msy_files_find_folder(struct msy_files_space *own, meshsync_bytes collection)
+{
+    uint8_t key[sizeof MSY_FILES_FOLDER_ROWS + MESHSYNC_NAME_BYTES_MAX] = MSY_FILES_FOLDER_ROWS "/";
+    const size_t start = sizeof MSY_FILES_FOLDER_ROWS;
+    if (collection.len > MESHSYNC_NAME_BYTES_MAX) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    memcpy(key + start, collection.data, collection.len);
+    msy_buf_reset(&own->row);
+    return msy_cstore_row_get(own->store, msy_bytes(key, start + collection.len), &own->row);
+}
+
 meshsync_status msy_files_row_put(struct msy_files_space *own, enum msy_files_row kind,
                                   meshsync_bytes key, meshsync_bytes value)
 {

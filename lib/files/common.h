@@ -240,6 +240,8 @@ int msy_root_compare(const struct msy_content_root *a, const struct msy_content_
 /* The getters put the value into own->row. */
 meshsync_status msy_files_row_get(struct msy_files_space *own, enum msy_files_row kind,
                                   meshsync_bytes key);
+/* Returns E_NOT_FOUND unless this node syncs the collection with a folder. */
+meshsync_status msy_files_find_folder(struct msy_files_space *own, meshsync_bytes collection);
 meshsync_status msy_files_row_put(struct msy_files_space *own, enum msy_files_row kind,
                                   meshsync_bytes key, meshsync_bytes value);
 meshsync_status msy_files_row_delete(struct msy_files_space *own, enum msy_files_row kind,

@@ -73,6 +73,13 @@ static meshsync_status places_collect(struct msy_files_space *own, struct msy_vi
     return msy_files_ended(status);
 }
 
+static uint32_t places_flags(const struct msy_files_space *own, uint64_t size)
+{
+    return atomic_load(&own->space->expects_folder) && msy_cstore_needs_outbound(size)
+               ? MSY_CSTORE_KEEP | MSY_CSTORE_OUTBOUND
+               : MSY_CSTORE_KEEP;
+}
+
 /* Records the live uses, applies the rules to them, and encodes the new row. */
 static meshsync_status places_apply(struct msy_files_space *own, struct places_update *update)
 {
@@ -94,7 +101,8 @@ static meshsync_status places_apply(struct msy_files_space *own, struct places_u
         (void)msy_buf_append(row, msy_root_write(&live[i], encoded).data, sizeof encoded);
         status = msy_policy_rule(own, place, live[i].size).want == MESHSYNC_WANT_ALL
                      ? msy_cstore_enqueue(own->store, &live[i], update->priority,
-                                          base_len != 0 ? &update->base : NULL, MSY_CSTORE_KEEP)
+                                          base_len != 0 ? &update->base : NULL,
+                                          places_flags(own, live[i].size))
                      : msy_policy_apply_soon(own, &live[i]);
         status = status == MESHSYNC_OK ? msy_relayed_offer(own, &live[i]) : status;
         msy_series_note(own->store, own->alloc, &live[i], place);

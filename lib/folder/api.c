@@ -135,6 +135,15 @@ meshsync_status meshsync_folder_add(meshsync_space *space, const char *collectio
     return api_leave(&call, status, error);
 }
 
+meshsync_status meshsync_folder_expect(meshsync_space *space, meshsync_error *error)
+{
+    const meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        atomic_store(&space->expects_folder, true);
+    }
+    return status;
+}
+
 meshsync_status meshsync_folder_remove(meshsync_space *space, const char *collection,
                                        meshsync_error *error)
 {

@@ -416,8 +416,7 @@ bool msy_folder_fetch(struct msy_folder *folder, const struct msy_content_root *
 {
     const struct msy_cstore_info info = msy_folder_content_info(folder, root);
     const bool is_large = root->size > MSY_CSTORE_PACKED_BYTES_MAX;
-    const bool bypasses =
-        !is_large && folder->is_beside_store && root->size >= MSY_CSTORE_MOVED_BYTES_MIN;
+    const bool bypasses = folder->is_beside_store && msy_cstore_needs_outbound(root->size);
     const uint32_t flags = (folder->is_tight || is_large ? MSY_CSTORE_PASSING : 0u) |
                            (bypasses ? MSY_CSTORE_OUTBOUND : 0u);
     if (!info.is_complete && (info.flags & flags) != flags) {

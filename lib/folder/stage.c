@@ -193,6 +193,9 @@ void msy_folder_stage_open(struct msy_folder *folder)
     int fd = -1;
     folder->is_beside_store =
         fstat(folder->disk.root, &here) == 0 && msy_cstore_is_on(folder->contents, here.st_dev);
+    if (!folder->is_beside_store) {
+        atomic_store(&folder->space->expects_folder, false);
+    }
     if (folder->is_beside_store &&
         msy_disk_open(&folder->disk, MSY_FOLDER_NEW, O_RDONLY | O_DIRECTORY, &fd) == 0) {
         (void)msy_fs_each(fd, ".", stage_register,

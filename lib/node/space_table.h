@@ -33,6 +33,7 @@ struct meshsync_space {
     _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
                             get an error. */
     _Atomic bool is_new; /* True if this process has founded the space. */
+    _Atomic bool expects_folder;    /* See meshsync_folder_expect(). */
     _Atomic bool has_new_erasure;   /* True if no call has waited for the last erasure. */
     uint64_t derived_lsns[2];       /* The writer's last handled erasures: unfinished, finished. */
     _Atomic int derived_status;     /* See msy_derived_check(). */

@@ -244,8 +244,18 @@ ROWS_UNCHECKED LANES_INLINE void rows_compress_with(struct lanes *lanes, const s
     }
 }
 
+ROWS_UNCHECKED LANES_TARGET static void rows_compress(struct lanes *lanes, const size_t *busy,
+                                                      size_t count, size_t bytes)
+{
+    if (count == 1) {
+        rows_compress_with(lanes, busy, 1, bytes, false);
+    } else {
+        rows_compress_with(lanes, busy, 2, bytes, false);
+    }
+}
+
 ROWS_UNCHECKED __attribute__((target("avx512vl"))) static void
-rows_compress(struct lanes *lanes, const size_t *busy, size_t count, size_t bytes)
+rows_compress_rotating(struct lanes *lanes, const size_t *busy, size_t count, size_t bytes)
 {
     if (count == 1) {
         rows_compress_with(lanes, busy, 1, bytes, true);
@@ -319,8 +329,9 @@ static void lanes_run(struct lanes *lanes, const meshsync_bytes *const own[MSY_S
         lanes->block[k] = own[k] != NULL ? lanes->block[k] : lanes->block[busy[0]];
     }
     const size_t skip = least > 0 ? (least - 1) / LANES_BLOCK_BYTES * LANES_BLOCK_BYTES : 0;
-    if (rotates && count <= 2) {
-        rows_compress(lanes, busy, count, skip + LANES_BLOCK_BYTES);
+    if (count <= 2) {
+        (rotates ? rows_compress_rotating : rows_compress)(lanes, busy, count,
+                                                           skip + LANES_BLOCK_BYTES);
     } else {
         for (size_t at = 0; at <= skip; at += LANES_BLOCK_BYTES) {
             compress(lanes, at);
@@ -458,15 +469,7 @@ void msy_hash_four(struct msy_short four[MSY_SHORTS])
 void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
 {
 #if defined(__x86_64__)
-    size_t longest = 0;
-    size_t total = 0;
-    for (size_t i = 0; i < count; i++) {
-        longest = messages[i].len > longest ? messages[i].len : longest;
-        total += messages[i].len;
-    }
-    /* Without rows, the lanes pay off only if they are at least half full. */
-    if (__builtin_cpu_supports("avx512vl") ||
-        (total >= 2 * longest && __builtin_cpu_supports("avx2"))) {
+    if (__builtin_cpu_supports("avx2")) {
         for (size_t at = 0; at < count; at += LANES_BATCH) {
             lanes_hash_many(messages + at, count - at < LANES_BATCH ? count - at : LANES_BATCH,
                             hashes + at);

@@ -960,7 +960,7 @@ const struct api_case api_cases[] = {
     {"meshsync_folder_add meshsync_folder_remove meshsync_folder_sync meshsync_folder_list "
      "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
      "meshsync_folder_publish meshsync_folder_at meshsync_folder_get_info meshsync_file_key "
-     "meshsync_file_path meshsync_folder_verify meshsync_folder_stall_at",
+     "meshsync_file_path meshsync_folder_verify meshsync_folder_stall_at meshsync_folder_expect",
      case_folder},
     {"meshsync_workcopy_push meshsync_workcopy_report_free", case_push},
     {"meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "

@@ -24,6 +24,7 @@ meshsync_status case_folder(struct api_world *world)
     /* The previous try may have ended in the middle of this call. */
     meshsync_status status = meshsync_folder_remove(space, "synced", error);
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    THEN(meshsync_folder_expect(space, error));
     THEN(meshsync_folder_add(space, "synced", directory, NULL, error));
     THEN(meshsync_folder_sync(space, "synced", API_WAIT_MS, error));
     THEN(meshsync_file_key("d/file", bytes, &key.len, error));

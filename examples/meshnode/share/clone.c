@@ -120,6 +120,8 @@ static int clone_join(struct clone *clone)
                           "access grant'");
         }
     }
+    /* Files arrive while the sharer is still confirming its source. */
+    status = status == MESHSYNC_OK ? meshsync_folder_expect(ctx->space, &sharing->error) : status;
     if (status == MESHSYNC_OK && cli_given(&ctx->args, CLI_OPT_STORAGE)) {
         struct home_buffer expanded;
         status = meshsync_storage_locate(

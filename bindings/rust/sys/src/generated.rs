@@ -4290,6 +4290,8 @@ unsafe extern "C" {
     pub fn meshsync_erasure_survivors(space: *mut meshsync_space, callback: meshsync_survivor_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset. The node option `compat` resets more; see docs/reference/compatibility.md.
     pub fn meshsync_folder_add(space: *mut meshsync_space, collection: *const c_char, directory: *const c_char, options: *const meshsync_folder_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Announce that the files of a space are for a folder that will be added soon. Files that arrive earlier can then be moved into the directory, instead of being written a second time. Call it right after joining the space. It affects only speed, lasts until the node closes, and has no effect in a client.
+    pub fn meshsync_folder_expect(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
     /// Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The directory's .meshsync is deleted, and so are the earlier versions of its files.
     pub fn meshsync_folder_remove(space: *mut meshsync_space, collection: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Read the whole index of a node's synced folders, to find damage. No file is read or changed.
