@@ -34,7 +34,7 @@ enum {
     STEP_TICK_MS = 2000, /* Nothing reports that a disk was mounted. */
     STEP_FAILED_MS = 5000,
     STEP_PENDING_MS = 500,
-    STEP_PENDING_REST = 8, /* A poll is followed by a pause of this many times its time. */
+    STEP_PENDING_REST = 8, /* The pause after a poll, in multiples of its time. News halves it. */
     STEP_RETRY_MS = 60 * 1000,
     STEP_OLD_MS = 3600 * 1000
 };
@@ -368,7 +368,7 @@ static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry
         folder->has_new_contents = false;
         msy_folder_poll_pending(folder, entry);
         const uint64_t end_ms = msy_clock_mono_ms();
-        folder->pending_earliest_ms = end_ms + (end_ms - now_ms);
+        folder->pending_earliest_ms = end_ms + STEP_PENDING_REST / 2 * (end_ms - now_ms);
         folder->pending_ms = end_ms + STEP_PENDING_REST * (end_ms - now_ms) + STEP_PENDING_MS;
     }
 }
