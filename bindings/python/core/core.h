@@ -348,8 +348,9 @@ PyObject *core_path_unpack(struct core_table *table, const meshsync_path *path);
 
 /* ---- table_row.c ---- */
 
-/* Sets the cells of a write, whose mode is set, from a dict or tuple. `key` is for messages. */
-int core_row_from(struct core_table *table, PyObject *key, PyObject *object,
+/* Sets the cells of a write, whose mode is set, from a dict or tuple. `key` is for messages. The
+ * result of a merge function may have other columns, as its siblings may. */
+int core_row_from(struct core_table *table, PyObject *key, PyObject *object, bool is_merged,
                   struct core_cells *arena, meshsync_table_write *write);
 /* Returns a dict, or the plain value if `row` is not a row. */
 PyObject *core_row_to(struct core_table *table, meshsync_table *handle,

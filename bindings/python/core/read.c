@@ -112,7 +112,7 @@ meshsync_status core_row_merge(struct core_table *table, struct core_snapshot *s
     core_cells_release(arena);
     PyObject *key = core_path_unpack(table, &(meshsync_path){&row->key, 1});
     PyObject *merged = key == NULL ? NULL : core_table_merged(table, snapshot, row->key);
-    const int failed = merged == NULL ? -1 : core_row_from(table, key, merged, arena, &cells);
+    const int failed = merged == NULL ? -1 : core_row_from(table, key, merged, true, arena, &cells);
     Py_XDECREF(merged);
     Py_XDECREF(key);
     row->cells = cells.cells;

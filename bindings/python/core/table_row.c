@@ -13,6 +13,7 @@ struct row_builder {
     struct core_cells *arena;
     meshsync_cell *cells;
     size_t count;
+    bool is_merged;
 };
 
 static int row_add(struct row_builder *row, PyObject *name, PyObject *value)
@@ -23,7 +24,7 @@ static int row_add(struct row_builder *row, PyObject *name, PyObject *value)
     if (found == NULL && PyErr_Occurred()) {
         return -1;
     }
-    if (found == NULL && (row->table->has_columns || !PyUnicode_Check(name))) {
+    if (found == NULL && ((row->table->has_columns && !row->is_merged) || !PyUnicode_Check(name))) {
         Py_XDECREF(PyObject_CallMethod(core.cells, "refuse_name", "sOO", row->table->name, name,
                                        row->types));
         return -1;
@@ -86,14 +87,15 @@ static int row_from_dict(struct row_builder *row, PyObject *described, PyObject 
     return failed;
 }
 
-int core_row_from(struct core_table *table, PyObject *key, PyObject *object,
+int core_row_from(struct core_table *table, PyObject *key, PyObject *object, bool is_merged,
                   struct core_cells *arena, meshsync_table_write *write)
 {
     PyObject *described = table->described;
     struct row_builder row = {.table = table,
                               .key = key,
                               .types = PyTuple_GetItem(described, CORE_DESCRIBED_TYPES),
-                              .arena = arena};
+                              .arena = arena,
+                              .is_merged = is_merged};
     int failed = core_cells_keep(arena, described); /* The cells borrow its names. */
     if (failed == 0 && table->altered) {
         PyObject *pair = PyObject_CallMethod(described, "current_row", "sO", table->name, object);

@@ -85,7 +85,7 @@ static int write_prepare(struct core_table *self, PyObject *key, PyObject *given
     prepared->row.key = write->path->parts[0];
     prepared->row.condition = write->condition;
     write->perform = write_row;
-    if (core_row_from(self, key, given, &prepared->arena, &prepared->row) != 0) {
+    if (core_row_from(self, key, given, false, &prepared->arena, &prepared->row) != 0) {
         return -1;
     }
     prepared->handle = core_table_borrow(self);

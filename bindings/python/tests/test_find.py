@@ -320,6 +320,20 @@ def test_threads_see_their_own_writes(table):
         list(pool.map(work, (1, 2, 3)))
 
 
+def test_a_merged_row_of_a_dropped_table(tmp_path):
+    with Sites(tmp_path) as sites:
+        sites.nodes[0].merge("sum")(
+            lambda rows: {**rows[0], **rows[1], "x": sum(row["x"] for row in rows)})
+        sites[0].table("t", {"x": "f8", "old": str}, merge="sum")
+        sites.sync()
+        sites[1].table("t")["k"] = {"x": 1.0, "old": "late"}
+        sites[0].drop("t")
+        table = sites[0].table("t", {"x": "i4"}, merge="sum")
+        table["k"] = {"x": 2}
+        sites.send(1, 0)
+        assert table.find(x=ms.Range(gt=2)) == dict(table) == {"k": {"x": 3, "old": "late"}}
+
+
 def test_clashing_types_and_merge_functions(tmp_path):
     with Sites(tmp_path, 2) as sites:
         sites.nodes[0].merge("sum")(lambda rows: {"x": sum(row["x"] for row in rows)})
