@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Fixtures that open nodes in temporary folders and run programs in subprocesses."""
 
+import functools
 import os
 import signal
 import subprocess
@@ -40,11 +41,16 @@ def pytest_sessionfinish(session):
         session.exitstatus = 1
 
 
-# These choose their own protection, edit the store's bytes, or rely on a plain node's defaults:
-# hard links, unencrypted bundles, and no secret in another process.
+# These choose their own protection, read or edit a node's files, or rely on a plain node's
+# defaults: hard links, unencrypted bundles, no page cache, and no secret in another process.
 PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "stolen_disk", "reports_a_damaged_value",
               "a_local_erasure", "an_erasure_arrives",
-              "beside_meshnode_run", "a_client_process_fetches", "a_checkout_is_reused", "bundle")
+              "beside_meshnode_run", "a_client_process_fetches", "a_checkout_is_reused", "bundle",
+              "test_damaged_keys", "a_damaged_row", "notices_damage", "copied_for_scans",
+              "a_stale_folder_added_again", "fleet_guide.py::test_the_guide_runs",
+              "may_drop_its_privileges", "permissions_follow_the_data_file",
+              "a_saved_public_address", "returns_its_memtables", "test_outlook",
+              "an_unchanged_file_that_was_lost")
 
 
 @pytest.fixture(autouse=bool(os.environ.get("MESHSYNC_ENCRYPTED")))
@@ -63,6 +69,9 @@ def encrypt_new_nodes(request, tmp_path_factory):
             (directory / "meshsync.secret").write_text("ab" * 32)
             patch.setenv("CREDENTIALS_DIRECTORY", str(directory))
             patch.setattr(ms._open, "_new_node", new_encrypted)
+            # Many tests carry bundles to devices that the sender does not know yet.
+            patch.setattr(ms.Space, "create_bundle",
+                          functools.partialmethod(ms.Space.create_bundle, encrypt=False))
             for module in (ms._checkout, ms._freeze):  # The tests use the default folders.
                 patch.setattr(module, "check_destination", lambda *_: None)
         yield
