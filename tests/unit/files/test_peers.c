@@ -3,6 +3,10 @@
  * limits. */
 #include "unit/files/sites.h"
 
+#include <glob.h>
+
+#include <meshsync/folder.h>
+
 static meshsync_error error;
 static meshsync_reference a, b, c;
 
@@ -32,6 +36,31 @@ static void files_follow_their_references(void **state)
     assert_true(peer.wants_all == 1 && peer.sent_bytes >= 3 * MIB);
     site_close(0);
     site_check(1, &a, 1, 3 * MIB);
+}
+
+static bool has_plain_file(int site)
+{
+    char pattern[2 * API_PATH_BYTES_MAX];
+    glob_t found;
+    (void)snprintf(pattern, sizeof pattern, "%s/content/*/data/*.bin", sites[site].path);
+    const bool has = glob(pattern, 0, NULL, &found) == 0;
+    globfree(&found);
+    return has;
+}
+
+static void files_for_an_expected_folder_bypass_the_pack(void **state)
+{
+    (void)state;
+    site_open(0);
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    site_join(2, 0, MESHSYNC_WANT_ALL);
+    API_OK(meshsync_folder_expect(sites[1].space, &error));
+    site_put_random(0, "image", 1, 20 * KIB, &a);
+    for (int i = 1; i <= 2; i++) {
+        site_settle(0, i);
+        site_check(i, &a, 1, 20 * KIB);
+        assert_int_equal(has_plain_file(i), i == 1);
+    }
 }
 
 static void a_new_version_travels_as_a_delta(void **state)
@@ -687,6 +716,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         SITE_TEST(files_follow_their_references),
+        SITE_TEST(files_for_an_expected_folder_bypass_the_pack),
         SITE_TEST(a_new_version_travels_as_a_delta),
         SITE_TEST(a_hub_forwards_a_range_on_demand),
         SITE_TEST(rules_and_pins_select_files),
