@@ -27,6 +27,7 @@ VALUES = {
             "a ", "z" * 300],
 }
 AFFINITY = {"i": "INTEGER", "u": "INTEGER", "f": "REAL", "d": "REAL", "s": "TEXT"}
+PAGE = " LIMIT 9 OFFSET 1"
 SCALARS = [value for values in VALUES.values() for value in values]
 # The types of the key, and further options. The first columns of a, b, c and d form the key.
 TABLES = {"t0": (["i8"], []), "t1": (["str", "i8"], []), "t2": (["u1", "str", "f8"], []),
@@ -157,7 +158,7 @@ class World:
             (f"SELECT {one}, count(*), max({other}) {source} GROUP BY 1", False),
             (f"SELECT {self.pick(['min', 'max', 'count'])}({one}) {source}", False),
             (f"SELECT {one}, rank() OVER (ORDER BY {order}) {source}", False),
-            *[(f"SELECT {', '.join(keys)} {source} ORDER BY {order} LIMIT 9 OFFSET 1", True)] * 3])
+            *[(f"SELECT {', '.join(keys)} {source} ORDER BY {order}{PAGE}", True)] * 3])
 
 
 def in_order(rows):
@@ -194,7 +195,9 @@ def test(checks):
             (text, ordered), at = world.query(), world.pick(list(copies))
             body = json.dumps({"query": text, "params": world.params}, default=lambda data: {
                 "b64": base64.urlsafe_b64encode(data).decode().rstrip("=")})
-            wanted = [list(row) for row in copies[at].execute(text, world.params)]
+            # With a limit, SQLite 3.40 loses rows of plain tables that join text to numbers.
+            found = copies[at].execute(text.removesuffix(PAGE), world.params).fetchall()
+            wanted = [list(row) for row in (found[1:10] if ordered else found)]
             reply = api.ask("POST", f"{S}/sql{at}", body)
             arrange = list if ordered else in_order
             checks.that(reply.status == 200 and arrange(reply.json()["rows"]) == arrange(wanted),
