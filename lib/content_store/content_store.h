@@ -376,7 +376,8 @@ bool msy_cstore_needs_recheck(struct msy_cstore *store);
  * and ignore inline roots. */
 
 /* Registers a file, or updates its stamp. For a rename, add the new path and then forget the old
- * one. Returns E_NOT_FOUND if the lists are not here; use msy_cstore_add_file() then. */
+ * one. Returns E_NOT_FOUND if the lists are not here, or the content was erased; use
+ * msy_cstore_add_file() then. */
 meshsync_status msy_cstore_copy_add(struct msy_cstore *store, const struct msy_content_root *root,
                                     const char *path, const struct msy_cstore_stamp *stamp);
 meshsync_status msy_cstore_copy_forget(struct msy_cstore *store,

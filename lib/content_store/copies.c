@@ -106,8 +106,10 @@ static meshsync_status copies_update(struct msy_cstore *store, const struct msy_
     }
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if (state == MSY_CS_COPY_FRESH && root->levels > 0 && !msy_cs_is_complete(&record) &&
-        record.is.stale_copies == 0) { /* Otherwise some list nodes may be missing. */
+    const bool may_lack_lists =
+        root->levels > 0 && !msy_cs_is_complete(&record) && record.is.stale_copies == 0;
+    /* A folder still moves an erased file on its way out, and a crash would leave it registered. */
+    if (state == MSY_CS_COPY_FRESH && (may_lack_lists || (record.is.flags & MSY_CS_ERASED) != 0)) {
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
     msy_cs_end_loan(store, &record);
@@ -411,7 +413,8 @@ meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_cont
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     if (!msy_cs_is_new(store, &record) || record.is.added_ms <= replaced_ms) {
-        const bool is_awaited = !msy_cs_is_stored(&record) || msy_cs_is_held(store, root);
+        const bool is_awaited =
+            !msy_cs_is_stored(&record) || msy_cs_is_held(store, root) || record.is.copies > 0;
         msy_cs_drop_bytes(store, &record);
         msy_cs_drop_extents(store, &record);
         msy_cs_drop_lists(store, &record);

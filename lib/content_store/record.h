@@ -12,7 +12,7 @@ enum {
     MSY_CS_WAS_READ = 1 << 8,
     MSY_CS_TRANSIENT = 1 << 9,  /* Entered a full cache, and leaves it first once read. */
     MSY_CS_DAMAGED = 1 << 10,   /* Absent ranges of the file may hold other bytes than zeros. */
-    MSY_CS_ERASED = 1 << 11,    /* Refuses the chunks of a transfer that is still running. */
+    MSY_CS_ERASED = 1 << 11,    /* Refuses a folder's file, and a running transfer's chunks. */
     MSY_CS_TENTATIVE = 1 << 12, /* See struct msy_cstore_info for these two. */
     MSY_CS_LOST_ADD = 1 << 13,
     MSY_CS_HAS_PIECES = 1 << 20, /* Some segments exist. */
