@@ -343,9 +343,10 @@ struct cli_context {
     meshsync_space *space; /* The space that the handler looked up, or NULL. */
     struct daemon *daemon; /* NULL unless the command runs inside 'meshnode run'. */
     struct guest *guest;   /* NULL unless 'run' works for another command; see daemon/guest.h. */
-    struct msy_bucket *bucket; /* The cold tier that this command attached to `node`, or NULL. */
-    const char *dir;           /* Data directory. */
-    char *warnings;            /* JSON warnings deferred until cli_warn_end(), or NULL. */
+    struct msy_bucket *bucket;    /* The cold tier that this command attached to `node`, or NULL. */
+    const char *dir;              /* Data directory. */
+    struct json_t *error_members; /* Further members of a JSON error, or NULL. Borrowed. */
+    char *warnings;               /* JSON warnings deferred until cli_warn_end(), or NULL. */
     uint64_t started_ms; /* Monotonic start time of the running node, or 0 if none is running. */
     uint32_t absent;     /* Bit mask of the node's files that did not exist before creation_open()
                               was called. */

@@ -70,6 +70,7 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
         meshsync_token_format(token, text);
         (void)json_object_set_new(error, "version", json_string(text));
     }
+    (void)json_object_update(error, ctx->error_members);
     json_t *top = json_object();
     (void)json_object_set_new(top, "error", error);
     char *line = json_dumps(top, JSON_COMPACT);

@@ -54,6 +54,10 @@ class Erased(_Progress):
     """The copies that remain. This is not an item of the tuple."""
 
 
+def _note(one: Dependent) -> str:
+    return f"{one.reason}; to remove that, run: {one.command}" if one.command else one.reason
+
+
 def dependents(space: Any, table: str | None,
                *keys: Any) -> tuple[tuple[Dependent, ...], list[str]]:
     """Return the copies of keys, or else the state that names a table, and sentences about them."""
@@ -64,8 +68,7 @@ def dependents(space: Any, table: str | None,
     except Error as error:  # A failed search must not prevent an erasure.
         failure = [f"more may remain, because the search failed: {error}"]
     found = tuple(Dependent(*row) for row in rows)
-    notes = [f"{one.reason}; to remove that, run: {one.command}" if one.command else one.reason
-             for one in found]
+    notes = [_note(one) for one in found]
     if keys and len(notes) > _WARNED_MAX:
         notes[_WARNED_MAX:] = [f"`copies` of the result lists all {len(found)} copies"]
     return found, notes + failure
@@ -129,7 +132,11 @@ class ErasureMixin(_core.Space):
             keys = tuple(of._pack(key, True) for key in _file_keys(self, table, keys))
         found, notes = dependents(self, table, *keys) if table else ((), [])
         _core.sweep()  # An open snapshot would keep the erased pages.
-        values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        try:
+            values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        except BaseException:  # The values may be gone, so a second search would find less.
+            log_notes([_note(one) for one in found])
+            raise
         _core.purge_views()
         if table is None:
             found, notes = dependents(self, None)

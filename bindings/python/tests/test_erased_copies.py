@@ -318,6 +318,21 @@ def test_a_failed_removal_fails_the_erasure(node, space):
     assert space.erase().waits_for is None
 
 
+@pytest.mark.parametrize("way", ["python", "json"])
+def test_a_failed_erasure_lists_the_copies(node, space, caplog, way):
+    space.table("people")["ann"] = space.table("export")["ann"] = MARK
+    Path(node.path, "frozen").symlink_to("frozen")
+    if way == "python":
+        with pytest.raises(ms.Error, match="copies of erased values remain"):
+            space.erase("people", "ann")
+        assert "erase lab export ann" in caplog.text
+    else:
+        done = subprocess.run(["meshnode", "-d", node.path, *"--json erase lab people ann".split()],
+                              capture_output=True, timeout=120)
+        (copy,) = json.loads(done.stderr)["error"]["copies"]
+        assert copy["command"].endswith("erase lab export ann")
+
+
 @pytest.mark.parametrize("compacted", [False, True])
 def test_a_tag_hides_a_value_while_its_erasure_waits(pair, compacted):
     here, there = pair

@@ -98,8 +98,13 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
         dependents_warn(&copies);
     }
     if (status != MESHSYNC_OK) {
+        ctx->error_members =
+            json_array_size(copies.list) > 0 ? json_pack("{sO}", "copies", copies.list) : NULL;
+        code = cli_error(ctx, status, &error);
+        json_decref(ctx->error_members);
+        ctx->error_members = NULL;
         json_decref(copies.list);
-        return cli_error(ctx, status, &error);
+        return code;
     }
     if (reports) {
         cli_warn(ctx, "a reader's report stays in each node's log until that reader has reported "
