@@ -108,6 +108,11 @@ class Topic:
         self.admin.delete_topics([self.name])[self.name].result()
         self.kafka.topic(self.name)
 
+        def is_empty():  # A busy broker serves the old topic for a while, and then discards writes.
+            with contextlib.suppress(RuntimeError):
+                return self.kafka.kcat("-Q", "-t", f"{self.name}:0:-1").endswith(" offset 0\n")
+        self.expect(is_empty, "the new topic")
+
 
 def put(key, value, collection="c", **more):
     return {"op": "put", "collection": collection, "key": key, "value": value, **more}
