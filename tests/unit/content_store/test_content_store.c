@@ -653,6 +653,20 @@ static void a_lost_or_corrupt_index_is_rebuilt(void **state)
     assert_int_equal(msy_cstore_open(&options, &store, NULL), MESHSYNC_E_STORE_VERSION);
 }
 
+static void an_erased_content_takes_no_copy_until_it_is_used(void **state)
+{
+    struct msy_cstore *store = store_open("s", 0);
+    const struct msy_content_root root = store_add(store, store_sample(0, 500));
+    const struct msy_cstore_stamp stamp = {.size = root.size};
+    (void)state;
+    OK(msy_cstore_copy_add(store, &root, store_path("file"), &stamp));
+    OK(msy_cstore_erase(store, &root, UINT64_MAX));
+    ABSENT(msy_cstore_copy_add(store, &root, store_path("old"), &stamp));
+    (void)store_use(store, "again", &root);
+    OK(msy_cstore_copy_add(store, &root, store_path("file"), &stamp));
+    msy_cstore_close(store);
+}
+
 static void erasure_leaves_no_bytes(void **state)
 {
     const meshsync_bytes secret = store_sample(MIB, 300000);
@@ -932,6 +946,7 @@ int main(void)
         STORE_TESTS(a_cache_of_half_the_data_hits_in_a_scan),
         STORE_TESTS(eviction_takes_cache_then_replaced_and_nothing_else),
         STORE_TESTS(a_lost_or_corrupt_index_is_rebuilt),
+        STORE_TESTS(an_erased_content_takes_no_copy_until_it_is_used),
         STORE_TESTS(erasure_leaves_no_bytes),
         STORE_TESTS(compaction_keeps_an_unreadable_entry_and_still_erases),
         STORE_TESTS(updates_resume_after_a_failed_sync_unless_an_add_was_lost),
