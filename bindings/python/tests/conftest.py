@@ -51,6 +51,9 @@ PLAIN_ONLY = ("encrypt", "protect", "rotat", "at_rest", "stolen_disk", "reports_
               "may_drop_its_privileges", "permissions_follow_the_data_file",
               "a_saved_public_address", "returns_its_memtables", "test_outlook",
               "an_unchanged_file_that_was_lost")
+# These carry bundles to devices that the sender does not know yet.
+PLAIN_BUNDLES = ("test_key_histories", "test_long_history", "test_many_writers",
+                 "test_tag_neighbours", "test_undo")
 
 
 @pytest.fixture(autouse=bool(os.environ.get("MESHSYNC_ENCRYPTED")))
@@ -69,9 +72,9 @@ def encrypt_new_nodes(request, tmp_path_factory):
             (directory / "meshsync.secret").write_text("ab" * 32)
             patch.setenv("CREDENTIALS_DIRECTORY", str(directory))
             patch.setattr(ms._open, "_new_node", new_encrypted)
-            # Many tests carry bundles to devices that the sender does not know yet.
-            patch.setattr(ms.Space, "create_bundle",
-                          functools.partialmethod(ms.Space.create_bundle, encrypt=False))
+            if request.module.__name__ in PLAIN_BUNDLES:
+                patch.setattr(ms.Space, "create_bundle",
+                              functools.partialmethod(ms.Space.create_bundle, encrypt=False))
             for module in (ms._checkout, ms._freeze):  # The tests use the default folders.
                 patch.setattr(module, "check_destination", lambda *_: None)
         yield
