@@ -413,7 +413,7 @@ meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_cont
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     if (!msy_cs_is_new(store, &record) || record.is.added_ms <= replaced_ms) {
-        const bool is_awaited =
+        const bool may_return =
             !msy_cs_is_stored(&record) || msy_cs_is_held(store, root) || record.is.copies > 0;
         msy_cs_drop_bytes(store, &record);
         msy_cs_drop_extents(store, &record);
@@ -422,7 +422,7 @@ meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_cont
         msy_cs_delete_all(store, msy_cs_bytes(&copies));
         record.is.copies = 0;
         record.is.stale_copies = 0;
-        record.is.flags = (is_awaited ? MSY_CS_ERASED : 0u) |
+        record.is.flags = (may_return ? MSY_CS_ERASED : 0u) |
                           (msy_cs_is_new(store, &record) ? MSY_CS_LOST_ADD : 0u);
         record.is.adds = 0;
         msy_cs_refresh(store, &record);
