@@ -9,6 +9,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 
 from broker_cases import RAW, Driver, event, texts, write
 from broker_servers import Mosquitto, Nats
@@ -226,6 +227,43 @@ def forbidden_probe(checks, place):
         checks.equal(({*keys}, warnings), ({"k"}, {}), "the source works without its probe")
 
 
+def late_probe(checks, place):
+    """The link stalls at each pass over the retained messages, and has drained before the probe."""
+    server = mosquitto(place, "max_queued_messages 50")
+    listener = socket.create_server(("127.0.0.1", 0))
+
+    def relay(client, broker):
+        while ready := select.select([client, broker], [], [])[0]:
+            if broker in ready:
+                if not (data := broker.recv(65536)):
+                    return
+                client.sendall(data)
+            elif len(head := client.recv(2, socket.MSG_WAITALL)) < 2:
+                return
+            else:  # Each packet of the source is shorter than 128 bytes.
+                broker.sendall(packet := head + client.recv(head[1], socket.MSG_WAITALL))
+                if b"d/#" in packet:
+                    time.sleep(0.2)
+                    while select.select([broker], [], [], 0.2)[0] and (data := broker.recv(65536)):
+                        client.sendall(data)
+
+    def proxy():
+        while True:
+            with (contextlib.suppress(OSError), listener.accept()[0] as client,
+                  socket.socket() as broker):
+                broker.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+                broker.connect(("127.0.0.1", server.port))
+                relay(client, broker)
+
+    threading.Thread(target=proxy, daemon=True).start()
+    flood(server, RETAINED, 0, True)
+    url = f"mqtt://127.0.0.1:{listener.getsockname()[1]}"
+    with Driver(place, "source", server.source("d") | RAW | {"url": url}) as source:
+        keys, warnings = follow(source, "retained")
+    checks.that(len(set(keys)) == RETAINED or "retained" in warnings,
+                "passes that end at the same message do not count as whole", len(set(keys)))
+
+
 def unconfirmed_overflow(checks, place):
     server = mosquitto(place, "max_queued_messages 5")
     with server.client() as client:  # The counter appears after the first interval.
@@ -364,7 +402,7 @@ def test(checks):
         concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
                               restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
                               position_of_0_3, two_nodes, any_collection, webhook,
-                              absent_with_qos_0, recreated_and_purged], place)
+                              absent_with_qos_0, recreated_and_purged, late_probe], place)
 
 
 main(test)

@@ -242,7 +242,7 @@ static void on_subscribe(struct mosquitto *client, void *user, int packet_id, in
     }
     connection.subscription = 0;
     source.due_ms = source.due_ms > 0 ? driver_now_ms() + QUIET_MS : 0;
-    int reason = count == 1 ? granted[0] : MQTT_RC_PROTOCOL_ERROR;
+    int reason = count >= 1 ? granted[0] : MQTT_RC_PROTOCOL_ERROR;
     if (reason >= MQTT_RC_UNSPECIFIED) {
         driver_fail(DRIVER_RETRY,
                     "the broker refused the subscription to %s: %s; check its access rules",
@@ -319,11 +319,20 @@ static void subscribe(bool read_retained)
         retained.count = retained.added = 0;
         retained.cut = connection.audited = false;
     }
-    subscribe_to(source.topic, 1,
-                 source.latest   ? MQTT_SUB_OPT_SEND_RETAIN_NEVER
-                 : read_retained ? MQTT_SUB_OPT_SEND_RETAIN_ALWAYS
-                                 : MQTT_SUB_OPT_SEND_RETAIN_NEW,
-                 &connection.subscription);
+    /* Mosquitto answers a packet in one burst, so it drops the version if it drops the end of a
+     * pass. A separate probe may arrive after the queue has drained. */
+    char version[] = MQTT_VERSION_TOPIC;
+    source.scratch.len = 0;
+    text_add(&source.scratch, source.topic, strlen(source.topic) + 1);
+    char *filters[] = {source.scratch.data, version};
+    const int count = read_retained && connection.has_version ? 2 : 1;
+    const int options = source.latest   ? MQTT_SUB_OPT_SEND_RETAIN_NEVER
+                        : read_retained ? MQTT_SUB_OPT_SEND_RETAIN_ALWAYS
+                                        : MQTT_SUB_OPT_SEND_RETAIN_NEW;
+    mqtt_check(&mqtt,
+               mosquitto_subscribe_multiple(mqtt.client, &connection.subscription, count, filters,
+                                            1, options, NULL),
+               "subscribe at");
     probe();
 }
 
