@@ -14,7 +14,8 @@ static int pin_id_order(const void *a, const void *b)
 
 /* Has a tag of a hidden copy computed from the old copy if that has it too, or fetched, because
  * the swap makes the history unreadable. */
-static meshsync_status pin_offer_tag(struct msy_tag_job *job, const uint8_t id[MSY_TAG_ID_BYTES])
+static meshsync_status pin_offer_tag(struct msy_tag_job *job, uint32_t old,
+                                     const uint8_t id[MSY_TAG_ID_BYTES])
 {
     const struct msy_tag_offer *offer = &job->offer;
     struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
@@ -25,10 +26,14 @@ static meshsync_status pin_offer_tag(struct msy_tag_job *job, const uint8_t id[M
         (!shared && (offer->tag.dormant || offer->tag.clash))) {
         return MESHSYNC_OK;
     }
-    entry.state = MSY_PIN_COMPUTING;
+    struct msy_pinned_tag before = {.state = MSY_PIN_FREE};
+    meshsync_status status = msy_tag_table_lookup(job->replica->txn, old, id, &before);
+    /* The new copy must not trust a history that the old one does not. */
+    const bool is_doubtful = before.state == MSY_PIN_PROVING || msy_pin_is_fetched(before.state);
+    entry.state = is_doubtful ? MSY_PIN_PROVING : MSY_PIN_COMPUTING;
     entry.bound = offer->tag.lsn;
     entry.serial = job->replica->lsn_last;
-    const meshsync_status status = shared ? MESHSYNC_OK : msy_tag_want(job, offer->space, &entry);
+    status = status == MESHSYNC_OK && !shared ? msy_tag_want(job, offer->space, &entry) : status;
     return status == MESHSYNC_OK ? msy_tag_table_set(&job->table, &entry) : status;
 }
 
@@ -76,7 +81,8 @@ meshsync_status msy_tag_offer_some(struct msy_tag_job *job, uint32_t old,
         const bool lists = offer->phase == MSY_OFFER_LIST;
         status = msy_tag_step(txn, lists ? old : copy->number, &offer->tag, id);
         if (status == MESHSYNC_OK) {
-            status = lists ? msy_buf_append(&offer->ids, id, sizeof id) : pin_offer_tag(job, id);
+            status =
+                lists ? msy_buf_append(&offer->ids, id, sizeof id) : pin_offer_tag(job, old, id);
         } else if (status == MESHSYNC_E_END) {
             if (lists && offer->ids.len > 0) {
                 qsort(offer->ids.data, offer->ids.len / sizeof id, sizeof id, pin_id_order);

@@ -108,13 +108,14 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     }
     status = msy_cut_in_log(&at->search->cut, txn, space, MSY_WATERMARKS_HIGHEST);
     /* Compaction discards erased values ahead of the watermark. A tag that came after their
-     * erasure needs their hashes, or no peer could check it. */
+     * erasure needs their hashes, or no peer could check it. After a compaction or an install, a
+     * rewind also restores erased values that a discarded change had superseded. */
     bool is_late = false;
     if (status == MESHSYNC_OK && pass->tag.lists_excluded && from < pass->tag.lsn) {
         status = msy_erased_within(txn, at->job->replica->alloc, space, at->search->cut.from,
                                    pass->tag.lsn, &is_late);
     }
-    status = is_late && at->basis.watermark > 0 ? MESHSYNC_E_FORGOTTEN : status;
+    status = is_late && at->basis.past > 0 ? MESHSYNC_E_FORGOTTEN : status;
     entry->bound = status == MESHSYNC_OK ? at->search->cut.last : pass->tag.lsn;
     if (status == MESHSYNC_E_FORGOTTEN) {
         entry->state = fits ? MSY_PIN_PROVING : MSY_PIN_FREE;

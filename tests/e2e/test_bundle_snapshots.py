@@ -112,6 +112,35 @@ def many_small_rows(checks, place):
     checks.that(first is not None and first == second, "all small rows arrive")
 
 
+def erased_tag_after_install(checks, place):
+    """One erased value is in the tag. A change that a snapshot omits had deleted the other."""
+    a, b, c = three_members(place, "installed")
+    run(a, "access", "grant", "s", run(b, "id").split()[0], "signer")
+    run(a, "collection", "s", "m", "--columns", "a:str", "--by-column")
+    run(a, "put", "s", "m", "k", '{"a": "deleted"}')
+    send(a, b)
+    run(b, "del", "s", "m", "k")
+    run(b, "put", "s", "r", "last", "2")
+    run(b, "space", "compact", "s")
+    send(b, a)
+    run(a, "put", "s", "r", "last", "3")
+    send(a, b)
+    run(b, "tag", "s", "late")
+    run(a, "erase", "s", "m", "k")
+    run(a, "erase", "s", "r", "k")
+    send(b, a)
+    run(a, "put", "s", "r", "last", "4")  # The third node cannot compute the tag.
+    run(a, "space", "compact", "s")
+
+    def has_arrived():
+        send(b, a)
+        send(a, c)
+        rows = c.json("scan", "s", "r", "--at", "late")
+        return rows.code == 0 and [row["key"] for row in rows.lines()] == ["b", "c", "last"]
+
+    checks.that(until(has_arrived, 20), "a node with an installed snapshot passes the tag on")
+
+
 def kept(checks, place):
     with tarfile.open(KEPT) as archive:
         ticket, bundle = (archive.extractfile(name).read() for name in ("ticket", "bundle"))
@@ -132,6 +161,7 @@ def test(checks):
         erased_tag(checks, place, False)
         erased_tag(checks, place, True)
         many_small_rows(checks, place)
+        erased_tag_after_install(checks, place)
         kept(checks, place)
 
 
