@@ -382,6 +382,33 @@ static bool want_is_applying(const struct msy_mesh_space *space, const struct ms
            (channel != NULL && !channel->fetching && (own == NULL || own->seq < flying->seq));
 }
 
+/* Defers an unassigned tip until the next commit of its actor. Returns false past the limit. */
+static bool want_await_commit(const struct msy_mesh *mesh, struct msy_want *want)
+{
+    if (want->link != 0 || want->waits >= MSY_WANT_WAITS_MAX) {
+        return false;
+    }
+    want->waits += 1;
+    want->at_ms = mesh->now_ms + (uint64_t)want->waits * MSY_WANT_BACKOFF_MS_MIN;
+    return true;
+}
+
+void msy_want_accepted(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                       const struct msy_actor *actor)
+{
+    const struct msy_tip *own = msy_vector_get(&space->vector, actor);
+    const struct msy_tip *flying = msy_vector_get(&space->fetch->in_flight, actor);
+    if (space->stale || flying == NULL || (own != NULL && own->seq >= flying->seq)) {
+        return;
+    }
+    for (uint32_t at = want_lower(space, actor); want_is_of(space, at, actor); at++) {
+        struct msy_want *want = &space->fetch->wants[at];
+        if (want->at_ms < mesh->now_ms + MSY_WANT_BACKOFF_MS_MIN) {
+            (void)want_await_commit(mesh, want);
+        }
+    }
+}
+
 /* Returns true if another peer is streaming changes of the same actor, which a request to `link`
  * would repeat. */
 static bool want_is_streamed(struct msy_mesh *mesh, const struct msy_mesh_space *space,
@@ -470,10 +497,7 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         return MESHSYNC_OK;
     }
     struct msy_channel *channel = msy_want_choose(mesh, space, want, &link);
-    if (want->link == 0 && want->waits < MSY_WANT_WAITS_MAX &&
-        want_is_applying(space, want, channel)) {
-        want->waits += 1;
-        want->at_ms = mesh->now_ms + (uint64_t)want->waits * MSY_WANT_BACKOFF_MS_MIN;
+    if (want_is_applying(space, want, channel) && want_await_commit(mesh, want)) {
         return MESHSYNC_OK;
     }
     if (channel == NULL) {

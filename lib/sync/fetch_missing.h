@@ -34,6 +34,10 @@ bool msy_want_is_underway(struct msy_mesh_space *space, const struct msy_actor *
 /* Removes the wanted tips that we have now that `tip` is committed. */
 meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                    struct msy_mesh_space *space, const struct msy_tip *tip);
+/* Call when the replica has accepted pushed changes. It reports their commit later, and a request
+ * before that would fetch them again. */
+void msy_want_accepted(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                       const struct msy_actor *actor);
 /* Call this for a streamed change that we already have. Drops the want for it under another chain
  * id. Nodes with different floors can give the same branch of a fork different ids. */
 void msy_want_duplicate(struct msy_mesh *mesh, struct msy_mesh_space *space,

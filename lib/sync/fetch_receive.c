@@ -329,6 +329,9 @@ void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *even
     struct msy_mesh_space *space = msy_space_find(mesh, submit.space);
     mesh->stats.changes_in += event->accepted_count;
     mesh->stats.changes_again += submit.stream || submit.bytes == 0 ? event->duplicate_count : 0;
+    if (space != NULL && !submit.stream && submit.one_actor && event->accepted_count > 0) {
+        msy_want_accepted(mesh, space, &submit.actor);
+    }
     if (space != NULL && space->fetch->in_flight_count > 0) {
         space->fetch->in_flight_count -= 1;
         if (space->fetch->in_flight_count == 0) {

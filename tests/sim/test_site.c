@@ -266,6 +266,18 @@ static void test_an_arriving_change_is_not_requested_again(void **state)
     }
 }
 
+/* With these seeds, a request is due between the replica's answer to a push and its commit. */
+static void test_an_accepted_change_is_not_requested_again(void **state)
+{
+    static const uint64_t seeds[] = {16, 42};
+    const uint64_t own = seed;
+    for (size_t i = 0; i < sizeof seeds / sizeof seeds[0]; i++) {
+        seed = seeds[i];
+        test_an_arriving_change_is_not_requested_again(state);
+    }
+    seed = own;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -278,7 +290,8 @@ int main(void)
         cmocka_unit_test(test_a_dropping_uplink),
         cmocka_unit_test(test_an_older_source),
         cmocka_unit_test(test_small_changes_take_one_trip),
-        cmocka_unit_test(test_an_arriving_change_is_not_requested_again)};
+        cmocka_unit_test(test_an_arriving_change_is_not_requested_again),
+        cmocka_unit_test(test_an_accepted_change_is_not_requested_again)};
     seed = number_of("MESHSYNC_SEED", 1);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
