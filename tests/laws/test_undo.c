@@ -657,7 +657,9 @@ static void test_who_took_it_back_may_not_count(void **state)
     reached.steps = 0;
     schedule_excludes = EXCLUDES_PERCENT;
     schedule_also = undo_something;
-    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+    /* A short run can draw few undos by chance, and then plays further histories. */
+    for (uint64_t i = 0; tries_go_on(i, &count) || (reached.steps <= count / 2 && i < 4 * count);
+         i++) {
         schedule_play(base + i);
         check_plain(draw(schedule_lab.count), &bufs[0], &bufs[1]);
         lab_check_without(&schedule_lab, 0, draw(LSNS), i % 2 == 0 ? 0 : 50);
