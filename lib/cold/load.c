@@ -176,6 +176,21 @@ static struct msy_cold_slot *load_request_exact(const struct load_want *want, ui
     return slot;
 }
 
+/* Returns the end of a load that guesses up to `end`. A shuffled reader of small contents would
+ * download evicted blocks whole again, so only the use of the slot `before` earns those. */
+static uint64_t load_guess_end(const struct load_want *want, const struct msy_cold_slot *before,
+                               uint64_t sure_end, uint64_t end)
+{
+    const bool follows = before != NULL && before->blocks.first + before->count >= want->first;
+    const uint64_t earned = follows ? LOAD_GROWTH * before->used_bytes / MSY_COLD_BLOCK_BYTES : 0;
+    uint64_t at = sure_end;
+    while (at < end && (!load_is_small(want->extent) || at < want->first + earned ||
+                        msy_cold_exact_nonce(want->space->cold, want->number, at) == NULL)) {
+        at++;
+    }
+    return at;
+}
+
 /* Queues a load from `block`, or extends the queued one before it. Returns NULL without room. */
 static struct msy_cold_slot *load_request(const struct load_want *want, uint64_t block)
 {
@@ -202,7 +217,7 @@ static struct msy_cold_slot *load_request(const struct load_want *want, uint64_t
     const uint64_t likely_end =
         msy_cold_max(want->likely_end, block + LOAD_GROWTH * used_bytes / MSY_COLD_BLOCK_BYTES);
     limit = msy_cold_min(limit, msy_cold_min(want->object_end, sure_end + credit));
-    const uint64_t end = msy_cold_max(sure_end, msy_cold_min(limit, likely_end));
+    const uint64_t end = load_guess_end(want, before, sure_end, msy_cold_min(limit, likely_end));
     const uint64_t gap_max = msy_cold_min(LOAD_GAP_BLOCKS, credit - (end - sure_end));
     const bool extends = before != NULL && before->state == MSY_COLD_QUEUED &&
                          !before->is_suspect &&
