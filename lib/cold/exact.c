@@ -2,15 +2,19 @@
 /* Loads a small content without the rest of its blocks, which a shuffled reader would otherwise
  * download once for each content in them. That needs the nonce of the first block, from an earlier
  * load. The hashes of the content take the place of the blocks' tags. */
+#include "base/entropy.h"
 #include "cold/tier.h"
 #include "secure/aead_part.h"
 
 enum { EXACT_CACHE_ONE_IN = 6 }; /* 8 MiB of nonces, for 16 GiB of blocks. */
 
-/* Objects have random numbers, so the sum identifies a block. A wrong nonce costs one request. */
+/* Objects have random numbers, so the sum identifies a block. A wrong nonce costs one request.
+ * Without scattering, two objects whose first blocks collide would collide in all the others. */
 static struct msy_cold_nonce *exact_entry(const struct msy_cold *cold, uint64_t id)
 {
-    return &cold->nonces[id % cold->nonces_count];
+    struct msy_prng scatter;
+    msy_prng_init(&scatter, id);
+    return &cold->nonces[msy_prng_next(&scatter) % cold->nonces_count];
 }
 
 void msy_cold_exact_learn(struct msy_cold *cold, const struct msy_cold_slot *slot)
