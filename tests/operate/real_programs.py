@@ -54,7 +54,11 @@ class Pair:
 
     def settle(self, what, wanted=None):
         """Waits without a command that would hurry the folder."""
-        wanted = listing(self.here) if wanted is None else wanted
+        while wanted is None:
+            wanted = listing(self.here)
+        # A transfer in progress has a temporary directory, which must be gone in the end.
+        wanted = {name: what for name, what in wanted.items()
+                  if Path(name).parts[0] != ".meshsync.tmp"}
         if not until(lambda: listing(self.there) == wanted == listing(self.here), SECONDS, 0.2):
             raise AssertionError(what, *(
                 (sorted(dict(listing(top).items() ^ wanted.items()))[:9],
