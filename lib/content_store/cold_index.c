@@ -171,14 +171,17 @@ static void cold_put_nodes(struct msy_cstore *store, struct msy_cs_record *recor
 }
 
 /* Nothing else may know of a content that was found, so it is kept. Its place lets an erasure
- * reach it. */
+ * reach it. A tentative add tells nothing, because a folder also reads stale files. */
 static void cold_adopt(struct msy_cstore *store, const struct msy_cstore_entry *entry,
                        struct msy_cs_record *record)
 {
-    const bool is_unknown = record->is.uses == 0 && !msy_cs_is_new(store, record);
+    const bool is_unknown = record->is.uses == 0 && (!msy_cs_is_new(store, record) ||
+                                                     (record->is.flags & MSY_CS_TENTATIVE) != 0);
     if (is_unknown && entry->place.collection.len > 0) {
+        const uint64_t adds = record->is.adds;
         msy_cs_use_note(store, &entry->place, &entry->extent.root);
         msy_cs_load(store, &entry->extent.root, record);
+        record->is.adds = adds; /* This use is not the commit that they await. */
     }
     record->is.flags |= MSY_CSTORE_KEEP | (is_unknown ? MSY_CS_FOUND : 0u);
     msy_cs_refresh(store, record);

@@ -275,14 +275,13 @@ static void an_erasure_reports_recovered_files_without_a_key(void **state)
     clean_and_erase();
 }
 
-static void a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure(void **state)
+/* Adds the bytes of seed 1 as a folder does that finds them in a file, which may be stale. */
+static struct msy_cstore_info read_as_folder(void)
 {
     struct msy_cstore *store;
     struct msy_cstore_added added;
     struct msy_cstore_info info;
     FILE *file = tmpfile();
-    (void)state;
-    recover_a_file_without_a_key();
     assert_true(file != NULL && fwrite(sites_bytes(1, 100 * KIB), 100 * KIB, 1, file) == 1 &&
                 fflush(file) == 0);
     const struct msy_cstore_source source = {.fd = fileno(file), .is_tentative = true};
@@ -290,9 +289,37 @@ static void a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure(void 
                            &error));
     API_OK(msy_cstore_add_file(store, &source, &added, &error));
     API_OK(msy_cstore_info(store, &added.root, &info));
+    assert_int_equal(fclose(file), 0);
+    return info;
+}
+
+static void a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure(void **state)
+{
+    (void)state;
+    recover_a_file_without_a_key();
+    const struct msy_cstore_info info = read_as_folder();
     assert_true(info.is_found && info.is_tentative);
     clean_and_erase();
-    assert_int_equal(fclose(file), 0);
+}
+
+static void a_folder_that_reads_an_erased_file_before_the_scan_does_not_keep_it(void **state)
+{
+    (void)state;
+    start();
+    back_up();
+    hand_over("secret", 1, 100 * KIB, &a);
+    lose_disk();
+    API_OK(site_erase(FOUNDER, "secret", &error));
+    objects.fault = OBJECTS_DOWN;
+    hub_open();
+    site_connect(HUB, FOUNDER);
+    site_bring(FOUNDER, HUB);
+    const struct msy_cstore_info info = read_as_folder();
+    assert_true(info.is_tentative && !info.is_used && !info.has_extents);
+    objects.fault = OBJECTS_WORK;
+    EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_OK);
+    assert_int_equal(objects_count(), 0);
+    assert_false(site_has(HUB, &a));
 }
 
 static void a_silent_member_does_not_prevent_an_erasure(void **state)
@@ -782,6 +809,7 @@ int main(int argc, char **argv)
         COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_recovered_files_without_a_key),
         COLD_TEST(a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure),
+        COLD_TEST(a_folder_that_reads_an_erased_file_before_the_scan_does_not_keep_it),
         COLD_TEST(a_silent_member_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_a_recovered_file_that_was_renamed),
         COLD_TEST(a_lost_index_is_rebuilt),
