@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
 # An erasure says this if it awaits the operator of a restored node.
 SPARED = "changes that this node lacks may need the recovered files"
-UNREAD_TAG = "this node cannot read the tag"  # The storage is cleaned after the next sync.
 
 
 class Feature:
@@ -100,8 +99,7 @@ class Feature:
 
     def erase_key(self, device: Device, collection: str, key: str) -> Reply:
         reply = device.cli(f"erase lab {collection} {key}", check=False)
-        is_pending = (SPARED in reply.text or UNREAD_TAG in reply.text
-                      or (reply.code == 1 and reply.body and reply["held_by"]))
+        is_pending = SPARED in reply.text or (reply.code == 1 and reply.body and reply["held_by"])
         if reply.code != 0 and not is_pending:
             raise Mismatch(f"the erasure failed on {device}: {reply.text}")
         for copy in reply["copies"] if reply.code <= 1 else ():
