@@ -21,7 +21,7 @@ from option_table import COMMANDS
 from support import ROOT, Answer, Place, command, main, until
 
 # Members that differ from run to run; only whether they are set is compared.
-VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "ms", "actor", "context", "digest",
+VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "actor", "context", "digest",
             "made_ms", "due_ms", "held_ms", "readable_ms", "file", "path", "bytes", "cursor",
             "load", "meshsync.load", "outlook"}
 WITHOUT_NODE = ("demo", "version", "config check", "completion")
@@ -139,7 +139,7 @@ def stable(value):
         return "note"
     return {name: bool(item) if name in VOLATILE else
             item and round((item / 1000 - START) / 3600) if name == "expires_ms" else stable(item)
-            for name, item in value.items()}
+            for name, item in value.items() if name != "ms"}  # A quick command takes 0 ms.
 
 
 def shown(answer):
