@@ -5,6 +5,7 @@
 
 #define ZSTD_STATIC_LINKING_ONLY /* For static allocation, as in compress.c. */
 #include <zstd.h>
+#include <zstd_errors.h>
 
 enum {
     CODEC_TRIAL_PIECES = 16, /* A choice lasts for this many pieces. */
@@ -98,18 +99,28 @@ CODEC_INLINE void codec_join(const uint8_t *planes, const uint8_t *base, size_t 
     }
 }
 
+static size_t codec_run_zstd(ZSTD_CCtx *pack, meshsync_bytes plain, bool plane, uint8_t *out)
+{
+    (void)ZSTD_CCtx_reset(pack, ZSTD_reset_session_and_parameters);
+    (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_compressionLevel, 1);
+    if (plane) {
+        (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_minMatch, CODEC_PLANE_MATCH_MIN);
+        (void)ZSTD_CCtx_setParameter(pack, ZSTD_c_hashLog, CODEC_PLANE_HASH_LOG);
+    }
+    return ZSTD_compress2(pack, out, plain.len, plain.data, plain.len);
+}
+
 /* Returns the compressed length, or 0 if it is not below that of `plain`. */
 static size_t codec_compress(struct msy_codec *codec, meshsync_bytes plain, bool plane,
                              uint8_t *out)
 {
-    /* A static context that stays much larger than its inputs asks to be reallocated, and fails. */
-    codec->pack = ZSTD_initStaticCCtx(codec->workspace, CODEC_PACK_BYTES);
-    (void)ZSTD_CCtx_setParameter(codec->pack, ZSTD_c_compressionLevel, 1);
-    if (plane) {
-        (void)ZSTD_CCtx_setParameter(codec->pack, ZSTD_c_minMatch, CODEC_PLANE_MATCH_MIN);
-        (void)ZSTD_CCtx_setParameter(codec->pack, ZSTD_c_hashLog, CODEC_PLANE_HASH_LOG);
+    size_t len = codec_run_zstd(codec->pack, plain, plane, out);
+    /* A static context that stays much larger than its inputs asks to be reallocated, and fails.
+     * A new one executes CPUID, which is too slow in a virtual machine to do for every piece. */
+    if (ZSTD_getErrorCode(len) == ZSTD_error_memory_allocation) {
+        codec->pack = ZSTD_initStaticCCtx(codec->workspace, CODEC_PACK_BYTES);
+        len = codec_run_zstd(codec->pack, plain, plane, out);
     }
-    const size_t len = ZSTD_compress2(codec->pack, out, plain.len, plain.data, plain.len);
     return ZSTD_isError(len) || len >= plain.len ? 0 : len;
 }
 
