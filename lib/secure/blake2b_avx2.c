@@ -2,16 +2,18 @@
 /* Computes BLAKE2b for four messages at once, one in each 64-bit lane of an AVX2 register. Every
  * node computes four short hashes for each op, and a long one for each chunk of a file. Computing
  * them one at a time would leave most of the processor idle. The results equal those of
- * msy_hash(). A small file has too few chunks for that, and is hashed by rows instead. */
+ * msy_hash(). Chunks get eight lanes where AVX-512 is fast. One or two are hashed by rows. */
 #include <string.h>
 
 #include "secure/crypto.h"
 
 #if defined(__x86_64__)
+#include <cpuid.h>
 #include <immintrin.h>
 
 enum { LANES_ROUNDS = 12, LANES_SIGMAS = 10, LANES_WORDS = 16, LANES_BLOCK_BYTES = 128 };
 enum { LANES_PARAMETERS = 0x01010000 ^ MSY_HASH_BYTES }; /* No key, and a 32-byte digest. */
+enum { LANES_WIDE = 8 };                                 /* Lanes of an AVX-512 register. */
 enum { LANES_BATCH = 64 };                               /* Messages, with one bit each. */
 #define LANES_TARGET __attribute__((target("avx2")))
 #define LANES_INLINE LANES_TARGET __attribute__((always_inline)) static inline
@@ -32,6 +34,10 @@ static const uint8_t lanes_sigma[LANES_SIGMAS][LANES_WORDS] = {
     {13, 11, 7, 14, 12, 1, 3, 9, 5, 0, 15, 4, 8, 6, 2, 10},
     {6, 15, 14, 9, 11, 3, 0, 8, 12, 2, 13, 7, 1, 4, 10, 5},
     {10, 2, 8, 4, 7, 6, 1, 5, 15, 11, 9, 14, 3, 12, 13, 0}};
+/* The words that the eight mixes of a round take. */
+static const size_t lanes_places[8][4] = {{0, 4, 8, 12},  {1, 5, 9, 13},  {2, 6, 10, 14},
+                                          {3, 7, 11, 15}, {0, 5, 10, 15}, {1, 6, 11, 12},
+                                          {2, 7, 8, 13},  {3, 4, 9, 14}};
 
 LANES_TARGET static inline __m256i lanes_rotate_24(__m256i x)
 {
@@ -89,12 +95,12 @@ LANES_TARGET static inline void lanes_transpose(__m256i rows[4])
     rows[3] = _mm256_permute2x128_si256(high, high_2, 0x31);
 }
 
-/* The state of four hashes. Word i of lane k is at [i][k]. */
+/* The state of four or eight hashes. Word i of lane k is at [i][k]. */
 struct lanes {
-    uint64_t state[8][MSY_SHORTS];
-    uint64_t hashed[MSY_SHORTS]; /* Bytes up to the end of the current block. */
-    uint64_t last[MSY_SHORTS];   /* All ones if the current block is the last. */
-    const uint8_t *block[MSY_SHORTS];
+    uint64_t state[8][LANES_WIDE];
+    uint64_t hashed[LANES_WIDE]; /* Bytes up to the end of the current block. */
+    uint64_t last[LANES_WIDE];   /* All ones if the current block is the last. */
+    const uint8_t *block[LANES_WIDE];
 };
 
 LANES_TARGET static inline __m256i lanes_load(const void *words)
@@ -118,12 +124,9 @@ LANES_INLINE void lanes_load_blocks(__m256i m[LANES_WORDS], const struct lanes *
 LANES_INLINE void lanes_round(__m256i v[16], const __m256i m[LANES_WORDS],
                               const uint8_t s[LANES_WORDS], bool rotates)
 {
-    static const size_t places[8][4] = {{0, 4, 8, 12},  {1, 5, 9, 13},  {2, 6, 10, 14},
-                                        {3, 7, 11, 15}, {0, 5, 10, 15}, {1, 6, 11, 12},
-                                        {2, 7, 8, 13},  {3, 4, 9, 14}};
 #pragma GCC unroll 8
     for (size_t i = 0; i < 8; i++) {
-        lanes_mix(v, places[i], m[s[2 * i]], m[s[2 * i + 1]], rotates);
+        lanes_mix(v, lanes_places[i], m[s[2 * i]], m[s[2 * i + 1]], rotates);
     }
 }
 
@@ -158,22 +161,90 @@ LANES_TARGET static void lanes_compress(struct lanes *lanes, size_t skip)
     lanes_compress_with(lanes, skip, false);
 }
 
-/* AVX-512 can rotate words, and has registers for the whole state. As in lthash_avx2.c, its wider
- * registers stay unused. */
+/* AVX-512 can rotate words, and has registers for the whole state. */
 __attribute__((target("avx512vl"))) static void lanes_compress_rotating(struct lanes *lanes,
                                                                         size_t skip)
 {
     lanes_compress_with(lanes, skip, true);
 }
 
+/* Sanitizers would make the following code 15 times slower. */
+#define LANES_UNCHECKED __attribute__((no_sanitize("address", "thread", "undefined")))
+
+/* Eight lanes. The processors before those with VBMI2 lower their clock for such registers. */
+#define WIDE_TARGET LANES_UNCHECKED __attribute__((target("avx512f")))
+#define WIDE_INLINE WIDE_TARGET __attribute__((always_inline)) static inline
+typedef uint64_t wide_words __attribute__((vector_size(8 * LANES_WIDE)));
+
+WIDE_INLINE wide_words wide_load(const void *words)
+{
+    wide_words loaded;
+    __builtin_memcpy(&loaded, words, sizeof loaded);
+    return loaded;
+}
+
+/* Half of the mixing function G. */
+WIDE_INLINE void wide_mix(wide_words *v, const size_t at[4], wide_words x, int first, int second)
+{
+    v[at[0]] += x + v[at[1]];
+    const wide_words d = v[at[3]] ^ v[at[0]];
+    v[at[3]] = d >> first | d << (64 - first);
+    v[at[2]] += v[at[3]];
+    const wide_words b = v[at[1]] ^ v[at[2]];
+    v[at[1]] = b >> second | b << (64 - second);
+}
+
+/* Loads eight words of each lane. Three perfect shuffles transpose them. */
+WIDE_INLINE void wide_load_words(wide_words m[LANES_WIDE], const struct lanes *lanes, size_t skip)
+{
+    const wide_words low = {0, 8, 1, 9, 2, 10, 3, 11};
+#pragma GCC unroll 8
+    for (size_t k = 0; k < LANES_WIDE; k++) {
+        m[k] = wide_load(lanes->block[k] + skip);
+    }
+#pragma GCC unroll 3
+    for (size_t pass = 0; pass < 3; pass++) {
+        const wide_words before[LANES_WIDE] = {m[0], m[1], m[2], m[3], m[4], m[5], m[6], m[7]};
+#pragma GCC unroll 8
+        for (size_t k = 0; k < LANES_WIDE; k++) {
+            m[k] = (wide_words)_mm512_permutex2var_epi64(
+                (__m512i)before[k / 2], (__m512i)(low + k % 2 * 4), (__m512i)before[k / 2 + 4]);
+        }
+    }
+}
+
+WIDE_TARGET static void wide_compress(struct lanes *lanes, size_t skip)
+{
+    wide_words v[16];
+    wide_words m[LANES_WORDS];
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 8; i++) {
+        v[i] = wide_load(lanes->state[i]);
+        v[i + 8] = (wide_words){0} + lanes_iv[i];
+    }
+    v[12] ^= wide_load(lanes->hashed) + skip;
+    v[14] ^= wide_load(lanes->last);
+    wide_load_words(m, lanes, skip);
+    wide_load_words(m + LANES_WIDE, lanes, skip + sizeof *m);
+#pragma GCC unroll 96
+    for (size_t i = 0; i < (size_t)8 * LANES_ROUNDS; i++) {
+        const uint8_t *sigma = lanes_sigma[i / 8 % LANES_SIGMAS] + i % 8 * 2;
+        wide_mix(v, lanes_places[i % 8], m[sigma[0]], 32, 24);
+        wide_mix(v, lanes_places[i % 8], m[sigma[1]], 16, 63);
+    }
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 8; i++) {
+        const wide_words sum = wide_load(lanes->state[i]) ^ v[i] ^ v[i + 8];
+        __builtin_memcpy(lanes->state[i], &sum, sizeof sum);
+    }
+}
+
 /* With at most two busy lanes, a register holds a row of one hash instead. The steps of a hash wait
- * for each other, so the processor has time for the second one. Sanitizers would make this code 15
- * times slower. */
-#define ROWS_UNCHECKED __attribute__((no_sanitize("address", "thread", "undefined")))
+ * for each other, so the processor has time for the second one. */
 
 /* The words of the block that the four mixes of a step take, starting with the mix `first`. */
-ROWS_UNCHECKED LANES_INLINE __m256i rows_words(const uint8_t *block, const uint8_t *sigma,
-                                               size_t first)
+LANES_UNCHECKED LANES_INLINE __m256i rows_words(const uint8_t *block, const uint8_t *sigma,
+                                                size_t first)
 {
     __m256i words[4];
 #pragma GCC unroll 4
@@ -188,8 +259,8 @@ ROWS_UNCHECKED LANES_INLINE __m256i rows_words(const uint8_t *block, const uint8
 
 /* Mixes the columns or the diagonals, and aligns the others. The second row, which is finished
  * last, stays in place. */
-ROWS_UNCHECKED LANES_INLINE void rows_step(__m256i v[4], const uint8_t *block, size_t step,
-                                           bool rotates)
+LANES_UNCHECKED LANES_INLINE void rows_step(__m256i v[4], const uint8_t *block, size_t step,
+                                            bool rotates)
 {
     static const size_t places[4] = {0, 1, 2, 3};
     const bool is_diagonal = step % 2 == 1;
@@ -205,8 +276,8 @@ ROWS_UNCHECKED LANES_INLINE void rows_step(__m256i v[4], const uint8_t *block, s
 }
 
 /* Compresses `bytes` of the `count` lanes in `busy`, from their current blocks on. */
-ROWS_UNCHECKED LANES_INLINE void rows_compress_with(struct lanes *lanes, const size_t *busy,
-                                                    size_t count, size_t bytes, bool rotates)
+LANES_UNCHECKED LANES_INLINE void rows_compress_with(struct lanes *lanes, const size_t *busy,
+                                                     size_t count, size_t bytes, bool rotates)
 {
     uint64_t state[2][8];
     for (size_t i = 0; i < 8 * count; i++) {
@@ -244,8 +315,8 @@ ROWS_UNCHECKED LANES_INLINE void rows_compress_with(struct lanes *lanes, const s
     }
 }
 
-ROWS_UNCHECKED LANES_TARGET static void rows_compress(struct lanes *lanes, const size_t *busy,
-                                                      size_t count, size_t bytes)
+LANES_UNCHECKED LANES_TARGET static void rows_compress(struct lanes *lanes, const size_t *busy,
+                                                       size_t count, size_t bytes)
 {
     if (count == 1) {
         rows_compress_with(lanes, busy, 1, bytes, false);
@@ -254,13 +325,66 @@ ROWS_UNCHECKED LANES_TARGET static void rows_compress(struct lanes *lanes, const
     }
 }
 
-ROWS_UNCHECKED __attribute__((target("avx512vl"))) static void
+LANES_UNCHECKED __attribute__((target("avx512vl"))) static void
 rows_compress_rotating(struct lanes *lanes, const size_t *busy, size_t count, size_t bytes)
 {
     if (count == 1) {
         rows_compress_with(lanes, busy, 1, bytes, true);
     } else {
         rows_compress_with(lanes, busy, 2, bytes, true);
+    }
+}
+
+/* A single hash is one chain of dependent steps. From Zen 5 on, AMD's vector units take two cycles
+ * for each, and its integer units one. */
+static bool scalar_is_faster(void)
+{
+    static _Atomic unsigned family; /* CPUID is slow in a virtual machine. */
+    if (family == 0) {
+        unsigned id[4];
+        __cpuid(1, id[0], id[1], id[2], id[3]);
+        family = (id[0] >> 8 & 0xf) + (id[0] >> 20 & 0xff);
+    }
+    return __builtin_cpu_is("amd") && family >= 0x1a;
+}
+
+/* Half of the mixing function G. */
+LANES_UNCHECKED LANES_INLINE void scalar_mix(uint64_t *v, const size_t at[4], const uint8_t *word,
+                                             int first, int second)
+{
+    uint64_t sum;
+    __builtin_memcpy(&sum, word, sizeof sum);
+    sum += v[at[0]];
+    __asm__("" : "+r"(sum)); /* The other summand is ready last. */
+    v[at[0]] = sum + v[at[1]];
+    const uint64_t d = v[at[3]] ^ v[at[0]];
+    v[at[3]] = d >> first | d << (64 - first);
+    v[at[2]] += v[at[3]];
+    const uint64_t b = v[at[1]] ^ v[at[2]];
+    v[at[1]] = b >> second | b << (64 - second);
+}
+
+LANES_UNCHECKED LANES_TARGET static void scalar_compress(struct lanes *lanes, size_t k, size_t skip)
+{
+    const uint8_t *block = lanes->block[k] + skip;
+    uint64_t v[16];
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 8; i++) {
+        v[i] = lanes->state[i][k];
+        v[i + 8] = lanes_iv[i];
+    }
+    v[12] ^= lanes->hashed[k] + skip;
+    v[14] ^= lanes->last[k];
+#pragma GCC unroll 96
+    for (size_t i = 0; i < (size_t)8 * LANES_ROUNDS; i++) {
+        const uint8_t *sigma = lanes_sigma[i / 8 % LANES_SIGMAS] + i % 8 * 2;
+        __asm__("" : "+r"(block)); /* Loading again is cheaper than spilling. */
+        scalar_mix(v, lanes_places[i % 8], block + (size_t)8 * sigma[0], 32, 24);
+        scalar_mix(v, lanes_places[i % 8], block + (size_t)8 * sigma[1], 16, 63);
+    }
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 8; i++) {
+        lanes->state[i][k] ^= v[i] ^ v[i + 8];
     }
 }
 
@@ -308,16 +432,18 @@ static size_t lanes_take(const meshsync_bytes *messages, size_t count, uint64_t 
 }
 
 /* Compresses the next block of each lane, and further ones until a lane is at its last block. */
-static void lanes_run(struct lanes *lanes, const meshsync_bytes *const own[MSY_SHORTS],
-                      uint8_t tails[MSY_SHORTS][LANES_BLOCK_BYTES])
+static void lanes_run(struct lanes *lanes, size_t width,
+                      const meshsync_bytes *const own[LANES_WIDE],
+                      uint8_t tails[LANES_WIDE][LANES_BLOCK_BYTES])
 {
     const bool rotates = __builtin_cpu_supports("avx512vl");
-    void (*const compress)(struct lanes *, size_t) =
-        rotates ? lanes_compress_rotating : lanes_compress;
-    size_t busy[MSY_SHORTS] = {0};
+    void (*const compress)(struct lanes *, size_t) = width == LANES_WIDE ? wide_compress
+                                                     : rotates           ? lanes_compress_rotating
+                                                                         : lanes_compress;
+    size_t busy[LANES_WIDE] = {0};
     size_t count = 0;
     size_t least = SIZE_MAX;
-    for (size_t k = 0; k < MSY_SHORTS; k++) {
+    for (size_t k = 0; k < width; k++) {
         if (own[k] != NULL) {
             lanes_advance(lanes, k, *own[k], tails[k]);
             const size_t left = own[k]->len - lanes->hashed[k];
@@ -325,11 +451,15 @@ static void lanes_run(struct lanes *lanes, const meshsync_bytes *const own[MSY_S
             busy[count++] = k;
         }
     }
-    for (size_t k = 0; k < MSY_SHORTS; k++) {
+    for (size_t k = 0; k < width; k++) {
         lanes->block[k] = own[k] != NULL ? lanes->block[k] : lanes->block[busy[0]];
     }
     const size_t skip = least > 0 ? (least - 1) / LANES_BLOCK_BYTES * LANES_BLOCK_BYTES : 0;
-    if (count <= 2) {
+    if (count == 1 && scalar_is_faster()) {
+        for (size_t at = 0; at <= skip; at += LANES_BLOCK_BYTES) {
+            scalar_compress(lanes, busy[0], at);
+        }
+    } else if (count <= 2) {
         (rotates ? rows_compress_rotating : rows_compress)(lanes, busy, count,
                                                            skip + LANES_BLOCK_BYTES);
     } else {
@@ -337,7 +467,7 @@ static void lanes_run(struct lanes *lanes, const meshsync_bytes *const own[MSY_S
             compress(lanes, at);
         }
     }
-    for (size_t k = 0; k < MSY_SHORTS; k++) {
+    for (size_t k = 0; k < width; k++) {
         lanes->hashed[k] += skip;
     }
 }
@@ -346,21 +476,22 @@ static void lanes_run(struct lanes *lanes, const meshsync_bytes *const own[MSY_S
 static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
                             uint8_t (*hashes)[MSY_HASH_BYTES])
 {
+    const size_t width = __builtin_cpu_supports("avx512vbmi2") ? LANES_WIDE : MSY_SHORTS;
     struct lanes lanes;
     uint64_t taken = 0;
-    uint8_t tails[MSY_SHORTS][LANES_BLOCK_BYTES] = {{0}};
-    size_t current[MSY_SHORTS]; /* Index of each lane's message. From `count` on, it is idle. */
-    for (size_t k = 0; k < MSY_SHORTS; k++) {
+    uint8_t tails[LANES_WIDE][LANES_BLOCK_BYTES] = {{0}};
+    size_t current[LANES_WIDE]; /* Index of each lane's message. From `count` on, it is idle. */
+    for (size_t k = 0; k < width; k++) {
         lanes_start(&lanes, k);
         current[k] = lanes_take(messages, count, &taken);
     }
     for (size_t done = 0; done < count;) {
-        const meshsync_bytes *own[MSY_SHORTS];
-        for (size_t k = 0; k < MSY_SHORTS; k++) {
+        const meshsync_bytes *own[LANES_WIDE];
+        for (size_t k = 0; k < width; k++) {
             own[k] = current[k] < count ? &messages[current[k]] : NULL;
         }
-        lanes_run(&lanes, own, tails);
-        for (size_t k = 0; k < MSY_SHORTS; k++) {
+        lanes_run(&lanes, width, own, tails);
+        for (size_t k = 0; k < width; k++) {
             if (lanes.last[k] == 0) {
                 continue;
             }
