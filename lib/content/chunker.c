@@ -114,6 +114,17 @@ size_t msy_chunk_length(meshsync_bytes data)
     return gear_cut(data, MSY_CHUNK_BYTES_MIN, MSY_CHUNK_BYTES_MAX, CHUNK_ZERO_BITS);
 }
 
+size_t msy_chunks_cut(meshsync_bytes content, meshsync_bytes *chunks)
+{
+    size_t count = 0;
+    for (size_t at = 0; at < content.len; at += chunks[count++].len) {
+        const meshsync_bytes rest = {content.data + at, content.len - at};
+        const size_t len = msy_chunk_length(rest);
+        chunks[count] = msy_bytes(rest.data, len > 0 ? len : rest.len);
+    }
+    return count;
+}
+
 void msy_chunks_hash(const meshsync_bytes *chunks, size_t count,
                      uint8_t (*hashes)[MSY_CONTENT_ID_BYTES])
 {

@@ -12,6 +12,9 @@ enum { MSY_FINE_BYTES_MIN = 256, MSY_FINE_BYTES_MAX = 4096, MSY_FINE_HASH_BYTES 
  * the end of a content, the remaining bytes are the last chunk. A run of one byte value is cut into
  * chunks of MSY_CHUNK_BYTES_MAX. */
 size_t msy_chunk_length(meshsync_bytes data);
+/* Cuts a whole content, and returns the number of chunks. All but the last have over
+ * MSY_CHUNK_BYTES_MIN bytes. */
+size_t msy_chunks_cut(meshsync_bytes content, meshsync_bytes *chunks);
 /* Hashes chunks of any lengths. With four or more, this is over twice as fast as one at a time. */
 void msy_chunks_hash(const meshsync_bytes *chunks, size_t count,
                      uint8_t (*hashes)[MSY_CONTENT_ID_BYTES]);

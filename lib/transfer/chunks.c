@@ -99,26 +99,34 @@ static meshsync_status chunks_keep_list(void *user, const struct msy_content_roo
                : MESHSYNC_OK;
 }
 
-/* Verifies a small content by computing its list, which saves the round trip to fetch it. */
-static bool chunks_store_whole(struct xfer_fetch *fetch, meshsync_bytes data)
+void msy_xfer_whole_cut(const struct xfer_request *request, struct xfer_cut *cut)
 {
-    meshsync_bytes bytes[XFER_PART_CHUNKS_MAX] = {{NULL, 0}};
+    const struct msy_content_root *root = &request->source->fetch->root;
+    cut->chunks[0] = msy_bytes(request->data, (size_t)root->size);
+    cut->count = root->levels > 0 ? msy_chunks_cut(cut->chunks[0], cut->chunks) : 1;
+}
+
+/* Verifies a small content by computing its list, which saves the round trip to fetch it. */
+static bool chunks_store_whole(const struct xfer_request *request)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    meshsync_bytes chunks[XFER_PART_CHUNKS_MAX];
     uint8_t hashes[XFER_PART_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
-    size_t count = 0;
-    for (size_t at = 0; at < data.len && count < XFER_PART_CHUNKS_MAX; at += bytes[count++].len) {
-        size_t length = msy_chunk_length(msy_bytes(data.data + at, data.len - at));
-        bytes[count] = msy_bytes(data.data + at, length > 0 ? length : data.len - at);
+    struct xfer_cut cut = request->cut;
+    if (cut.count == 0) {
+        cut = (struct xfer_cut){.chunks = chunks, .hashes = hashes};
+        msy_xfer_whole_cut(request, &cut);
+        msy_chunks_hash(chunks, cut.count, hashes);
     }
-    msy_chunks_hash(bytes, count, hashes);
     struct msy_tree_builder builder;
     struct msy_content_root root = {0};
     meshsync_status status = MESHSYNC_OK;
     msy_tree_builder_init(&builder, fetch->space->alloc);
     builder.emit = chunks_keep_list;
     builder.user = fetch;
-    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        struct msy_list_entry entry = {.length = bytes[i].len, .repeats = 1};
-        memcpy(entry.hash, hashes[i], sizeof entry.hash);
+    for (size_t i = 0; i < cut.count && status == MESHSYNC_OK; i++) {
+        struct msy_list_entry entry = {.length = cut.chunks[i].len, .repeats = 1};
+        memcpy(entry.hash, cut.hashes[i], sizeof entry.hash);
         status = msy_tree_builder_add(&builder, &entry);
     }
     status = status == MESHSYNC_OK ? msy_tree_builder_finish(&builder, &root) : status;
@@ -129,7 +137,7 @@ static bool chunks_store_whole(struct xfer_fetch *fetch, meshsync_bytes data)
     if (!msy_root_same(&root, &fetch->root)) {
         return false;
     }
-    chunks_write(fetch, 0, data, 1);
+    chunks_write(fetch, 0, msy_bytes(request->data, (size_t)root.size), 1);
     return true;
 }
 
@@ -145,12 +153,8 @@ bool msy_xfer_part_store(struct xfer_request *request)
         fetch->is_chunked |= fetch->root.levels > 0;
         return true;
     }
-    if (request->is_whole && fetch->root.levels > 0) {
-        return chunks_store_whole(fetch, msy_bytes(request->data, (size_t)fetch->root.size));
-    }
     if (request->is_whole) {
-        chunks.roots[chunks.count++] = fetch->root;
-        return msy_xfer_chunks_store(fetch, &chunks, request->data);
+        return chunks_store_whole(request);
     }
     uint64_t end =
         request->awaited.count > 0 ? request->awaited.items[0].first : request->range.end;

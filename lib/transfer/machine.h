@@ -152,8 +152,15 @@ struct xfer_anchors {
     bool has_left, has_right;
 };
 
+/* The chunks into which this node cuts a whole content, and their hashes. */
+struct xfer_cut {
+    meshsync_bytes *chunks;
+    uint8_t (*hashes)[MSY_CONTENT_ID_BYTES];
+    size_t count;
+};
+
 struct xfer_request {
-    struct xfer_link in_owner;
+    struct xfer_link in_owner, in_arrived;
     struct xfer_peer *peer;
     struct xfer_source *source; /* NULL for HOLDS, and once cancelled. */
     struct xfer_query *query;
@@ -163,6 +170,7 @@ struct xfer_request {
     struct xfer_spans awaited; /* Of a BYTES. */
     struct msy_buf runs; /* struct xfer_match, used as an offset and the shift from there on. */
     uint8_t *data;       /* The bytes of `range`, allocated with the first of them. */
+    struct xfer_cut cut; /* Has chunks only while msy_xfer_arrived_finish() runs. */
     uint64_t sent_us;
     uint64_t stored_us;     /* When its first bytes arrived or its chunks were last stored, or 0. */
     uint64_t stored_bytes;  /* The start of `range` that is verified and stored. */
@@ -313,6 +321,8 @@ struct msy_transfer {
     struct msy_prng prng;
     struct msy_codec *codec;
     struct xfer_queue spaces;
+    struct xfer_queue arrived; /* Requests for whole contents that only await verification. */
+    uint64_t arrived_chunks;   /* They have at most this many chunks. */
     struct msy_buf bytes, list, matches, spans; /* Scratch. */
     struct msy_buf spares[XFER_SPARES];
     uint32_t spares_count;
@@ -466,7 +476,9 @@ struct xfer_chunks {
 /* Stores the chunks whose bytes in `data` match their hashes. Returns false if any does not. */
 bool msy_xfer_chunks_store(struct xfer_fetch *fetch, const struct xfer_chunks *chunks,
                            const uint8_t *data);
-/* Does the same for the chunks of a request that have arrived completely. */
+/* Cuts the whole content that a request has received. `cut` has room for its chunks. */
+void msy_xfer_whole_cut(const struct xfer_request *request, struct xfer_cut *cut);
+/* Verifies and stores the chunks of a request that have arrived completely. */
 bool msy_xfer_part_store(struct xfer_request *request);
 /* Allocates request->data if necessary. */
 bool msy_xfer_part_allocate(struct xfer_request *request);
@@ -545,6 +557,8 @@ void msy_xfer_plan(struct xfer_peer *peer);
 
 bool msy_xfer_on_piece(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in);
+/* Verifies, stores and ends the requests in transfer->arrived. */
+void msy_xfer_arrived_finish(struct msy_transfer *transfer);
 
 /* search.c: finding sources and hubs. */
 

@@ -131,6 +131,7 @@ static void request_detach(struct xfer_request *request)
         msy_xfer_fetch_changed(source->fetch);
     }
     msy_xfer_unlink(&request->in_owner);
+    msy_xfer_unlink(&request->in_arrived);
     msy_spans_clear(alloc, &request->awaited);
     msy_free(alloc, request->data, (size_t)xfer_length(request->range));
     request->data = NULL;
@@ -140,6 +141,10 @@ static void request_detach(struct xfer_request *request)
 
 void msy_xfer_request_cancel(struct xfer_request *request)
 {
+    if (request->in_arrived.queue != NULL) { /* The peer has ended it already. */
+        msy_xfer_request_free(request);
+        return;
+    }
     request_detach(request);
     (void)msy_buf_append_varint(msy_xfer_record(request->peer, MSY_CONTENT_CANCEL),
                                 request->number);

@@ -5,6 +5,7 @@
 enum {
     RECEIVE_SAMPLE_US = 10000, /* With one round trip, the least time over which a rate is taken. */
     RECEIVE_STORE_US = 100000, /* A part that takes longer is stored, and passed on, in steps. */
+    RECEIVE_BATCH_CHUNKS = 32, /* Of whole contents that are hashed together. */
     RECEIVE_SPANS_MAX = 2 * MSY_CONTENT_SPANS_MAX /* Spans that are remembered for one source. */
 };
 
@@ -64,6 +65,36 @@ static void receive_finish_part(struct xfer_request *request)
         return;
     }
     msy_xfer_request_free(request);
+}
+
+void msy_xfer_arrived_finish(struct msy_transfer *transfer)
+{
+    meshsync_bytes chunks[RECEIVE_BATCH_CHUNKS + XFER_PART_CHUNKS_MAX];
+    uint8_t hashes[RECEIVE_BATCH_CHUNKS + XFER_PART_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
+    size_t count = 0;
+    XFER_EACH (xfer_request, request, &transfer->arrived, in_arrived) {
+        request->cut = (struct xfer_cut){.chunks = chunks + count, .hashes = hashes + count};
+        msy_xfer_whole_cut(request, &request->cut);
+        count += request->cut.count;
+    }
+    if (count > 0) {
+        msy_chunks_hash(chunks, count, hashes);
+    }
+    while (transfer->arrived.count > 0) { /* Ending one request may cancel another. */
+        receive_finish_part(msy_xfer_first(&transfer->arrived));
+    }
+    transfer->arrived_chunks = 0;
+}
+
+/* A small content has too few chunks to fill the lanes of the hash, so it waits for others. */
+static void receive_whole(struct xfer_request *request)
+{
+    struct msy_transfer *transfer = request->peer->space->transfer;
+    msy_xfer_append(&transfer->arrived, &request->in_arrived, request);
+    transfer->arrived_chunks += (xfer_length(request->range) - 1) / MSY_CHUNK_BYTES_MIN + 1;
+    if (transfer->arrived_chunks >= RECEIVE_BATCH_CHUNKS) {
+        msy_xfer_arrived_finish(transfer);
+    }
 }
 
 /* Narrows a descent to the next list node, or after the last one to its chunks. */
@@ -176,7 +207,9 @@ static bool receive_bytes(struct xfer_request *request, const struct msy_piece_r
     request->used_base |= is_delta;
     msy_xfer_exclude(fetch, &request->awaited, xfer_span(span.first, span.first + piece->length));
     request->stored_us = request->stored_us > 0 ? request->stored_us : transfer->now_us;
-    if (request->left_bytes == 0) {
+    if (request->is_whole && request->awaited.count == 0) {
+        receive_whole(request);
+    } else if (request->left_bytes == 0) {
         receive_finish_part(request);
     } else if (!request->is_whole && transfer->now_us >= request->stored_us + RECEIVE_STORE_US) {
         /* A damaged chunk is reported at the end of the part. */
@@ -197,7 +230,7 @@ bool msy_xfer_on_piece(struct xfer_peer *peer, struct msy_cursor *in)
     if (request != NULL && request->is_descent && request->source == NULL) {
         return true;
     }
-    if (request == NULL || request->kind > MSY_GET_FINE ||
+    if (request == NULL || request->in_arrived.queue != NULL || request->kind > MSY_GET_FINE ||
         (request->kind == MSY_GET_BYTES ? piece.length > request->left_bytes
                                         : piece.coding.kind != MSY_CODEC_RAW)) {
         return false;

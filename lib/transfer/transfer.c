@@ -328,6 +328,10 @@ void msy_transfer_handle(struct msy_transfer *transfer, const struct msy_content
                          uint64_t now_us)
 {
     transfer->now_us = xfer_max(transfer->now_us, now_us);
+    if (event->type != MSY_CONTENT_SENT &&
+        (event->type != MSY_CONTENT_RECEIVED || event->message != MSY_CONTENT_PIECE)) {
+        msy_xfer_arrived_finish(transfer); /* Other events may depend on the earlier pieces. */
+    }
     if (event->type == MSY_CONTENT_BUDGET) {
         transfer_on_budget(transfer, event);
         return;
@@ -422,9 +426,10 @@ static void transfer_spend_refund(struct xfer_space *space)
 
 uint64_t msy_transfer_step(struct msy_transfer *transfer, uint64_t now_us)
 {
+    transfer->now_us = xfer_max(transfer->now_us, now_us);
+    msy_xfer_arrived_finish(transfer);
     bool has_refund = transfer->has_refund && transfer->sending_peers == 0;
     transfer->has_refund &= !has_refund;
-    transfer->now_us = xfer_max(transfer->now_us, now_us);
     transfer->due_us = UINT64_MAX;
     XFER_EACH (xfer_space, space, &transfer->spaces, in_transfer) {
         if (has_refund) {

@@ -21,6 +21,16 @@ static void flip_bytes_but_not_lists(uint8_t message, uint8_t *body, size_t len)
     }
 }
 
+static const uint8_t *damaged_start;
+
+static void flip_damaged_start(uint8_t message, uint8_t *body, size_t len)
+{
+    uint8_t *found = message == MSY_CONTENT_PIECE ? memmem(body, len, damaged_start, 16) : NULL;
+    if (found != NULL) {
+        *found ^= 1;
+    }
+}
+
 static void wrong_bytes_and_lists_are_fetched_from_another_peer(void **state)
 {
     (void)state;
@@ -40,6 +50,63 @@ static void wrong_bytes_and_lists_are_fetched_from_another_peer(void **state)
         tnet_run(1000);
         assert_int_equal(tnet_present(2, &root, data), root.size);
         assert_int_equal(tnet.nodes[2].closes, 0);
+        tnet_stop();
+    }
+}
+
+static void a_damaged_content_spoils_none_that_arrived_with_it(void **state)
+{
+    (void)state;
+    enum { CONTENTS = 40, DAMAGED = 17 };
+    struct msy_content_root roots[CONTENTS];
+    uint8_t *data[CONTENTS];
+    tnet_start(2, 1);
+    tnet.nodes[0].bytes_per_ms = 100 * MIB; /* Many contents arrive between two steps. */
+    for (size_t i = 0; i < CONTENTS; i++) {
+        const size_t size = i % 8 == 7 ? MIB : 3000 + 4000 * i;
+        data[i] = tnet_random(size);
+        roots[i] = tnet_add(0, data[i], size);
+        tnet_fetch(1, &roots[i], NULL);
+    }
+    damaged_start = data[DAMAGED];
+    tnet.nodes[0].tamper = flip_damaged_start;
+    tnet_connect(0, 1);
+    tnet_run(2000);
+    assert_int_equal(tnet.nodes[1].completed, CONTENTS - 1);
+    for (size_t i = 0; i < CONTENTS; i++) {
+        assert_int_equal(tnet_present(1, &roots[i], data[i]) == roots[i].size, i != DAMAGED);
+    }
+    tnet_stop();
+}
+
+/* A whole content is verified only in the next step, and its request stays open until then. */
+static void an_arrived_content_is_cancelled_or_sent_twice(void **state)
+{
+    (void)state;
+    for (unsigned is_cancelled = 0; is_cancelled < 2; is_cancelled++) {
+        struct msy_buf body;
+        tnet_start(2, 1);
+        uint8_t *data = tnet_random(5000);
+        const struct msy_content_root root = tnet_add(0, data, 5000);
+        tnet_connect(0, 1);
+        tnet.nodes[0].is_deaf = true;
+        tnet_fetch(1, &root, NULL);
+        tnet_run(100);
+        msy_buf_init(&body, &tnet.alloc, MIB);
+        msy_piece_record_encode(&(struct msy_piece_record){.length = 5000, .encoded = {data, 5000}},
+                                &body);
+        tnet_inject(0, 1, MSY_CONTENT_PIECE, msy_buf_bytes(&body));
+        if (is_cancelled) {
+            msy_transfer_cancel(tnet.nodes[1].transfer, TNET_SPACE, root.id);
+        } else {
+            tnet_inject(0, 1, MSY_CONTENT_PIECE, msy_buf_bytes(&body));
+        }
+        msy_buf_fini(&body);
+        tnet_run(100);
+        assert_int_equal(tnet_present(1, &root, data), is_cancelled ? 0 : root.size);
+        assert_int_equal(tnet.nodes[1].closes, !is_cancelled);
+        /* The peer has ended the request, so it would never confirm a CANCEL. */
+        assert_int_equal(tnet.nodes[1].to[0].messages[MSY_CONTENT_CANCEL - MSY_CONTENT_GET], 0);
         tnet_stop();
     }
 }
@@ -221,6 +288,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(wrong_bytes_and_lists_are_fetched_from_another_peer),
+        cmocka_unit_test(a_damaged_content_spoils_none_that_arrived_with_it),
+        cmocka_unit_test(an_arrived_content_is_cancelled_or_sent_twice),
         cmocka_unit_test(a_peer_that_fails_three_contents_is_closed),
         cmocka_unit_test(a_source_drops_its_damaged_chunk_and_serves_the_rest),
         cmocka_unit_test(pieces_that_were_not_requested_close_the_peer),
