@@ -197,6 +197,7 @@ TESTS := \
     tests/unit/folder/test_folder_guard.c \
     tests/unit/folder/test_folder_lifecycle.c \
     tests/unit/folder/test_folder_model.c \
+    tests/unit/folder/test_folder_read_ahead.c \
     tests/unit/folder/test_folders.c \
     tests/unit/folder/test_paths.c \
     tests/unit/folder/test_rows.c \

@@ -295,6 +295,9 @@ struct msy_cstore_source {
     /* With `in_place`: the file must hold this content, and serves only as a base for deltas until
      * msy_cstore_end_loan(). A content that this node must retain is refused. */
     const struct msy_content_root *borrowed;
+    /* With `in_place`: all chunks of the file, if the caller has hashed it. It is then not read. */
+    const struct msy_list_entry *chunks;
+    size_t chunks_count;
     bool hash_only; /* Computes the root and stores nothing. */
     struct msy_cstore_progress progress;
 };

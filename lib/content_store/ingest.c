@@ -561,6 +561,9 @@ static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
     if (!is_regular && writer->purpose == INGEST_IN_PLACE) {
         return MESHSYNC_E_INVALID;
     }
+    if (writer->offset > 0 && writer->offset != size) { /* The caller has hashed other bytes. */
+        return MESHSYNC_E_BUSY;
+    }
     if (ingest_copies(writer) && size > MSY_CSTORE_PACKED_BYTES_MAX && ingest_reserve(writer, 0)) {
         writer->is_clone = writer->store->key == NULL && writer->input.key == NULL &&
                            msy_cs_reflink(fd, writer->file.fd);
@@ -612,6 +615,10 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
     writer->path = source->in_place;
     writer->is_tentative = source->is_tentative;
     writer->expected = source->borrowed;
+    for (size_t i = 0; purpose == INGEST_IN_PLACE && i < source->chunks_count; i++) {
+        (void)ingest_check(writer, msy_tree_builder_add(&writer->builder, &source->chunks[i]));
+        writer->offset += source->chunks[i].length;
+    }
     return ingest_end_file(writer, ingest_file(writer, source->fd, &source->progress, added),
                            error);
 }

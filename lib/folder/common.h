@@ -95,7 +95,8 @@ struct msy_folder {
         uint32_t state;
     } stall;
     uint64_t unsent_deletions; /* Local ones that were waiting when the folder last rested. */
-    struct msy_folder_linger *linger; /* NULL until it is needed. */
+    struct msy_folder_linger *linger;  /* NULL until it is needed. */
+    struct msy_read_ahead *read_ahead; /* The same, in each step. */
     int inotify;
     uint8_t watch_state; /* enum meshsync_folder_watch */
     /* For folder/permissions.c. Each has no ACL, and serves for a millisecond. */

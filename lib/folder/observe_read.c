@@ -3,6 +3,7 @@
 #include <fcntl.h>
 
 #include "folder/observe.h"
+#include "folder/read_ahead.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
 
@@ -87,6 +88,9 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
     if (msy_folder_ok(folder) && msy_disk_stat_at(source.fd, "", &stamp) == 0 &&
         msy_disk_same(&stamp, &found->stamp)) {
         source.is_tentative = true; /* The file may turn out to be stale. */
+        if (seen->known == NULL && stamp.ctime_ns == found->stamp.ctime_ns) {
+            msy_read_ahead_take(folder, found, &source);
+        }
         status = msy_cstore_add_file(folder->contents, &source, &added, &error);
     }
     if (status == MESHSYNC_OK &&

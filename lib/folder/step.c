@@ -20,6 +20,7 @@
 #include "folder/old.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
+#include "folder/read_ahead.h"
 #include "folder/rebuild.h"
 #include "folder/serial.h"
 #include "folder/stage.h"
@@ -81,6 +82,7 @@ void msy_folder_free(struct msy_folder *folder)
     if (folder != NULL) {
         msy_folder_restart(folder);
         msy_folder_close_snapshot(folder);
+        msy_read_ahead_close(folder);
         msy_disk_detach(&folder->disk);
         msy_rows_fini(&folder->rows);
         msy_buf_fini(&folder->local_ignore);
@@ -305,6 +307,7 @@ bool msy_folder_begin(struct msy_folder *folder)
 meshsync_status msy_folder_end(struct msy_folder *folder)
 {
     msy_folder_close_snapshot(folder);
+    msy_read_ahead_close(folder);
     if (!msy_folder_save(folder)) {
         folder->state = MESHSYNC_FOLDER_FAILED;
         folder->reason = folder->rows.error;
