@@ -40,8 +40,8 @@ extern struct shim {
     _Atomic int kill_at, fail_at;
     /* Called before and after each rename of a user's path. */
     void (*_Atomic on_rename)(bool is_after);
-    /* Called before a folder thread gets the status of a name. */
-    void (*_Atomic on_stat)(const char *name);
+    /* Called before a folder thread gets the status of a file. */
+    void (*_Atomic on_stat)(void);
     /* Called for each sync by a folder thread. `fd` is -1 for the whole file system. */
     void (*_Atomic on_sync)(int fd);
 } shim;

@@ -142,9 +142,9 @@ int wrap_openat(int fd, const char *name, int flags, mode_t mode)
 int wrap_fstatat(int fd, const char *name, struct stat *found, int flags)
 {
     char folded[NAME_BYTES];
-    void (*on_stat)(const char *) = shim.on_stat;
+    void (*on_stat)(void) = shim.on_stat;
     if (on_stat != NULL && shim_is_folder_thread()) {
-        on_stat(name);
+        on_stat();
     }
     const int result = real_fstatat(fd, shim_fold(fd, name, folded), found, flags);
     if (shim.lacks_ctime) {
