@@ -74,7 +74,8 @@ static meshsync_status all_scan_tag(struct all_references *all, const struct msy
                      ? MESHSYNC_OK
                      : msy_fail(all->error, MESHSYNC_E_BUSY,
                                 "this node cannot read the tag \"%s\", so it cannot tell which "
-                                "files are still needed; sync and try again, or delete the tag",
+                                "files are still needed; let its creator sync and try "
+                                "again, or delete the tag",
                                 tag->name);
     }
     return status;

@@ -410,12 +410,9 @@ static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_erra
             /* This confirms the device's guests so far. The next visit reports a failure. */
             (void)msy_storage_prepare(storage, NULL);
         }
-        const uint64_t wait_ms = storage->state->erasure_wait_ms;
-        if (status == MESHSYNC_OK && errand == MSY_STORAGE_AFTER_ERASING && wait_ms > 0) {
-            status = msy_fail(&error, MESHSYNC_E_BUSY,
-                              "a network file system may not list other members' uploads yet; sync "
-                              "again in %u min",
-                              (unsigned)((wait_ms + 59999) / 60000));
+        if (status == MESHSYNC_OK && errand == MSY_STORAGE_AFTER_ERASING) {
+            error = storage->state->erasure_delay;
+            status = error.status;
         }
         msy_storage_close(storage);
     }

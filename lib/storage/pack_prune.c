@@ -22,6 +22,7 @@ struct pack_pruner {
     bool is_erasure;
     bool only_finishes; /* It retires no further packs, which would restart the wait. */
     bool needs_history, lacks_history; /* Without it, replaced files look like erased ones. */
+    bool lacks_tag;                    /* A tag is unreadable, so the references are unknown. */
     struct msy_packs_pruned result;
     struct msy_buf parts, wants;
 };
@@ -69,6 +70,7 @@ static meshsync_status pack_find_references(struct pack_pruner *pruner)
     meshsync_space *space = packs->storage->space;
     const meshsync_status status =
         msy_references_visit_all(space, pack_note_reference, pruner, packs->error);
+    pruner->lacks_tag = status == MESHSYNC_E_BUSY;
     /* An offline member can still rename or tag a replaced file, without having its bytes. */
     return status == MESHSYNC_OK && pruner->is_erasure
                ? msy_references_visit_past(space, pack_note_reference, pruner,
@@ -293,7 +295,8 @@ static meshsync_status pack_vouch(const struct msy_packs *packs, const struct ms
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, uint64_t *wait_ms)
+meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged,
+                                meshsync_error *delay)
 {
     struct pack_pruner pruner = {.packs = packs,
                                  .is_erasure = true,
@@ -301,7 +304,6 @@ meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, u
     uint64_t examined = packs->storage->erasures;
     uint64_t listed = 0;
     uint64_t mark = 0;
-    *wait_ms = 0;
     meshsync_status status = msy_packs_mark_get(packs, MSY_PACKS_ERASED, &mark);
     status = status == MESHSYNC_OK ? msy_packs_fingerprint(packs, &listed) : status;
     if (status != MESHSYNC_OK || mark == examined + listed ||
@@ -313,7 +315,16 @@ meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, u
         if (msy_files_ended(status) == MESHSYNC_OK && pack_awaits_writers(&pruner)) {
             return msy_packs_mark_put(packs, MSY_PACKS_ERASED, ~(examined + listed));
         }
-        if ((*wait_ms = pruner.wait_ms) > 0) {
+        if (pruner.lacks_tag) { /* Its data comes only when another member has synced. */
+            (void)msy_fail(delay, status, "%s", packs->error->message);
+            msy_error_clear(packs->error);
+            return MESHSYNC_OK;
+        }
+        if (pruner.wait_ms > 0) {
+            (void)msy_fail(delay, MESHSYNC_E_BUSY,
+                           "a network file system may not list other members' uploads yet; sync "
+                           "again in %u min",
+                           (unsigned)((pruner.wait_ms + 59999) / 60000));
             return msy_files_ended(status);
         }
     }

@@ -26,9 +26,10 @@ struct msy_packs_pruned {
 meshsync_status msy_packs_prune(struct msy_packs *packs, uint64_t grace_ms,
                                 struct msy_packs_pruned *pruned);
 /* Removes every trace of such contents, in any space, unless the history references them. A repeat
- * for the same erasures, packs and indexes makes two requests. Sets *wait_ms, or else clears it,
- * if a later call must finish the work. If compaction has discarded history outside a pushed path,
- * it deletes no pack until `is_acknowledged` by all writers. */
-meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged, uint64_t *wait_ms);
+ * for the same erasures, packs and indexes makes two requests. If a later call must finish the
+ * work, it succeeds and says why in *delay. If compaction has discarded history outside a pushed
+ * path, it deletes no pack until `is_acknowledged` by all writers. */
+meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged,
+                                meshsync_error *delay);
 
 #endif

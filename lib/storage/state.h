@@ -38,7 +38,7 @@ struct msy_storage_state {
     meshsync_error unusable; /* Why that read could not use an envelope, or has the status OK. */
 
     const uint8_t *recovery_seed; /* If set, it opens key objects in place of a ticket. */
-    uint64_t erasure_wait_ms;     /* See msy_packs_erase(). */
+    meshsync_error erasure_delay; /* See msy_packs_erase(). */
 };
 
 /* Like msy_storage_open(), but without a backend. `url`, unless NULL, replaces the space's own. */

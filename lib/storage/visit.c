@@ -78,14 +78,15 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     meshsync_status status = MESHSYNC_OK;
     uint8_t device[32];
     bool pending = false;
-    uint64_t *wait_ms = &storage->state->erasure_wait_ms;
+    meshsync_error *delay = &storage->state->erasure_delay;
+    msy_error_clear(delay);
     /* After the last search, another would only take later replaced files for erased ones. */
     const bool searches = storage->may_delete && erasures > 0 &&
                           (msy_storage_log_swept(ledger) < erasures || msy_packs_is_pushed(packs) ||
                            (known_erasures < erasures && packs->uploaded_bytes > 0));
     if (msy_get_be64(ledger->at.erased) < erasures) {
-        status = searches ? msy_packs_erase(packs, false, wait_ms) : status;
-        if (*wait_ms > 0) {
+        status = searches ? msy_packs_erase(packs, false, delay) : status;
+        if (delay->status != MESHSYNC_OK) {
             return status;
         }
         status = status == MESHSYNC_OK ? msy_storage_note_erased(storage, erasures, error) : status;
@@ -97,9 +98,9 @@ static meshsync_status visit_erase(struct msy_storage *storage, struct msy_packs
     }
     status = msy_storage_erasure_state(storage, &pending, device, error);
     const bool is_acknowledged = memcmp(device, nobody, sizeof device) == 0;
-    status = status == MESHSYNC_OK && searches ? msy_packs_erase(packs, is_acknowledged, wait_ms)
-                                               : status;
-    if (status != MESHSYNC_OK || *wait_ms > 0 || !is_acknowledged) {
+    status =
+        status == MESHSYNC_OK && searches ? msy_packs_erase(packs, is_acknowledged, delay) : status;
+    if (status != MESHSYNC_OK || delay->status != MESHSYNC_OK || !is_acknowledged) {
         return status;
     }
     status = msy_storage_step(storage, visit_note_swept, &erasures, error);

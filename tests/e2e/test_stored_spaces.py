@@ -156,9 +156,7 @@ def erasure_beside_an_offline_tag(scene, checks, compacts=False):
         do(a, "space", "compact", "s")
     a.run("erase", "s", "c", "gone")
     checks.equal(size(disk) // 400_000, 1 + compacts, "only without history, the erased file waits")
-    sync(b)
-    a.run("storage", "sync", "s")  # It may have to ask for the tag's values first.
-    sync(b, a)
+    sync(b, a, b, a)  # Node a may have to ask for the tag's values first.
     do(a, "erase", "s")
     checks.equal(size(disk) // 400_000, 1, "the erased file has left the storage")
     answer = b.run("get", "s", "c", "k", "--at", "v1", seconds=SECONDS)
@@ -167,6 +165,31 @@ def erasure_beside_an_offline_tag(scene, checks, compacts=False):
 
 def erasure_after_compaction(scene, checks):
     erasure_beside_an_offline_tag(scene, checks, compacts=True)
+
+
+def erasure_before_the_data_of_a_tag(scene, checks):
+    disk, a, b = begin(scene)
+    old = put_file(scene, a, "k")
+    put_file(scene, a, "gone")
+    sync(a, b)
+    do(a, "put", "s", "c", "k", "replaced")
+    do(a, "space", "compact", "s")
+    do(b, "tag", "s", "v1")
+    new = put_file(scene, b, "new")
+    sync(b)
+    answer = a.run("erase", "s", "c", "gone")
+    checks.that(answer.code != 0 and 'cannot read the tag "v1"' in answer.err, "the cause", answer)
+    sync(a)
+    moved = disk.rename(scene.place.path("moved"))
+    checks.that(value(a, "new") == new, "files arrive while the erasure waits")
+    moved.rename(disk)
+    checks.that(a.run("erase", "s").code != 0, "no success before the tag's creator has synced")
+    checks.equal(size(disk) // 400_000, 3, "nor is a file deleted")
+    sync(b, a, b)
+    do(a, "erase", "s")
+    checks.equal(size(disk) // 400_000, 2, "then the erased file has left the storage")
+    answer = a.run("get", "s", "c", "k", "--at", "v1", seconds=SECONDS)
+    checks.that(answer.out.strip() == old, "the tag's file has not", answer.err)
 
 
 def tag_of_a_swept_file(scene, checks, tries=10):
@@ -458,7 +481,7 @@ def test(checks):
                live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
                erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
                erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs,
-               tag_of_a_swept_file)
+               tag_of_a_swept_file, erasure_before_the_data_of_a_tag)
 
 
 if __name__ == "__main__":

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 # An erasure says this if it awaits the operator of a restored node.
 SPARED = "changes that this node lacks may need the recovered files"
+# Or, in a storage, the data of a tag that has arrived after this node compacted.
+LATE_TAG = "the storage keeps the erased data until the next sync: this node cannot read the tag"
 
 
 class Feature:
@@ -99,7 +101,9 @@ class Feature:
 
     def erase_key(self, device: Device, collection: str, key: str) -> Reply:
         reply = device.cli(f"erase lab {collection} {key}", check=False)
-        is_pending = SPARED in reply.text or (reply.code == 1 and reply.body and reply["held_by"])
+        is_pending = (SPARED in reply.text
+                      or LATE_TAG in reply.text
+                      or (reply.code == 1 and reply.body and reply["held_by"]))
         if reply.code != 0 and not is_pending:
             raise Mismatch(f"the erasure failed on {device}: {reply.text}")
         for copy in reply["copies"] if reply.code <= 1 else ():
