@@ -14,6 +14,7 @@
 #include "fs/tree.h"
 #include "secure/crypto.h"
 #include "storage/packs.h"
+#include "system/file_writers.h"
 
 enum { SCAN_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 
@@ -143,12 +144,14 @@ meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_s
     if (file < 0) {
         return scan_fail(call, entry->path, errno);
     }
+    /* Further writes through a memory map may leave the file's times unchanged. */
+    const bool is_open = msy_file_has_writers(file, false);
     /* The stamp also shows that no link has led to another file. */
     meshsync_status status = scan_read(call, file, sink, entry, data);
     if (status == MESHSYNC_OK &&
         (msy_fs_stat(file, &about) != 0 || msy_wc_stamp(&about) != entry->stamp)) {
         status = scan_changed(call, entry->path);
-    } else if (status == MESHSYNC_OK) {
+    } else if (status == MESHSYNC_OK && !is_open) {
         msy_wc_cache_put(scan->cache, msy_key_name(entry->path), &about, entry->root.id);
     }
     msy_fs_close(file);

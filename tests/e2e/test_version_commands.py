@@ -4,11 +4,13 @@
 what the reference says. Live shares and ordinary spaces keep their meaning beside them."""
 
 import json
+import mmap
 import os
 import shutil
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 from sharers import Machine
@@ -299,9 +301,28 @@ def encrypted(checks, place):
     fails(checks, ben.run("log", "p/d"), 5, "--secret-file")
 
 
+def memory_mapped(checks, place):
+    """Only the first write to a mapped page changes the file's times."""
+    ada = Machine(place, "mapped")
+    ada.write("d/x", "0" * 100_000)
+    ada.must("push", "d", "--tag", "zero")
+    for text, reader in (b"A", "push"), (b"B", "status"):
+        with open(ada.home / "d/x", "r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
+            mapped[:1] = b"A"  # Both readers find the bytes of the last version.
+            time.sleep(0.05)  # The hash of a newer file is not remembered anyway.
+            ada.must(reader, "d")
+            mapped[:1] = text.lower()
+        checks.equal(ada.run("pull", "d", "--at", "zero").code, 1, f"{reader}: the write is kept")
+        checks.equal(ada.tree("d")["x"][:1], text.lower(), f"{reader}: its bytes are there")
+    ada.must("push", "d")
+    shutil.rmtree(ada.home / "d")
+    ada.must("pull", "d", "--force")
+    checks.equal(ada.tree("d")["x"][:1], b"b", "the next push has the last write")
+
+
 def test(checks):
     for case in (reports, pruning, older_commands, sharing, adding, relayed, through_a_hub,
-                 at_once, live_share, encrypted):
+                 at_once, live_share, encrypted, memory_mapped):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("versions") as place:
                 case(checks, place)
