@@ -4,6 +4,7 @@
 
 #include "api/check_arguments.h"
 #include "base/interrupt.h"
+#include "files/all_references.h"
 #include "node/storage_hooks.h"
 #include "storage/backend.h"
 #include "storage/session.h"
@@ -384,6 +385,8 @@ static meshsync_status visitors_url(meshsync_space *space, char url[MSY_TICKET_A
     return status;
 }
 
+#define VISITORS_UNERASED_TEXT "the storage keeps the erased data until the next sync"
+
 static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_errand errand,
                                     meshsync_error *out)
 {
@@ -393,7 +396,7 @@ static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_erra
         [MSY_STORAGE_AFTER_INVITING] =
             "the ticket or key opens the storage only after the next sync",
         [MSY_STORAGE_AFTER_DECIDING] = "the storage lacks this change until the next sync",
-        [MSY_STORAGE_AFTER_ERASING] = "the storage keeps the erased data until the next sync"};
+        [MSY_STORAGE_AFTER_ERASING] = VISITORS_UNERASED_TEXT};
     struct msy_storage *storage = NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = msy_storage_open(space, NULL, &storage, &error);
@@ -429,6 +432,23 @@ static bool visitors_has_all(meshsync_space *space)
            info.unsent_changes == 0;
 }
 
+static meshsync_status visitors_skip(void *user, const struct msy_content_root *root)
+{
+    (void)user;
+    (void)root;
+    return MESHSYNC_OK;
+}
+
+/* Names a tag whose missing data keeps this node from replacing the storage's log. */
+static meshsync_status visitors_check_tags(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    return msy_references_visit_all(space, visitors_skip, NULL, &cause) != MESHSYNC_E_BUSY
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_UNREACHABLE, VISITORS_UNERASED_TEXT ": %s",
+                          cause.message);
+}
+
 static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_report *report,
                                       meshsync_error *error)
 {
@@ -447,6 +467,7 @@ static meshsync_status visitors_erase(meshsync_space *space, meshsync_erase_repo
         const bool has_writer = memcmp(info.erasure_awaits, nobody, sizeof nobody) != 0;
         report->held_by = MESHSYNC_HELD_BY_STORAGE;
         memcpy(report->device, has_writer ? info.erasure_awaits : space->node->id, sizeof nobody);
+        status = has_writer ? status : visitors_check_tags(space, error);
     }
     return status;
 }

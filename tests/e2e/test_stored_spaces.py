@@ -192,6 +192,23 @@ def erasure_before_the_data_of_a_tag(scene, checks):
     checks.that(answer.out.strip() == old, "the tag's file has not", answer.err)
 
 
+def erasure_beside_a_lost_tag(scene, checks):
+    _, a, b = begin(scene)
+    for key in "k", "gone":
+        do(a, "put", "s", "c", key, "old")
+    sync(a, b)
+    do(a, "put", "s", "c", "k", "replaced")
+    do(a, "space", "compact", "s")
+    do(b, "tag", "s", "v1")
+    sync(b, a)
+    do(a, "access", "revoke", "s", id_of(b))
+    answer = a.run("erase", "s", "c", "gone")
+    checks.that(answer.code != 0 and '"v1"' in answer.err and "delete the tag" in answer.err,
+                "the cause and the remedy", answer)
+    do(a, "tag", "s", "v1", "--delete")
+    checks.equal(a.run("erase", "s").code, 0, "the remedy works")
+
+
 def tag_of_a_swept_file(scene, checks, tries=10):
     disk, a, b = begin(scene)
     do(b, "content", "want", "s", "ask")
@@ -481,7 +498,7 @@ def test(checks):
                live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
                erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
                erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs,
-               tag_of_a_swept_file, erasure_before_the_data_of_a_tag)
+               tag_of_a_swept_file, erasure_before_the_data_of_a_tag, erasure_beside_a_lost_tag)
 
 
 if __name__ == "__main__":
