@@ -6,6 +6,8 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "secure/chacha_poly.h"
+
 enum { NOISE_HASH_BYTES = 64, NOISE_BLOCK_BYTES = 128, NOISE_MESSAGES = 3, NOISE_MARK = 128 };
 
 static const char noise_name[] = "Noise_XX_25519_ChaChaPoly_BLAKE2b";
@@ -102,7 +104,6 @@ static meshsync_status noise_encrypt(struct msy_noise_cipher *cipher, meshsync_b
                                      meshsync_bytes plain, struct msy_buf *out)
 {
     uint8_t nonce[12];
-    unsigned long long sealed = 0;
     /* Fail if there is no key or the nonces are used up. The maximum nonce is reserved for
      * rekeying. */
     if (!cipher->has_key || cipher->nonce == UINT64_MAX) {
@@ -113,10 +114,8 @@ static meshsync_status noise_encrypt(struct msy_noise_cipher *cipher, meshsync_b
         return status;
     }
     noise_nonce(nonce, cipher->nonce);
-    (void)crypto_aead_chacha20poly1305_ietf_encrypt(out->data + out->len, &sealed, plain.data,
-                                                    plain.len, ad.data, ad.len, NULL, nonce,
-                                                    cipher->key);
-    out->len += (size_t)sealed;
+    msy_chacha_poly_seal(out->data + out->len, plain, ad, nonce, cipher->key);
+    out->len += plain.len + MSY_NOISE_TAG_BYTES;
     cipher->nonce += 1;
     return MESHSYNC_OK;
 }
@@ -125,7 +124,6 @@ static meshsync_status noise_decrypt(struct msy_noise_cipher *cipher, meshsync_b
                                      meshsync_bytes sealed, struct msy_buf *out)
 {
     uint8_t nonce[12];
-    unsigned long long plain = 0;
     if (!cipher->has_key || cipher->nonce == UINT64_MAX) {
         return MESHSYNC_E_STATE;
     }
@@ -137,12 +135,10 @@ static meshsync_status noise_decrypt(struct msy_noise_cipher *cipher, meshsync_b
         return status;
     }
     noise_nonce(nonce, cipher->nonce);
-    if (crypto_aead_chacha20poly1305_ietf_decrypt(out->data + out->len, &plain, NULL, sealed.data,
-                                                  sealed.len, ad.data, ad.len, nonce,
-                                                  cipher->key) != 0) {
+    if (!msy_chacha_poly_open(out->data + out->len, sealed, ad, nonce, cipher->key)) {
         return MESHSYNC_E_AUTH;
     }
-    out->len += (size_t)plain;
+    out->len += sealed.len - MSY_NOISE_TAG_BYTES;
     cipher->nonce += 1;
     return MESHSYNC_OK;
 }
