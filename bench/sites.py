@@ -7,6 +7,7 @@ results; docs/reference/performance.md describes the method."""
 import argparse
 import contextlib
 import json
+import mmap
 import os
 import pwd
 import resource
@@ -150,13 +151,21 @@ def written_bytes(system):
     return total
 
 
+def warm_memory(size):
+    """A virtual machine returns free memory to its host. Otherwise, the system that happens to
+    use that memory again would pay up to two CPU seconds for each GB."""
+    mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_POPULATE).close()
+
+
 def transfer(system, shaped, staged=None):
     """Times one copy. The staged files enter the source only then, or a watcher would be early."""
     paths = data.files(staged) if staged else []
     # While they are open, the replaced files are not freed, which is not the systems' work.
     replaced = [os.open(system.source / path, os.O_PATH) for path in paths]
     files_systems.output("sync", "--file-system", ".")
+    size = sum((system.source / path).stat().st_size for path in data.files(system.source))
     cpu = settled_cpu_seconds()
+    warm_memory(3 * size)  # DVC writes three copies.
     with shaped():
         begin = time.monotonic()
         for path in paths:
