@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions that help to recover a node. Backup and restore are in files/api_backup.c. */
+/* Public functions that help to recover a node. Backup and restore are in archive/api_backup.c. */
 #include "api/check_arguments.h"
 #include "node/salvage.h"
 #include "system/thread.h"

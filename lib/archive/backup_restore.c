@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "archive/sealed_file.h"
+#include "files/sealed_file.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/backup_copy.h"

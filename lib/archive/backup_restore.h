@@ -9,7 +9,7 @@
 
 struct msy_file;
 
-/* The part that lib/files plays in a backup or restore. */
+/* The callbacks that copy the contents in a backup or restore. */
 struct msy_backup_job {
     bool has_tail; /* When writing: contents follow the checksum. */
     /* These write or read at *at, and advance it. The settings follow the copy of the store. */

@@ -14,7 +14,7 @@ enum msy_bundle_content { MSY_BUNDLE_VECTOR_ONLY = 0, MSY_BUNDLE_CHANGES = 1 };
 
 struct msy_bundle;
 
-/* The options of one call, and the part that lib/files plays in it. */
+/* The options of one call, and the callbacks that copy its contents. */
 struct msy_bundle_job {
     enum msy_bundle_content content;
     const char *adopt_as; /* Unless NULL, create the bundle's space under this name. */

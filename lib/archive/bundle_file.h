@@ -5,7 +5,7 @@
 #define MSY_ARCHIVE_BUNDLE_FILE_H
 
 #include "archive/bundle.h"
-#include "archive/sealed_file.h"
+#include "files/sealed_file.h"
 #include "wire/change.h"
 
 enum {

@@ -4,8 +4,8 @@
 #ifndef MSY_FILES_FRAMES_H
 #define MSY_FILES_FRAMES_H
 
-#include "archive/sealed_file.h"
 #include "base/buf.h"
+#include "files/sealed_file.h"
 
 /* Maximum size of a frame, which bounds the memory of its reader. */
 #define MSY_ARCHIVE_FRAME_BYTES_MAX (2u << 20)

@@ -16,8 +16,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "archive/sealed_file.h"
 #include "content_store/content_store.h"
+#include "files/sealed_file.h"
 #include "fuzz/kit.h"
 #include "fuzz/node_fixture.h"
 

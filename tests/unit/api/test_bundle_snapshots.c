@@ -10,8 +10,8 @@
 
 #include <meshsync/sim.h>
 
-#include "archive/sealed_file.h"
 #include "encrypted.h"
+#include "files/sealed_file.h"
 #include "node/common.h"
 #include "wire/message_snapshot.h"
 

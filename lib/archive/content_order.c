@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Defers and sorts the contents of an archive that are only in the cold tier. */
-#include "files/archive_order.h"
+#include "archive/content_order.h"
 
 #include <stdlib.h>
 

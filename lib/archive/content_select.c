@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scans the state and the tags for the contents of a bundle. */
-#include "files/archive_select.h"
+#include "archive/content_select.h"
 
 #include <stdlib.h>
 

@@ -8,8 +8,8 @@
  * before it is used. It also prevents a slow reader of the output from keeping a store snapshot
  * open. The header stays in memory, because it may hold a secret key.
  */
-#ifndef MSY_ARCHIVE_SEALED_FILE_H
-#define MSY_ARCHIVE_SEALED_FILE_H
+#ifndef MSY_FILES_SEALED_FILE_H
+#define MSY_FILES_SEALED_FILE_H
 
 #include <stdbool.h>
 

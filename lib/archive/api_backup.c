@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions for backup and restore. lib/node copies the store, and calls back here for
+/* The public functions for backup and restore. backup_restore.c copies the store, and calls back here for
  * the settings and contents of each space. */
 #include <errno.h>
 #include <limits.h>
@@ -12,7 +12,7 @@
 
 #include "api/options.h"
 #include "archive/backup_restore.h"
-#include "files/archive_order.h"
+#include "archive/content_order.h"
 #include "files/settings.h"
 #include "files/spaces.h"
 #include "fs/fs.h"
@@ -231,7 +231,7 @@ static meshsync_status restore_prepare(void *user)
 }
 
 /* The first failure is the one to report. */
-static void restore_undo(void *user)
+static void restore_remove_contents(void *user)
 {
     const struct restore_call *call = user;
     if (call->directory[0] != '\0') {
@@ -253,7 +253,7 @@ static meshsync_status restore_close_space(struct restore_call *call, meshsync_s
     return status;
 }
 
-static meshsync_status restore_folder(struct restore_call *call, meshsync_bytes payload)
+static meshsync_status restore_synced_folder(struct restore_call *call, meshsync_bytes payload)
 {
     const size_t len = payload.len > 0 ? payload.data[0] : 0;
     if (len == 0 || len >= payload.len || payload.data[1] != (uint8_t)MSY_FILES_FOLDER_ROWS[0]) {
@@ -297,7 +297,7 @@ static meshsync_status restore_frame(struct restore_call *call, uint8_t type, bo
         return MESHSYNC_E_PROTOCOL;
     }
     if (!is_tail) {
-        return type == MSY_FRAME_FOLDER ? restore_folder(call, payload)
+        return type == MSY_FRAME_FOLDER ? restore_synced_folder(call, payload)
                                         : msy_settings_read(&call->own, &archive->frames, type);
     }
     const meshsync_status status = msy_files_archive_records(archive, type, &payload);
@@ -352,7 +352,7 @@ static meshsync_status restore_run(const char *file, const meshsync_options *tar
     const struct msy_backup_job job = {.settings = restore_settings,
                                        .tail = restore_tail,
                                        .prepare = restore_prepare,
-                                       .undo = restore_undo,
+                                       .undo = restore_remove_contents,
                                        .key = &call->key,
                                        .options = target,
                                        .user = call};

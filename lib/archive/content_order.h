@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes the cold contents of an archive last and in the order of their objects, so that each block
  * is downloaded once. */
-#ifndef MSY_FILES_ARCHIVE_ORDER_H
-#define MSY_FILES_ARCHIVE_ORDER_H
+#ifndef MSY_ARCHIVE_CONTENT_ORDER_H
+#define MSY_ARCHIVE_CONTENT_ORDER_H
 
-#include "files/archive.h"
+#include "archive/contents.h"
 
 struct msy_archive_order {
     struct msy_files_archive *archive;

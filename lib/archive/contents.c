@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Begins and ends the calls for bundles and backups, and writes verified contents to them. */
-#include "files/archive.h"
+#include "archive/contents.h"
 
 #include "files/base_chunks.h"
 #include "files/worker.h"

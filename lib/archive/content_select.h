@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Selects the contents that a bundle requests or carries. It reads the references themselves,
  * because the index of a read-only node may be behind. Call these functions without the turn. */
-#ifndef MSY_FILES_ARCHIVE_SELECT_H
-#define MSY_FILES_ARCHIVE_SELECT_H
+#ifndef MSY_ARCHIVE_CONTENT_SELECT_H
+#define MSY_ARCHIVE_CONTENT_SELECT_H
 
-#include "files/archive.h"
+#include "archive/contents.h"
 
 struct msy_selected {
     uint8_t root[MSY_ROOT_BYTES];

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions for bundles. lib/node writes and applies the changes, and calls back here
+/* The public functions for bundles. bundle.c writes and applies the changes, and calls back here
  * for the contents. */
 #include <meshsync/cold.h>
 
 #include "archive/bundle_crypt.h"
-#include "files/archive_order.h"
-#include "files/archive_select.h"
+#include "archive/content_order.h"
+#include "archive/content_select.h"
 #include "files/spaces.h"
 #include "node/files_hooks.h"
 #include "wire/message.h"

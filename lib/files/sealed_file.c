@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and writes backup and bundle files, which end with a hash of their content. Also supports
  * pipes. */
-#include "archive/sealed_file.h"
+#include "files/sealed_file.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What bundles and backups share: the state of one call, and writing contents as DATA frames
  * (docs/internals/archive-format.md). Call these functions without the turn. */
-#ifndef MSY_FILES_ARCHIVE_H
-#define MSY_FILES_ARCHIVE_H
+#ifndef MSY_ARCHIVE_CONTENTS_H
+#define MSY_ARCHIVE_CONTENTS_H
 
 #include <meshsync/bundle.h>
 
