@@ -1,19 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
 # Sources, and how they become the library, meshnode, the small programs, tests and fuzzers.
 
-LIB_SOURCES := $(sort $(filter-out lib/sim/% lib/reader/%,$(wildcard lib/*/*.c)))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 # libmeshsync-ml calls only the core's public API. It has its own copy of a few utilities.
 ML_SOURCES := $(sort $(wildcard lib/ml/*/*.c))
-ML_UTILITIES := $(addprefix lib/base/,bytes.c base64.c dead_letter.c error.c glob.c json_scan.c \
-    sized.c)
+ML_UTILITIES := $(addprefix lib/foundation/base/,bytes.c base64.c dead_letter.c error.c \
+    glob.c json_scan.c sized.c)
 # The file reader is part of both meshnode and the Python extension.
-READER_SOURCES := $(sort $(wildcard lib/reader/*.c))
-MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c)) \
+READER_SOURCES := $(sort $(wildcard lib/tables/reader/*.c))
+MESHNODE_SOURCES := $(sort $(wildcard programs/meshnode/*.c programs/meshnode/*/*.c)) \
     $(READER_SOURCES)
 # HTTP=0 replaces the server with functions that report its absence.
 HTTP_OMITTED := $(if $(filter 0,$(HTTP)),$(filter-out %/disabled.c %/syntax.c, \
-    $(wildcard examples/meshnode/http/*.c)),examples/meshnode/http/disabled.c)
+    $(wildcard programs/meshnode/http/*.c)),programs/meshnode/http/disabled.c)
 EXAMPLE_SOURCES := $(sort $(wildcard examples/*.c))
 BENCH_SOURCES := $(sort $(wildcard bench/bench_*.c))
 BENCH_SUPPORT_SOURCES := $(sort $(filter-out $(BENCH_SOURCES),$(wildcard bench/*.c)))
@@ -30,7 +29,7 @@ SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
 ML_OBJECTS := $(call objects,$(ML_SOURCES) $(ML_UTILITIES))
 ML_LIBS = $(JANSSON_LIBS) $(LIBPCRE2_8_LIBS) $(DEP_LIBS) $(ICONV_LIBS) -lm
 MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) \
-    $(addprefix $(O)/obj/examples/meshnode/,ui_assets.o shapes.o)
+    $(addprefix $(O)/obj/programs/meshnode/,ui_assets.o shapes.o)
 MESHNODE_LIBS = $(INIH_LIBS) $(SQLITE3_LIBS) $(ML_LIBS)
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
@@ -61,13 +60,13 @@ fuzz-replays: $(FUZZ_REPLAYS)
 benches: $(BENCHES)
 
 # The dashboard's files. The folder is a prerequisite, so that deleting a file removes it too.
-UI_FILES := $(sort $(wildcard $(addprefix examples/meshnode/ui/web/*.,html css js svg)))
-$(O)/obj/examples/meshnode/ui_assets.c: mk/embed.sh examples/meshnode/ui/web $(UI_FILES)
+UI_FILES := $(sort $(wildcard $(addprefix programs/meshnode/ui/web/*.,html css js svg)))
+$(O)/obj/programs/meshnode/ui_assets.c: mk/embed.sh programs/meshnode/ui/web $(UI_FILES)
 	@mkdir -p $(@D)
 	@sh mk/embed.sh $(UI_FILES) >$(PUBLISH)
 
 # The JSON samples for the OpenAPI document.
-$(O)/obj/examples/meshnode/shapes.c: mk/shapes.awk docs/reference/cli.md
+$(O)/obj/programs/meshnode/shapes.c: mk/shapes.awk docs/reference/cli.md
 	@mkdir -p $(@D)
 	@awk -f mk/shapes.awk docs/reference/cli.md >$(PUBLISH)
 
@@ -86,14 +85,14 @@ $(O)/%.a: $(O)/members
 	$(call say,AR)$(AR) rcsD $@.tmp $(filter %.o,$^) && mv -f $@.tmp $@
 # Deleting a source makes no object newer, so the libraries also depend on this list.
 MEMBERS := $(LIB_OBJECTS) $(ML_OBJECTS) $(MESHNODE_OBJECTS) $(TEST_SUPPORT) \
-    $(BENCH_SUPPORT_SOURCES) $(FUZZ_SUPPORT_SOURCES) $(sort $(wildcard examples/drivers/*/*.c))
+    $(BENCH_SUPPORT_SOURCES) $(FUZZ_SUPPORT_SOURCES) $(sort $(wildcard programs/drivers/*/*.c))
 MEMBERS := $(MEMBERS:$(O)/%=%)
 $(eval $(call stamp,$(O)/members,MEMBERS))
 
-$(O)/$(SHARED_FILE): $(LIB_OBJECTS) $(O)/members lib/api/meshsync.map
-	$(call say,LD)$(LINK) -shared -Wl,-soname,$(SONAME) -Wl,--version-script=lib/api/meshsync.map \
-	    -Wl,-z,defs -Wl,--as-needed -Wl,--gc-sections -Wl,-Bsymbolic-functions \
-	    $(LIB_OBJECTS) $(DEP_LIBS) -o $(PUBLISH)
+$(O)/$(SHARED_FILE): $(LIB_OBJECTS) $(O)/members lib/runtime/api/meshsync.map
+	$(call say,LD)$(LINK) -shared -Wl,-soname,$(SONAME) \
+	    -Wl,--version-script=lib/runtime/api/meshsync.map -Wl,-z,defs -Wl,--as-needed \
+	    -Wl,--gc-sections -Wl,-Bsymbolic-functions $(LIB_OBJECTS) $(DEP_LIBS) -o $(PUBLISH)
 $(SHARED): $(O)/$(SHARED_FILE)
 	@ln -sf $(SHARED_FILE) $(O)/$(SONAME)
 	@ln -sf $(SONAME) $@

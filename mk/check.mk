@@ -11,7 +11,7 @@ RUN_OPTIONS = --make '$(MAKE)' --jobs $(JOBS) $(ARGS) $(foreach name,$(RUN_VARIA
 RUN_VARIABLES = $(filter-out ARGS HOURS JOBS,$(foreach name,$(.VARIABLES), \
     $(if $(filter command,$(origin $(name))),$(name))))
 RUN = exec $(PYTHON) tests/run.py $(RUN_OPTIONS)
-SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '*.[ch]' \
+SOURCES_TO_FORMAT = $(sort $(shell find include lib programs examples tests bench -name '*.[ch]' \
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \

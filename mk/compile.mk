@@ -1,20 +1,33 @@
 # SPDX-License-Identifier: Apache-2.0
 # How sources become objects. Every goal shares the objects in $(O)/obj.
 
+# The layers of the library, from the bottom up. Each is compiled with the include paths of itself
+# and the layers before it, so the compiler rejects a header of a higher one.
+LAYERS := foundation data network runtime contents routes directories tables
+layer_sources = $(sort $(filter-out lib/tables/reader/%,$(wildcard $(1:%=lib/%/*/*.c))))
+LIB_SOURCES := $(call layer_sources,$(LAYERS))
+LIB_INCLUDES :=
+$(foreach layer,$(LAYERS),$(eval LIB_INCLUDES += -Ilib/$(layer)) \
+    $(eval $(O)/obj/lib/$(layer)/%.o: private INCLUDES := $(LIB_INCLUDES)))
+# lib/ml and lib/sim are modules themselves.
+INCLUDES := $(LIB_INCLUDES) -Ilib
+$(O)/obj/lib/ml/%.o: private INCLUDES := -Ilib/foundation -Ilib
+
 # The files of a folder are compiled as one translation unit, so their headers are parsed once.
 # Their static names must therefore differ.
-UNITY := lib/% examples/meshnode/% bindings/python/core/%
+UNITY := lib/% programs/meshnode/% bindings/python/core/%
 # The exceptions: files that some program links without the rest of their folder,
-SEPARATE := lib/base/% lib/fs/% lib/reader/json_% examples/meshnode/main.c \
-    $(addprefix lib/bucket/,protocol.c url.c)
+SEPARATE := lib/foundation/base/% lib/foundation/fs/% lib/tables/reader/json_% \
+    programs/meshnode/main.c $(addprefix lib/foundation/bucket/,protocol.c url.c)
 # a file whose kernel header conflicts with the C library's,
-SEPARATE += lib/net/link_pacing.c
+SEPARATE += lib/network/net/link_pacing.c
 # files with a "flatten" function, which would inline much of the unit,
-SEPARATE += lib/api/read.c lib/state/point_read.c lib/store/lmdb_checked_btree.c
+SEPARATE += lib/runtime/api/read.c lib/data/state/point_read.c lib/data/store/lmdb_checked_btree.c
 # and functions that a test or benchmark intercepts with --wrap, which misses calls within a unit.
-SEPARATE += lib/content_store/disk.c lib/store/memtable_flush.c lib/store/store.c \
-    $(addprefix lib/replica/,compact_discard.c compact_sweep.c snapshot_build.c tag_pin.c) \
-    examples/meshnode/audit/audit.c
+SEPARATE += lib/contents/content_store/disk.c \
+    $(addprefix lib/data/store/,memtable_flush.c store.c) \
+    $(addprefix lib/data/replica/,compact_discard.c compact_sweep.c snapshot_build.c tag_pin.c) \
+    programs/meshnode/audit/audit.c
 
 united = $(filter-out $(SEPARATE),$(filter $(UNITY),$(1)))
 objects = $(addprefix $(O)/obj/,$(addsuffix unity.o,$(sort $(dir $(call united,$(1))))) \
@@ -52,7 +65,7 @@ PUBLISH = $@.tmp && mv -f $@.tmp $@
 export CCACHE_DEPEND ?= 1
 define compile
 @mkdir -p $(@D)
-$(call say,CC)$(CCACHE) $(1) $(ERRORS) -Iinclude $(OWN_FLAGS) -Ilib $(DEP_CFLAGS) \
+$(call say,CC)$(CCACHE) $(1) $(ERRORS) -Iinclude $(OWN_FLAGS) $(INCLUDES) $(DEP_CFLAGS) \
     $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MD -MP -MT $@ -MF $(@:.o=.d) -c $< \
     2>$(@:.o=.warnings) -o $@.tmp $(GROUP_HOT) && mv -f $@.tmp $@; \
     status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
@@ -61,7 +74,7 @@ endef
 # Linkers place the .text.hot.* sections together. A commit after a pause then touches a quarter as
 # many pages of code. bench/hot_functions.py writes the list; an outdated one only costs speed.
 ifeq ($(FLAVOUR)$(CC_KIND)$(findstring -flto,$(CFLAGS)),plaingcc)
-HOT_OBJECTS := $(call objects,$(filter-out lib/sim/% lib/reader/%,$(wildcard lib/*/*.c)))
+HOT_OBJECTS := $(call objects,$(LIB_SOURCES))
 $(HOT_OBJECTS): $(O)/hot-sections
 $(HOT_OBJECTS): private GROUP_HOT = \
     && "$$($(CC) -print-prog-name=objcopy)" @$(O)/hot-sections $@.tmp
@@ -71,12 +84,13 @@ $(O)/hot-sections: mk/hot-functions.txt
 endif
 
 $(O)/obj/lib/%.o: private OWN_FLAGS = $(LIB_STACK)
-$(O)/obj/lib/ml/%.o $(O)/obj/lib/reader/%.o: private OWN_FLAGS = $(LIBPCRE2_8_CFLAGS)
-$(O)/obj/lib/base/callback_wrappers.o: private OWN_FLAGS = $(LIB_STACK) $(CALL_CFLAGS)
-$(O)/obj/examples/%.o: private OWN_FLAGS = -Iexamples -Iexamples/meshnode $(INIH_CFLAGS) \
+$(O)/obj/lib/ml/%.o $(O)/obj/lib/tables/reader/%.o: private OWN_FLAGS = $(LIBPCRE2_8_CFLAGS)
+$(O)/obj/lib/foundation/base/callback_wrappers.o: private OWN_FLAGS = $(LIB_STACK) $(CALL_CFLAGS)
+$(O)/obj/examples/%.o: private INCLUDES :=
+$(O)/obj/programs/%.o: private OWN_FLAGS = -Iprograms -Iprograms/meshnode $(INIH_CFLAGS) \
     $(LIBMICROHTTPD_CFLAGS) $(SQLITE3_CFLAGS) $(PROGRAM_LEVEL)
 $(O)/obj/bench/%.o: private OWN_FLAGS = -Ibench
-$(O)/obj/tests/%.o: private OWN_FLAGS = -Itests -Iexamples -Iexamples/meshnode $(CMOCKA_CFLAGS) \
+$(O)/obj/tests/%.o: private OWN_FLAGS = -Itests -Iprograms -Iprograms/meshnode $(CMOCKA_CFLAGS) \
     $(TEST_LEVEL)
 
 $(O)/obj/%.o: %.c $(O)/flags
@@ -96,5 +110,5 @@ members = $(call united,$(filter-out $(HTTP_OMITTED),$(sort $(wildcard $(1)/*.c)
 $(O)/obj/%/unity.c: $$(call members,$$*) %/. $(O)/flags
 	@mkdir -p $(@D)
 	@awk 'FNR == 1 { print "#line 1 \"" FILENAME "\"" } { print }' $(filter %.c,$^) >$(PUBLISH)
-$(O)/obj/examples/meshnode/http/unity.c: $(O)/http-setting
+$(O)/obj/programs/meshnode/http/unity.c: $(O)/http-setting
 .PRECIOUS: $(O)/obj/%/unity.c

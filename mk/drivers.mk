@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The connectors' drivers and the S3 client: examples/drivers/NAME becomes meshnode-NAME.
+# The connectors' drivers and the S3 client: programs/drivers/NAME becomes meshnode-NAME.
 
 # Each driver's client libraries: their names for pkg-config, and their Debian packages.
 CLIENT_webhook := libcurl libcurl4-openssl-dev
@@ -14,15 +14,15 @@ client_flags = $(foreach library,$(call client,$(2)),$(CLIENT_$(1)_$(library)))
 client_missing = pkg-config does not find $(call client,$(1))
 client_remedy = sh mk/packages.sh $(filter %-dev,$(CLIENT_$(1)))
 
-DRIVERS_IN_C := $(sort $(patsubst examples/drivers/%/main.c,%, \
-    $(wildcard examples/drivers/*/main.c)))
+DRIVERS_IN_C := $(sort $(patsubst programs/drivers/%/main.c,%, \
+    $(wildcard programs/drivers/*/main.c)))
 DRIVERS_SKIPPED := $(foreach name,$(DRIVERS_IN_C), \
     $(if $(filter-out $(FOUND),$(call client,$(name))),$(name)))
 DRIVERS_BUILT := $(filter-out $(DRIVERS_SKIPPED),$(DRIVERS_IN_C))
-PULSAR_SOURCE := $(wildcard examples/drivers/pulsar/meshnode_pulsar.py)
+PULSAR_SOURCE := $(wildcard programs/drivers/pulsar/meshnode_pulsar.py)
 DRIVERS := $(addprefix $(O)/meshnode-,$(DRIVERS_BUILT) $(if $(PULSAR_SOURCE),pulsar))
 
-driver_objects = $(call objects,$(sort $(wildcard $(1:%=examples/drivers/%/*.c))))
+driver_objects = $(call objects,$(sort $(wildcard $(1:%=programs/drivers/%/*.c))))
 DRIVER_OBJECTS := $(call driver_objects,common $(DRIVERS_BUILT))
 
 .PHONY: drivers driver-list
@@ -34,23 +34,23 @@ driver-list:
 	@printf '%s\n' $(DRIVERS)
 
 $(O)/libdriver-common.a: $(call driver_objects,common) \
-    $(call objects,$(addprefix lib/base/,bytes.c calendar.c date.c duration.c error.c \
+    $(call objects,$(addprefix lib/foundation/base/,bytes.c calendar.c date.c duration.c error.c \
         json_scan.c)) \
-    $(call objects,$(addprefix lib/reader/,json_read.c json_write.c))
+    $(call objects,$(addprefix lib/tables/reader/,json_read.c json_write.c))
 # For the fuzz targets of the drivers' parsers. Only these may call a client library.
 $(O)/tests/%/fuzz_decode: private MESHNODE_LIBS += $(call client_flags,LIBS,decode)
 $(O)/tests/%/fuzz_s3: private MESHNODE_LIBS += $(call client_flags,LIBS,s3)
 $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
 
 # Both ends of meshnode-s3's protocol.
-S3_SHARED := $(call objects,$(addprefix lib/bucket/,protocol.c url.c))
+S3_SHARED := $(call objects,$(addprefix lib/foundation/bucket/,protocol.c url.c))
 $(O)/meshnode-s3: $(S3_SHARED)
 
-$(O)/obj/examples/drivers/s3/exchange.o: private DEP_CFLAGS += \
+$(O)/obj/programs/drivers/s3/exchange.o: private DEP_CFLAGS += \
     $(if $(filter nettle,$(CLIENT_s3)),-DS3_NETTLE)
 
 define driver_rules
-$(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(call client_flags,CFLAGS,$(1))
+$(O)/obj/programs/drivers/$(1)/%.o: private DEP_CFLAGS += $(call client_flags,CFLAGS,$(1))
 $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
 	$$(call say,LD)$$(LINK) $$(filter %.o,$$^) $$(filter %.a,$$^) -Wl,--as-needed \
 	    $(call client_flags,LIBS,$(1)) $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm $(THREAD_STACKS) \
@@ -63,7 +63,7 @@ $(DRIVERS_SKIPPED:%=$(O)/meshnode-%): $(O)/meshnode-%: FORCE
 	    $(call client_remedy,$*) >&2; exit 1
 
 # The installed program is one file, so the module's text replaces its import.
-$(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.py
+$(O)/meshnode-pulsar: $(PULSAR_SOURCE) programs/drivers/pulsar/meshnode_driver.py
 	$(call say,GEN){ sed 1q $< && cat $(word 2,$^) && sed -e 1d -e '/^from __future__/d' \
 	    -e '/^from meshnode_driver import (/,/)/d' $<; } >$@.new && chmod 755 $@.new && mv $@.new $@
 
@@ -71,9 +71,9 @@ $(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.p
 
 # The tests' way to the client for buckets. It finds meshnode-s3 beside itself.
 $(O)/s3-client: $(O)/obj/tests/s3/client.o $(S3_SHARED) \
-    $(call objects,lib/bucket/bucket.c $(addprefix lib/base/,alloc.c callback_wrappers.c \
-        close_on_fork.c interrupt.c)) \
-    $(addprefix $(O)/obj/examples/,meshnode/bucket/unity.o \
+    $(call objects,lib/foundation/bucket/bucket.c $(addprefix lib/foundation/base/,alloc.c \
+        callback_wrappers.c close_on_fork.c interrupt.c)) \
+    $(addprefix $(O)/obj/programs/,meshnode/bucket/unity.o \
         drivers/s3/profile.o drivers/s3/settings.o drivers/s3/sign.o) \
     $(O)/libdriver-common.a | $(O)/meshnode-s3
 	$(call say,LD)$(LINK) $^ $(JANSSON_LIBS) $(SODIUM_LIBS) -ldl -lm -o $(PUBLISH)

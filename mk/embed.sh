@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Prints the C source of the table in examples/meshnode/ui/assets.h.
+# Prints the C source of the table in programs/meshnode/ui/assets.h.
 # usage: mk/embed.sh FILE...
 set -eu
 echo '#include "ui/assets.h"'

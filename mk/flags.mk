@@ -61,7 +61,7 @@ LIB_STACK = $(STACK_$(CC_KIND))
 else
 MSY_CFLAGS += -Wno-null-dereference
 endif
-# Exceptions end at the calls of the application's functions: see lib/base/callback_wrappers.h.
+# Exceptions end at the calls of the application's functions: see base/callback_wrappers.h.
 CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-tables \
     -fno-optimize-sibling-calls -fno-lto
 # musl takes the size of a program's thread stacks from this. Its default is only 128 KiB.

@@ -96,7 +96,7 @@ else
 fi
 
 # The libraries that ask routers for ports are not linked but loaded when a node wants them
-# (lib/net/port_mapping_protocols.c). The probe needs only their headers and sonames.
+# (lib/network/net/port_mapping_protocols.c). The probe needs only their headers and sonames.
 soname_of() {
     path=$($cc -print-file-name="$1.so" 2>/dev/null)
     [ -e "$path" ] && objdump -p "$path" 2>/dev/null | sed -n 's/^ *SONAME  *//p'

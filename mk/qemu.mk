@@ -10,7 +10,8 @@ $(O)/qemu/run: mk/qemu.mk
 	    'exec prlimit --as=8000000000 qemu-aarch64 "$$@"' >$@ && chmod +x $@
 
 # Under the emulator, only formats and cryptography are optimized, which saves minutes.
-QEMU_OPTIMIZED := $(patsubst %,$(O)/obj/lib/%/unity.o,clock content leaf secure table wire)
+QEMU_OPTIMIZED := $(patsubst %,$(O)/obj/lib/%/unity.o,foundation/clock foundation/secure \
+    foundation/wire data/leaf contents/content tables/table)
 QEMU_LIB_OBJECTS := $(QEMU_OPTIMIZED) $(patsubst %/unity.o,%/unity-O0.o, \
     $(filter-out $(QEMU_OPTIMIZED),$(LIB_OBJECTS) $(ML_OBJECTS) $(SIM_OBJECTS)))
 $(O)/qemu/libmeshsync.a: $(QEMU_LIB_OBJECTS)

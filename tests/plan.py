@@ -17,6 +17,7 @@ from extended import EXTENDED
 from runner.command import Plan
 from runner.jobs import BUILD, Job, folder_of, targets
 from tidy.rules import CORE
+from tidy.source import LAYERS
 
 # Minimum line and branch coverage of the core, in percent. Never lower these.
 COVERAGE_LINES_MIN = 96.0
@@ -126,8 +127,10 @@ ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "uni
                 "unit/api/test_vectors", "laws/test_image_vectors")
 ARM_NODE = f"{BUILD}/aarch64/qemu/meshnode"
 # The files that are linted as one unit per folder, and those whose names conflict with the others'.
-LINT_UNITED = ("lib/", "examples/meshnode/")
-LINT_SEPARATE = ("lib/net/link_pacing.c", "examples/meshnode/http/disabled.c")
+LINT_UNITED = ("lib/", "programs/meshnode/")
+LINT_SEPARATE = ("lib/network/net/link_pacing.c", "programs/meshnode/http/disabled.c")
+INCLUDES = ("-Iinclude", *(f"-Ilib/{layer}" for layer in LAYERS), "-Ilib", "-Iprograms",
+            "-Iprograms/meshnode")
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
@@ -709,14 +712,16 @@ def bindings():
 # Rules and contracts.
 
 def source_rules(make):
-    files = sorted(path for root in ("include", "lib", "examples", "tests", "bench", "bindings")
+    files = sorted(path for root in ("include", "lib", "programs", "examples", "tests", "bench",
+                                     "bindings")
                    for path in glob.glob(f"{root}/**/*.*", recursive=True)
                    if path.endswith((".c", ".h", ".cpp", ".hpp")))
     return [script("tidy", "tests/tidy/tidy.py", first=True),
             script("tidy canaries", "tests/tidy/tidy.py", "--canaries"),
             Job("format", ["clang-format", "--dry-run", "-Werror", *files], first=True),
             Job("ruff", [f"{BUILD}/venv-lint/bin/ruff", "check", "-q", "--output-format=concise",
-                         "--no-cache", "setup.py", "mk", "bindings", "examples", "tests", "bench"],
+                         "--no-cache", "setup.py", "mk", "bindings", "programs", "examples",
+                         "tests", "bench"],
                 needs=[venv(make, "lint", first=True)], first=True)]
 
 
@@ -745,13 +750,13 @@ def consumers(make):
 
 def clang_tidy(name, files, *options, standard="c11", included=()):
     return Job(name, ["clang-tidy", "--quiet", *options, *files, "--", f"-std={standard}",
-                      "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
+                      "-D_GNU_SOURCE", *INCLUDES,
                       "-isystem", "/usr/include/postgresql",
                       *(f"--include={path}" for path in included)], 900)
 
 
 def linted_files():
-    return sorted(path for root in ("lib", "examples")
+    return sorted(path for root in ("lib", "programs", "examples")
                   for path in glob.glob(f"{root}/**/*.c", recursive=True))
 
 
@@ -782,7 +787,7 @@ def analysers():
                                 "--suppress=uninitDerivedMemberVar",
                                 "--suppress=duplicateAssignExpression",
                                 "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
-                                "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
+                                *INCLUDES,
                                 *files], 900)
     return [cppcheck, *(clang_tidy(f"analyser {at // 8 + 1}", files[at:at + 8])
                         for at in range(0, len(files), 8))]
@@ -841,7 +846,7 @@ def fuzz(seconds):
 
 
 def coverage():
-    filters = [part for folder in CORE for part in ("--filter", f"lib/{folder}/")]
+    filters = [part for folder in CORE for part in ("--filter", f"lib/[a-z]+/{folder}/")]
     pages = f"{BUILD}/coverage/index.html"
     return [Job("coverage of the core",
                 ["gcovr", "--root", ".", "--object-directory", f"{BUILD}/coverage/obj", *filters,

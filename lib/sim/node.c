@@ -9,7 +9,7 @@
 #include "sim/cluster.h"
 
 /* The restart delays after running out of memory equal those of a real node (MSY_RESTART_MS_MIN and
- * MSY_RESTART_MS_MAX in lib/net). */
+ * MSY_RESTART_MS_MAX in lib/network/net). */
 enum { SIM_LINK_FIRST = 2, SIM_RESTART_US_MIN = 200000, SIM_RESTART_US_MAX = 30000000 };
 
 static void node_log(void *user, int32_t level, const char *component, const char *message)

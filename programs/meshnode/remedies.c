@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies the table in lib/reader/remedies.c to errors, and adds advice on a damaged node. */
+/* Applies the table in lib/tables/reader/remedies.c to errors, and adds advice on a damaged
+ * node. */
 #include "remedies.h"
 
 #include <stdio.h>

@@ -14,7 +14,8 @@ import releases
 from rollback_kit import CURRENT, await_pieces, is_refused_by_0_3, opened, parts, run
 from support import MESHNODE, Checks, Place, main
 
-SERVERS = ("lib/node/share_requests.c", "lib/files/requests.c", "lib/folder/remote.c")
+SERVERS = ("lib/runtime/node/share_requests.c", "lib/contents/files/requests.c",
+           "lib/directories/folder/remote.c")
 CLIENT = """
 import sys, meshsync as ms
 with ms.open(sys.argv[1], client=True) as node:

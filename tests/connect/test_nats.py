@@ -152,7 +152,7 @@ def security(checks, server):
 
 def python_driver():
     spec = importlib.util.spec_from_file_location(
-        "meshnode_driver", f"{ROOT}/examples/drivers/pulsar/meshnode_driver.py")
+        "meshnode_driver", f"{ROOT}/programs/drivers/pulsar/meshnode_driver.py")
     module = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
     sys.dont_write_bytecode = True
     spec.loader.exec_module(module)

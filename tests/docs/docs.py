@@ -29,9 +29,12 @@ import sys
 
 import c_reference
 
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from tidy.source import module_of  # noqa: E402
+
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
 FENCE = re.compile(r"^(\s*)```(\w*)")
-SHARED_LIMITS = ("include/meshsync/types.h", "lib/base/limits.h")
+SHARED_LIMITS = ("include/meshsync/types.h", "lib/foundation/base/limits.h")
 LIMITS_PAGE = "docs/reference/limits.md"
 OPTIONS_PAGE = "docs/reference/options.md"
 # The structs whose members OPTIONS_PAGE must list, by header.
@@ -305,7 +308,7 @@ def check_indexes():
             index = "docs/README.md"
         if f"]({os.path.relpath(path, os.path.dirname(index))})" not in read(index):
             yield f"{index}: no row for {path}"
-    for module in {path.split("/")[1] for path in glob.glob("lib/*/*")}:
+    for module in {module_of(path) for path in glob.glob("lib/**/*.[ch]", recursive=True)}:
         if f"| `{module}` |" not in read("lib/README.md"):
             yield f"lib/README.md: no row for {module}"
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Calls the library's estimators (lib/outlook/outlook.h), to replay weeks within a second."""
+"""Calls the library's estimators (outlook/outlook.h), to replay weeks within a second."""
 
 import ctypes
 import math
@@ -10,8 +10,10 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 with tempfile.TemporaryDirectory() as folder:
-    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-Iinclude", "-Ilib", "-o", f"{folder}/lib.so",
-                    *(f"lib/outlook/{name}.c" for name in ("forecast", "samples", "timing"))],
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-Iinclude", "-Ilib/foundation",
+                    "-Ilib/runtime", "-o", f"{folder}/lib.so",
+                    *(f"lib/runtime/outlook/{name}.c"
+                      for name in ("forecast", "samples", "timing"))],
                    cwd=ROOT, check=True)
     LIB = ctypes.CDLL(f"{folder}/lib.so")
 LIB.msy_samples_mean.restype = c_double

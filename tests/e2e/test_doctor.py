@@ -194,7 +194,7 @@ def documented(checks):
         for path in paths:
             with open(os.path.join(ROOT, path), encoding="utf-8") as file:
                 yield file.read()
-    source, index, *tests = read("examples/meshnode/doctor/findings.c", "docs/runbooks/README.md",
+    source, index, *tests = read("programs/meshnode/doctor/findings.c", "docs/runbooks/README.md",
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/connect/test_engine.py", "tests/e2e/test_store_health.py",
                                  "tests/e2e/test_stored_spaces.py", "tests/e2e/test_resync.py",

@@ -93,7 +93,8 @@ def download(pair):
 
 def archive_and_git(pair, place):
     archive = place.path("sources.tar")
-    pair.tool("tar", "cf", archive, "-C", support.ROOT, "lib/replica", "lib/base", "include", "mk")
+    pair.tool("tar", "cf", archive, "-C", support.ROOT, "lib/data/replica", "lib/foundation/base",
+              "include", "mk")
     (pair.here / ".meshignore").write_text(".git/\n")
     pair.tool("tar", "xf", archive)
     pair.arrives("an extracted source tree")

@@ -88,7 +88,7 @@ def fragments_exist(checks):
     """Library errors are recognized by their text, so a reworded error loses its remedy."""
     sources = {path: re.sub(r'"\s+"', "", re.sub(r"(?s)/\* .*?\*/", "", path.read_text("utf-8")))
                for path in pathlib.Path(ROOT, "lib").rglob("*.[ch]")}
-    table = sources.pop(pathlib.Path(ROOT, "lib", "reader", "remedies.c"))
+    table = sources.pop(pathlib.Path(ROOT, "lib", "tables", "reader", "remedies.c"))
     library = "".join(sources.values())
     text = r'"((?:[^"\\]|\\.)*)"'
     cell = rf",\s+(?:{text}|REMEDY_\w+)"

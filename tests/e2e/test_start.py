@@ -113,7 +113,7 @@ def long_start(checks, place):
 
 def small_system(checks):
     """The build for 32 bits ends with the reason; where there is no such compiler, with another."""
-    header = os.path.join(ROOT, "lib", "base", "limits.h")
+    header = os.path.join(ROOT, "lib", "foundation", "base", "limits.h")
     built = subprocess.run(["cc", "-m32", "-ffreestanding", "-fsyntax-only", "-x", "c",
                             "-I" + os.path.join(ROOT, "include"), header],
                            capture_output=True, text=True, check=False)

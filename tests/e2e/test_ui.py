@@ -29,7 +29,7 @@ def link_and_files(checks, place):
     api.node.run("token", "revoke", link["name"])
     api.expect(401, "GET", "/v1/status", token=token)
     api.expect(200, "GET", "/v1/status", token=second)
-    for file in Path(ROOT, "examples/meshnode/ui/web").glob("[a-z]*[a-z]"):
+    for file in Path(ROOT, "programs/meshnode/ui/web").glob("[a-z]*[a-z]"):
         reply = api.ask("GET", "/" if file.name == "index.html" else "/ui/" + file.name, token="")
         checks.that(reply.body == file.read_bytes() and
                     "default-src 'self'" in reply.headers["Content-Security-Policy"], file.name)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fails each step of the atomic replacement in lib/fs. The file must have its whole old or new
- * content, no temporary file may stay, and success must include a sync of the directory. */
+/* Fails each step of the atomic replacement in lib/foundation/fs. The file must have its whole old
+ * or new content, no temporary file may stay, and success must include a sync of the directory. */
 #include "unit/api/api_kit.h"
 
 #include <errno.h>

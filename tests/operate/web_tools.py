@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-UI = ROOT / "examples" / "meshnode" / "ui"
+UI = ROOT / "programs" / "meshnode" / "ui"
 
 
 def installed(name, wanted, install):

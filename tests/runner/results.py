@@ -14,7 +14,7 @@ from typing import NamedTuple
 # Other files at the top, such as the redirected output of a run, are not sources.
 SOURCES = (".ci", ".clang-*", "*.md", "*.py", "*.toml", "*.in", "LICENSE", "Makefile", "bench",
            "bindings", "cmake", "deploy", "docs", "examples", "include", "lib", "mk", "pkgconfig",
-           "tests")
+           "programs", "tests")
 GENERATED = ("__pycache__", ".egg-info", ".hypothesis", "node_modules", ".swp", "~")
 SETTINGS = ("CC", "CXX", "CFLAGS", "CPPFLAGS", "LDFLAGS", "HTTP")
 # The elapsed and CPU seconds of the long jobs, which schedule the first run in a checkout.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Plain SWIM without Lifeguard, using memberlist's LAN defaults, as a baseline for
- * lib/presence/swim_membership.h. Each second, a node probes one member, waits 500 ms, asks three
- * others to probe it, and suspects it when the second ends. A suspect has 4 log(n) seconds to
+ * lib/network/presence/swim_membership.h. Each second, a node probes one member, waits 500 ms, asks
+ * three others to probe it, and suspects it when the second ends. A suspect has 4 log(n) seconds to
  * refute. Updates are gossiped to three members every 200 ms, 4 log(n) times.
  */
 #ifndef MSY_TESTS_SIM_SWIM_BASELINE_H

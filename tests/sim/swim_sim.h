@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Simulates failure detectors (lib/presence/swim_membership.h) on virtual time, using real wire
- * messages. Each node has sessions with up to 8 others, as with lib/presence/neighbour_selection.h,
- * or with all others in a small mesh. Sessions are ordered and reliable, but a lost segment causes
- * a delay. Idle sessions send heartbeats as in lib/mesh/heartbeat.c, and silent sessions are
- * closed and reopened.
+ * Simulates failure detectors (lib/network/presence/swim_membership.h) on virtual time, using real
+ * wire messages. Each node has sessions with up to 8 others, as with
+ * lib/network/presence/neighbour_selection.h, or with all others in a small mesh. Sessions are
+ * ordered and reliable, but a lost segment causes a delay. Idle sessions send heartbeats as in
+ * lib/network/mesh/heartbeat.c, and silent sessions are closed and reopened.
  */
 #ifndef MSY_TESTS_SIM_SWIM_SIM_H
 #define MSY_TESTS_SIM_SWIM_SIM_H

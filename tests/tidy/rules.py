@@ -110,12 +110,13 @@ MAY_INCLUDE = {
 }
 
 # For each subsystem of the mesh state machine, the files that may access its state directly.
+SYNC_SHARED = ("lib/network/sync/sync.c", "lib/network/sync/replication_lag.c")
 OWNERS = {
-    "compare": ("lib/sync/compare_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
-    "fetch": ("lib/sync/fetch_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
-    "serve": ("lib/sync/serve_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
-    "pace": ("lib/sync/pace_", "lib/sync/sync.c", "lib/sync/replication_lag.c"),
-    "presence": ("lib/presence/",),
+    "compare": ("lib/network/sync/compare_", *SYNC_SHARED),
+    "fetch": ("lib/network/sync/fetch_", *SYNC_SHARED),
+    "serve": ("lib/network/sync/serve_", *SYNC_SHARED),
+    "pace": ("lib/network/sync/pace_", *SYNC_SHARED),
+    "presence": ("lib/network/presence/",),
 }
 
 # The largest allowed call cycle, in files.
@@ -138,17 +139,18 @@ NOT_IN_CORE = ("pthread.h", "threads.h", "time.h", "sys/time.h", "sys/socket.h",
                "arpa/inet.h", "poll.h", "sys/epoll.h", "netdb.h")
 # Files of the core that are ports to the system, or guard it, and why.
 CORE_PORTS = {
-    "lib/fs/private_table.c": "threads open the user's files, which no state machine reads",
-    "lib/fs/private_table.h": "descriptors reach those threads through sockets",
-    "lib/fs/range_lock.c": "threads share the thread that holds a descriptor's locks",
-    "lib/fs/lease.c": "a lease is a lock that needs a clock",
-    "lib/fs/lease.h": "a thread renews the lease",
-    "lib/base/entropy.c": "the entropy port",
-    "lib/store/lmdb_store.h": "readers of many threads share one environment",
-    "lib/store/background_flush.h": "a store on disk flushes on a thread that the node starts",
-    "lib/store/journaled.h": "readers of many threads share what is in memory",
-    "lib/store/page_cache.h": "readers of many threads share decrypted pages",
-    "lib/store/store_memory.c": "readers of many threads share one map",
+    "lib/foundation/fs/private_table.c":
+        "threads open the user's files, which no state machine reads",
+    "lib/foundation/fs/private_table.h": "descriptors reach those threads through sockets",
+    "lib/foundation/fs/range_lock.c": "threads share the thread that holds a descriptor's locks",
+    "lib/foundation/fs/lease.c": "a lease is a lock that needs a clock",
+    "lib/foundation/fs/lease.h": "a thread renews the lease",
+    "lib/foundation/base/entropy.c": "the entropy port",
+    "lib/data/store/lmdb_store.h": "readers of many threads share one environment",
+    "lib/data/store/background_flush.h": "a store on disk flushes on a thread that the node starts",
+    "lib/data/store/journaled.h": "readers of many threads share what is in memory",
+    "lib/data/store/page_cache.h": "readers of many threads share decrypted pages",
+    "lib/data/store/store_memory.c": "readers of many threads share one map",
 }
 PUBLIC_MAY_INCLUDE = ("stddef.h", "stdint.h")
 
@@ -207,54 +209,64 @@ BANNED_IN_CORE = {
 }
 # Files that exist to make a banned call.
 MAY_CALL = {
-    "lib/bucket/program.c": ("getenv",),
-    "lib/workcopy/key_node.c": ("getenv",),
-    "lib/api/options.c": ("getenv",),
-    "lib/workcopy/place.c": ("getenv",),
-    "lib/base/errno_text.h": ("strerror_r",),
-    "lib/fs/kernel.c": ("faccessat", "realpath"),
-    "lib/fs/private_table.c": ("clock_gettime",),
-    "lib/fs/lease.c": ("clock_gettime", "nanosleep"),
-    "lib/base/alloc.c": ("free", "realloc"),
+    "lib/foundation/bucket/program.c": ("getenv",),
+    "lib/directories/workcopy/key_node.c": ("getenv",),
+    "lib/runtime/api/options.c": ("getenv",),
+    "lib/directories/workcopy/place.c": ("getenv",),
+    "lib/foundation/base/errno_text.h": ("strerror_r",),
+    "lib/foundation/fs/kernel.c": ("faccessat", "realpath"),
+    "lib/foundation/fs/private_table.c": ("clock_gettime",),
+    "lib/foundation/fs/lease.c": ("clock_gettime", "nanosleep"),
+    "lib/foundation/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
-    "lib/base/error.c": ("fprintf", "abort"),
+    "lib/foundation/base/error.c": ("fprintf", "abort"),
 }
-# Calls that sync a file or give it a name. In lib/, only lib/fs makes them.
+# Calls that sync a file or give it a name. In lib/, only lib/foundation/fs makes them.
 FILE_CALLS = ("fsync", "fdatasync", "syncfs", "sync", "msync", "rename", "renameat", "renameat2",
               "link", "linkat")
 # The other files that may make some of these calls, and why.
 FILE_CALL_EXCEPTIONS = {
-    "lib/store/journal.c": (("fdatasync",), "the journal's commit path"),
-    "lib/store/lmdb_open.c": (("renameat",), "LMDB writes and syncs the new data file"),
-    "lib/store/shrink.c": (("renameat",), "removes the journal between the sync and the rename"),
-    "lib/node/set_aside.c": (("renameat",), "moves existing files, and replaces none"),
-    "lib/relay/rebuild.c": (("rename",), "LMDB writes and syncs the new index"),
-    "lib/content_store/disk.c": (("renameat",), "moves a stored file into a synced folder"),
-    "lib/files/cold_link.c": (("rename",), "moves an existing file, and syncs its directory"),
-    "lib/files/bulk_fetch.c": (("renameat",), "names a staged file, which is synced later"),
-    "lib/files/api_read.c": (("rename",), "saves a user's file, with its own mode and owner"),
-    "lib/storage/directory.c": (("renameat",), "writes shared files, with the mode of the root"),
-    "lib/workcopy/project.c": (("renameat",), "a record follows its path, again after a crash"),
-    "lib/workcopy/confined.c": (("renameat", "renameat2", "syncfs"),
-                                "the path-safe operations of a pull"),
-    "lib/folder/work.c": (("renameat", "syncfs"), "moves old files out of a synced folder"),
-    "lib/folder/disk.c": (("linkat", "renameat", "renameat2", "syncfs"),
-                          "the path-safe operations of a synced folder"),
+    "lib/data/store/journal.c": (("fdatasync",), "the journal's commit path"),
+    "lib/data/store/lmdb_open.c": (("renameat",), "LMDB writes and syncs the new data file"),
+    "lib/data/store/shrink.c":
+        (("renameat",), "removes the journal between the sync and the rename"),
+    "lib/runtime/node/set_aside.c": (("renameat",), "moves existing files, and replaces none"),
+    "lib/routes/relay/rebuild.c": (("rename",), "LMDB writes and syncs the new index"),
+    "lib/contents/content_store/disk.c":
+        (("renameat",), "moves a stored file into a synced folder"),
+    "lib/contents/files/cold_link.c":
+        (("rename",), "moves an existing file, and syncs its directory"),
+    "lib/contents/files/bulk_fetch.c":
+        (("renameat",), "names a staged file, which is synced later"),
+    "lib/contents/files/api_read.c":
+        (("rename",), "saves a user's file, with its own mode and owner"),
+    "lib/routes/storage/directory.c":
+        (("renameat",), "writes shared files, with the mode of the root"),
+    "lib/directories/workcopy/project.c":
+        (("renameat",), "a record follows its path, again after a crash"),
+    "lib/directories/workcopy/confined.c":
+        (("renameat", "renameat2", "syncfs"),
+         "the path-safe operations of a pull"),
+    "lib/directories/folder/work.c":
+        (("renameat", "syncfs"), "moves old files out of a synced folder"),
+    "lib/directories/folder/disk.c":
+        (("linkat", "renameat", "renameat2", "syncfs"),
+         "the path-safe operations of a synced folder"),
 }
 # Like Jansson and PCRE2, the code outside the core library takes its memory from the C library.
 OUTSIDE_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")
 # Variables that outlive a call, in the core; each is known to be harmless.
 MAY_KEEP = {
     # POSIX locks belong to the process, not to a node.
-    "lib/fs/private_table.c": ("table_threads", "table_users"),
-    "lib/fs/range_lock.c": ("range_served", "range_turns"),
-    "lib/fs/user_file.c": ("user_has_no_locks",),
-    "lib/base/crc32c.c": ("crc32c_features",),
-    "lib/base/error.c": ("assert_failures",),
+    "lib/foundation/fs/private_table.c": ("table_threads", "table_users"),
+    "lib/foundation/fs/range_lock.c": ("range_served", "range_turns"),
+    "lib/foundation/fs/user_file.c": ("user_has_no_locks",),
+    "lib/foundation/base/crc32c.c": ("crc32c_features",),
+    "lib/foundation/base/error.c": ("assert_failures",),
     # Set by the application for its own threads, and never polled by a state machine.
-    "lib/base/interrupt.c": ("interrupt",),
+    "lib/foundation/base/interrupt.c": ("interrupt",),
     # A forked child has nothing else by which it could find what to close.
-    "lib/base/close_on_fork.c": ("inherit_noted", "inherit_pid"),
+    "lib/foundation/base/close_on_fork.c": ("inherit_noted", "inherit_pid"),
 }
 # Names of the implementation that the language or the compilers give us.
 RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"__LINE__",

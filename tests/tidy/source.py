@@ -3,12 +3,30 @@
 
 import functools
 import re
+from pathlib import Path
 
+# The build defines the layers, because it gives each one its include paths.
+LAYERS = re.search(r"^LAYERS := (.*)", (Path(__file__).parents[2] / "mk/compile.mk").read_text(),
+                   re.MULTILINE)[1].split()
 INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 COMPOUND = re.compile(r"[=,(&]\s*\(\s*(?:const\s+)?(?:struct\s+)?\w+\s*(?:\[\w*\])?\s*\)$|"
                       r"\breturn\s*\(\s*(?:struct\s+)?\w+\s*\)$")
 COMMENT_OR_LITERAL = re.compile(r"""/\*.*?(?:\*/|\Z)|//[^\n]*|"(?:\\.|[^"\\\n])*["\n]|"""
                                 r"""'(?:\\.|[^'\\\n])*['\n]""", re.DOTALL)
+
+
+def include_name(path):
+    """The name by which other files include a file of lib/, or None outside lib/."""
+    root, *parts = path.split("/")
+    if root != "lib" or len(parts) < 2:
+        return None
+    return "/".join(parts[1:] if parts[0] in LAYERS else parts)
+
+
+def module_of(path):
+    """The module of lib/ that has the file, such as 'base' or 'ml', or None outside lib/."""
+    name = include_name(path)
+    return name and name.split("/")[0]
 
 
 class Source:
@@ -20,9 +38,7 @@ class Source:
         self.code = blank(text).splitlines() if self.is_c else []
 
     def folder(self):
-        """The folder of lib/ it belongs to ('base', 'ext'), or None outside lib/."""
-        parts = self.path.split("/")
-        return parts[1] if parts[0] == "lib" and len(parts) > 2 else None
+        return module_of(self.path)
 
     def find_in_code(self, pattern):
         """(line number, match) of each match outside comments and strings."""

@@ -30,8 +30,8 @@ RETIRED = {
     r"at hand": "current, or available",
 }
 
-SCOPE = ("include/", "lib/", "examples/", "bindings/", "docs/", "mk/", "Makefile", "README.md",
-         "CHANGELOG.md", "CONTRIBUTING.md", "bench/results/")
+SCOPE = ("include/", "lib/", "programs/", "examples/", "bindings/", "docs/", "mk/", "Makefile",
+         "README.md", "CHANGELOG.md", "CONTRIBUTING.md", "bench/results/")
 # Log lines that monitoring scripts match, so their wording is kept.
 KEPT = ("a newcomer is not let into",)
 

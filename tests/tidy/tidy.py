@@ -14,9 +14,10 @@ sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import bindings  # noqa: E402
 import rules  # noqa: E402
 import terms  # noqa: E402
-from source import Source, find, load  # noqa: E402
+from source import LAYERS, Source, find, include_name, load, module_of  # noqa: E402
 
-ROOTS = ("include", "lib", "examples", "tests", "bench", "bindings", "mk", "pkgconfig", ".ci")
+ROOTS = ("include", "lib", "programs", "examples", "tests", "bench", "bindings", "mk", "pkgconfig",
+         ".ci")
 SKIPPED = ("__pycache__", "corpus", "build")
 TEXTS = (".c", ".h", ".py", ".sh", ".mk", ".mjs")
 GATES = []
@@ -35,6 +36,10 @@ def gate(function):
 
 # Layering.
 
+def is_internal(header, paths):
+    return any(f"{root}/{header}" in paths for root in ("lib", *(f"lib/{name}" for name in LAYERS)))
+
+
 def may_include(folder, header):
     target = header.split("/")[0]
     allowed = rules.MAY_INCLUDE.get(folder, ())
@@ -47,18 +52,18 @@ def layer(source, paths):
     if folder is None:
         return
     for number, _, header in source.includes():
-        ours = f"lib/{header}" in paths or header.split("/")[0] in rules.MAY_INCLUDE
+        ours = is_internal(header, paths) or header.split("/")[0] in rules.MAY_INCLUDE
         if ours and not may_include(folder, header):
-            yield number, f"lib/{folder} may not include {header}"
+            yield number, f"the module {folder} may not include {header}"
 
 
 @gate
 def public_api_only(source, paths):
-    if not source.path.startswith(("examples/", "bindings/")):
+    if not source.path.startswith(("programs/", "examples/", "bindings/")):
         return
     for number, _, header in source.includes() if source.is_c else ():
-        shared = source.path.startswith("examples/meshnode/") and header in rules.MESHNODE_UTILITIES
-        if f"lib/{header}" in paths and not shared and not may_include("reader", header):
+        shared = source.path.startswith("programs/meshnode/") and header in rules.MESHNODE_UTILITIES
+        if is_internal(header, paths) and not shared and not may_include("reader", header):
             yield number, f"{header} is internal to the library: use the public API"
 
 
@@ -72,7 +77,7 @@ def foreign(source, paths):
         home = rules.FOREIGN.get(header) or rules.FOREIGN.get(header.split("/")[0])
         homes = (home,) if isinstance(home, str) else home
         if homes is not None and folder not in homes:
-            yield number, f"only lib/{' and lib/'.join(homes)} may include {header}"
+            yield number, f"only {' and '.join(homes)} may include {header}"
         if header in rules.FOREIGN_NEVER:
             yield number, f"nothing in lib/ may include {header}"
         if (folder in rules.CORE and header in rules.NOT_IN_CORE
@@ -94,8 +99,8 @@ def own_header_first(source, paths):
         return
     own = source.path[:-2] + ".h"
     includes = source.includes()
-    if own in paths and (not includes or includes[0][2] != own[len("lib/"):]):
-        yield (includes[0][0] if includes else 1), f"the first include must be {own[4:]}"
+    if own in paths and (not includes or includes[0][2] != include_name(own)):
+        yield (includes[0][0] if includes else 1), f"the first include must be {include_name(own)}"
 
 
 @gate
@@ -113,7 +118,7 @@ def public_includes(source, paths):
 @gate
 def owners(source, paths):
     del paths
-    # lib/transfer cannot include the mesh, and has fetches of its own.
+    # lib/contents/transfer cannot include the mesh, and has fetches of its own.
     if source.folder() in (None, "transfer"):
         return
     for number, line in enumerate(source.code, 1):
@@ -129,7 +134,8 @@ def owners(source, paths):
 def headers_of_functions():
     """The headers of lib/ that declare each function, by name."""
     headers = {}
-    for path in glob.glob("lib/*/*.h"):
+    for path in (*(found for name in LAYERS for found in glob.glob(f"lib/{name}/*/*.h")),
+                 *glob.glob("lib/sim/*.h")):
         for line in load(path).code:
             match = re.match(r"(?!static|typedef|#| )[\w ]+[ *](msy_\w+)\(", line)
             if match:
@@ -145,7 +151,7 @@ def declared_in_own_header(source, paths):
     if folder is None or not source.path.endswith(".c"):
         return
     own = source.path[:-2] + ".h"
-    module_header = f"lib/{folder}/{folder}.h"
+    module_header = f"{os.path.dirname(source.path)}/{folder}.h"
     shared = None
     for function in source.functions():
         found = headers_of_functions().get(function.name(), set())
@@ -153,8 +159,8 @@ def declared_in_own_header(source, paths):
             continue
         header = sorted(found)[0]
         shared = shared or header
-        if own in paths or header != shared or not header.startswith(f"lib/{folder}/"):
-            yield function.line, f"{function.name()}() is declared in {header[4:]}"
+        if own in paths or header != shared or module_of(header) != folder:
+            yield function.line, f"{function.name()}() is declared in {include_name(header)}"
 
 
 # Call cycles.
@@ -214,11 +220,11 @@ def upward_calls(source, paths):
     order = list(rules.MAY_INCLUDE)
     if source.folder() not in order or not source.path.endswith(".c"):
         return
-    above = tuple(f"lib/{folder}/" for folder in order[order.index(source.folder()) + 1:])
+    above = order[order.index(source.folder()) + 1:]
     homes, _ = files_called()
     for number, match in source.find_in_code(NAMES):
-        if homes.get(match[0], "").startswith(above):
-            yield number, f"{match[0]}() is in {homes[match[0]]}, above lib/{source.folder()}"
+        if module_of(homes.get(match[0], "")) in above:
+            yield number, f"{match[0]}() is in {homes[match[0]]}, above {source.folder()}"
 
 
 # Size and shape.
@@ -325,7 +331,8 @@ def file_calls(source, paths):
 @gate
 def reserved_names(source, paths):
     del paths
-    if source.folder() is None and not source.path.startswith(("include/", "examples/")):
+    if source.folder() is None and not source.path.startswith(("include/", "programs/",
+                                                               "examples/")):
         return
     fine = re.compile("|".join(f"(?:{pattern})$" for pattern in rules.RESERVED_OK))
     for number, line in enumerate(source.code, 1):
@@ -363,7 +370,7 @@ def static_variables_in(folder):
 def merged_variables(source, paths):
     """A folder is compiled as one unit, in which C silently merges variables of the same name."""
     del paths
-    if source.path.startswith(("lib/", "examples/meshnode/", "bindings/")) and source.is_c:
+    if source.path.startswith(("lib/", "programs/meshnode/", "bindings/")) and source.is_c:
         own = static_variables(source)
         for path, names in static_variables_in(os.path.dirname(source.path)).items():
             for name in own.keys() & names.keys() if path != source.path else ():
@@ -418,7 +425,8 @@ def opening_comment(source, paths):
     del paths
     name = os.path.basename(source.path)
     is_test = source.path.startswith("tests/") and name.startswith("test_")
-    in_scope = is_test or source.path.startswith(("include/", "lib/", "examples/", "bindings/"))
+    in_scope = is_test or source.path.startswith(("include/", "lib/", "programs/", "examples/",
+                                                  "bindings/"))
     if not in_scope or not name.endswith((".c", ".h", ".py")):
         return
     rest = [line for line in source.lines[1:] if line.strip() and "SPDX" not in line]
@@ -554,7 +562,8 @@ def canary(path):
         text += [line.replace("@tab", "\t").replace("@space", " ")] * times
         times = 1
     source = Source(stands_for, "\n".join(text) + "\n")
-    known = {stands_for, "lib/base/buf.h", "lib/store/store.h", "lib/leaf/leaf.h"}
+    known = {stands_for, "lib/foundation/base/buf.h", "lib/data/store/store.h",
+             "lib/data/leaf/leaf.h"}
     if stands_for.endswith(".c"):
         known.add(stands_for[:-2] + ".h")
     found = {gate_name for gate_name, _, _ in complaints_of(source, known)}

@@ -31,7 +31,7 @@ def project(tmp_path, monkeypatch):
     monkeypatch.setenv("CCACHE_DIR", str(tmp_path / "cache"))
     for name in ("CCACHE", "CCACHE_DISABLE", "V", "WERROR"):
         monkeypatch.delenv(name, raising=False)
-    for path in ("lib/log/first.c", "lib/log/second.c", "lib/net/third.c"):
+    for path in ("lib/data/log/first.c", "lib/data/log/second.c", "lib/network/net/third.c"):
         write(path)
 
 
@@ -42,17 +42,17 @@ def make(*words):
 def compiled(*words):
     done = make(*words)
     assert done.returncode == 0, done.stderr
-    return re.findall(r"CC +lib/(\w+)/", done.stdout)
+    return re.findall(r"CC +lib/\w+/(\w+)/", done.stdout)
 
 
 def test_only_a_changed_folder_is_recompiled():
-    Path("lib/log/log.h").touch()
-    write("lib/net/third.c", '#include "log/log.h"')
+    Path("lib/data/log/log.h").touch()
+    write("lib/network/net/third.c", '#include "log/log.h"')
     assert compiled() == ["log", "net"]
     assert compiled("WERROR=1") == compiled("CCACHE=") == compiled("PREFIX=/opt") == []
-    write("lib/log/first.c")
+    write("lib/data/log/first.c")
     assert compiled() == ["log"]
-    Path("lib/log/log.h").touch()
+    Path("lib/data/log/log.h").touch()
     assert compiled() == ["net"]
     assert compiled("CPPFLAGS=-DNAME='\"a, b\"'") == ["log", "net"]
     assert compiled("CPPFLAGS=-DNAME='\"a, b\"'") == []
@@ -60,26 +60,26 @@ def test_only_a_changed_folder_is_recompiled():
 
 def test_a_moved_file_leaves_its_old_unit():
     compiled()
-    os.rename("lib/log/second.c", "lib/net/second.c")
+    os.rename("lib/data/log/second.c", "lib/network/net/second.c")
     assert compiled() == ["log", "net"]
     assert subprocess.check_output(["nm", LIBRARY], text=True).count(" T second") == 1
 
 
 def test_a_separate_file_is_added_and_deleted():
     compiled()
-    write("lib/base/fourth.c")
-    os.utime("lib/base/fourth.c", (1, 1))
+    write("lib/foundation/base/fourth.c")
+    os.utime("lib/foundation/base/fourth.c", (1, 1))
     assert compiled() == ["base"]
-    os.remove("lib/base/fourth.c")
+    os.remove("lib/foundation/base/fourth.c")
     assert compiled() == []
     assert "fourth" not in subprocess.check_output(["nm", LIBRARY], text=True)
 
 
 def test_a_deleted_header_fails_the_build():
-    Path("lib/log/log.h").touch()
-    write("lib/net/third.c", '#include "log/log.h"')
+    Path("lib/data/log/log.h").touch()
+    write("lib/network/net/third.c", '#include "log/log.h"')
     compiled()
-    os.remove("lib/log/log.h")
+    os.remove("lib/data/log/log.h")
     assert "log/log.h" in make().stderr
 
 
@@ -95,12 +95,12 @@ def test_a_prefix_with_a_space_is_refused(tmp_path):
 
 
 def test_an_earlier_warning_fails_the_checks():
-    write("lib/log/second.c", "#define UNUSED 1")
+    write("lib/data/log/second.c", "#define UNUSED 1")
     assert compiled() == ["log", "net"]
     for _ in range(2):
         done = make("WERROR=1")
-        assert done.returncode != 0 and "lib/log/second.c:3" in done.stderr
-    write("lib/log/second.c")
+        assert done.returncode != 0 and "lib/data/log/second.c:3" in done.stderr
+    write("lib/data/log/second.c")
     assert compiled("WERROR=1") == ["log"]
     assert compiled("WERROR=1") == []
 

@@ -344,7 +344,7 @@ def freeze(snapshot: SnapshotBase, table: TableBase, folder: str | None) -> Froz
         for part in ("sources", "sources/spaces"):
             with contextlib.suppress(FileExistsError):
                 os.mkdir(f"{frozen.path}/{part}")
-        # The node finds the tables of an erasure by this mark (lib/node/derived_copies.c).
+        # The node finds the tables of an erasure by this mark (lib/runtime/node/derived_copies.c).
         open(f"{frozen.path}/sources/spaces/{snapshot.space.id}", "a").close()
         for name in filter(None, [source, old and f"0.2-{old[0]}"]):
             open(f"{frozen.path}/sources/{name}", "a").close()

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The module header of lib/cold, which moves the bytes of content stores to and from object storage
- * on threads of its own (docs/internals/cold-tier.md). Any thread may call these functions. Only
- * those that say so wait for the storage.
+ * The module header of lib/contents/cold, which moves the bytes of content stores to and from
+ * object storage on threads of its own (docs/internals/cold-tier.md). Any thread may call these
+ * functions. Only those that say so wait for the storage.
  */
 #ifndef MSY_COLD_COLD_H
 #define MSY_COLD_COLD_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that the files of lib/cold share. `lock` guards all members that change, and is never
- * held while a thread uses the storage or a content store. */
+/* The state that the files of lib/contents/cold share. `lock` guards all members that change, and
+ * is never held while a thread uses the storage or a content store. */
 #ifndef MSY_COLD_TIER_H
 #define MSY_COLD_TIER_H
 

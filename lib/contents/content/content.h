@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The module header of lib/content: how a content is divided, hashed and compared with others. */
+/* The module header of lib/contents/content: how a content is divided, hashed and compared with
+ * others. */
 #ifndef MSY_CONTENT_CONTENT_H
 #define MSY_CONTENT_CONTENT_H
 

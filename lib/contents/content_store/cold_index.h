@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The second module header of lib/content_store: what the index records about a cold tier
+ * The second module header of lib/contents/content_store: what the index records about a cold tier
  * (docs/internals/cold-tier.md). An *extent* is a run of whole chunks of one content in one
  * *object*. A content is *cold* if good extents cover all of it. Its local bytes are then cache.
  */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Joins the cold tier (lib/cold) to the worker, the transfer and the requests of callers. */
+/* Joins the cold tier (lib/contents/cold) to the worker, the transfer and the requests of
+ * callers. */
 #ifndef MSY_FILES_COLD_LINK_H
 #define MSY_FILES_COLD_LINK_H
 

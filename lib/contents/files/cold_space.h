@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cold tier (lib/cold) of one space. */
+/* The cold tier (lib/contents/cold) of one space. */
 #ifndef MSY_FILES_COLD_SPACE_H
 #define MSY_FILES_COLD_SPACE_H
 

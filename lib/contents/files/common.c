@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The turn, the worker's rows in the index, and small helpers of lib/files. */
+/* The turn, the worker's rows in the index, and small helpers of lib/contents/files. */
 #include "files/common.h"
 
 #include <errno.h>

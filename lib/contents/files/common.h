@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that the parts of lib/files share (docs/internals/content-worker.md). One thread at a
- * time has the turn: the worker during a step, or a caller between steps. Members and functions of
- * this module need the turn unless their comment says otherwise. */
+/* The state that the parts of lib/contents/files share (docs/internals/content-worker.md). One
+ * thread at a time has the turn: the worker during a step, or a caller between steps. Members and
+ * functions of this module need the turn unless their comment says otherwise. */
 #ifndef MSY_FILES_COMMON_H
 #define MSY_FILES_COMMON_H
 

@@ -17,7 +17,7 @@
 /* Address space for an index, beyond the size of its file. */
 #define CONVERT_MAP_BYTES (UINT64_C(1) << 30)
 
-/* The other stores in a node's folder. The second belongs to lib/relay. */
+/* The other stores in a node's folder. The second belongs to lib/routes/relay. */
 enum { CONVERT_INDEXES = 2 };
 static const char *const convert_indexes[CONVERT_INDEXES] = {MSY_FILES_FOLDERS, "mailboxes"};
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements the hooks through which a node opens and closes its contents, and the functions that
- * lib/folder uses. */
+ * lib/directories/folder uses. */
 #include "files/files.h"
 
 #include <dirent.h>
@@ -544,7 +544,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .check_tag = msy_availability_check_tag,
                                                 .request = msy_requests_serve};
 
-/* ---- For lib/folder ---- */
+/* ---- For lib/directories/folder ---- */
 
 meshsync_status msy_files_store(meshsync_space *space, bool create, struct msy_cstore **store,
                                 meshsync_error *error)

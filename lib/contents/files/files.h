@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The module header of lib/files, which joins the replica, the content store and the transfer of
- * contents. Nodes and spaces are objects here, not handles. Any thread may call these functions. */
+/* The module header of lib/contents/files, which joins the replica, the content store and the
+ * transfer of contents. Nodes and spaces are objects here, not handles. Any thread may call these
+ * functions. */
 #ifndef MSY_FILES_FILES_H
 #define MSY_FILES_FILES_H
 
@@ -19,7 +20,7 @@ struct msy_tag_risks;
 /* The prefix of the content store's rows with the settings of folders, which backups include. */
 #define MSY_FILES_FOLDER_ROWS "s"
 
-/* How lib/files calls lib/folder, in the owning process only. */
+/* How lib/contents/files calls lib/directories/folder, in the owning process only. */
 struct msy_folder_hooks {
     /* The node is opening. The public API is usable. */
     meshsync_status (*open)(meshsync_node *node, meshsync_error *error);
@@ -45,7 +46,7 @@ struct msy_folder_hooks {
     meshsync_status (*migrate)(struct msy_migration *migration);
 };
 enum { MSY_FILES_FIRST_FOLDER_OP = 256 };
-extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/folder. */
+extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/directories/folder. */
 
 /* Gets the content store of a space, which is valid until the `close` or `leave` hook returns. If
  * there is none, `create` makes it and starts the worker; otherwise the result is E_NOT_FOUND. */

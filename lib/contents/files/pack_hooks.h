@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which lib/files reaches the packs of a storage, which lie above it. */
+/* The only way in which lib/contents/files reaches the packs of a storage, which lie above it. */
 #ifndef MSY_FILES_PACK_HOOKS_H
 #define MSY_FILES_PACK_HOOKS_H
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the parts of lib/files and the transfer, in steps. The thread only decides when to step. */
+/* Runs the parts of lib/contents/files and the transfer, in steps. The thread only decides when to
+ * step. */
 #include "files/worker.h"
 
 #include <stdlib.h>

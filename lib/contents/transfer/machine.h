@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state of lib/transfer, and the functions that its files share.
+ * The state of lib/contents/transfer, and the functions that its files share.
  *
  * A fetch is the state of one content. Its wants are the ranges that this node or a peer needs, and
  * its sources are the peers that were asked. A request is something that this node asked a peer,

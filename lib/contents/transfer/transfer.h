@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The module header of lib/transfer: the state machine that fetches contents from peers and serves
- * them. The protocol is specified in docs/internals/content-protocol.md.
+ * The module header of lib/contents/transfer: the state machine that fetches contents from peers
+ * and serves them. The protocol is specified in docs/internals/content-protocol.md.
  *
  * A node has one instance, which one thread drives: it passes on the events of the mesh, adds
  * fetches, and then calls msy_transfer_step(). Nothing here is persistent. After a restart the

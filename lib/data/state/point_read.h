@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Read functions that are internal to lib/state, shared by point reads, scans, diffs and the
+/* Read functions that are internal to lib/data/state, shared by point reads, scans, diffs and the
  * overlay. */
 #ifndef MSY_STATE_POINT_READ_H
 #define MSY_STATE_POINT_READ_H

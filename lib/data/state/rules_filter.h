@@ -13,11 +13,11 @@ struct msy_row_reader;
 /* One version of one collection's rules, compiled, for use by one thread. */
 struct msy_checker {
     struct msy_rules_port *port;
-    const struct msy_row_reader *row; /* For lib/table: the row that was checked last. */
+    const struct msy_row_reader *row; /* For lib/tables/table: the row that was checked last. */
     meshsync_error reason;            /* Why the last value of a quarantine scan is bad. */
 };
 
-/* The node's validator. lib/table implements it, because values are checked as rows. */
+/* The node's validator. lib/tables/table implements it, because values are checked as rows. */
 struct msy_rules_port {
     /* Gets a checker for view->schema, or NULL if the rules demand nothing. */
     meshsync_status (*acquire)(const struct msy_view *view, meshsync_bytes rules,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Module header of lib/state, which reads the current and past state of a space: point reads,
+ * Module header of lib/data/state, which reads the current and past state of a space: point reads,
  * scans, digests, the change feed and diffs.
  *
  * These functions implement meshsync/read.h. They run on any thread, in a read transaction. The

@@ -18,7 +18,7 @@ enum { MSY_RESIDENT_RANDOM = 16 };
  * the memtable small for a while. Does nothing for a store that is read-only or in memory. */
 void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident *resident,
                               uint32_t weight);
-/* For lib/store: measures at once, and leaves the memtable's size alone. */
+/* For lib/data/store: measures at once, and leaves the memtable's size alone. */
 struct msy_lmdb_store;
 void msy_lmdb_limit_resident(const struct msy_lmdb_store *tree,
                              struct msy_store_resident *resident);

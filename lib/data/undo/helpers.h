@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* State and helpers that are internal to lib/undo. An undo runs in steps, with one transaction
+/* State and helpers that are internal to lib/data/undo. An undo runs in steps, with one transaction
  * each. struct msy_undo_path holds the state of the current step and of the current path. */
 #ifndef MSY_UNDO_HELPERS_H
 #define MSY_UNDO_HELPERS_H

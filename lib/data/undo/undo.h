@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Module header of lib/undo. An undo disables a set of changes. It recomputes the state from the
- * remaining changes, and commits the difference from the current state as an ordinary transaction.
- * Undoing an undo re-enables the changes that it disabled.
+ * Module header of lib/data/undo. An undo disables a set of changes. It recomputes the state from
+ * the remaining changes, and commits the difference from the current state as an ordinary
+ * transaction. Undoing an undo re-enables the changes that it disabled.
  *
  * The work is divided into steps, each with its own transaction. This keeps read transactions short
  * and changes small. Repeating an undo has no further effect. Each step writes only the difference

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages that are hashed in one batch. Callers fill in this struct, and lib/secure computes
- * the hashes. */
+/* Messages that are hashed in one batch. Callers fill in this struct, and lib/foundation/secure
+ * computes the hashes. */
 #ifndef MSY_BASE_HASH_BATCH_H
 #define MSY_BASE_HASH_BATCH_H
 

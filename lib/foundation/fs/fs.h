@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The module header of lib/fs: complete reads and writes, syncs and atomic replacement of files.
- * A function that returns an int returns 0 or an errno value, which it also leaves in errno. */
+/* The module header of lib/foundation/fs: complete reads and writes, syncs and atomic replacement
+ * of files. A function that returns an int returns 0 or an errno value, which it also leaves in
+ * errno. */
 #ifndef MSY_FS_FS_H
 #define MSY_FS_FS_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Threads with descriptor tables of their own. A POSIX lock belongs to a table, so such a thread
- * can close a file without releasing the program's locks. Only lib/fs includes this. */
+ * can close a file without releasing the program's locks. Only lib/foundation/fs includes this. */
 #ifndef MSY_FS_PRIVATE_TABLE_H
 #define MSY_FS_PRIVATE_TABLE_H
 

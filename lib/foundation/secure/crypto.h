@@ -78,7 +78,7 @@ void msy_sign_public(uint8_t public_key[MSY_SIGN_PUBLIC_BYTES],
 bool msy_verify(const uint8_t signature[MSY_SIGN_BYTES], meshsync_bytes message,
                 const uint8_t public_key[MSY_SIGN_PUBLIC_BYTES]);
 
-/* The hash functions above, packaged in the interface that lib/wire/change.h expects. */
+/* The hash functions above, packaged in the interface that lib/foundation/wire/change.h expects. */
 extern const struct msy_hasher msy_hasher_default;
 
 void msy_wipe(void *secret, size_t n);

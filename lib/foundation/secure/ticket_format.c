@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes and decodes the text of invitation tickets, and signs and verifies join proofs.
- * lib/access decides whether a ticket admits a device. */
+ * lib/data/access decides whether a ticket admits a device. */
 #include "secure/ticket_format.h"
 
 #include <string.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Helpers for all subjects of libmeshsync-ml. Of lib/base, the library links only the stateless
- * files in ML_UTILITIES (mk/build.mk), which exclude struct msy_buf and struct msy_alloc. */
+/* Helpers for all subjects of libmeshsync-ml. Of lib/foundation/base, the library links only the
+ * stateless files in ML_UTILITIES (mk/build.mk), which exclude struct msy_buf and struct
+ * msy_alloc. */
 #ifndef MSY_ML_COMMON_COMMON_H
 #define MSY_ML_COMMON_COMMON_H
 

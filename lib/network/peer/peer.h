@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Module header of lib/peer: the links, channels, spaces, timers and message output that all
- * subsystems of the mesh state machine use. */
+/* Module header of lib/network/peer: the links, channels, spaces, timers and message output that
+ * all subsystems of the mesh state machine use. */
 #ifndef MSY_PEER_PEER_H
 #define MSY_PEER_PEER_H
 

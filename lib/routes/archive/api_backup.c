@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions for backup and restore. backup_restore.c copies the store, and calls back here for
- * the settings and contents of each space. */
+/* The public functions for backup and restore. backup_restore.c copies the store, and calls back
+ * here for the settings and contents of each space. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>

@@ -148,7 +148,8 @@ bool msy_blobs_have_room(const struct msy_blobs *blobs);
  * it skips that node's range and returns E_NOT_FOUND. */
 meshsync_status msy_blobs_add_next(struct msy_blobs *blobs, struct msy_tree_cursor *tree,
                                    uint64_t *offset);
-/* Takes the turn of lib/files. Returns E_CANCELLED, also with the turn, if the work must end. */
+/* Takes the turn of lib/contents/files. Returns E_CANCELLED, also with the turn, if the work must
+ * end. */
 meshsync_status msy_blobs_take_turn(struct msy_blobs *blobs);
 /* Needs the turn. Sets *is_current if the content is live or tagged. */
 meshsync_status msy_blobs_is_current(struct msy_blobs *blobs, const struct msy_cstore_info *info,

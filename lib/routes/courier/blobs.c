@@ -28,7 +28,7 @@ static uint64_t blobs_fingerprint(const struct msy_blobs *blobs)
     return msy_get_be64(hash);
 }
 
-/* ---- With the turn of lib/files ---- */
+/* ---- With the turn of lib/contents/files ---- */
 
 static meshsync_status blobs_save(struct msy_blobs *blobs)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Brings contents from the storage into the owner's store: first those that callers wait for, and
  * then those of the fetch queue. Each space with a storage gets a thread when it first needs one.
- * Members are guarded by the turn of lib/files, unless their comment says otherwise. */
+ * Members are guarded by the turn of lib/contents/files, unless their comment says otherwise. */
 #include "api/check_arguments.h"
 #include "files/fetch_queue.h"
 #include "files/relayed_fetch.h"

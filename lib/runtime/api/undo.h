@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs an undo. Tables add a last step, so meshsync_undo() itself is in lib/table. */
+/* Runs an undo. Tables add a last step, so meshsync_undo() itself is in lib/tables/table. */
 #ifndef MSY_API_UNDO_H
 #define MSY_API_UNDO_H
 

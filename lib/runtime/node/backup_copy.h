@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The part of a backup that only the owner of the store can make: the copy of the store, and the
- * header (docs/internals/backup-format.md). lib/archive completes the file. */
+ * header (docs/internals/backup-format.md). lib/routes/archive completes the file. */
 #ifndef MSY_NODE_BACKUP_COPY_H
 #define MSY_NODE_BACKUP_COPY_H
 
@@ -38,7 +38,8 @@ enum {
 meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header,
                                 meshsync_error *error);
 
-/* lib/files makes all contents readable for the backup of a client that may run release 0.3. */
+/* lib/contents/files makes all contents readable for the backup of a client that may run release
+ * 0.3. */
 extern meshsync_status (*const msy_backup_prepare_files)(meshsync_node *node,
                                                          meshsync_error *error);
 

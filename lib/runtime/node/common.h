@@ -77,13 +77,16 @@ struct meshsync_node {
     struct msy_spaces spaces;
     struct msy_writer writer;
     struct msy_node_health health;
-    struct msy_network *network;   /* Owned. */
-    struct msy_files *files;       /* Owned by lib/files. See node/files_hooks.h. */
-    struct msy_folders *folders;   /* Owned by lib/folder, or NULL. */
-    struct msy_couriers *couriers; /* Owned by lib/courier, or NULL. See node/courier_hooks.h. */
-    struct msy_storages *storages; /* Owned by lib/storage, or NULL. See node/storage_hooks.h. */
-    struct msy_sampler *sampler;   /* Owned. See node/sampler.h. */
-    _Atomic(struct msy_relay *) relay; /* Owned by lib/relay. NULL unless it hosts mailboxes. */
+    struct msy_network *network; /* Owned. */
+    struct msy_files *files;     /* Owned by lib/contents/files. See node/files_hooks.h. */
+    struct msy_folders *folders; /* Owned by lib/directories/folder, or NULL. */
+    struct msy_couriers
+        *couriers; /* Owned by lib/routes/courier, or NULL. See node/courier_hooks.h. */
+    struct msy_storages
+        *storages; /* Owned by lib/routes/storage, or NULL. See node/storage_hooks.h. */
+    struct msy_sampler *sampler; /* Owned. See node/sampler.h. */
+    _Atomic(struct msy_relay *)
+        relay; /* Owned by lib/routes/relay. NULL unless it hosts mailboxes. */
     struct msy_waits waits;
     struct msy_watches watches;
     pthread_t compactor; /* The background compaction thread. It must be joined if `compacts` is

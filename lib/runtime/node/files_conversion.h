@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encrypts or rekeys all that lib/files and lib/folder keep in the folder of a stopped node. They
- * implement these hooks. Replacing the node's store, between the two, commits the conversion. */
+/* Encrypts or rekeys all that lib/contents/files and lib/directories/folder keep in the folder of a
+ * stopped node. They implement these hooks. Replacing the node's store, between the two, commits
+ * the conversion. */
 #ifndef MSY_NODE_FILES_CONVERSION_H
 #define MSY_NODE_FILES_CONVERSION_H
 

@@ -8,7 +8,7 @@
 #include "store/health.h"
 
 struct msy_node_health {
-    _Atomic(struct msy_store *) folder_index; /* Borrowed from lib/folder, or NULL. */
+    _Atomic(struct msy_store *) folder_index; /* Borrowed from lib/directories/folder, or NULL. */
     _Atomic uint64_t failing_since_ms;        /* Monotonic time, or 0 while the disk works. */
     enum msy_health reported;                 /* Used only by the writer thread. */
     bool lacks_key, is_moved;                 /* Likewise. */

@@ -43,9 +43,9 @@ meshsync_status msy_migration_found(struct msy_migration *migration,
 meshsync_status msy_migration_reserve(struct msy_migration *migration, const char *path,
                                       uint64_t bytes, uint64_t spare_bytes);
 
-/* lib/files takes the current step for the contents and the synced folders. */
+/* lib/contents/files takes the current step for the contents and the synced folders. */
 extern meshsync_status (*const msy_migration_of_files)(struct msy_migration *migration);
-/* lib/courier surveys the spaces that have a relay. */
+/* lib/routes/courier surveys the spaces that have a relay. */
 extern meshsync_status (*const msy_migration_of_relays)(struct msy_migration *migration);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The module header of lib/node, and the only header here that other modules include. It declares
- * the functions that open, start and close a node, and includes the headers for all other node
- * operations. */
+/* The module header of lib/runtime/node, and the only header here that other modules include. It
+ * declares the functions that open, start and close a node, and includes the headers for all other
+ * node operations. */
 #ifndef MSY_NODE_NODE_H
 #define MSY_NODE_NODE_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Feeds a node's activity to the estimators of lib/outlook, and acts on their results. */
+/* Feeds a node's activity to the estimators of lib/runtime/outlook, and acts on their results. */
 #include "node/sampler.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which a node calls lib/storage, which lies above it. */
+/* The only way in which a node calls lib/routes/storage, which lies above it. */
 #ifndef MSY_NODE_STORAGE_HOOKS_H
 #define MSY_NODE_STORAGE_HOOKS_H
 

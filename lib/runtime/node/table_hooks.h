@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which a node calls lib/table, which lies above it. */
+/* The only way in which a node calls lib/tables/table, which lies above it. */
 #ifndef MSY_NODE_TABLE_HOOKS_H
 #define MSY_NODE_TABLE_HOOKS_H
 

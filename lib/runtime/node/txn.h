@@ -24,7 +24,7 @@ struct msy_txn_type {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
 
-/* The state that lib/table attaches to a transaction in which it writes rows. */
+/* The state that lib/tables/table attaches to a transaction in which it writes rows. */
 struct msy_txn_hooks {
     /* Takes over meshsync_txn_commit() for the acquired transaction. */
     meshsync_status (*commit)(meshsync_txn *txn, const meshsync_commit_options *options,

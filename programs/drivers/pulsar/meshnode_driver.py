@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The parts of a driver in Python that do not depend on its broker: the protocol of
 docs/reference/drivers.md, and the message formats of docs/guides/brokers.md, which mirror
-examples/drivers/common."""
+programs/drivers/common."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared helpers for the tests of lib/secure. */
+/* Shared helpers for the tests of lib/foundation/secure. */
 #include "unit/secure/secure_kit.h"
 
 #include <dirent.h>

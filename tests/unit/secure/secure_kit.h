@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shared helpers for the tests of lib/secure: hex decoding, a temporary directory and Valgrind
- * annotations.
+ * Shared helpers for the tests of lib/foundation/secure: hex decoding, a temporary directory and
+ * Valgrind annotations.
  */
 #ifndef MSY_TESTS_SECURE_KIT_H
 #define MSY_TESTS_SECURE_KIT_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests every transition of the state diagram in lib/sync/compare_transitions.c. Each table row is
- * one transition. The test fails if a transition has no row, or a row has no transition. */
+/* Tests every transition of the state diagram in lib/network/sync/compare_transitions.c. Each table
+ * row is one transition. The test fails if a transition has no row, or a row has no transition. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
