@@ -14,7 +14,7 @@ import releases
 from rollback_kit import CURRENT, await_pieces, is_refused_by_0_3, opened, parts, run
 from support import MESHNODE, Checks, Place, main
 
-SERVERS = ("lib/runtime/node/share_requests.c", "lib/contents/files/requests.c",
+SERVERS = ("lib/runtime/ipc/requests.c", "lib/contents/files/requests.c",
            "lib/directories/folder/remote.c")
 CLIENT = """
 import sys, meshsync as ms

@@ -10,7 +10,7 @@
 
 #include "fuzz/kit.h"
 #include "fuzz/node_fixture.h"
-#include "node/share_requests.h"
+#include "ipc/requests.h"
 
 enum { INPUT_BYTES_MAX = 4096, INTENTS_MAX = 8, NODE_INPUTS_MAX = 64 };
 

@@ -223,8 +223,9 @@ def upward_calls(source, paths):
     above = order[order.index(source.folder()) + 1:]
     homes, _ = files_called()
     for number, match in source.find_in_code(NAMES):
-        if module_of(homes.get(match[0], "")) in above:
-            yield number, f"{match[0]}() is in {homes[match[0]]}, above {source.folder()}"
+        home = homes.get(match[0], "")
+        if module_of(home) in above and home not in rules.CALLED_FROM_BELOW:
+            yield number, f"{match[0]}() is in {home}, above {source.folder()}"
 
 
 # Size and shape.

@@ -25,8 +25,8 @@
 #include "files/tag_scan.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "ipc/client.h"
 #include "node/catch_up.h"
-#include "node/share_client.h"
 
 enum {
     REQUEST_VERIFY_BYTES = 64 << 20, /* About a tenth of a second of hashing. */

@@ -7,7 +7,7 @@
 
 #include "files/tag_risks.h"
 #include "files/wait_scope.h"
-#include "node/share_protocol.h"
+#include "ipc/protocol.h"
 
 /* Each operation, with its arguments and then its result. Roots are encoded in `data`. */
 enum msy_files_op {

@@ -5,7 +5,7 @@
 #include "base/interrupt.h"
 #include "files/requests.h"
 #include "fs/fs.h"
-#include "node/share_client.h"
+#include "ipc/client.h"
 
 enum { REQUEST_NUMBERS = 7 };
 

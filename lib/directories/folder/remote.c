@@ -9,7 +9,7 @@
 
 #include "base/callback_wrappers.h"
 #include "fs/fs.h"
-#include "node/share_client.h"
+#include "ipc/client.h"
 
 enum {
     REMOTE_GRACE_MS = 10000,      /* How long after its timeout a sync may still be answered. */

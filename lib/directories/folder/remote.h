@@ -5,7 +5,7 @@
 
 #include "folder/commands.h"
 #include "folder/registry.h"
-#include "node/share_protocol.h"
+#include "ipc/protocol.h"
 
 /* Each operation, with its arguments and then its result. The first three are not repeatable. */
 enum msy_folder_op {

@@ -11,13 +11,13 @@
 #include "files/sealed_file.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "ipc/client.h"
 #include "node/backup_copy.h"
 #include "node/cold_record.h"
 #include "node/format_mark.h"
 #include "node/git_ignore.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
-#include "node/share_client.h"
 #include "secure/aead.h"
 
 enum { RESTORE_HEADERS_BYTES = 2 * MSY_BACKUP_HEADER_BYTES, BACKUP_BLOCK_BYTES = 1 << 20 };

@@ -9,10 +9,10 @@
 #include "courier/courier.h"
 #include "courier/receive.h"
 #include "courier/worker.h"
+#include "ipc/client.h"
 #include "node/control_write.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
-#include "node/share_client.h"
 
 enum relay_op { RELAY_ADD = 1, RELAY_REMOVE = 2, RELAY_GET = 3, RELAY_WAIT = 4, RELAY_FETCH = 5 };
 /* A relay can delay a revocation by at most this time. */

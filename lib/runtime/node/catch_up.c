@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "ipc/client.h"
 #include "node/private_files.h"
-#include "node/share_client.h"
 
 struct catch_up_query {
     const struct msy_gap_report *report; /* If given, `changes` says whether it changes the gap. */

@@ -10,10 +10,10 @@
 #include <string.h>
 
 #include "base/interrupt.h"
+#include "ipc/client.h"
 #include "node/keep_lineage.h"
 #include "node/maintenance_throttle.h"
 #include "node/node_status.h"
-#include "node/share_client.h"
 #include "node/tag_pin_driver.h"
 #include "system/clock.h"
 

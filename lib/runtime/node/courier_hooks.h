@@ -6,7 +6,7 @@
 #include <meshsync/space_relay.h>
 #include <meshsync/sync.h>
 
-#include "node/share_protocol.h"
+#include "ipc/protocol.h"
 
 /* The part that relays play in a sync round. */
 struct msy_relay_round {

@@ -12,8 +12,8 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
+#include "ipc/client.h"
 #include "node/envelope_file.h"
-#include "node/share_client.h"
 #include "store/journal_wipe.h"
 
 #define DERIVED_LIST "erasures"

@@ -3,7 +3,7 @@
 #ifndef MSY_NODE_FILES_HOOKS_H
 #define MSY_NODE_FILES_HOOKS_H
 
-#include "node/share_protocol.h"
+#include "ipc/protocol.h"
 #include "store/health.h"
 #include "wire/content_link.h"
 

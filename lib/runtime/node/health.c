@@ -5,10 +5,10 @@
 #include <errno.h>
 
 #include "fs/identity.h"
+#include "ipc/client.h"
 #include "node/common.h"
 #include "node/files_hooks.h"
 #include "node/relay_hooks.h"
-#include "node/share_client.h"
 #include "secure/keyring.h"
 #include "system/clock.h"
 

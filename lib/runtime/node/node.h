@@ -5,6 +5,7 @@
 #ifndef MSY_NODE_NODE_H
 #define MSY_NODE_NODE_H
 
+#include "ipc/server.h"
 #include "node/build_info.h"
 #include "node/catch_up.h"
 #include "node/collection_create.h"
@@ -21,7 +22,6 @@
 #include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/policy_write.h"
-#include "node/share_server.h"
 #include "node/snapshot.h"
 #include "node/space_create_join_leave.h"
 #include "node/space_info.h"

@@ -2,7 +2,7 @@
 /* Collects a node's statistics. A client asks the folder's owner. */
 #include "node/node_stats.h"
 
-#include "node/share_client.h"
+#include "ipc/client.h"
 #include "system/clock.h"
 
 static uint64_t node_oldest_ms(meshsync_node *node)

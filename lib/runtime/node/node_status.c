@@ -5,8 +5,8 @@
 
 #include <unistd.h>
 
+#include "ipc/client.h"
 #include "node/courier_hooks.h"
-#include "node/share_client.h"
 
 #define STATUS_TERMINATE(text) ((text)[sizeof(text) - 1] = '\0')
 

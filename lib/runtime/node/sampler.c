@@ -4,10 +4,10 @@
 
 #include <stdio.h>
 
+#include "ipc/client.h"
 #include "node/activity.h"
 #include "node/files_hooks.h"
 #include "node/outlook_file.h"
-#include "node/share_client.h"
 #include "node/sync_round.h"
 #include "node/table_hooks.h"
 

@@ -2,10 +2,10 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
+#include "ipc/client.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
-#include "node/share_client.h"
 #include "node/storage_hooks.h"
 #include "node/sync_backlog.h"
 #include "node/wait_replication.h"

@@ -5,10 +5,10 @@
 
 #include <time.h>
 
+#include "ipc/client.h"
 #include "node/common.h"
 #include "node/device_keys.h"
 #include "node/node_stats.h"
-#include "node/share_client.h"
 #include "system/clock.h"
 
 /* Maximum number of asynchronous commits and waits that are waiting for peers. */

@@ -6,10 +6,10 @@
 #include <errno.h>
 
 #include "couple/couple.h"
+#include "ipc/client.h"
 #include "node/common.h"
 #include "node/compact_driver.h"
 #include "node/format_mark.h"
-#include "node/share_client.h"
 #include "node/trim_thread.h"
 #include "replica/step.h"
 #include "store/deferred_commit.h"

@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "ipc/protocol.h"
+#include "ipc/server.h"
 #include "node/common.h"
-#include "node/share_protocol.h"
-#include "node/share_server.h"
 
 enum { CLIENTS = 4, INCREMENTS = 25, ASYNC_COMMITS = 200, CONNECTIONS_MAX = 256 };
 

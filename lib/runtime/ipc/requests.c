@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Has one handler for each operation of the commit socket. Every argument is foreign input, which
  * the handler checks before it calls the function that an application of the owner would reach. */
-#include "node/share_requests.h"
+#include "ipc/requests.h"
 
 #include <meshsync/interrupt.h>
 
@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/dynamic_array.h"
+#include "ipc/validate.h"
 #include "node/backup_copy.h"
 #include "node/catch_up.h"
 #include "node/compact_driver.h"
@@ -18,7 +19,6 @@
 #include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/sampler.h"
-#include "node/share_validate.h"
 #include "node/space_create_join_leave.h"
 #include "node/sync_round.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validation of the commit requests that client processes send. */
-#ifndef MSY_NODE_SHARE_VALIDATE_H
-#define MSY_NODE_SHARE_VALIDATE_H
+#ifndef MSY_IPC_VALIDATE_H
+#define MSY_IPC_VALIDATE_H
 
 #include "node/work_item.h"
 

@@ -2,11 +2,11 @@
 /* The client's side of the commit socket. A client reads the store itself, and sends everything
  * else to the folder's owner. Its writer forwards each batch instead of running the state machine.
  * */
-#ifndef MSY_NODE_SHARE_CLIENT_H
-#define MSY_NODE_SHARE_CLIENT_H
+#ifndef MSY_IPC_CLIENT_H
+#define MSY_IPC_CLIENT_H
 
+#include "ipc/protocol.h"
 #include "node/common.h"
-#include "node/share_protocol.h"
 
 /* Sets node->client and connects to the owner. */
 meshsync_status msy_client_open(meshsync_node *node, meshsync_error *error);

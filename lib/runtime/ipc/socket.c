@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creates and finds the commit socket through its address file. */
-#include "node/share_socket.h"
+#include "ipc/socket.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The messages that a client process and the owner of a folder exchange over the commit socket, and
  * the socket I/O that both sides use (docs/internals/sharing.md). */
-#ifndef MSY_NODE_SHARE_PROTOCOL_H
-#define MSY_NODE_SHARE_PROTOCOL_H
+#ifndef MSY_IPC_PROTOCOL_H
+#define MSY_IPC_PROTOCOL_H
 
-#include "node/share_socket.h"
+#include "ipc/socket.h"
 #include "node/work_item.h"
 
 /* Maximum size of a message. The largest is one full transaction, or one change of a bundle. */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Executes the requests of one client connection in the owner. */
-#ifndef MSY_NODE_SHARE_REQUESTS_H
-#define MSY_NODE_SHARE_REQUESTS_H
+#ifndef MSY_IPC_REQUESTS_H
+#define MSY_IPC_REQUESTS_H
 
+#include "ipc/protocol.h"
 #include "node/common.h"
-#include "node/share_protocol.h"
 
 struct msy_share_session {
     struct msy_share_link link; /* Must be the first member. */

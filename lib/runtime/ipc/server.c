@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Accepts the connections of client processes, checks who they are, and runs a thread for each. */
-#include "node/share_server.h"
+#include "ipc/server.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "ipc/requests.h"
 #include "node/folder_check.h"
-#include "node/share_requests.h"
 
 /* Maximum number of connections. A client has one for its commits, and one for each of its threads
  * that is waiting for a peer or making a query. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes, decodes, sends and receives the messages of the commit socket. */
-#include "node/share_protocol.h"
+#include "ipc/protocol.h"
 
 #include <errno.h>
 #include <fcntl.h>

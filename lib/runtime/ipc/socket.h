@@ -3,8 +3,8 @@
  * can be copied. To serve other network namespaces, it is a file in the folder instead. The address
  * file in the folder names the socket, and a client proves that it may write to the folder by
  * passing a writable descriptor of that file. */
-#ifndef MSY_NODE_SHARE_SOCKET_H
-#define MSY_NODE_SHARE_SOCKET_H
+#ifndef MSY_IPC_SOCKET_H
+#define MSY_IPC_SOCKET_H
 
 #include <stdbool.h>
 

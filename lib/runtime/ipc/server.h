@@ -2,8 +2,8 @@
 /* The owner's side of the commit socket. One thread accepts connections. Each connection has a
  * thread that executes its requests as an application thread would, so no client can delay another.
  * */
-#ifndef MSY_NODE_SHARE_SERVER_H
-#define MSY_NODE_SHARE_SERVER_H
+#ifndef MSY_IPC_SERVER_H
+#define MSY_IPC_SERVER_H
 
 #include "node/common.h"
 

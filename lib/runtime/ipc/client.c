@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Connects to the owner of a folder, sends it requests, and decides when one may be sent again. */
-#include "node/share_client.h"
+#include "ipc/client.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validates the intents and metadata of a commit request that came from another process. */
-#include "node/share_validate.h"
+#include "ipc/validate.h"
 
 #include "access/relay_record.h"
 #include "base/path_encoding.h"
