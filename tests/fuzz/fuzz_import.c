@@ -13,8 +13,8 @@
 #include "fuzz/kit.h"
 #include "fuzz/node_fixture.h"
 #include "meshnode/escape.h"
-#include "meshnode/transfer/csv_write.h"
-#include "meshnode/transfer/rows.h"
+#include "meshnode/import_export/csv_write.h"
+#include "meshnode/import_export/rows.h"
 #include "reader/cells.h"
 #include "reader/records.h"
 

@@ -3,9 +3,9 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "import_export/named.h"
 #include "ml/federated/layout.h"
 #include "ml/npy.h"
-#include "transfer/named.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -10,10 +10,10 @@
 #include "commands/txn_members.h"
 #include "commit.h"
 #include "http/server.h"
+#include "import_export/rows.h"
 #include "input.h"
 #include "lookup.h"
 #include "reader/lines.h"
-#include "transfer/rows.h"
 #include "values/values.h"
 
 /* State for validating the lines of a transaction and printing each warning only once. */

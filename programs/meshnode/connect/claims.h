@@ -7,7 +7,7 @@
 
 #include "base/internal_collections.h"
 #include "connect/connector.h"
-#include "transfer/rows.h"
+#include "import_export/rows.h"
 
 #define CLAIMS_COLLECTION MSY_SOURCE_CLAIMS
 /* How the message of a refusal begins. The collection's name follows in quotes. */

@@ -6,7 +6,7 @@
 
 #include "connect/claims.h"
 #include "connect/source_line.h"
-#include "transfer/rows.h"
+#include "import_export/rows.h"
 
 /* Open collections. A source that alternates between more opens them again. */
 enum { SOURCE_TARGETS_MAX = 1024 };

@@ -11,12 +11,12 @@
 
 #include "commit.h"
 #include "files/progress.h"
+#include "import_export/named.h"
 #include "input.h"
 #include "lookup.h"
 #include "ml/npy.h"
 #include "print.h"
 #include "reader/json_text.h"
-#include "transfer/named.h"
 #include "values/values.h"
 
 enum { TASK_POLL_MS = 50, TASK_TIMEOUT_MS = 30000 };

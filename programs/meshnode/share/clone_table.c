@@ -13,9 +13,9 @@
 #include "commands.h"
 #include "files/output_file.h"
 #include "files/output_format.h"
+#include "import_export/import.h"
 #include "share/source.h"
 #include "tables/tables.h"
-#include "transfer/import.h"
 #include "values/values.h"
 
 enum {

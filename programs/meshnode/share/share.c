@@ -21,14 +21,14 @@
 #include "fs/tree.h"
 #include "home_paths.h"
 #include "http/server.h"
+#include "import_export/import.h"
+#include "import_export/mirror.h"
 #include "share/marker.h"
 #include "share/project.h"
 #include "share/pushed.h"
 #include "share/serving.h"
 #include "share/sharing.h"
 #include "share/source.h"
-#include "transfer/import.h"
-#include "transfer/mirror.h"
 
 enum {
     SHARE_HEARTBEAT_MS = PROGRESS_STALL_MS / 3, /* Keeps clones waiting during a long scan. */

@@ -8,10 +8,10 @@
 #include "commit.h"
 #include "durations.h"
 #include "http/server.h"
+#include "import_export/export.h"
 #include "input.h"
 #include "lookup.h"
 #include "sql/sql.h"
-#include "transfer/export.h"
 
 enum {
     SQL_TIMEOUT_MS = 30000,

@@ -7,8 +7,8 @@
 #include <wchar.h>
 
 #include "escape.h"
+#include "import_export/export.h"
 #include "sql/sql.h"
-#include "transfer/export.h"
 
 enum { OUTPUT_PAD_MAX = 60 /* A longer value is printed whole, but does not widen its column. */ };
 

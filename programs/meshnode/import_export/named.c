@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts between named rows, as JSON objects or CSV under a header, and vectors with a layout. */
-#include "transfer/named.h"
+#include "import_export/named.h"
 
 #include <limits.h>
 #include <stdarg.h>

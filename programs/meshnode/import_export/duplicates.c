@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Detects rows of an import that overwrite earlier rows, using a hash set, a Bloom filter and
  * lookups in the store. */
-#include "transfer/duplicates.h"
+#include "import_export/duplicates.h"
 
 #include <stdlib.h>
 #include <string.h>

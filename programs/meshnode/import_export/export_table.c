@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/export.h"
+#include "import_export/export.h"
 
 struct table_export {
     struct export_run *run;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A set of 64-bit hashes other than 0, which takes about 16 bytes per hash. */
-#ifndef MESHNODE_TRANSFER_HASH_SET_H
-#define MESHNODE_TRANSFER_HASH_SET_H
+#ifndef MESHNODE_IMPORT_EXPORT_HASH_SET_H
+#define MESHNODE_IMPORT_EXPORT_HASH_SET_H
 
 #include <stdbool.h>
 #include <stddef.h>

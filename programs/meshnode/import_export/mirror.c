@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds the differences between a file and its table that a load alone would leave. */
-#include "transfer/mirror.h"
+#include "import_export/mirror.h"
 
 #include <sodium.h>
 #include <stdio.h>

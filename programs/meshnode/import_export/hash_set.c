@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements the set of hashes with open addressing. */
-#include "transfer/hash_set.h"
+#include "import_export/hash_set.h"
 
 #include <stdlib.h>
 

@@ -10,10 +10,10 @@
 
 #include <meshsync/spool.h>
 
+#include "import_export/import.h"
+#include "import_export/mirror.h"
 #include "reader/file_load.h"
 #include "reader/remedies.h"
-#include "transfer/import.h"
-#include "transfer/mirror.h"
 
 enum { SPOOL_CHUNK_BYTES = 16 * 1024 };
 

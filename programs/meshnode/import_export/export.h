@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The state of 'export', and the CSV fields that collections and tables share. */
-#ifndef MESHNODE_TRANSFER_EXPORT_H
-#define MESHNODE_TRANSFER_EXPORT_H
+#ifndef MESHNODE_IMPORT_EXPORT_EXPORT_H
+#define MESHNODE_IMPORT_EXPORT_EXPORT_H
 
 #include "commands/read_snapshot.h"
-#include "transfer/csv_write.h"
+#include "import_export/csv_write.h"
 
 enum { EXPORT_DIGITS_MAX = 15 }; /* Spreadsheets round longer numbers. */
 

@@ -5,14 +5,14 @@
  * looked up in the store. The lookup is skipped if a Bloom filter or the sort order of the rows
  * shows that a path is new.
  */
-#ifndef MESHNODE_TRANSFER_DUPLICATES_H
-#define MESHNODE_TRANSFER_DUPLICATES_H
+#ifndef MESHNODE_IMPORT_EXPORT_DUPLICATES_H
+#define MESHNODE_IMPORT_EXPORT_DUPLICATES_H
 
 #include <stdbool.h>
 
 #include <meshsync/meshsync.h>
 
-#include "transfer/hash_set.h"
+#include "import_export/hash_set.h"
 
 enum { DUPLICATES_PATH_BYTES_MAX = MESHSYNC_PATH_BYTES_MAX + 2 * MESHSYNC_PATH_PARTS_MAX };
 

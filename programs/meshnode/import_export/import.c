@@ -11,12 +11,12 @@
 #include "commands.h"
 #include "commands/policy.h"
 #include "commit.h"
+#include "import_export/csv_write.h"
+#include "import_export/import.h"
 #include "input.h"
 #include "lookup.h"
 #include "ml/rules.h"
 #include "reader/lines.h"
-#include "transfer/csv_write.h"
-#include "transfer/import.h"
 #include "values/values.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts the JSON rows of 'import' and the JSON lines of 'txn' into writes in a transaction. */
-#include "transfer/rows.h"
+#include "import_export/rows.h"
 
 #include <inttypes.h>
 #include <stdio.h>

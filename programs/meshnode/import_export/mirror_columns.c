@@ -2,8 +2,8 @@
 /* Gives a table the columns of its file without rewriting rows, so concurrent edits survive. */
 #include <string.h>
 
+#include "import_export/mirror.h"
 #include "tables/declare.h"
-#include "transfer/mirror.h"
 
 static const meshsync_column *reshape_find(const meshsync_column *columns, size_t count,
                                            const char *name)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes CSV fields, and parses the options that set their style. */
-#include "transfer/csv_write.h"
+#include "import_export/csv_write.h"
 
 #include <string.h>
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Applies writes that are given as JSON objects: the lines of 'txn' and the rows of 'import'. */
-#ifndef MESHNODE_TRANSFER_ROWS_H
-#define MESHNODE_TRANSFER_ROWS_H
+#ifndef MESHNODE_IMPORT_EXPORT_ROWS_H
+#define MESHNODE_IMPORT_EXPORT_ROWS_H
 
+#include "import_export/duplicates.h"
 #include "tables/tables.h"
-#include "transfer/duplicates.h"
 
 /* The reason why a row could not be written. */
 struct row_error {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes CSV fields, either plainly or protected for spreadsheets. */
-#ifndef MESHNODE_TRANSFER_CSV_WRITE_H
-#define MESHNODE_TRANSFER_CSV_WRITE_H
+#ifndef MESHNODE_IMPORT_EXPORT_CSV_WRITE_H
+#define MESHNODE_IMPORT_EXPORT_CSV_WRITE_H
 
 #include "cli.h"
 #include "reader/cells.h"

@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "transfer/csv_write.h"
+#include "import_export/csv_write.h"
 
 enum {
     SHEET_PIECE_MAX = 255,    /* Excel's limit on the characters of a string in a formula. */

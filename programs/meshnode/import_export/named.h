@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the named rows of a federated task from JSON or CSV, and gives a result its names. */
-#ifndef MESHNODE_TRANSFER_NAMED_H
-#define MESHNODE_TRANSFER_NAMED_H
+#ifndef MESHNODE_IMPORT_EXPORT_NAMED_H
+#define MESHNODE_IMPORT_EXPORT_NAMED_H
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* State of an import in progress, shared by import.c, which commits plain values, import_csv.c,
  * which builds them from CSV records, and import_table.c, which loads typed rows. */
-#ifndef MESHNODE_TRANSFER_IMPORT_H
-#define MESHNODE_TRANSFER_IMPORT_H
+#ifndef MESHNODE_IMPORT_EXPORT_IMPORT_H
+#define MESHNODE_IMPORT_EXPORT_IMPORT_H
 
 #include <meshsync/arrow.h>
 
 #include "commit.h"
+#include "import_export/rows.h"
 #include "reader/csv_table.h"
-#include "transfer/rows.h"
 #include "values/values.h"
 
 struct import {

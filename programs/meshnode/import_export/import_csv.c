@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "transfer/import.h"
+#include "import_export/import.h"
 
 /* The columns that 'export' writes. */
 enum table_role { TABLE_KEY, TABLE_VALUE, TABLE_TYPE, TABLE_FIELD, TABLE_ROLES };

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Extends an import so that the table ends up with exactly the rows and columns of the file. */
-#ifndef MESHNODE_TRANSFER_MIRROR_H
-#define MESHNODE_TRANSFER_MIRROR_H
+#ifndef MESHNODE_IMPORT_EXPORT_MIRROR_H
+#define MESHNODE_IMPORT_EXPORT_MIRROR_H
 
 #include "cli.h"
+#include "import_export/hash_set.h"
 #include "reader/file_load.h"
-#include "transfer/hash_set.h"
 
 struct mirror {
     /* Called once the file is known to be valid, before the first write. Returns an exit code. */

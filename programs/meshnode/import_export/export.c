@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'export' command, which writes a collection as JSON lines or CSV that 'import' can read
  * back. */
-#include "transfer/export.h"
+#include "import_export/export.h"
 
 #include <stdio.h>
 #include <stdlib.h>
