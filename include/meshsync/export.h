@@ -10,9 +10,9 @@
 
 /** The release of these headers. */
 #define MESHSYNC_VERSION_MAJOR 0
-#define MESHSYNC_VERSION_MINOR 5
+#define MESHSYNC_VERSION_MINOR 6
 #define MESHSYNC_VERSION_PATCH 0
-#define MESHSYNC_VERSION_STRING "0.5.0"
+#define MESHSYNC_VERSION_STRING "0.6.0"
 /** The release as one number, for comparisons in code or in #if. Release 1.2.3 is 10203. */
 #define MESHSYNC_VERSION_NUMBER                                                                    \
     (MESHSYNC_VERSION_MAJOR * 10000 + MESHSYNC_VERSION_MINOR * 100 + MESHSYNC_VERSION_PATCH)
