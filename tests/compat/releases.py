@@ -21,6 +21,7 @@ COMMITS = {
     "0.2": "777aeb0f46683e0f9350772394e807b81cf233c1",
     "0.3": "8f7e92b85ebdcd52bbc179df2ef406190eb91874",
     "0.4": "2d4a10529dd268fc7bdc28e2550aec714e738f3d",
+    "0.5": "979f8d649f321f5c0ec39da0e15a657104ef33ca",
 }
 SKIPPED_CODE = 77
 
