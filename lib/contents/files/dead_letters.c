@@ -5,7 +5,8 @@
 
 #include <meshsync/meshsync.h>
 
-#include "files/erased_letter.h"
+#include "base/dead_letter.h"
+#include "node/table_hooks.h"
 
 enum { DEAD_BATCH_KEYS = 32 };
 
@@ -24,7 +25,7 @@ static meshsync_status dead_check(struct dead_search *at, meshsync_bytes stored,
 {
     *is_erased = false;
     return msy_letter_decode(stored, &at->letter) && strcmp(at->letter.space_id, at->id) == 0
-               ? msy_letter_is_erased(at->space, &at->letter, is_erased, &at->error)
+               ? msy_table_hooks.is_letter_erased(at->space, &at->letter, is_erased, &at->error)
                : MESHSYNC_OK;
 }
 

@@ -31,6 +31,7 @@
 #include "fs/kernel.h"
 #include "node/files_hooks.h"
 #include "node/git_ignore.h"
+#include "node/services.h"
 
 /* ---- Opening and closing ---- */
 
@@ -522,11 +523,11 @@ static enum msy_health files_health(meshsync_node *node)
     return worst;
 }
 
-const struct msy_files_hooks msy_files_hooks = {.init = files_init,
-                                                .open = files_open,
-                                                .stop = files_stop,
-                                                .fini = files_fini,
-                                                .health = files_health,
+const struct msy_service msy_files_service = {
+    .opening = {[MSY_SERVICE_INIT] = files_init, [MSY_SERVICE_OPEN] = files_open},
+    .phase = {[MSY_SERVICE_CLOSE] = files_stop, [MSY_SERVICE_FINI] = files_fini}};
+
+const struct msy_files_hooks msy_files_hooks = {.health = files_health,
                                                 .committed = msy_worker_committed,
                                                 .link = msy_worker_post,
                                                 .remain = files_remain,

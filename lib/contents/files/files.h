@@ -39,6 +39,10 @@ struct msy_folder_hooks {
     /* Scans the space's folders, and commits their changes. `risks` is NULL except for a tag. */
     meshsync_status (*commit)(meshsync_space *space, struct msy_tag_risks *risks,
                               meshsync_error *error);
+    /* Returns E_INVALID if a synced folder of the space contains the storage at the resolved path.
+     * A client may call this too. */
+    meshsync_status (*check_storage)(meshsync_space *space, const char *path,
+                                     meshsync_error *error);
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

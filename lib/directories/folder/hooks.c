@@ -166,12 +166,37 @@ static meshsync_status hooks_commit(meshsync_space *space, struct msy_tag_risks 
                            : MESHSYNC_OK;
 }
 
+static meshsync_status hooks_check_storage(meshsync_space *space, const char *path,
+                                           meshsync_error *error)
+{
+    struct msy_alloc *alloc = &space->node->alloc;
+    meshsync_folder_info *info = msy_new(alloc, sizeof *info);
+    if (info == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    meshsync_status status = MESHSYNC_OK;
+    info->size = sizeof *info;
+    for (uint32_t i = 0; meshsync_folder_at(space->handle, i, info, NULL) == MESHSYNC_OK; i++) {
+        const size_t len = strlen(info->directory);
+        if (strncmp(path, info->directory, len) == 0 && (path[len] == '/' || path[len] == '\0')) {
+            status = msy_fail(error, MESHSYNC_E_INVALID,
+                              "the storage is in the synced folder '%.120s', and would store "
+                              "itself; keep the two apart",
+                              info->directory);
+            break;
+        }
+    }
+    msy_free(alloc, info, sizeof *info);
+    return status;
+}
+
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .close = msy_folders_stop,
                                                   .leave = hooks_leave,
                                                   .erase = hooks_erase,
                                                   .clean = hooks_clean,
                                                   .commit = hooks_commit,
+                                                  .check_storage = hooks_check_storage,
                                                   .request = msy_folder_remote_serve,
                                                   .migrate = msy_folders_roll_back,
                                                   .completed = hooks_completed,

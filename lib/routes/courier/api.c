@@ -13,6 +13,7 @@
 #include "node/control_write.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
+#include "node/services.h"
 
 enum relay_op { RELAY_ADD = 1, RELAY_REMOVE = 2, RELAY_GET = 3, RELAY_WAIT = 4, RELAY_FETCH = 5 };
 /* A relay can delay a revocation by at most this time. */
@@ -470,11 +471,12 @@ static meshsync_status relay_invite(meshsync_space *space, struct msy_ticket *ti
     return status;
 }
 
-const struct msy_courier_hooks msy_courier_hooks = {.init = msy_couriers_init,
-                                                    .start = msy_couriers_start,
-                                                    .stop = msy_couriers_stop,
-                                                    .fini = msy_couriers_fini,
-                                                    .changed = msy_couriers_changed,
+const struct msy_service msy_courier_service = {.opening = {[MSY_SERVICE_INIT] = msy_couriers_init},
+                                                .phase = {[MSY_SERVICE_START] = msy_couriers_start,
+                                                          [MSY_SERVICE_STOP] = msy_couriers_stop,
+                                                          [MSY_SERVICE_FINI] = msy_couriers_fini}};
+
+const struct msy_courier_hooks msy_courier_hooks = {.changed = msy_couriers_changed,
                                                     .round_begin = msy_couriers_round_begin,
                                                     .round_get = msy_couriers_round_get,
                                                     .describe = relay_get_changes,

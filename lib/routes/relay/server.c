@@ -17,6 +17,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/relay_hooks.h"
+#include "node/services.h"
 #include "relay/page_delta.h"
 #include "relay/rebuild.h"
 #include "relay/roster.h"
@@ -793,5 +794,7 @@ static void server_close(meshsync_node *node)
     }
 }
 
-const struct msy_relay_hooks msy_relay_hooks = {server_open, server_adopt, server_close,
-                                                server_health};
+const struct msy_service msy_relay_service = {.opening = {[MSY_SERVICE_OPEN] = server_open},
+                                              .phase = {[MSY_SERVICE_CLOSE] = server_close}};
+
+const struct msy_relay_hooks msy_relay_hooks = {.adopt = server_adopt, .health = server_health};

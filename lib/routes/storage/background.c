@@ -5,6 +5,7 @@
 #include "api/check_arguments.h"
 #include "base/interrupt.h"
 #include "files/all_references.h"
+#include "node/services.h"
 #include "node/storage_hooks.h"
 #include "storage/backend.h"
 #include "storage/session.h"
@@ -480,12 +481,13 @@ static void visitors_errand(meshsync_space *space, enum msy_storage_errand erran
     }
 }
 
-const struct msy_storage_hooks msy_storage_hooks = {.init = visitors_init,
-                                                    .start = visitors_start,
-                                                    .stop = visitors_stop,
-                                                    .fini = visitors_fini,
-                                                    .changed = visitors_changed,
-                                                    .drain = visitors_drain,
+const struct msy_service msy_storage_service = {.opening = {[MSY_SERVICE_INIT] = visitors_init},
+                                                .phase = {[MSY_SERVICE_START] = visitors_start,
+                                                          [MSY_SERVICE_DRAIN] = visitors_drain,
+                                                          [MSY_SERVICE_STOP] = visitors_stop,
+                                                          [MSY_SERVICE_FINI] = visitors_fini}};
+
+const struct msy_storage_hooks msy_storage_hooks = {.changed = visitors_changed,
                                                     .round = visitors_round,
                                                     .erase = visitors_erase,
                                                     .has_all = visitors_has_all,

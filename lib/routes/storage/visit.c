@@ -2,9 +2,8 @@
 /* Puts the steps for the log, the files and erasures in order. */
 #include <limits.h>
 
-#include <meshsync/folder.h>
-
 #include "bucket/bucket.h"
+#include "files/files.h"
 #include "fs/kernel.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
@@ -112,30 +111,14 @@ meshsync_status msy_storage_check_folders(const struct msy_storage *storage, mes
     if (!msy_backend_is_directory(storage)) {
         return MESHSYNC_OK;
     }
-    struct {
-        meshsync_folder_info info;
-        char real[PATH_MAX];
-    } *at = msy_new(storage->alloc, sizeof *at);
-    if (at == NULL) {
+    char *real = msy_new(storage->alloc, PATH_MAX);
+    if (real == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    meshsync_status status = MESHSYNC_OK;
-    at->info.size = sizeof at->info;
-    const bool exists = msy_fs_realpath(storage->url, at->real) != NULL;
-    for (uint32_t i = 0;
-         exists && status == MESHSYNC_OK &&
-         meshsync_folder_at(storage->space->handle, i, &at->info, NULL) == MESHSYNC_OK;
-         i++) {
-        const size_t len = strlen(at->info.directory);
-        if (strncmp(at->real, at->info.directory, len) == 0 &&
-            (at->real[len] == '/' || at->real[len] == '\0')) {
-            status = msy_fail(error, MESHSYNC_E_INVALID,
-                              "the storage is in the synced folder '%.120s', and would store "
-                              "itself; keep the two apart",
-                              at->info.directory);
-        }
-    }
-    msy_free(storage->alloc, at, sizeof *at);
+    const bool exists = msy_fs_realpath(storage->url, real) != NULL;
+    const meshsync_status status =
+        exists ? msy_folder_hooks.check_storage(storage->space, real, error) : MESHSYNC_OK;
+    msy_free(storage->alloc, real, PATH_MAX);
     return status;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which a node calls lib/routes/courier, which lies above it. */
+/* How an open node calls lib/routes/courier, which lies above it. */
 #ifndef MSY_NODE_COURIER_HOOKS_H
 #define MSY_NODE_COURIER_HOOKS_H
 
@@ -17,13 +17,6 @@ struct msy_relay_round {
 };
 
 struct msy_courier_hooks {
-    /* Sets node->couriers, before any thread of the node runs. */
-    meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
-    /* Starts a thread for each space that has a relay. */
-    void (*start)(meshsync_node *node);
-    /* `stop` ends the threads. Both are also called if `init` was not reached. */
-    void (*stop)(meshsync_node *node);
-    void (*fini)(meshsync_node *node);
     /* Reports the effects of a batch or, with NULL, any other news. Never blocks. */
     void (*changed)(meshsync_node *node, const struct msy_replica_effects *effects);
     /* Begins an exchange with each relay, of up to about `bytes_max` in each direction in all. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which a node calls lib/contents/files, which lies above it. */
+/* How an open node calls lib/contents/files, which lies above it. */
 #ifndef MSY_NODE_FILES_HOOKS_H
 #define MSY_NODE_FILES_HOOKS_H
 
@@ -22,14 +22,6 @@ struct msy_new_tag {
 };
 
 struct msy_files_hooks {
-    /* Sets node->files, before any thread of the node runs. */
-    meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
-    /* Resumes the spaces that have contents, as the last step of opening. */
-    meshsync_status (*open)(meshsync_node *node, meshsync_error *error);
-    /* `stop` ends the threads, and `fini` follows once all handles are closed. Both are also called
-     * if `init` has failed or was not reached. */
-    void (*stop)(meshsync_node *node);
-    void (*fini)(meshsync_node *node);
     /* Returns the worst state of the open content stores. */
     enum msy_health (*health)(meshsync_node *node);
     /* These two never block. */

@@ -12,17 +12,14 @@
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
 #include "ipc/client.h"
-#include "node/courier_hooks.h"
-#include "node/files_hooks.h"
 #include "node/folder_check.h"
 #include "node/format_mark.h"
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/private_files.h"
-#include "node/relay_hooks.h"
 #include "node/salvage.h"
 #include "node/sampler.h"
-#include "node/storage_hooks.h"
+#include "node/services.h"
 #include "node/succession_copy.h"
 #include "node/trim_thread.h"
 #include "state/rules_filter.h"
@@ -245,9 +242,7 @@ meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error
 {
     struct msy_net_port port = msy_node_net_port(node);
     port.ended = node_ended;
-    meshsync_status status = msy_files_hooks.init(node, error);
-    status = status == MESHSYNC_OK ? msy_courier_hooks.init(node, error) : status;
-    status = status == MESHSYNC_OK ? msy_storage_hooks.init(node, error) : status;
+    meshsync_status status = msy_services_open(node, MSY_SERVICE_INIT, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -393,8 +388,9 @@ meshsync_status msy_node_open_as(const meshsync_options *options, const uint8_t 
     if (status == MESHSYNC_OK && options->mode != MESHSYNC_MODE_READ) {
         status = msy_writer_start(&node->writer, error);
     }
-    status = status == MESHSYNC_OK ? msy_files_hooks.open(node, error) : status;
-    status = status == MESHSYNC_OK ? msy_relay_hooks.open(node, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_services_open(node, MSY_SERVICE_OPEN, error);
+    }
     if (status != MESHSYNC_OK) {
         msy_folder_explain_denied(options->path, error);
         msy_node_finish(node);
@@ -474,8 +470,7 @@ meshsync_status msy_node_start(meshsync_node *node, enum msy_net_mode mode, stru
     status = status == MESHSYNC_OK ? msy_sampler_start(node, error) : status;
     (void)pthread_mutex_unlock(&node->lock);
     if (status == MESHSYNC_OK) {
-        msy_courier_hooks.start(node);
-        msy_storage_hooks.start(node);
+        msy_services_run(node, MSY_SERVICE_START);
     }
     return status;
 }
@@ -506,18 +501,14 @@ void msy_node_finish(meshsync_node *node)
         (void)pthread_join(node->poller, NULL);
     }
     msy_compact_join(node);
-    msy_courier_hooks.stop(node);
-    msy_storage_hooks.stop(node);
+    msy_services_run(node, MSY_SERVICE_STOP);
     msy_progress_drain(&node->progress);
-    msy_files_hooks.stop(node);
-    msy_relay_hooks.close(node);
+    msy_services_run(node, MSY_SERVICE_CLOSE);
     msy_waits_end(node);
     msy_watches_end(node); /* Also ends the watches of a node that was never started. */
     node->finishing = true;
     node_free_owned(node);
-    msy_files_hooks.fini(node);
-    msy_courier_hooks.fini(node);
-    msy_storage_hooks.fini(node);
+    msy_services_run(node, MSY_SERVICE_FINI);
     msy_fs_stop_idle_threads();
     msy_sampler_free(node);
     struct msy_rules_port *rules = atomic_load(&node->rules);
@@ -581,7 +572,7 @@ meshsync_status msy_node_close(meshsync_node *node)
     meshsync_status status = msy_node_may_block(node, false, NULL);
     if (status == MESHSYNC_OK) {
         msy_erasure_settle(node);
-        msy_storage_hooks.drain(node);
+        msy_services_run(node, MSY_SERVICE_DRAIN);
         status = node_begin_close(node, false, NULL, NULL);
     }
     if (status != MESHSYNC_OK) {
@@ -589,8 +580,7 @@ meshsync_status msy_node_close(meshsync_node *node)
     }
     msy_sampler_stop(node);
     msy_share_end(node); /* Let the commits of clients finish while the writer still runs. */
-    msy_courier_hooks.stop(node); /* They also need it, to store their positions. */
-    msy_storage_hooks.stop(node);
+    msy_services_run(node, MSY_SERVICE_STOP); /* They also need it, to store their positions. */
     if (msy_network_started(node->network)) {
         msy_network_close(node->network);
     }

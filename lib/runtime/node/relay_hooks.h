@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which a node calls lib/routes/relay, which lies above it. */
+/* How an open node calls lib/routes/relay, which lies above it. */
 #ifndef MSY_NODE_RELAY_HOOKS_H
 #define MSY_NODE_RELAY_HOOKS_H
 
@@ -7,11 +7,8 @@
 #include "store/health.h"
 
 struct msy_relay_hooks {
-    /* Sets node->relay if the node hosts mailboxes. */
-    meshsync_status (*open)(meshsync_node *node, meshsync_error *error);
     /* The `mailbox` callback of struct msy_net_port. */
     void (*adopt)(void *node, int fd, const struct msy_mesh_effect *effect);
-    void (*close)(meshsync_node *node);
     enum msy_health (*health)(meshsync_node *node);
 };
 extern const struct msy_relay_hooks msy_relay_hooks;

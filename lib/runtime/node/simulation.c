@@ -2,8 +2,8 @@
 /* Opens a node whose store, clock and writer are provided by the simulator. */
 #include "node/simulation.h"
 
-#include "node/files_hooks.h"
 #include "node/node.h"
+#include "node/services.h"
 
 meshsync_status msy_simulation_open(const meshsync_options *options,
                                     const struct msy_simulation *simulation, meshsync_node **out,
@@ -23,7 +23,7 @@ meshsync_status msy_simulation_open(const meshsync_options *options,
     memcpy(node->id, msy_identity_public(simulation->identity), sizeof node->id);
     status = msy_node_open_network(node, error);
     if (status == MESHSYNC_OK && simulation->content_disk != NULL) {
-        status = msy_files_hooks.open(node, error);
+        status = msy_files_service.opening[MSY_SERVICE_OPEN](node, error);
     }
     if (status != MESHSYNC_OK) {
         msy_node_finish(node);

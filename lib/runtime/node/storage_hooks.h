@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The only way in which a node calls lib/routes/storage, which lies above it. */
+/* How an open node calls lib/routes/storage, which lies above it. */
 #ifndef MSY_NODE_STORAGE_HOOKS_H
 #define MSY_NODE_STORAGE_HOOKS_H
 
@@ -18,14 +18,8 @@ enum msy_storage_errand {
 };
 
 struct msy_storage_hooks {
-    /* These five are like those of struct msy_courier_hooks. */
-    meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
-    void (*start)(meshsync_node *node);
-    void (*stop)(meshsync_node *node);
-    void (*fini)(meshsync_node *node);
+    /* Reports the effects of a batch. Never blocks. */
     void (*changed)(meshsync_node *node, const struct msy_replica_effects *effects);
-    /* Before closing, gives the running visits time to upload, and logs what they could not. */
-    void (*drain)(meshsync_node *node);
     /* Visits each storage on this thread, and describes the visits like exchanges with relays. */
     void (*round)(meshsync_node *node, const struct msy_deadline *deadline, uint64_t bytes_max,
                   struct msy_relay_round *round);

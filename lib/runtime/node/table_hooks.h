@@ -5,12 +5,17 @@
 
 #include "node/common.h"
 
+struct msy_letter;
+
 struct msy_table_hooks {
     /* Commits the erasure of the categories that earlier erasures have left unused, and gets its
      * version. `version` is unchanged if there are none. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_token *version, meshsync_error *error);
     /* The same for a peer's erasure. It logs a failure. */
     void (*follow)(meshsync_space *space);
+    /* msy_letter_is_erased(), which needs the types of a table's key. */
+    meshsync_status (*is_letter_erased)(meshsync_space *space, struct msy_letter *letter,
+                                        bool *is_erased, meshsync_error *error);
 };
 extern const struct msy_table_hooks msy_table_hooks;
 

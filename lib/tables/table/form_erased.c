@@ -10,6 +10,7 @@
 #include "node/erasure_driver.h"
 #include "node/table_hooks.h"
 #include "table/cell_convert.h"
+#include "table/erased_letter.h"
 #include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
@@ -425,4 +426,5 @@ static void sweep_follow(meshsync_space *space)
     }
 }
 
-const struct msy_table_hooks msy_table_hooks = {.erase = sweep_erase, .follow = sweep_follow};
+const struct msy_table_hooks msy_table_hooks = {
+    .erase = sweep_erase, .follow = sweep_follow, .is_letter_erased = msy_letter_is_erased};

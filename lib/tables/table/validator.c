@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions that register a validator, suspend it, and list the values that it hides. */
+/* The public functions that register a validator and list the values that it hides. */
 #include "api/read.h"
 #include "table/checker.h"
 
@@ -30,40 +30,6 @@ meshsync_status meshsync_validator_register(meshsync_node *node,
     }
     (void)atomic_fetch_add(&node->schema_generation, 1); /* Transactions cache `has_rules`. */
     return MESHSYNC_OK;
-}
-
-static meshsync_status validator_set_use(meshsync_rules_use use, bool *ignores,
-                                         meshsync_error *error)
-{
-    if (use != MESHSYNC_RULES_APPLY && use != MESHSYNC_RULES_IGNORE) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "use %d is neither APPLY nor IGNORE", (int)use);
-    }
-    *ignores = use == MESHSYNC_RULES_IGNORE;
-    return MESHSYNC_OK;
-}
-
-meshsync_status meshsync_snapshot_use_rules(meshsync_snapshot *snapshot, meshsync_rules_use use,
-                                            meshsync_error *error)
-{
-    const meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
-    return status == MESHSYNC_OK
-               ? msy_read_release(snapshot,
-                                  validator_set_use(use, &snapshot->view.unfiltered, error))
-               : status;
-}
-
-meshsync_status meshsync_txn_use_rules(meshsync_txn *txn, meshsync_rules_use use,
-                                       meshsync_error *error)
-{
-    meshsync_status status = MESHSYNC_OK;
-    txn = (meshsync_txn *)msy_handle_get(txn, MSY_HANDLE_TXN, &status, error);
-    status = status == MESHSYNC_OK ? msy_node_check(txn->work.node, error) : status;
-    if (status == MESHSYNC_OK &&
-        (status = msy_exclusive_acquire(&txn->exclusive, "transaction", error)) == MESHSYNC_OK) {
-        status = validator_set_use(use, &txn->unchecked, error);
-        msy_exclusive_release(&txn->exclusive);
-    }
-    return status;
 }
 
 static meshsync_status quarantine_begin(struct msy_scanner *walk, const char *proposed,

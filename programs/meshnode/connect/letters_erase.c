@@ -11,7 +11,7 @@
 #include "connect/state.h"
 #include "daemon/daemon.h"
 #include "doctor/findings.h"
-#include "files/erased_letter.h"
+#include "table/erased_letter.h"
 #include "values/values.h"
 
 #define ERASING_MARK_KEY "erasures"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides whether an erasure covers a dead letter, for both the library and meshnode. */
-#ifndef MSY_FILES_ERASED_LETTER_H
-#define MSY_FILES_ERASED_LETTER_H
+#ifndef MSY_TABLE_ERASED_LETTER_H
+#define MSY_TABLE_ERASED_LETTER_H
 
 #include "base/dead_letter.h"
 

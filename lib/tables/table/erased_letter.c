@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares a dead letter with the history of its key. */
-#include "files/erased_letter.h"
+#include "table/erased_letter.h"
 
 #include <meshsync/meshsync.h>
 
