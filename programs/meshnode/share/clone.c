@@ -345,8 +345,7 @@ static int clone_add_folder(struct clone *clone)
         .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
         .marker_file = 1,
         .all_links = links != NULL && strcmp(links, "all") == 0,
-        .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE |
-                 (links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS : 0)};
+        .reset = links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS : 0};
     return sharing_check(
         sharing, meshsync_folder_add(ctx->space, name, sharing->path, &options, &sharing->error));
 }
