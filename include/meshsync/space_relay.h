@@ -78,6 +78,8 @@ typedef struct meshsync_space_relay {
     char address[MESHSYNC_ADDRESS_BYTES_MAX];       /**< The relay's address. */
     char problem[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the last exchange failed, or "". */
     char fault[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];   /**< What the last fault was, or "". */
+    int32_t problem_reason;                         /**< The enum meshsync_reason of `problem`. */
+    int32_t reserved;                               /**< Always 0. */
 } meshsync_space_relay;
 
 /**

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file status.h
- * @brief Status codes and error messages.
+ * @brief Status codes, reasons and error messages.
  *
  * Threads: the functions in this header may be called from any thread.
  */
@@ -75,11 +75,51 @@ enum meshsync_status_code {
 #undef MESHSYNC_STATUS_ENUM
 };
 
+/**
+ * Tells apart failures that have the same status. Test the status and the reason, and never the
+ * message, whose wording may change in any release.
+ *
+ * Numbers are never reused. Later releases may add reasons, also for failures that have none today,
+ * so treat an unknown reason like MESHSYNC_REASON_NONE.
+ */
+typedef enum meshsync_reason {
+    MESHSYNC_REASON_NONE = 0,                /**< The status is all that is known. */
+    MESHSYNC_REASON_STALE_READ = 1,          /**< A checked transaction read outdated data. */
+    MESHSYNC_REASON_YIELDED = 2,             /**< An older checked transaction has precedence. */
+    MESHSYNC_REASON_ROW_CHANGED = 3,         /**< The row was written during the transaction. */
+    MESHSYNC_REASON_FOREIGN_CONTEXT = 4,     /**< The context is not one of this store. */
+    MESHSYNC_REASON_TXN_FULL = 5,            /**< The transaction has too many ops or bytes. */
+    MESHSYNC_REASON_VALUE_TOO_LARGE = 6,     /**< The value must be stored as a file. */
+    MESHSYNC_REASON_DELETE_GUARD = 7,        /**< A delete guard refuses the deletions. */
+    MESHSYNC_REASON_RULES_BROKEN = 8,        /**< A value breaks the rules of its collection. */
+    MESHSYNC_REASON_NO_TABLE = 20,           /**< The table must be created with a schema. */
+    MESHSYNC_REASON_NO_COLUMN = 21,          /**< A query names an unknown column. */
+    MESHSYNC_REASON_NO_KEY_COLUMN = 22,      /**< The input of a load lacks a key column. */
+    MESHSYNC_REASON_OUT_OF_RANGE = 23,       /**< A value is outside the range of its type. */
+    MESHSYNC_REASON_NOT_A_NUMBER = 24,       /**< The rules require a finite number, not NaN. */
+    MESHSYNC_REASON_MISFIT = 25,             /**< A value does not fit its type otherwise. */
+    MESHSYNC_REASON_VECTOR_LENGTH = 26,      /**< A vector has the wrong number of elements. */
+    MESHSYNC_REASON_STORE_DAMAGED = 40,      /**< The data file of this node is damaged. */
+    MESHSYNC_REASON_JOURNAL_DAMAGED = 41,    /**< The journal is damaged or missing. */
+    MESHSYNC_REASON_JOURNAL_NEWER = 42,      /**< The journal is newer than the data file. */
+    MESHSYNC_REASON_KEY_FILE_DAMAGED = 43,   /**< The file identity.key is damaged. */
+    MESHSYNC_REASON_NO_PEER = 60,            /**< A sync round found no peer. */
+    MESHSYNC_REASON_CONNECTION_REFUSED = 61, /**< Nothing listens at the address. */
+    MESHSYNC_REASON_PROXY = 62,              /**< The proxy did not make the connection. */
+    MESHSYNC_REASON_HANDSHAKE = 63,          /**< The connection ended during the handshake. */
+    MESHSYNC_REASON_READ_KEY_UNLISTED = 64,  /**< The relay does not list this read key. */
+    MESHSYNC_REASON_HELD_OUTDATED = 80,      /**< A file may be deleted or erased data. */
+    MESHSYNC_REASON_HELD_IGNORED = 81,       /**< A file was or should be ignored. */
+    MESHSYNC_REASON_LINK_OUTSIDE = 82        /**< A link may lead out of its folder. */
+} meshsync_reason;
+
 /** Size of the message buffer in a meshsync_error, including the terminating zero. */
 #define MESHSYNC_ERROR_MESSAGE_BYTES_MAX 248
 
 /**
  * Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
+ * It also holds a reason, which meshsync_error_reason() returns. To keep the reason, copy the whole
+ * struct.
  */
 typedef struct meshsync_error {
     meshsync_status status;                         /**< The status that the call returned. */
@@ -105,6 +145,24 @@ MESHSYNC_API const char *meshsync_strerror(meshsync_status status);
  * @since 0.1
  */
 MESHSYNC_API const char *meshsync_status_name(meshsync_status status);
+
+/**
+ * Return the enum meshsync_reason of an error that a failed call has written, or
+ * MESHSYNC_REASON_NONE for NULL.
+ *
+ * @threads Any. Does not block.
+ * @since 0.6
+ */
+MESHSYNC_API int32_t meshsync_error_reason(const meshsync_error *error);
+
+/**
+ * Return the name of an enum meshsync_reason, such as "MESHSYNC_REASON_DELETE_GUARD". The result is
+ * a static string, never NULL.
+ *
+ * @threads Any. Does not block.
+ * @since 0.6
+ */
+MESHSYNC_API const char *meshsync_reason_name(int32_t reason);
 
 MESHSYNC_END_DECLS
 

@@ -109,7 +109,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_begin(meshsync_spac
  * A commit that needs the check fails with MESHSYNC_E_UNSUPPORTED if the node is a client of a
  * process that runs release 0.4 or earlier.
  *
- * @param[in]  attempt  0, unless the caller retries with meshsync_txn_retry().
+ * @param[in]  attempt  0, unless the caller retries with meshsync_txn_retry_for().
  * @param[out] txn      Receives the transaction, as from meshsync_txn_begin().
  *
  * @retval MESHSYNC_OK
@@ -149,6 +149,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_transact(
  * attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first
  * transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0
  * if the failure is final.
+ *
+ * @param[in] attempt  The attempt whose commit returned MESHSYNC_E_CONFLICT.
+ * @param[in] reason   The enum meshsync_reason of that commit's error.
+ *
+ * @threads Any. Blocks for up to 16 ms.
+ * @since 0.6
+ */
+MESHSYNC_API uint64_t meshsync_txn_retry_for(uint64_t attempt, int32_t reason);
+
+/**
+ * Like meshsync_txn_retry_for(), for a caller that has kept only the message of the error.
  *
  * @param[in] attempt  The attempt whose commit returned MESHSYNC_E_CONFLICT.
  * @param[in] message  The error message of that commit.

@@ -162,20 +162,22 @@ static meshsync_status stale_evaluate(struct stale *check, meshsync_error *error
         status = stale_place(check, place);
     }
     if (status == MESHSYNC_OK && (check->unknown || check->lsn < origin.swap_lsn)) {
-        return msy_fail(error, MESHSYNC_E_CONFLICT,
-                        MSY_STALE_MESSAGE ": the history since then was compacted or replaced by a "
-                                          "snapshot; repeat the transaction");
+        return msy_fail_because(error, MESHSYNC_E_CONFLICT, MESHSYNC_REASON_STALE_READ,
+                                MSY_STALE_MESSAGE
+                                ": the history since then was compacted or replaced by a "
+                                "snapshot; repeat the transaction");
     }
     if (status == MESHSYNC_OK && check->covered_count > 0) {
         status = stale_search_log(check);
     }
     return status != MESHSYNC_E_CONFLICT
                ? status
-               : msy_fail(error, status,
-                          MSY_STALE_MESSAGE
-                          ": another commit on this node changed a key of \"%.*s\" that it also "
-                          "writes; repeat the transaction, as transact does",
-                          (int)check->name.len, (const char *)check->name.data);
+               : msy_fail_because(
+                     error, status, MESHSYNC_REASON_STALE_READ,
+                     MSY_STALE_MESSAGE
+                     ": another commit on this node changed a key of \"%.*s\" that it also "
+                     "writes; repeat the transaction, as transact does",
+                     (int)check->name.len, (const char *)check->name.data);
 }
 
 /* ---- Precedence ---- */
@@ -256,7 +258,8 @@ meshsync_status msy_commit_check_reads(struct msy_commit *at, meshsync_bytes che
         return msy_fail(error, MESHSYNC_E_INVALID, "the checks of the commit are malformed");
     }
     if (stale_must_yield(&check)) {
-        return msy_fail(error, MESHSYNC_E_CONFLICT, MSY_YIELD_MESSAGE ": repeat the transaction");
+        return msy_fail_because(error, MESHSYNC_E_CONFLICT, MESHSYNC_REASON_YIELDED,
+                                MSY_YIELD_MESSAGE ": repeat the transaction");
     }
     const meshsync_status status = stale_evaluate(&check, error);
     if (stale_is_starved(&check)) {

@@ -37,6 +37,7 @@ meshsync_status msy_check_path(const meshsync_path *path, uint8_t *encoded, mesh
 static inline meshsync_error *msy_check_inner(meshsync_error *inner)
 {
     inner->status = MESHSYNC_OK;
+    inner->message[MSY_ERROR_REASON_AT] = MESHSYNC_REASON_NONE; /* A callback does not set it. */
     return inner;
 }
 meshsync_status msy_check_failed(meshsync_status status, const meshsync_error *inner,

@@ -25,14 +25,14 @@ meshsync_status meshsync_txn_begin_checked(meshsync_space *space, uint64_t attem
     return status;
 }
 
-uint64_t meshsync_txn_retry(uint64_t attempt, const char *message)
+uint64_t meshsync_txn_retry_for(uint64_t attempt, int32_t reason)
 {
     const uint64_t count = attempt & MSY_ATTEMPT_MASK;
-    if (message == NULL || count == 0 || count >= TRANSACT_ATTEMPTS_MAX) {
+    if (count == 0 || count >= TRANSACT_ATTEMPTS_MAX) {
         return 0;
     }
-    const bool yields = strstr(message, MSY_YIELD_MESSAGE) != NULL;
-    if (!yields && strstr(message, MSY_STALE_MESSAGE) == NULL) {
+    const bool yields = reason == MESHSYNC_REASON_YIELDED;
+    if (!yields && reason != MESHSYNC_REASON_STALE_READ) {
         return 0;
     }
     const uint64_t now_us = msy_clock_mono_us(); /* Its low bits serve as jitter. */
@@ -42,6 +42,18 @@ uint64_t meshsync_txn_retry(uint64_t attempt, const char *message)
     /* Waiting for its turn brings a transaction precedence, but does not use up its attempts. */
     return (count == 1 ? now_us << MSY_ATTEMPT_BITS | 1 : attempt) +
            (yields && count >= MSY_ATTEMPT_STARVED ? 0 : 1);
+}
+
+/* Programs compiled with the C++ header of release 0.5 call this, and pass nothing but the text. */
+uint64_t meshsync_txn_retry(uint64_t attempt, const char *message)
+{
+    if (message == NULL) {
+        return 0;
+    }
+    return meshsync_txn_retry_for(
+        attempt, strstr(message, MSY_YIELD_MESSAGE) != NULL   ? MESHSYNC_REASON_YIELDED
+                 : strstr(message, MSY_STALE_MESSAGE) != NULL ? MESHSYNC_REASON_STALE_READ
+                                                              : MESHSYNC_REASON_NONE);
 }
 
 meshsync_status meshsync_transact(meshsync_space *space, const meshsync_commit_options *options,
@@ -66,7 +78,9 @@ meshsync_status meshsync_transact(meshsync_space *space, const meshsync_commit_o
             break;
         }
         status = meshsync_txn_commit(txn, options, token, &inner);
-        attempt = status == MESHSYNC_E_CONFLICT ? meshsync_txn_retry(attempt, inner.message) : 0;
+        attempt = status == MESHSYNC_E_CONFLICT
+                      ? meshsync_txn_retry_for(attempt, msy_error_reason(&inner))
+                      : 0;
     }
     return msy_check_forward(status, &inner, "transaction", error);
 }
