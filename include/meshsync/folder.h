@@ -254,7 +254,7 @@ typedef struct meshsync_folder_item {
     const char *detail; /**< Depends on the kind, and may be "". */
     uint64_t bytes;     /**< The size of the file, if known. */
     int32_t kind;       /**< enum meshsync_folder_item_kind. */
-    int32_t reserved;   /**< Always 0. */
+    int32_t reason;     /**< The enum meshsync_reason of a problem. */
 } meshsync_folder_item;
 
 /** Receives one path on the calling thread. Returns 0 to continue, or any other value to stop. */

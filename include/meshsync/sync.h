@@ -176,13 +176,13 @@ typedef struct meshsync_peer_info {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];       /**< The node id. */
     char address[MESHSYNC_ADDRESS_BYTES_MAX]; /**< The peer's address, zero-terminated. */
     char last_error_text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< The message for last_error. */
-    uint8_t reserved[4];                                    /**< Always 0. */
-    uint64_t in_bytes_per_s;  /**< Throughput from the peer in bytes per second, measured during
+    int32_t last_error_reason; /**< The enum meshsync_reason of last_error. */
+    uint64_t in_bytes_per_s;   /**< Throughput from the peer in bytes per second, measured during
                                    large transfers, or 0 if unknown. */
-    uint64_t out_bytes_per_s; /**< Throughput to the peer in bytes per second, or 0 if unknown. */
-    uint64_t space_version;   /**< The highest space version that both nodes support, or 0 if there
+    uint64_t out_bytes_per_s;  /**< Throughput to the peer in bytes per second, or 0 if unknown. */
+    uint64_t space_version;    /**< The highest space version that both nodes support, or 0 if there
                                    is no session. */
-    uint64_t refusals;        /**< Number of refusals in this session. Since 0.3. */
+    uint64_t refusals;         /**< Number of refusals in this session. Since 0.3. */
 } meshsync_peer_info;
 
 /**

@@ -104,7 +104,8 @@ static meshsync_status client_status(const struct msy_share_message *reply, mesh
         return MESHSYNC_OK;
     }
     return reply->code < 0 && msy_share_text(reply->text, text, sizeof text)
-               ? msy_fail(error, (meshsync_status)reply->code, "%s", text)
+               ? msy_fail_because(error, (meshsync_status)reply->code, (uint8_t)reply->b, "%s",
+                                  text)
                : msy_fail(error, MESHSYNC_E_PROTOCOL, "the owner's reply is malformed");
 }
 
@@ -299,7 +300,9 @@ meshsync_status msy_client_wait(meshsync_node *node, struct msy_share_message re
         call.request.a = left_ms < CLIENT_WAIT_MS ? left_ms : CLIENT_WAIT_MS;
         const meshsync_status status = msy_client_call(node, &call, &inner);
         if (status != MESHSYNC_E_TIMEOUT || left_ms <= CLIENT_WAIT_MS) {
-            return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", inner.message);
+            return status == MESHSYNC_OK
+                       ? status
+                       : msy_fail_from(error, status, &inner, "%s", inner.message);
         }
     }
 }

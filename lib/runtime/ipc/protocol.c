@@ -338,6 +338,9 @@ meshsync_status msy_share_put_answer(struct msy_buf *out, const struct msy_answe
     (void)msy_buf_append_be32(out, answer->received.rejected);
     (void)msy_buf_append_u8(out, (uint8_t)answer->received.result);
     share_put_bytes(out, msy_key_name(answer->status == MESHSYNC_OK ? "" : answer->error.message));
+    (void)msy_buf_append_u8(out, answer->status == MESHSYNC_OK
+                                     ? MESHSYNC_REASON_NONE
+                                     : (uint8_t)msy_error_reason(&answer->error));
     return msy_buf_end(out, start);
 }
 
@@ -347,6 +350,7 @@ bool msy_share_get_answer(struct msy_cursor *in, struct msy_replica_effect *effe
     meshsync_bytes message;
     uint32_t status = 0;
     uint8_t result = 0;
+    uint8_t reason = 0;
     if (!msy_cursor_be32(in, &status) || (int32_t)status > 0 ||
         !msy_cursor_be32(in, &effect->space) ||
         !msy_cursor_copy(in, effect->tip.actor.id, sizeof effect->tip.actor.id) ||
@@ -355,13 +359,14 @@ bool msy_share_get_answer(struct msy_cursor *in, struct msy_replica_effect *effe
         !msy_cursor_be32(in, &effect->accepted) || !msy_cursor_be32(in, &effect->duplicate) ||
         !msy_cursor_be32(in, &effect->pending) || !msy_cursor_be32(in, &effect->rejected) ||
         !msy_cursor_u8(in, &result) || result > MSY_STAGED_LATER ||
-        !share_get_bytes(in, &message) || !msy_share_text(message, text, sizeof text)) {
+        !share_get_bytes(in, &message) || !msy_share_text(message, text, sizeof text) ||
+        !msy_cursor_u8(in, &reason)) {
         return false;
     }
     effect->status = (meshsync_status)(int32_t)status;
     effect->staged = (enum msy_staged_result)result; /* msy_work_done() passes it on unchanged. */
     if (effect->status != MESHSYNC_OK) {
-        (void)msy_fail(&effect->error, effect->status, "%s", text);
+        (void)msy_fail_because(&effect->error, effect->status, reason, "%s", text);
     }
     return true;
 }

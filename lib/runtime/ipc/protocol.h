@@ -45,7 +45,7 @@ enum msy_share_op {
 struct msy_share_message {
     int32_t code; /* A request's enum msy_share_op, or a reply's status. */
     uint32_t space;
-    uint64_t a, b;
+    uint64_t a, b;       /* In the reply to a failed request, b is the enum meshsync_reason. */
     meshsync_bytes text; /* In a reply, the error message. */
     meshsync_bytes data;
 };

@@ -539,6 +539,8 @@ meshsync_status msy_share_execute(struct msy_share_session *session,
     } else {
         call.reply.text = msy_key_name(call.error.status == result ? call.error.message
                                                                    : meshsync_strerror(result));
+        call.reply.b = call.error.status == result ? (uint64_t)msy_error_reason(&call.error)
+                                                   : MESHSYNC_REASON_NONE;
     }
     const meshsync_status status = msy_share_send(&session->link, &call.reply, -1);
     if (call.data.len > 0) {
