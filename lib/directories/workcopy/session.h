@@ -1,5 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens the path, the node and the space of a call. msy_wc_run() closes them. */
+/*
+ * Push and pull, which keep versions of a directory or a file. This header runs one such call: it
+ * opens the path, the node and the space on request, and msy_wc_run() closes them. The formats are
+ * in docs/internals/versions.md and docs/reference/pins.md.
+ *
+ * Terms
+ *   working copy  The user's directory or file at PATH. One space holds all its versions.
+ *   listing       Sorted paths, each with its kind, executable bit, length and content id.
+ *   version       A tag of the space, with the hash of its listing and the ids of its parents.
+ *   head          A latest version. Concurrent pushes leave several, until one merges them.
+ *   pin           The file PATH.mesh, which names a version and is meant to be committed to Git.
+ *   record        The local file .meshwork/NAME/record beside PATH. It names up to three versions:
+ *                 `base`, which was last pushed or pulled here, and `pushing` and `pulling`, the
+ *                 targets of unfinished calls.
+ *   keeper        A node that keeps the bytes of all versions. A clone is not one.
+ *   delivery      Handing a version to a storage, a relay or another member.
+ *
+ * Invariants
+ *   1. Only the call that holds the lock in .meshwork/NAME writes the record, the saved listings,
+ *      the pin or the user's files. It replaces each file by a rename, so none is half written.
+ *   2. The bytes that a push has read are durable, in the node or in the storage, before any
+ *      commit refers to them.
+ *   3. The current state of the space may be half of a push, so only tags are read as versions. A
+ *      push tags a state only after comparing it with the listing.
+ *   4. The record names a version in `pushing` before that version exists. A repeated push
+ *      therefore finds it, and does not mistake it for the work of another member.
+ *   5. A push pins a new version only after its delivery, unless the node is a keeper or the push
+ *      is offline. Otherwise Git could spread a pin whose files nobody serves.
+ *   6. A pull changes the user's files only while the record names its target in `pulling`. A push
+ *      refuses meanwhile, because it would record a mix of two versions.
+ *   7. Without --force, a pull replaces or removes a file only if a version has its bytes, or if
+ *      it was erased. Just before that, it checks that the file is still the one that it scanned.
+ *
+ * Any writer can forge a version, and Git can deliver any pin, so both are validated as input.
+ *
+ * The durable steps of a push (push.c), and what a crash after each one leaves
+ *   1. For a first push, create the space, and save its id in the record. A crash between the two
+ *      leaves an empty space, which stays unused.
+ *   2. Store the new contents. Unreferenced bytes expire in a node, or await a prune in a storage.
+ *   3. Save the listing, and commit the differences. The next push overwrites that state.
+ *   4. Create the file `undelivered`, and set `pushing`. The next push finds no such version, and
+ *      starts again from `base`.
+ *   5. Publish the tags, the version and the head in one change. The next push adopts the version.
+ *   6. Set `base`, and deliver. While `pushing` is set, the next push repeats the delivery.
+ *   7. Write the pin, and then clear `pushing`.
+ *
+ * The durable steps of a pull (update.c)
+ *   1. Fetch the files into .meshwork/NAME/staged. The working copy is untouched, and the next
+ *      pull reuses them.
+ *   2. Set `pulling`.
+ *   3. Remove the old files, and rename the staged ones into place. The working copy is a mix of
+ *      two versions until the next pull, which accepts a file from any version as unedited.
+ *   4. Save the listing, and write the pin. `pulling` is still set, so a pull must follow.
+ *   5. Set `base`, and clear `pulling`. Then delete the staged files and the old listings, or
+ *      leave them to the next pull.
+ * A pull that has no file to change starts at step 4, and never sets `pulling`.
+ */
 #ifndef MSY_WORKCOPY_SESSION_H
 #define MSY_WORKCOPY_SESSION_H
 

@@ -1,6 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A session with the storage of a space. It works in the owner of a node and in a client, and any
- * number may exist at once. One thread at a time uses a session, but any may call its backend. */
+/*
+ * Syncs a space through a bucket or a directory, which is not trusted and runs no code of ours.
+ * The formats are in docs/internals/storage-log.md and docs/internals/packs.md.
+ *
+ * Terms
+ *   backend        The functions that get, put, list and delete the objects under one URL.
+ *   session        A struct msy_storage, in the owner of a node or in a client. Any number may
+ *                  exist. One thread at a time uses a session, but any may call its backend.
+ *   visit          One sync: read the log, upload files and changes, and fetch the wanted files.
+ *   envelope       Signed and encrypted changes. A full one has all the changes of its writer.
+ *   log            All the envelopes. Compaction replaces many of them with a full one.
+ *   storage key    Encrypts envelopes and packs. Key objects hand it to the members.
+ *   ledger         This node's memory of the keys, of the envelopes and of the changes in the log.
+ *   view           A read transaction of the node's store, with the members as of that moment.
+ *   pack           About 16 MiB of contents, and a catalog of them. An index repeats catalogs.
+ *   retired pack   One that a marker object announces for deletion. Readers may still use it, but
+ *                  writers treat its contents as missing.
+ *
+ * Invariants
+ *   1. No object ever gets different bytes, so members need no lock and no conditional write.
+ *   2. A session reads the log before it uploads, and encrypts with a key that no device has whose
+ *      revocation it knows of. The key is uploaded before anything that is encrypted with it.
+ *   3. A visit with files makes its packs durable before its envelope. The exception is a damaged
+ *      log, which gets the changes first because they may repair it.
+ *   4. An envelope is uploaded in parts, and counts only once its last part, the head, exists.
+ *   5. An envelope is deleted only after a full one is durable whose writer had applied it. Only
+ *      an erasure or a repair also deletes envelopes that could not be applied.
+ *   6. The listing of the packs decides which contents exist. Indexes only save requests.
+ *   7. A prune deletes a pack only after it has retired it, read the log again, and copied what is
+ *      still referenced. A writer looks for markers again after its envelope. So either the prune
+ *      sees the new reference, or the writer sees the marker and uploads the content again.
+ *   8. The ledger is a cache. A node that loses it, or whose store contradicts it, starts with an
+ *      empty one and reads the storage again.
+ *
+ * Objects and listings are input: they may be damaged, forged or stale, which is never asserted.
+ *
+ * The durable steps of an upload (visit.c), and what a crash after each one leaves
+ *   1. Put the key objects that a recipient lacks. Any writer's next visit adds the rest.
+ *   2. Put the packs, and then an index. The next session reads the catalogs of unindexed packs,
+ *      and so resumes the upload. A prune deletes the packs that never get a reference.
+ *   3. Put the parts of the envelope, and then its head. Readers skip parts without a head, the
+ *      next visit sends the changes again, and a later compaction deletes those parts.
+ *   4. To compact, delete the replaced envelopes. Any that remain only repeat changes.
+ *   5. Save the ledger. Without this step, the next visit reads its own envelope like any other.
+ *   6. List the markers and the packs again, upload the contents that lack an unretired copy, and
+ *      save a fingerprint of the result. Without the fingerprint, the next visit repeats this.
+ *
+ * The durable steps of a prune, or of an erasure in the packs (pack_prune.c)
+ *   1. Put a marker for each chosen pack. The next prune of any member continues from there.
+ *   2. Read the log again, and copy the referenced contents to new packs. Some now exist twice.
+ *   3. Delete the packs, and then their markers. A marker without a pack is harmless, whereas a
+ *      pack without its marker would look safe to a writer.
+ *   4. Replace the indexes that mention those packs. Until then, readers ignore those records.
+ */
 #ifndef MSY_STORAGE_STORAGE_H
 #define MSY_STORAGE_STORAGE_H
 

@@ -1,6 +1,61 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The internal interface of table handles, for reading and writing many rows in one public call.
- * These functions take objects, not the application's handles, and the caller has acquired them. */
+/*
+ * Tables: typed rows on top of ordinary keys and values, and their exchange with Arrow. The
+ * encodings are in docs/internals/table-format.md, and the control records in format.md there.
+ *
+ * Terms
+ *   table        A collection of rows. A register holds each row as one value. A map holds each
+ *                cell as a field, so that concurrent writes of different cells merge.
+ *   layout       An immutable list of column names and types, with the columns of the typed key.
+ *                Its id is the hash of its encoding. Control records list the layouts of a table.
+ *   catalog      The columns of a table in one view of the store: the union of its listed layouts,
+ *                with renames and drops applied. No node has to agree on a schema before writing.
+ *   generation   The number of times that the table was dropped. A drop starts a new generation,
+ *                so that the earlier layouts no longer contribute columns.
+ *   stored name  The first name of a column. Its current name may differ after a rename.
+ *   form         What only Arrow distinguishes, such as units, zones, dictionaries and metadata.
+ *                Exact loads record it in parts. It never changes what a stored row means.
+ *   handle       A meshsync_table. It has a catalog, and the layout that it writes, called `known`.
+ *   group        The rows that a load holds in memory at once. Limits in load.c bound its size.
+ *
+ * Invariants
+ *   1. A row that is written as a value names its layout by id. Any record with that id decodes
+ *      the row, even an overwritten one, so no later change of columns can make it be misread.
+ *   2. Each device records a layout itself, no later than in the commit of its first row with that
+ *      layout. A reader thus never has the row without the layout, even after a revocation.
+ *   3. The catalog is only a cache of records. It is checked against each view before use, so it
+ *      needs no notification of writes.
+ *   4. Rows and layouts use stored names. Renaming or dropping a column adds a record, and
+ *      rewrites no row.
+ *   5. A put keeps the cells that it does not set. In a register it copies them from the stored
+ *      row. Unless the caller gave a condition, the commit checks that this row has not changed,
+ *      and combines the two again if it has.
+ *   6. A put that fails adds nothing to its transaction.
+ *   7. A load checks the cells of a whole group before it writes any row of that group. It writes
+ *      them in the order of their keys, and each key once.
+ *   8. A load has at most one commit running, and reports a row only once its commit has
+ *      succeeded. In the caller's transaction, it reports the rows that it has added.
+ *
+ * Rows, layouts and forms from peers, and Arrow data from the caller, are validated as input.
+ *
+ * The durable steps of a load (load_write.c), and what a crash after each one leaves
+ *   1. Create the collection if it is missing. It stays empty.
+ *   2. If a group has many new categories, commit them ahead of its rows. Readers ignore them
+ *      until the form refers to them.
+ *   3. Commit the group's rows, in as many transactions as their size needs. The first one also
+ *      has any new layout and part of the form. Each commit is atomic, but the load is not.
+ *   4. Repeat steps 2 and 3 for each group. Only the last commit awaits the requested
+ *      acknowledgements.
+ * Nothing completes an interrupted load by itself. Each commit of rows carries the load's id, by
+ * which the user can undo them. If the keys come from the input, repeating the load completes it.
+ * A load in the caller's transaction commits nothing after step 1.
+ *
+ * A drop (drop.c) deletes the rows in several commits, of which the last starts the new generation.
+ * After a crash, the table has its columns and some of its rows, until the drop is repeated.
+ *
+ * This header lets one public call read or write many rows. Its functions take objects, not the
+ * application's handles, and the caller has acquired them.
+ */
 #ifndef MSY_TABLE_TABLE_H
 #define MSY_TABLE_TABLE_H
 

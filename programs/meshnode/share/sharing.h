@@ -1,7 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The common parts of 'share' and 'clone'. Each share is a space of its own, so that its ticket
- * reveals nothing else. The space holds the data's collection and a manifest. Functions that return
- * int report a failure and return the exit code. */
+/*
+ * The commands 'share' and 'clone', which keep copies of a folder, a file or a table's file up to
+ * date. The records are in docs/internals/shares.md. For a pushed path, pushed.c only serves or
+ * joins the space, and lib/directories/workcopy does the rest. This comment is about live shares.
+ *
+ * Terms
+ *   source        The user's folder or file, from which the sharer fills the share.
+ *   share         A space with one collection of data, and with the next three records.
+ *   manifest      Names the collection and its format, and says whether the data is `ready`.
+ *   notice        Empty while the share is known to match its source. Otherwise it is a heartbeat
+ *                 during a comparison of the two, or a warning.
+ *   confirmation  The result of one such comparison, with its start and the requests it answers.
+ *   copy          The folder or file that a clone writes.
+ *   marker        A folder's entry .meshsync, which names the space and the node that syncs it.
+ *   file record   A node's local note of a file's space and hashes, which reveals later edits.
+ *
+ * Invariants
+ *   1. A ticket reveals a whole space. Each share therefore gets its own, and 'share' refuses to
+ *      reuse one that has other collections.
+ *   2. The manifest is not ready while 'share' scans a folder or changes a table. Changes arrive
+ *      in causal order, so a clone that sees it ready has all changes of that scan or import.
+ *   3. 'share' issues a ticket, and records how it is served, only once the manifest is ready.
+ *   4. A clone completes only from a ready manifest. It discards the export of a table if the
+ *      manifest has changed meanwhile, because the rows may be from half of an import.
+ *   5. A ready share may still lag behind its source, so a clone awaits a confirmation whose
+ *      comparison began after the clone did. If none arrives, it succeeds with a warning. It
+ *      reports a problem of the source only from such a confirmation, or from the notice.
+ *   6. A clone overwrites no foreign data. It takes a directory only if that is empty or already a
+ *      copy of this share, and replaces a file only if that is an unedited version of the share.
+ *
+ * The durable steps of 'share' (share.c), and what a crash after each one leaves
+ *   1. Create the space, and a manifest that is not ready. No ticket exists yet. A repeat does not
+ *      find this space, and creates another.
+ *   2. Add the folder, or write the file record. From now on, a repeat reuses the space.
+ *   3. Scan, import or store the data. Clones of an earlier ticket wait while the manifest is not
+ *      ready. A running node finishes a scan by itself, but only a repeat finishes an import. That
+ *      repeat replaces the table with the file, since it cannot tell its own rows from others'.
+ *   4. For a table, save the hashes of the file and of the table. Then mark the manifest ready.
+ *   5. For a file or a table, save the source's stamp, with which a running node detects edits.
+ *      Until a repeat has done so, clones get a warning. Then clear the notice.
+ *   6. Create the ticket, record the addresses for 'run --shares', and print the ticket.
+ *
+ * The durable steps of 'clone' (clone.c, clone_table.c)
+ *   1. Join the space. A repeat resumes with the data that has arrived.
+ *   2. For a folder, release the marker of a previous node, and add the folder. From then on, the
+ *      library syncs it whenever the node runs.
+ *   3. For a file or a table, write a temporary file. Save the hashes of both the old and the new
+ *      file in the file record, and then rename. A repeat recognizes whichever is there.
+ *
+ * Functions that return int report a failure, and return the exit code.
+ */
 #ifndef MESHNODE_SHARE_SHARING_H
 #define MESHNODE_SHARE_SHARING_H
 
