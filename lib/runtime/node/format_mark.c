@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/compat.h"
 #include "fs/fs.h"
 
 static const char *const format_marks[MSY_FORMATS] = {
@@ -27,8 +26,7 @@ enum msy_format msy_format_mark_choose(const meshsync_node *node)
             return format;
         }
     }
-    return msy_compat_of(&node->options) == MESHSYNC_COMPAT_0_3 ? MSY_FORMAT_KEPT_0_3
-                                                                : MSY_FORMAT_CURRENT;
+    return MSY_FORMAT_CURRENT;
 }
 
 int msy_format_mark_set(int folder_fd, enum msy_format format)
