@@ -81,8 +81,7 @@ typedef struct meshsync_space_info {
  *
  * The result is a version 3 space with this device as its administrator (see access.h). The space
  * has no recovery key, so no other device can replace this one if it is lost. Use
- * meshsync_space_create_with() to get a recovery key, or to create a space of version 1 or 2,
- * which nodes of earlier releases can join.
+ * meshsync_space_create_with() to get a recovery key, or to create a strict space.
  *
  * @param[out] space  Receives the handle, which the node owns.
  *

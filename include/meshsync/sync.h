@@ -148,8 +148,7 @@ typedef enum meshsync_peer_state {
     MESHSYNC_PEER_LIVE = 4,     /**< Connected, with nothing left to fetch. If the nodes share no
                                      space, last_error_text says so. */
     MESHSYNC_PEER_REFUSED = 5   /**< Connected, but access is refused in every common space; see
-                                     meshsync_peer_refusal_at(). Programs built against a release
-                                     before 0.3 see MESHSYNC_PEER_SYNCING instead. */
+                                     meshsync_peer_refusal_at(). */
 } meshsync_peer_state;
 
 /** The status of a peer, as this node sees it. */

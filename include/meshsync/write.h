@@ -106,9 +106,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_begin(meshsync_spac
  * key that the transaction both read, through meshsync_txn_snapshot(), and wrote. Changes from
  * peers do not fail it. See docs/guides/transactions.md.
  *
- * A commit that needs the check fails with MESHSYNC_E_UNSUPPORTED if the node is a client of a
- * process that runs release 0.4 or earlier.
- *
  * @param[in]  attempt  0, unless the caller retries with meshsync_txn_retry_for().
  * @param[out] txn      Receives the transaction, as from meshsync_txn_begin().
  *
