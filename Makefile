@@ -47,7 +47,7 @@ include mk/cross.mk
 
 # Dependencies are probed into $(O)/config.mk, once and again after packages are installed. The
 # goals below skip the probe, because they must work before any dependency is installed.
-PYTHON_GOALS := python-check python-campaign python-released python-tables-released
+PYTHON_GOALS := python-check python-campaign
 BARE_GOALS := help deps% check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint \
     tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) \
     $(O)/venv-% aarch64 aarch64-guest wheels images extended docs
@@ -85,13 +85,13 @@ include mk/python.mk
 include mk/docs.mk
 include mk/check.mk
 
-all: lib ml pc meshnode drivers examples
+all: lib ml pc meshnode drivers examples $(GENERATED)/meshnode.1
 
 .PHONY: help
 help:
 	@echo 'meshsync $(VERSION): make targets'
 	@echo '  all          build the libraries, meshnode, its drivers and the examples'
-	@echo '  drivers      build the connector drivers whose client libraries are installed'
+	@echo '  drivers      build the drivers and the S3 client whose libraries are installed'
 	@echo '  demo         replicate data among three nodes through partitions and crashes'
 	@echo '  check        build and run the tests; ARGS=--help lists the options'
 	@echo '  campaign     run the rest of CI: sanitizers, compatibility and lint'
@@ -129,6 +129,7 @@ help:
 	@echo 'Variables: CC CFLAGS CPPFLAGS LDFLAGS PKG_CONFIG PREFIX DESTDIR libdir includedir O JOBS'
 	@echo '           V=1 (show commands) WERROR=0|1 FLAVOUR=plain|asan|ubsan|tsan|coverage|fuzz'
 	@echo '           HTTP=0 (meshnode without its HTTP server) CCACHE= (no compiler cache)'
+	@echo '           DRIVERS="s3 postgres" (only these drivers; the default is all of them)'
 
 .PHONY: clean
 clean:

@@ -3,7 +3,6 @@
 
 import contextlib
 import functools
-import glob
 import os
 import re
 import shutil
@@ -16,8 +15,8 @@ from setuptools.command.build_ext import build_ext
 ROOT = os.path.dirname(os.path.abspath(__file__))
 STRIP = os.environ.get("STRIP", "strip")
 PREBUILT = os.environ.get("MESHSYNC_BUILD")  # The output folder of `make python-programs`.
-NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
-          "libzstd-dev libjansson-dev libpcre2-dev libinih-dev libmicrohttpd-dev libsqlite3-dev")
+# make itself names the libraries that are missing.
+TOOLS = ("gcc", "make", "pkg-config", "python3-dev")
 
 # A portable wheel has the S3 client and the drivers that link no library. Others are found in PATH.
 PORTABLE_DRIVERS = ("exec", "schedule", "pulsar", "s3")
@@ -35,6 +34,18 @@ def install(source, target):
         subprocess.run([STRIP, target], check=False)
 
 
+def make(*words, **options):
+    """Runs make in build/, so that it reuses what 'make demo' has compiled."""
+    argv = ["make", "O=build", f"PYTHON={sys.executable}", "WERROR=0", *words]
+    try:
+        return subprocess.run(argv, cwd=ROOT, check=True, text=True, **options).stdout
+    except (OSError, subprocess.CalledProcessError):
+        remedy = subprocess.run(["/bin/sh", "mk/packages.sh", *TOOLS], cwd=ROOT,
+                                capture_output=True, text=True, check=False).stdout
+        sys.exit("pymeshsync: the build failed. Install the packages that are named above, and "
+                 f"these tools:\n{remedy}")
+
+
 class Make(build_ext):
     """Builds the extension, meshnode and its drivers by running make."""
 
@@ -43,24 +54,15 @@ class Make(build_ext):
         """The folder in which make has built everything."""
         if PREBUILT:
             return PREBUILT
-        out = os.path.abspath(os.path.join(self.build_temp, "make"))
-        argv = ["make", f"-j{os.cpu_count() or 1}", f"O={out}", f"PYTHON={sys.executable}",
-                "WERROR=0", "python-programs"]
-        try:
-            subprocess.run(argv, cwd=ROOT, check=True)
-        except (OSError, subprocess.CalledProcessError):
-            remedy = subprocess.run(["/bin/sh", "mk/packages.sh", *NEEDED.split()], cwd=ROOT,
-                                    capture_output=True, text=True, check=False).stdout
-            sys.exit("pymeshsync: building the C library failed. Install its dependencies:\n"
-                     + remedy)
-        return out
+        make(f"-j{os.cpu_count() or 1}", "require-drivers", "python-programs")
+        return os.path.join(ROOT, "build")
 
     def files(self):
         """The built files of the package, relative to the output folder."""
+        drivers = ([f"meshnode-{name}" for name in PORTABLE_DRIVERS] if PREBUILT
+                   else make("-s", "driver-list", stdout=subprocess.PIPE).split())
         return ["python/meshsync/_core.abi3.so", "meshnode", "pip/libmeshnode-http.so",
-                "pip/build-id",
-                *(driver for name in (PORTABLE_DRIVERS if PREBUILT else ("*",))
-                  for driver in glob.glob(f"meshnode-{name}", root_dir=self.output))]
+                "pip/build-id", *map(os.path.basename, drivers)]
 
     def build_extension(self, ext):
         folder = os.path.dirname(self.get_ext_fullpath(ext.name))

@@ -20,9 +20,10 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib programs examples tests benc
 deps:
 	@sh mk/deps.sh campaign
 
+# Builds all that 'sudo make install' needs, which then leaves no file of root's in $(O).
 demo:
 	@sh mk/deps.sh demo
-	@+$(call build,meshnode)
+	@+$(call build,installed-files)
 	@$(O)/meshnode demo
 
 # Torch is installed before the run, because an interrupted run would kill dpkg.
@@ -38,8 +39,6 @@ check campaign packaging:
 .PHONY: $(PYTHON_GOALS)
 python-check: SELECTION = check --only python/
 python-campaign: SELECTION = campaign --only python
-python-released: SELECTION = campaign --only old_programs
-python-tables-released: SELECTION = campaign --only tables_with_release
 $(PYTHON_GOALS):
 	@sh mk/deps.sh $(firstword $(SELECTION))
 	@$(RUN) $(SELECTION)

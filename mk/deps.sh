@@ -11,17 +11,17 @@ build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libso
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev
     libpcre2-dev libsqlite3-dev"
 drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev libavro-dev
-    libexpat1-dev libssl-dev"
+    libexpat1-dev libssl-dev ca-certificates"
 servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl
     pgbouncer"
 bench="$build $drivers python3 python3-dev python3-venv wrk libsqlcipher0
     python3-pip strace valgrind"
 sites="python3 python3-venv git iproute2 rsync openssh-client openssh-server syncthing"
 data="$build $drivers python3 python3-dev python3-venv python3-pip python3-torch python3-pil"
-demo="$build iso-codes"
-check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq strace
-    python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format
-    python3-venv"
+# The README begins with 'make demo', and its other commands need no further package.
+demo="$build $drivers iso-codes python3 python3-dev python3-venv"
+check="$demo openssl git g++ cmake binutils clang libcmocka-dev jq strace
+    python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format"
 sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl python3-venv"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
@@ -41,7 +41,8 @@ python="$campaign python3-torch python3-torchvision rsync"
 packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2
     $manylinux qemu-system-arm cpio"
 case $purpose in
-build) packages=$build ;;
+meshnode) packages=$build ;;
+build) packages="$build $drivers" ;;
 bench) packages=$bench ;;
 peers) packages="$bench $servers" ;;
 sites) packages=$sites ;;

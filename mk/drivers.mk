@@ -12,26 +12,43 @@ CLIENT_s3 := libcurl expat libcrypto libcurl4-openssl-dev libexpat1-dev libssl-d
 client = $(filter-out %-dev,$(CLIENT_$(1)))
 client_flags = $(foreach library,$(call client,$(2)),$(CLIENT_$(1)_$(library)))
 client_missing = pkg-config does not find $(call client,$(1))
-client_remedy = sh mk/packages.sh $(filter %-dev,$(CLIENT_$(1)))
+client_remedy = sh mk/packages.sh $(sort $(filter %-dev,$(foreach one,$(1),$(CLIENT_$(one)))))
 
 DRIVERS_IN_C := $(sort $(patsubst programs/drivers/%/main.c,%, \
     $(wildcard programs/drivers/*/main.c)))
-DRIVERS_SKIPPED := $(foreach name,$(DRIVERS_IN_C), \
+DRIVERS_UNBUILDABLE := $(foreach name,$(DRIVERS_IN_C), \
     $(if $(filter-out $(FOUND),$(call client,$(name))),$(name)))
-DRIVERS_BUILT := $(filter-out $(DRIVERS_SKIPPED),$(DRIVERS_IN_C))
+DRIVERS_BUILDABLE := $(filter-out $(DRIVERS_UNBUILDABLE),$(DRIVERS_IN_C))
 PULSAR_SOURCE := $(wildcard programs/drivers/pulsar/meshnode_pulsar.py)
-DRIVERS := $(addprefix $(O)/meshnode-,$(DRIVERS_BUILT) $(if $(PULSAR_SOURCE),pulsar))
+DRIVERS_KNOWN := $(DRIVERS_IN_C) $(if $(PULSAR_SOURCE),pulsar)
+
+# The drivers that the user wants. A build skips those that lack a library, so that the rest can be
+# developed and tested. Whatever installs or packages them depends on require-drivers instead.
+DRIVERS ?= $(DRIVERS_KNOWN)
+ifneq ($(filter-out $(DRIVERS_KNOWN),$(DRIVERS)),)
+$(error DRIVERS names $(filter-out $(DRIVERS_KNOWN),$(DRIVERS)); choose among $(DRIVERS_KNOWN))
+endif
+DRIVERS_SKIPPED := $(filter $(DRIVERS_UNBUILDABLE),$(DRIVERS))
+DRIVERS_BUILT := $(filter-out $(DRIVERS_SKIPPED),$(DRIVERS))
+DRIVER_PROGRAMS := $(DRIVERS_BUILT:%=$(O)/meshnode-%)
 
 driver_objects = $(call objects,$(sort $(wildcard $(1:%=programs/drivers/%/*.c))))
-DRIVER_OBJECTS := $(call driver_objects,common $(DRIVERS_BUILT))
+DRIVER_OBJECTS := $(call driver_objects,common $(DRIVERS_BUILDABLE))
 
-.PHONY: drivers driver-list
-drivers: $(DRIVERS)
+.PHONY: drivers require-drivers driver-list
+drivers: $(DRIVER_PROGRAMS)
 	@$(foreach name,$(DRIVERS_SKIPPED), \
 	    echo 'meshsync: skipped meshnode-$(name): $(call client_missing,$(name))'; \
 	    $(call client_remedy,$(name));) :
+require-drivers:
+ifneq ($(DRIVERS_SKIPPED),)
+	@exec >&2; $(foreach name,$(DRIVERS_SKIPPED), \
+	    echo 'meshsync: cannot build meshnode-$(name): $(call client_missing,$(name))';) \
+	    $(call client_remedy,$(DRIVERS_SKIPPED)); \
+	    echo '    To do without, name the drivers that you want: DRIVERS="$(DRIVERS_BUILT)"'; exit 1
+endif
 driver-list:
-	@printf '%s\n' $(DRIVERS)
+	@printf '%s\n' $(DRIVER_PROGRAMS)
 
 $(O)/libdriver-common.a: $(call driver_objects,common) \
     $(call objects,$(addprefix lib/foundation/base/,bytes.c calendar.c date.c duration.c error.c \
@@ -56,9 +73,9 @@ $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
 	    $(call client_flags,LIBS,$(1)) $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm $(THREAD_STACKS) \
 	    -o $$(PUBLISH)
 endef
-$(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
+$(foreach name,$(DRIVERS_BUILDABLE),$(eval $(call driver_rules,$(name))))
 
-$(DRIVERS_SKIPPED:%=$(O)/meshnode-%): $(O)/meshnode-%: FORCE
+$(DRIVERS_UNBUILDABLE:%=$(O)/meshnode-%): $(O)/meshnode-%: FORCE
 	@echo 'meshsync: cannot build meshnode-$*: $(call client_missing,$*)' >&2; \
 	    $(call client_remedy,$*) >&2; exit 1
 

@@ -27,7 +27,7 @@ $(GENERATED)/$(CMAKE_DIR)/%.cmake: cmake/%.cmake.in $(O)/config.mk FORCE
 	@mkdir -p $(@D)
 	@$(FILL) $< | cmp -s - $@ || $(FILL) $< >$@
 
-.PHONY: pc install install-lib install-ml uninstall dist
+.PHONY: pc installed-files install install-lib install-ml uninstall dist
 pc: $(addprefix $(GENERATED)/,$(PC_FILES) meshsync-ml.pc) \
     $(addprefix $(GENERATED)/$(CMAKE_DIR)/,$(CMAKE_FILES) meshsync-ml.cmake)
 
@@ -41,7 +41,8 @@ DOCUMENT_DIRS = $(addprefix $(docdir)/,$(sort $(dir $(wildcard docs/*/*/*.md))) 
 
 LDCONFIG = if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" -eq 0 ]; then ldconfig 2>/dev/null || :; fi
 
-install-lib: lib pc
+# 'make install' copies nothing unless everything could be built.
+install-lib: $(if $(filter install,$(MAKECMDGOALS)),installed-files) lib pc
 	$(INSTALL) -d $(addprefix $(DESTDIR),$(libdir)/$(CMAKE_DIR) $(pkgconfigdir) \
 	    $(includedir)/meshsync $(DOCUMENT_DIRS))
 	$(INSTALL) -m 644 $(filter-out $(ML_HEADERS),$(PUBLIC_HEADERS)) $(DESTDIR)$(includedir)/meshsync
@@ -66,9 +67,11 @@ install-ml: install-lib ml
 	$(INSTALL) -m 644 $(GENERATED)/$(CMAKE_DIR)/meshsync-ml.cmake $(DESTDIR)$(libdir)/$(CMAKE_DIR)
 	@$(LDCONFIG)
 
-install: install-ml meshnode drivers $(GENERATED)/meshnode.1
+installed-files: require-drivers lib ml pc meshnode drivers $(GENERATED)/meshnode.1
+
+install: installed-files install-ml
 	$(INSTALL) -d $(DESTDIR)$(bindir) $(DESTDIR)$(mandir)/man1
-	$(INSTALL) -m 755 $(O)/meshnode $(DRIVERS) $(DESTDIR)$(bindir)
+	$(INSTALL) -m 755 $(O)/meshnode $(DRIVER_PROGRAMS) $(DESTDIR)$(bindir)
 	$(INSTALL) -m 644 $(GENERATED)/meshnode.1 $(DESTDIR)$(mandir)/man1
 
 $(GENERATED)/meshnode.1: docs/reference/cli.md mk/man.awk FORCE
@@ -83,7 +86,7 @@ uninstall:
 	rm -f $(addprefix $(DESTDIR)$(pkgconfigdir)/,$(PC_FILES) meshsync-ml.pc)
 	rm -f $(addprefix $(DESTDIR)$(docdir)/,$(DOCUMENTS))
 	rm -f $(DESTDIR)$(bindir)/meshnode $(DESTDIR)$(mandir)/man1/meshnode.1
-	rm -f $(addprefix $(DESTDIR)$(bindir)/meshnode-,$(DRIVERS_IN_C) pulsar)
+	rm -f $(addprefix $(DESTDIR)$(bindir)/meshnode-,$(DRIVERS_KNOWN))
 	rmdir $(addprefix $(DESTDIR),$(includedir)/meshsync $(libdir)/$(CMAKE_DIR) \
 	    $(DOCUMENT_DIRS) $(docdir)) 2>/dev/null || :
 

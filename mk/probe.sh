@@ -159,7 +159,7 @@ fi
 if exists 'cmocka >= 2'; then
     echo "CMOCKA_CFLAGS += -Wno-deprecated-declarations"
 fi
-# The drivers' client libraries are optional: see mk/drivers.mk.
+# mk/drivers.mk decides which goals can do without a driver's client libraries.
 echo "SODIUM_LIBS := $(libs_of libsodium)"
 for name in libcurl libpq rdkafka libnats libmosquitto avro-c expat libcrypto nettle; do
     if exists "$name"; then

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Packs the result of 'make' into Debian packages. It compiles nothing, and leaves the
 # build as it is. DEBFULLNAME and DEBEMAIL name the packager, and DEB_REVISION numbers rebuilds.
+# DRIVERS, if it is set, names the only drivers to pack.
 # usage: deploy/debian/build.sh BUILD OUT
 set -eu
 umask 022
@@ -32,7 +33,10 @@ cp -R "$root/deploy/debian" "$debian"
 # package of its own, which also serves a meshnode from the Python package.
 # usage: program NAME SUMMARY USE [DEPENDENCIES [ARCHITECTURE]]
 program() {
-    [ -x "$build/meshnode-$1" ] || return 0
+    case " ${DRIVERS-$1} " in
+    *" $1 "*) ;;
+    *) return 0 ;;
+    esac
     package=meshnode${4:+-$1}
     echo "usr/bin/meshnode-$1" >>"$debian/$package.install"
     echo "debian/meshnode-$1.1" >>"$debian/$package.manpages"
