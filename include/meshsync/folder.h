@@ -36,9 +36,7 @@ typedef enum meshsync_folder_reset {
     MESHSYNC_FOLDER_RESET_ALL_MODES = 4,    /**< The member `all_modes`. */
     MESHSYNC_FOLDER_RESET_RECEIVE_ONLY = 8, /**< The member `receive_only`. */
     MESHSYNC_FOLDER_RESET_NO_GUARD = 16,    /**< The members `no_guard` and `guard_bytes`. */
-    MESHSYNC_FOLDER_RESET_EVERYTHING = 31,  /**< All options. */
-    MESHSYNC_FOLDER_RESET_COMPAT_0_3 = 32,  /**< Act as if `compat` were "0.3". Since 0.5. */
-    MESHSYNC_FOLDER_RESET_COMPAT_NONE = 64  /**< Ignore the node option `compat`. Since 0.5. */
+    MESHSYNC_FOLDER_RESET_EVERYTHING = 31   /**< All options. */
 } meshsync_folder_reset;
 
 /** Options for a folder. They apply to this node only. A member that is 0 or empty selects the
@@ -68,7 +66,6 @@ typedef struct meshsync_folder_options {
  * Sync a directory with a collection. Both are created if they do not exist, and both may already
  * hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if
  * this device may set it. Repeating the call changes only the options that are given or reset.
- * The node option `compat` resets more; see docs/reference/compatibility.md.
  *
  * The call returns before the files are synced; see meshsync_folder_sync().
  *

@@ -206,32 +206,8 @@ typedef struct meshsync_options {
                                          separated by commas, or "*". Default NULL. */
     uint64_t sessions_max;          /**< Number of sessions at which the node turns further peers
                                          away: 1 to 2048. The default, 0, selects 2048. */
-    const char *compat;             /**< The release that the program was written for: "0.3", "0.4"
-                                         or "0.5". The default, NULL or "", selects the environment
-                                         variable MESHSYNC_COMPAT. Since 0.5. */
+    const char *reserved;           /**< Leave this NULL. */
 } meshsync_options;
-
-/** The results to give where releases disagree; see docs/reference/compatibility.md. @since 0.5 */
-typedef enum meshsync_compat {
-    MESHSYNC_COMPAT_NONE = 0, /**< The results of release 0.4 and later. */
-    MESHSYNC_COMPAT_0_3 = 3   /**< The results of release 0.3, unless they lose or leak data. */
-} meshsync_compat;
-
-/**
- * Get the effect of the option `compat`. A client has its own setting, not that of the owner.
- *
- * @param[in]  node    An open node, or NULL to consult only the variable MESHSYNC_COMPAT.
- * @param[out] compat  Receives an enum meshsync_compat.
- *
- * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID  @p node is NULL, and the variable has an unknown value.
- *
- * @threads Any. Does not block.
- * @since 0.5
- */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_compat_get(const meshsync_node *node,
-                                                                    int32_t *compat,
-                                                                    meshsync_error *error);
 
 /**
  * Set all options to their defaults.

@@ -22,10 +22,6 @@ MESHSYNC_BEGIN_DECLS
 /** Makes meshsync_rules_set() read a text without "x-dialect" in the newest dialect, even if it
  * equals the stored rules of release 0.3. */
 #define MESHSYNC_RULES_NEW_DIALECT 256
-/** Makes meshsync_rules_set() act as if the node option `compat` were "0.3". Since 0.5. */
-#define MESHSYNC_RULES_COMPAT_0_3 512
-/** Makes meshsync_rules_set() ignore the node option `compat`. Since 0.5. */
-#define MESHSYNC_RULES_COMPAT_NONE 1024
 /** Size of a buffer for meshsync_rules_copy(). */
 #define MESHSYNC_RULES_COPY_BYTES_MAX 65568
 /** Size of a buffer for the warnings about a collection's rules, including the terminating zero. */
@@ -46,12 +42,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_enable(meshsync_n
  * Set the rules of a register or map collection, for all nodes. The collection need not exist yet.
  *
  * @param[in] json   The schema, as zero-terminated UTF-8. "{}" removes the rules. The stored text
- *                   gains "x-dialect" if release 0.3 would read it differently. Without that
- *                   keyword, a schema that equals the stored one keeps its dialect, and the node
- *                   option `compat` selects the dialect of any other.
+ *                   gains "x-dialect" if dialect 1 would read it differently. A schema that equals
+ *                   the stored one keeps its dialect, unless it has `"x-dialect":2`. Any other has
+ *                   dialect 2, and `"x-dialect":1` is invalid in it.
  * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0. Either may
- *                   be combined with one of MESHSYNC_RULES_NEW_DIALECT,
- *                   MESHSYNC_RULES_COMPAT_0_3 and MESHSYNC_RULES_COMPAT_NONE.
+ *                   be combined with MESHSYNC_RULES_NEW_DIALECT.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The schema is malformed, or has an unknown keyword or a bad pattern.
@@ -89,7 +84,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_get(meshsync_snap
 /**
  * Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New
  * rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it.
- * If the node option `compat` is "0.3", set the result with MESHSYNC_RULES_NEW_DIALECT.
  *
  * @param[out] out  A buffer of MESHSYNC_RULES_COPY_BYTES_MAX bytes. Receives zero-terminated JSON.
  *

@@ -34,7 +34,6 @@ enum cli_option {
     CLI_OPT_PROXY,
     CLI_OPT_NO_PROXY,
     CLI_OPT_SESSIONS_MAX,
-    CLI_OPT_COMPAT,
     CLI_OPT_LAN,
     CLI_OPT_LAN_GROUP,
     CLI_OPT_MAP_PORTS,
@@ -355,9 +354,6 @@ struct cli_context {
     bool running;              /* True if the node is running, that is, connected to the network. */
     bool created;              /* True if the node did not exist before this command. */
     bool json;
-    struct {
-        bool given, is_0_3;
-    } compat; /* MESHSYNC_COMPAT in the process that gave the command; see compat.h. */
     meshsync_status status; /* The last error that the command reported. */
     meshsync_token version; /* The version of the command's last commit, if known. */
     char queried[256];      /* The collections that 'sql' has read, for the audit log. */

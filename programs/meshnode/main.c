@@ -11,7 +11,6 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "compat.h"
 #include "files/local_paths.h"
 #include "first_process.h"
 #include "fs/fs.h"
@@ -133,15 +132,20 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
         cli_help(ctx->command, &ctx->io);
         return CLI_EXIT_DONE;
     }
+    /* A command that a running node serves opens no node, so the library cannot refuse this. */
+    const char *compat = getenv("MESHSYNC_COMPAT");
+    if (compat != NULL && strcmp(compat, "0.3") == 0) {
+        return cli_usage(ctx, "the results of release 0.3 are no longer available; unset "
+                              "MESHSYNC_COMPAT, and see the upgrade guide");
+    }
     int code = local_paths_check(ctx);
     code = code == CLI_EXIT_DONE ? unlock_check_input(ctx) : code;
     code = code == CLI_EXIT_DONE ? versions_route(ctx) : code;
     code = code == CLI_EXIT_DONE ? cli_check(ctx) : code;
-    if (code == CLI_EXIT_DONE && ctx->command->handler != cmd_run) { /* 'run' has a file too. */
-        code = compat_read_variable(ctx);
-        /* The ticket decides which node 'clone' uses. */
-        code =
-            code == CLI_EXIT_DONE && ctx->command->handler != cmd_clone ? unlock_check(ctx) : code;
+    /* 'run' has a file too, and the ticket decides which node 'clone' uses. */
+    if (code == CLI_EXIT_DONE && ctx->command->handler != cmd_run &&
+        ctx->command->handler != cmd_clone) {
+        code = unlock_check(ctx);
     }
     if (code != CLI_EXIT_DONE) {
         return code;

@@ -27,8 +27,6 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                           "domains and ranges that never use a proxy (default: $no_proxy)", 0},
     [CLI_OPT_SESSIONS_MAX] = {"sessions-max", "N",
                               "turn peers away beyond N sessions (default: 2048)", 0},
-    [CLI_OPT_COMPAT] = {"compat", "RELEASE",
-                        "give the results of this release (default: $MESHSYNC_COMPAT)", 0},
     [CLI_OPT_LAN] = {"lan", "IF", "discover nodes on this network interface, or on 'all'", 0},
     [CLI_OPT_LAN_GROUP] = {"lan-group", "GROUP:PORT",
                            "multicast group for --lan (default: one IPv4 and one IPv6 group)", 0},

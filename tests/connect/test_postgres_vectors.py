@@ -38,8 +38,8 @@ def vectors(checks, server):
     db.halt()
     db.sql("""create table u (id int primary key, v x.vector(1)); insert into u values (1, '[1]');
               alter publication p add table u""")
-    db.node.start(extra=("--compat", "0.3"))
-    db.holds(checks, "u", {"1": {"v": "[1]"}}, "release 0.3 captured text")
+    db.node.start()
+    db.holds(checks, "u", {"1": {"v": [1.0]}}, "a new column holds vectors")
     db.holds(checks, "t", {"1": row}, "captured vectors stay vectors")
     db.halt()
 

@@ -5,7 +5,7 @@
 from harness import WAIT_SECONDS, Node, Place, concurrently, main, section, wait
 from puppet import Puppet
 from support import Checks
-from test_ownership import REFILLS, TEAM, clear, fill
+from test_ownership import REFILLS, clear
 from test_source import Source, op, patch, put
 
 
@@ -22,10 +22,10 @@ class Sensor(Source):
         return "'owns'" in error
 
 
-def start(node: Node, *names: str, compat: str = "0.4") -> list[Sensor]:
+def start(node: Node, *names: str) -> list[Sensor]:
     sensors = [Sensor(node, name) for name in names]
     node.configure(*(section("source", one.name, one.settings) for one in sensors))
-    node.start(extra=("--compat", compat))
+    node.start()
     for one in sensors:
         one.accept()
     return sensors
@@ -66,20 +66,9 @@ def two_nodes(checks: Checks, place: Place) -> None:
     nothing_is_deleted(checks, north, south)
 
 
-def as_release_0_3(checks: Checks, place: Place) -> None:
-    north, south = start(place.node("old"), "north", "south", compat="0.3")
-    nothing_is_deleted(checks, north, south)
-    fill(north.node, "team")
-    for one in (north, south, north):
-        one.commit(put("latest", one.name, "team"))
-    for line in (put("k", 1, "team"), op("del", "k", "team"), {"snapshot": ["team"]}):
-        checks.that(north.is_refused(line), f"{line} is refused")
-    checks.equal(north.node.values("team"), {**TEAM, "latest": "north"}, "the team's row stays")
-
-
 def test(checks: Checks) -> None:
     with Place("sharing") as place:
-        concurrently(checks, [one_node, two_nodes, as_release_0_3], place)
+        concurrently(checks, [one_node, two_nodes], place)
 
 
 if __name__ == "__main__":

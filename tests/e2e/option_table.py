@@ -150,7 +150,6 @@ COMMANDS = {
         "proxy": Option("127.0.0.1:1", "none", "socks5://a:1", shown_by=NETWORKS),
         "no-proxy": Option("a.test", "b.test", shown_by=NETWORKS),
         "sessions-max": Option("1", "2", "2049", shown_by=NETWORKS),
-        "compat": Option("0.3", "0.4", "0.9", shown_by="tests/e2e/test_compat.py"),
         "map-ports": Option(shown_by=PORTS),
         "router": Option("127.0.0.1", "127.0.0.2", "nowhere", needs="--map-ports", shown_by=PORTS),
         "exchange": Option("own", "none", "some", shown_by=LAN),

@@ -29,7 +29,7 @@ TASK = json.dumps({"name": "t", "size": 1, "clip": 1, "rounds": 1, "aggregators"
 
 # What may be NULL, as the headers say.
 MAY_BE_NULL = """
-compat_get:node type_text:type type_text:out type_members:type type_members:members
+type_text:type type_text:out type_members:type type_members:members
 bundle_create:base bundle_create:info bundle_apply:info node_close:node node_close_async:callback
 queue_open:space queue_open:options queue_close:queue snapshot_close:snapshot scan_open:options
 scan_close:scan space_join:name collection_create:merge_name node_listen:bound node_lan:group

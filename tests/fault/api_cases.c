@@ -56,8 +56,6 @@ void case_unlink(struct api_world *world, const char *path)
 static meshsync_status case_options_set(struct api_world *world)
 {
     meshsync_options options;
-    int32_t compat;
-    assert_int_equal(meshsync_compat_get(NULL, &compat, &world->error), MESHSYNC_OK);
     meshsync_options_init(&options, sizeof options);
     return meshsync_options_set(&options, "store_map_bytes", "64MiB", &world->error);
 }
@@ -789,7 +787,7 @@ static meshsync_status case_wait_peer_queued(struct api_world *world)
 }
 
 const struct api_case api_cases[] = {
-    {"meshsync_options_init meshsync_options_set meshsync_compat_get", case_options_set},
+    {"meshsync_options_init meshsync_options_set", case_options_set},
     {"meshsync_node_open meshsync_node_close meshsync_node_id", case_open_new},
     {"meshsync_node_open", case_open_again},
     {"meshsync_node_start meshsync_node_listen meshsync_node_lan meshsync_node_map_ports "

@@ -39,7 +39,7 @@ static int node_options_from(PyObject *args, meshsync_options *options)
     meshsync_options_init(options, sizeof *options);
     const int failed =
         PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) ? node_options(given, options) : -1;
-    options->path = options->content_path = options->compat = NULL;
+    options->path = options->content_path = NULL;
     options->advertise = options->proxy = options->fallback_proxy = options->no_proxy = NULL;
     return failed;
 }
@@ -80,23 +80,6 @@ static PyObject *node_ticket_address(PyObject *module, PyObject *args)
     return status == MESHSYNC_OK || status == MESHSYNC_E_END
                ? Py_BuildValue("z", status == MESHSYNC_OK ? address : NULL)
                : core_raise(status, &error);
-}
-
-/* compat_0_3([snapshot]): returns whether its node, or else MESHSYNC_COMPAT, selects 0.3. */
-static PyObject *node_compat_0_3(PyObject *module, PyObject *args)
-{
-    struct core_snapshot *snapshot = NULL;
-    int32_t compat = MESHSYNC_COMPAT_NONE;
-    meshsync_error error = {.status = 0};
-    (void)module;
-    if (!PyArg_ParseTuple(args, "|O!", core.snapshot, &snapshot) ||
-        (snapshot != NULL && core_check(snapshot->space->node) != 0)) {
-        return NULL;
-    }
-    const meshsync_status status = meshsync_compat_get(
-        snapshot != NULL ? snapshot->space->node->handle : NULL, &compat, &error);
-    return status == MESHSYNC_OK ? PyBool_FromLong(compat == MESHSYNC_COMPAT_0_3)
-                                 : core_raise(status, &error);
 }
 
 static const char *node_variable(const char *name, const char *other)
@@ -555,7 +538,6 @@ static PyType_Spec node_spec = {
 
 static PyMethodDef node_functions[] = {
     {"ticket_address", node_ticket_address, METH_VARARGS, NULL},
-    {"compat_0_3", node_compat_0_3, METH_VARARGS, NULL},
     {"busy_wait_ms", node_busy_wait_ms, METH_VARARGS, NULL},
     {"options", node_check_options, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

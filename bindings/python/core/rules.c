@@ -30,26 +30,21 @@ static PyObject *rules_set(PyObject *module, PyObject *args)
                                  : core_raise(status, &error);
 }
 
-/* rules_get(snapshot, table, as_stored=False) -> the JSON text, or None */
+/* rules_get(snapshot, table) -> the JSON text, or None */
 static PyObject *rules_get(PyObject *module, PyObject *args)
 {
     struct core_snapshot *snapshot = NULL;
     const char *table = NULL;
     meshsync_error error = {.status = 0};
-    int as_stored = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!s|p", core.snapshot, &snapshot, &table, &as_stored) ||
+    if (!PyArg_ParseTuple(args, "O!s", core.snapshot, &snapshot, &table) ||
         core_snapshot_lock_long(snapshot) != 0) {
         return NULL;
     }
     char *json = PyMem_Malloc(MESHSYNC_RULES_COPY_BYTES_MAX);
-    meshsync_bytes stored = {NULL, 0};
-    const meshsync_status status =
-        as_stored ? meshsync_rules_get(snapshot->handle, table, &stored, &error)
-                  : meshsync_rules_copy(snapshot->handle, table, json, &error);
-    PyObject *text = json == NULL ? PyErr_NoMemory()
-                     : status == MESHSYNC_OK
-                         ? core_text(as_stored ? stored : meshsync_bytes_of(json))
+    const meshsync_status status = meshsync_rules_copy(snapshot->handle, table, json, &error);
+    PyObject *text = json == NULL                     ? PyErr_NoMemory()
+                     : status == MESHSYNC_OK          ? core_text(meshsync_bytes_of(json))
                      : status == MESHSYNC_E_NOT_FOUND ? Py_NewRef(Py_None)
                                                       : core_raise(status, &error);
     core_snapshot_unlock(snapshot);

@@ -16,7 +16,6 @@ _NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "journal.
                "lock.mdb", ".gitignore", "writer.lock")
 _SWITCHES = ("create", "encrypt", "metered", "mode", "protect", "remember")
 _ROUTES = ("advertise", "fallback_proxy", "no_proxy", "proxy")
-_TEXTS = ("compat", *_ROUTES)
 _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "metered", "retry_ms_max",
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
                  "send_peer_bytes_per_s", "sessions_max", "sync_bytes", "syncs_per_day")
@@ -58,7 +57,7 @@ def _text(name: str, value: object) -> str:
         if not isinstance(value, (str, os.PathLike)) or not os.fspath(value):
             raise TypeError(f"content_path must be the path of a directory, not {value!r}")
         return os.path.realpath(expanded(_arguments.text(name, os.fspath(value))))
-    if name in _TEXTS:
+    if name in _ROUTES:
         parts = [value]
         if name in ("advertise", "no_proxy") and isinstance(value, (list, tuple)):
             parts = list(value)
@@ -85,7 +84,7 @@ def _text(name: str, value: object) -> str:
 def checked(options: Mapping[str, object]) -> dict[str, str]:
     """Convert options to the strings that the library parses. Raises for a bad name or value."""
     texts = {name: _text(name, value) for name, value in options.items()
-             if value is not None or name not in _TEXTS}
+             if value is not None or name not in _ROUTES}
     _core.options(texts)
     return texts
 
@@ -94,7 +93,7 @@ def _differing(wanted: Mapping[str, str], have: Mapping[str, str]) -> list[str]:
     """Return the options whose parsed values differ, so that "1KiB" equals 1024."""
     return [name for name, text in wanted.items()
             if _core.options({**have, name: text}) != _core.options(dict(have))
-            or (name in ("content_path", *_TEXTS) and text != have.get(name))]
+            or (name in ("content_path", *_ROUTES) and text != have.get(name))]
 
 
 def for_new_node(texts: Mapping[str, str], read_only: bool, network: bool) -> dict[str, str]:

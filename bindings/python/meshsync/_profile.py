@@ -156,7 +156,6 @@ class Profile(Mapping[str, ColumnProfile]):
     """
 
     rows: int
-    _compat_0_3: bool | None = None  # The setting of the node that the rows came from, if any.
 
     def __init__(self, data: bytes | bytearray | memoryview) -> None:
         if not isinstance(data, (bytes, bytearray, memoryview)):
@@ -170,19 +169,15 @@ class Profile(Mapping[str, ColumnProfile]):
         return self
 
     @classmethod
-    def _of(cls, handle: object, compat_0_3: bool | None = None) -> Profile:
-        profile = cls.__new__(cls)._adopt(handle)
-        profile._compat_0_3 = compat_0_3
-        return profile
+    def _of(cls, handle: object) -> Profile:
+        return cls.__new__(cls)._adopt(handle)
 
     @classmethod
     def _merged(cls, profiles: Iterable[Profile], names: tuple[str, ...]) -> Profile:
         handle = _core.profile_new(names)
-        compat = None
         for profile in profiles:
             _core.profile_merge(handle, _checked("each item of profiles", profile)._handle)
-            compat = profile._compat_0_3 if compat is None else compat
-        return cls._of(handle, compat)
+        return cls._of(handle)
 
     @classmethod
     def merge(cls, profiles: Iterable[Profile]) -> Profile:
@@ -374,10 +369,7 @@ _THRESHOLD = _Default(0.1)
 
 
 class DriftReport(Mapping[str, ColumnDrift]):
-    """The result of drift(), by column name. It is true unless it has `passed`.
-
-    With MESHSYNC_COMPAT=0.3, it is true only if a column has drifted.
-    """
+    """The result of drift(), by column name. It is true unless it has `passed`."""
 
     drifted: list[str]
     """The names of the columns that have drifted."""
@@ -386,7 +378,6 @@ class DriftReport(Mapping[str, ColumnDrift]):
     passed: bool
     """Whether no column has drifted and at least one is known to be stable."""
     rows: tuple[int, int]
-    _compat_0_3 = False
     _explicit = False
 
     def __init__(self, columns: Iterable[ColumnDrift], rows: tuple[int, int]) -> None:
@@ -407,7 +398,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
         return len(self._columns)
 
     def __bool__(self) -> bool:
-        return bool(self.drifted) if self._compat_0_3 else not self.passed
+        return not self.passed
 
     def _warning(self) -> str:
         if not self.passed and not self.drifted:
@@ -457,8 +448,6 @@ def drift(before: Profile, after: Profile, *, threshold: float = _THRESHOLD,
     found = _core.profile_drift(before._handle, after._handle, *given)
     report = DriftReport(map(ColumnDrift._of, found), (before.rows, after.rows))
     report._explicit = bool(given)
-    of_nodes = [one._compat_0_3 for one in (before, after) if one._compat_0_3 is not None]
-    report._compat_0_3 = all(of_nodes) if of_nodes else _core.compat_0_3()
     if report.passed and report.unjudged:
         listed = ", ".join(f"{name!r} ({report[name].note})" for name in report.unjudged)
         warn(f"the report passes, but could not judge {listed}; to accept that, select the other "
@@ -477,7 +466,7 @@ class SnapshotProfileMixin(SnapshotBase):
         """
         vectors = _embeddings(embeddings)
         return Profile._of(_core.profile_new(_selection(columns) + vectors, len(vectors), self,
-                                             text("table", table)), _core.compat_0_3(self))
+                                             text("table", table)))
 
 
 class ProfileMixin(SpaceBase):

@@ -86,7 +86,7 @@ def _text(rules: object) -> str:
 
 
 def _rules(snapshot: _core.Snapshot, table: str) -> dict[str, Any] | None:
-    stored = _core.rules_get(snapshot, text("table", table), _core.compat_0_3(snapshot))
+    stored = _core.rules_get(snapshot, text("table", table))
     return None if stored is None else cast("dict[str, Any]", json.loads(stored))
 
 

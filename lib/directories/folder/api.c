@@ -2,7 +2,6 @@
 /* The public functions of synced folders. They check their arguments, and leave the work to the
  * folder thread or, in a client, to the owner. */
 #include "api/check_arguments.h"
-#include "base/compat.h"
 #include "files/ignore.h"
 #include "folder/remote.h"
 
@@ -89,7 +88,7 @@ static meshsync_status api_check_request(const struct msy_folder_request *reques
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "copy_links must be 0 or 1, and excludes all_links");
     }
-    if (options->reset > (MESHSYNC_FOLDER_RESET_EVERYTHING | MESHSYNC_FOLDER_RESET_COMPAT_NONE)) {
+    if (options->reset > MESHSYNC_FOLDER_RESET_EVERYTHING) {
         return msy_fail(error, MESHSYNC_E_INVALID, "reset is not a set of meshsync_folder_reset");
     }
     if (options->ignore != NULL && strlen(options->ignore) > MSY_IGNORE_BYTES_MAX) {
@@ -119,11 +118,6 @@ meshsync_status meshsync_folder_add(meshsync_space *space, const char *collectio
                                       &call.error);
     }
     status = status == MESHSYNC_OK ? api_check_request(&request, &call.error) : status;
-    if (status == MESHSYNC_OK && request.options.reset <= MESHSYNC_FOLDER_RESET_EVERYTHING &&
-        (msy_compat_of(&call.space->node->options) == MESHSYNC_COMPAT_0_3 ||
-         (options != NULL && options->size == offsetof(meshsync_folder_options, reset)))) {
-        request.options.reset |= MESHSYNC_FOLDER_RESET_COMPAT_0_3;
-    }
     if (status == MESHSYNC_OK && call.is_client) {
         return api_leave(&call, msy_folder_remote_add(&request, &call.error), error);
     }

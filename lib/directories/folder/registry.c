@@ -477,28 +477,13 @@ static bool registry_has_moved(struct msy_folder *folder, const char *directory)
     return !is_at[0] && is_at[1];
 }
 
-/* Release 0.3 replaced all options, unless a restored folder was given none. */
-static bool registry_replaces_options(const struct msy_folder *known,
-                                      const meshsync_folder_options *options)
-{
-    const bool gives_any =
-        (options->ignore != NULL && options->ignore[0] != 0) ||
-        (options->all_links | options->all_modes | options->receive_only | options->no_guard) != 0;
-    return (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 &&
-           (!known->is_restored || gives_any);
-}
-
 /* `known` has the options that stay unless they are given or reset. It may be the folder itself. */
 static void registry_set_options(struct msy_folder *folder, const struct msy_folder *known,
                                  const meshsync_folder_options *options)
 {
     const char *ignore = options->ignore != NULL ? options->ignore : "";
-    /* Replacing does not reset the patterns, which would publish the files that they ignored. */
-    const bool replaces = registry_replaces_options(known, options);
-    const bool drops_patterns = replaces && known == folder;
-    const uint64_t kept = ~options->reset & (replaces ? MESHSYNC_FOLDER_RESET_IGNORE
-                                                      : MESHSYNC_FOLDER_RESET_EVERYTHING);
-    if (ignore[0] == 0 && !drops_patterns && (kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0) {
+    const uint64_t kept = ~options->reset;
+    if (ignore[0] == 0 && (kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0) {
         ignore = msy_rows_text(&folder->rows, msy_buf_bytes(&known->local_ignore));
     } else if ((kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0 && folder->local_ignore.len > 1 &&
                strcmp(ignore, (const char *)folder->local_ignore.data) != 0) {
@@ -633,36 +618,6 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     }
 }
 
-/* Scans a receive-only folder. Returns false if it has local changes, or if that stays unknown. */
-static bool registry_is_unchanged(struct msy_folders *folders, struct msy_folder *folder)
-{
-    const struct msy_folder_totals *totals = &folder->progress.totals;
-    folder->is_hurried = true;
-    folder->hurried_ms = msy_clock_unix_ms();
-    folder->later_ms = 0;
-    folder->scan_ms = 0;
-    do {
-        (void)msy_folder_step(folder, &folders->entry);
-        folder->is_hurried = false;
-    } while (folder->has_queued && totals->problems == 0);
-    return folder->state == MESHSYNC_FOLDER_IDLE && totals->problems == 0;
-}
-
-/* The option `compat` alone must not end receive-only if that would commit local changes. */
-static void registry_check_publishing(struct msy_folders *folders, struct msy_folder *folder,
-                                      struct msy_folder *known,
-                                      const meshsync_folder_options *options)
-{
-    if (msy_folder_ok(folder) && known->receive_only && options->receive_only == 0 &&
-        (options->reset & MESHSYNC_FOLDER_RESET_RECEIVE_ONLY) == 0 &&
-        registry_replaces_options(known, options) && !registry_is_unchanged(folders, known)) {
-        (void)msy_fail(&folder->rows.error, MESHSYNC_E_REFUSED,
-                       "the receive-only folder %s local changes: add it as receive-only again, "
-                       "or reset its options to publish them",
-                       known->progress.totals.problems > 0 ? "has" : "is not synced, and may have");
-    }
-}
-
 static void registry_update(struct msy_folders *folders, struct msy_folder *folder,
                             const struct msy_folder_request *request)
 {
@@ -706,10 +661,6 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
         return error->status;
     }
     struct msy_folder *folder = slot->folder;
-    if (!is_new || restored != NULL) {
-        registry_check_publishing(folders, folder, is_new ? restored->folder : folder,
-                                  &request->options);
-    }
     if (is_new) {
         registry_create(folders, folder, restored != NULL ? restored->folder : NULL, request);
     } else {

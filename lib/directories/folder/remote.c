@@ -119,55 +119,39 @@ static meshsync_status remote_put_directory(struct msy_buf *out, const char *dir
     return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot find the directory");
 }
 
-/* Makes an earlier owner refuse an option that it would otherwise ignore. */
-#define REMOTE_NEEDS_0_5 (UINT64_C(1) << 31)
-#define REMOTE_COPIES_LINKS (UINT64_C(1) << 30)
-
-static meshsync_status remote_put_layout(struct msy_buf *out,
-                                         const struct msy_folder_request *request,
-                                         bool has_work_dir, meshsync_error *error)
+static meshsync_status remote_put_work_dir(struct msy_buf *out,
+                                           const struct msy_folder_request *request,
+                                           meshsync_error *error)
 {
-    const uint8_t switches[] = {request->options.marker_file != 0, request->options.rebuilt != 0};
+    const char *work_dir = request->options.work_dir;
     struct msy_buf path;
     int fd = -1;
     msy_buf_init(&path, &request->space->node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
-    meshsync_status status =
-        has_work_dir ? remote_put_directory(&path, request->options.work_dir, &fd, error)
-                     : MESHSYNC_OK;
+    meshsync_status status = work_dir != NULL && work_dir[0] != 0
+                                 ? remote_put_directory(&path, work_dir, &fd, error)
+                                 : MESHSYNC_OK;
     status = remote_put_text(status, out, (const char *)path.data);
     msy_buf_fini(&path);
     msy_fs_close(fd);
-    return status == MESHSYNC_OK ? msy_buf_append(out, switches, sizeof switches) : status;
+    return status;
 }
 
 meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
                                       meshsync_error *error)
 {
-    const meshsync_folder_options *options = &request->options;
+    meshsync_folder_options numbers = request->options;
     struct msy_buf data;
     int fd = -1;
+    numbers.ignore = numbers.work_dir = NULL;
     msy_buf_init(&data, &request->space->node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
     meshsync_status status = remote_put_directory(&data, request->directory, &fd, error);
-    status = remote_put_text(status, &data, options->ignore);
-    /* An owner of release 0.4 would refuse further bits in `number`. */
-    status = remote_put_text(status, &data,
-                             (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 ? "0.3" : "");
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_append(&data, &options->guard_bytes, sizeof options->guard_bytes);
-    }
-    const bool has_work_dir = options->work_dir != NULL && options->work_dir[0] != 0;
-    status =
-        status == MESHSYNC_OK ? remote_put_layout(&data, request, has_work_dir, error) : status;
-    const struct msy_folder_remote call = {
-        .op = MSY_FOLDER_OP_ADD,
-        .collection = request->collection,
-        .number = (uint32_t)(options->all_links | options->all_modes << 1 |
-                             options->receive_only << 2 | options->no_guard << 3) |
-                  (options->reset & MESHSYNC_FOLDER_RESET_EVERYTHING) << 4 |
-                  (options->copy_links != 0 ? REMOTE_COPIES_LINKS : 0) |
-                  (options->guard_bytes != 0 || has_work_dir ? REMOTE_NEEDS_0_5 : 0),
-        .data = msy_buf_bytes(&data),
-        .fd = &fd};
+    status = remote_put_text(status, &data, request->options.ignore);
+    status = status == MESHSYNC_OK ? remote_put_work_dir(&data, request, error) : status;
+    status = status == MESHSYNC_OK ? msy_buf_append(&data, &numbers, sizeof numbers) : status;
+    const struct msy_folder_remote call = {.op = MSY_FOLDER_OP_ADD,
+                                           .collection = request->collection,
+                                           .data = msy_buf_bytes(&data),
+                                           .fd = &fd};
     status = status == MESHSYNC_OK ? msy_folder_remote_call(request->space, &call, error) : status;
     if (fd >= 0) {
         (void)close(fd);
@@ -224,31 +208,18 @@ static meshsync_status remote_serve_add(meshsync_space *space, struct msy_folder
                                         meshsync_error *error)
 {
     const char *directory = remote_take_text(&call->data);
-    meshsync_folder_options options = {
-        .size = sizeof options,
-        .ignore = remote_take_text(&call->data),
-        .all_links = (call->number & 1) != 0,
-        .all_modes = (call->number & 2) != 0,
-        .receive_only = (call->number & 4) != 0,
-        .no_guard = (call->number & 8) != 0,
-        .copy_links = (call->number & REMOTE_COPIES_LINKS) != 0,
-        .reset = (call->number & ~REMOTE_COPIES_LINKS & ~REMOTE_NEEDS_0_5) >> 4};
-    const char *compat = remote_take_text(&call->data);
-    if (compat != NULL) { /* A client of an earlier release gets the owner's setting. */
-        options.reset |= strcmp(compat, "0.3") == 0 ? MESHSYNC_FOLDER_RESET_COMPAT_0_3
-                                                    : MESHSYNC_FOLDER_RESET_COMPAT_NONE;
-    }
-    (void)remote_take(&call->data, &options.guard_bytes, sizeof options.guard_bytes);
-    uint8_t switches[2] = {0, 0};
-    options.work_dir = remote_take_text(&call->data);
-    (void)remote_take(&call->data, switches, sizeof switches);
-    options.marker_file = switches[0];
-    options.rebuilt = switches[1];
+    const char *ignore = remote_take_text(&call->data);
+    const char *work_dir = remote_take_text(&call->data);
+    meshsync_folder_options options;
     struct stat theirs;
     struct stat ours;
-    if (directory == NULL || fstat(*call->fd, &theirs) != 0) {
+    if (work_dir == NULL || !remote_take(&call->data, &options, sizeof options) ||
+        fstat(*call->fd, &theirs) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
+    options.size = sizeof options;
+    options.ignore = ignore;
+    options.work_dir = work_dir;
     /* In another container, the same path may name other files, which must not be published. */
     struct msy_buf path;
     int fd = -1;

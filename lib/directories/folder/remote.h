@@ -9,7 +9,7 @@
 
 /* Each operation, with its arguments and then its result. The first three are not repeatable. */
 enum msy_folder_op {
-    MSY_FOLDER_OP_ADD,     /* number (the switches), data (directory, ignore lines, compat), fd. */
+    MSY_FOLDER_OP_ADD,     /* data (directory, ignore lines, work_dir, the options), fd. */
     MSY_FOLDER_OP_REMOVE,  /* No arguments. */
     MSY_FOLDER_OP_COMMAND, /* number (the command), data (the pattern, if any): uint64_t. */
     MSY_FOLDER_OP_SYNC,    /* number (the timeout). */

@@ -134,7 +134,7 @@ static meshsync_status rules_store(meshsync_space *space, const char *collection
 }
 
 /* Copies a schema, which has at most MESHSYNC_RULES_BYTES_MAX bytes, and adds `dialect` if the
- * meaning depends on it. Release 0.3 can thus still read and set all other rules. */
+ * meaning depends on it. */
 static meshsync_status rules_label(meshsync_bytes text, const char *dialect, char *out,
                                    meshsync_error *error)
 {
@@ -186,24 +186,22 @@ static meshsync_status rules_keep_dialect(meshsync_space *space, const char *col
                : msy_fail(error, status, "%s", inner.message);
 }
 
-/* Changes *mode to its legacy form if a text without "x-dialect" gets dialect 1. A text that
- * release 0.3 would have refused never does. */
+/* Changes *mode to its legacy form if the text repeats stored rules of dialect 1, so that a program
+ * that sets its rules at every start does not change their meaning. */
 static meshsync_status rules_choose_dialect(meshsync_space *space, const char *collection,
-                                            const char *json, int32_t flag,
-                                            enum msy_ruleset_mode *mode, meshsync_error *error)
+                                            const char *json, enum msy_ruleset_mode *mode,
+                                            meshsync_error *error)
 {
     const enum msy_ruleset_mode old_mode =
         *mode == MSY_RULESET_MAP ? MSY_RULESET_LEGACY_MAP : MSY_RULESET_LEGACY;
     struct msy_ruleset *old = NULL;
-    int32_t compat = flag == MESHSYNC_RULES_COMPAT_0_3 ? MESHSYNC_COMPAT_0_3 : MESHSYNC_COMPAT_NONE;
-    if (flag != MESHSYNC_RULES_NEW_DIALECT &&
-        msy_ruleset_new(meshsync_bytes_of(json), old_mode, &old, NULL) == MESHSYNC_E_NO_MEMORY) {
+    if (msy_ruleset_new(meshsync_bytes_of(json), old_mode, &old, NULL) == MESHSYNC_E_NO_MEMORY) {
         return msy_ml_no_memory(error);
     }
-    meshsync_status status =
-        flag == 0 ? meshsync_compat_get(meshsync_space_node(space), &compat, error) : MESHSYNC_OK;
-    bool legacy = old != NULL && compat == MESHSYNC_COMPAT_0_3;
-    if (status == MESHSYNC_OK && old != NULL) {
+    meshsync_status status = MESHSYNC_OK;
+    bool legacy = false;
+    if (old != NULL && old->legacy) {
+        (void)json_object_del(old->json, "x-dialect");
         status = rules_keep_dialect(space, collection, old->json, &legacy, error);
     }
     *mode = legacy ? old_mode : *mode;
@@ -222,12 +220,8 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
     if (!exists && status != MESHSYNC_E_NOT_FOUND) {
         return msy_fail(error, status, "%s", inner.message);
     }
-    const int32_t flag = force & (MESHSYNC_RULES_NEW_DIALECT | MESHSYNC_RULES_COMPAT_0_3 |
-                                  MESHSYNC_RULES_COMPAT_NONE);
-    force &= ~flag;
-    if ((flag & (flag - 1)) != 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "force has several flags: pass at most one");
-    }
+    const bool may_keep_dialect = (force & MESHSYNC_RULES_NEW_DIALECT) == 0;
+    force &= ~MESHSYNC_RULES_NEW_DIALECT;
     if (json == NULL || (force != 0 && force != 1)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "%s",
                         json == NULL ? "json is NULL: pass \"{}\" to remove the rules"
@@ -240,15 +234,22 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
     json += strncmp(json, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* A byte order mark. */
     enum msy_ruleset_mode mode =
         exists && info.type == MESHSYNC_MAP ? MSY_RULESET_MAP : MSY_RULESET_REGISTER;
-    if ((status = rules_choose_dialect(space, collection, json, flag, &mode, error)) !=
-        MESHSYNC_OK) {
+    status = may_keep_dialect ? rules_choose_dialect(space, collection, json, &mode, error)
+                              : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
         return status;
     }
-    /* Dialect 1 is stored without a label, as release 0.3 stored it. */
-    const char *dialect = mode <= MSY_RULESET_LEGACY_MAP ? "{" : rules_dialect_2;
+    const bool keeps_dialect_1 = mode <= MSY_RULESET_LEGACY_MAP;
+    const char *dialect = keeps_dialect_1 ? "{" : rules_dialect_2; /* Dialect 1 needs no label. */
     status = msy_ruleset_new(meshsync_bytes_of(json), mode, &set, error);
     const bool removes = set == NULL;
+    const bool creates_dialect_1 = set != NULL && set->legacy && !keeps_dialect_1;
     msy_ruleset_free(set);
+    if (creates_dialect_1) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "new rules cannot have dialect 1: remove \"x-dialect\", and allow null in "
+                        "the members that may be null");
+    }
     if (!removes && exists && info.type != MESHSYNC_REGISTER && info.type != MESHSYNC_MAP) {
         return msy_fail(
             error, MESHSYNC_E_TYPE,

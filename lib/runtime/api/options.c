@@ -9,7 +9,6 @@
 
 #include "api/check_arguments.h"
 #include "base/byte_size.h"
-#include "base/compat.h"
 #include "bucket/bucket.h"
 #include "net/proxy.h"
 
@@ -19,7 +18,7 @@
 #define OPTION_TIB ((uint64_t)1 << 40)
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
-_Static_assert(sizeof(meshsync_options) == offsetof(meshsync_options, compat) + sizeof(char *),
+_Static_assert(sizeof(meshsync_options) == offsetof(meshsync_options, reserved) + sizeof(char *),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -84,7 +83,6 @@ static const struct msy_option option_table[] = {
     {"no_proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, no_proxy), 0, 0, 0, false},
     {"sessions_max", MSY_OPTION_U64, offsetof(meshsync_options, sessions_max), 0, 1,
      MSY_SESSIONS_MAX, true},
-    {"compat", MSY_OPTION_TEXT, offsetof(meshsync_options, compat), 0, 0, 0, false},
 };
 
 const struct msy_option *msy_options_table(size_t *count)
@@ -137,50 +135,20 @@ static meshsync_status option_check(const struct msy_option *option, uint64_t nu
                     (unsigned long long)option->max);
 }
 
-/* Replaces *text with a static string, which a node can keep, or with NULL if it is empty. */
-static meshsync_status option_read_compat(const char *source, const char **text,
-                                          meshsync_error *error)
+/* A program that asks for the results of release 0.3 must not silently get others. Binaries built
+ * for release 0.5 ask in the member that is now reserved. */
+static meshsync_status option_refuse_compat(meshsync_options *options, meshsync_error *error)
 {
-    static const char *const releases[] = {"0.3", "0.4", "0.5"};
-    if (*text == NULL || **text == '\0') {
-        *text = NULL;
+    const bool is_given = options->reserved != NULL && options->reserved[0] != '\0';
+    const char *release = is_given ? options->reserved : getenv("MESHSYNC_COMPAT");
+    options->reserved = NULL;
+    if (release == NULL || strcmp(release, "0.3") != 0) {
         return MESHSYNC_OK;
     }
-    for (size_t i = 0; i < sizeof releases / sizeof releases[0]; i++) {
-        if (strcmp(*text, releases[i]) == 0) {
-            *text = releases[i];
-            return MESHSYNC_OK;
-        }
-    }
-    return msy_fail(error, MESHSYNC_E_INVALID, "%s: \"%.64s\" is invalid, expected 0.3, 0.4 or 0.5",
-                    source, *text);
-}
-
-/* The library reads this one variable itself, because it serves programs that cannot be changed. */
-static meshsync_status option_complete_compat(meshsync_options *options, meshsync_error *error)
-{
-    const meshsync_status status = option_read_compat("option compat", &options->compat, error);
-    if (status != MESHSYNC_OK || options->compat != NULL) {
-        return status;
-    }
-    options->compat = getenv("MESHSYNC_COMPAT");
-    return option_read_compat("environment variable MESHSYNC_COMPAT", &options->compat, error);
-}
-
-meshsync_status meshsync_compat_get(const meshsync_node *node, int32_t *compat,
-                                    meshsync_error *error)
-{
-    meshsync_options defaults = {.compat = NULL};
-    meshsync_node *own = NULL;
-    meshsync_status status = msy_check_given(compat, "compat", error);
-    if (status == MESHSYNC_OK) {
-        status = node != NULL ? msy_check_node(node, &own, error)
-                              : option_complete_compat(&defaults, error);
-    }
-    if (status == MESHSYNC_OK) {
-        *compat = msy_compat_of(own != NULL ? &own->options : &defaults);
-    }
-    return status;
+    return msy_fail(error, MESHSYNC_E_INVALID,
+                    "the results of release 0.3 are no longer available: remove %s, and see the "
+                    "upgrade guide",
+                    is_given ? "the option compat" : "the variable MESHSYNC_COMPAT");
 }
 
 static meshsync_status option_check_text(const char *name, const char *text, meshsync_error *error)
@@ -189,9 +157,6 @@ static meshsync_status option_check_text(const char *name, const char *text, mes
     uint32_t count = 0;
     if (strcmp(name, "advertise") == 0) {
         return msy_address_parse_public(text, addresses, &count, error);
-    }
-    if (strcmp(name, "compat") == 0) {
-        return option_read_compat("option compat", &text, error);
     }
     return strcmp(name, "proxy") == 0 ? msy_proxy_check(text, error) : MESHSYNC_OK;
 }
@@ -318,7 +283,7 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
     }
     status = option_check_text("advertise", full->advertise, error);
     status = status == MESHSYNC_OK ? option_check_text("proxy", full->proxy, error) : status;
-    status = status == MESHSYNC_OK ? option_complete_compat(full, error) : status;
+    status = status == MESHSYNC_OK ? option_refuse_compat(full, error) : status;
     for (size_t i = 0; i < sizeof option_table / sizeof option_table[0]; i++) {
         const struct msy_option *option = &option_table[i];
         if (status == MESHSYNC_OK && option->kind != MSY_OPTION_TEXT) {

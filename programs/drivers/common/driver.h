@@ -29,7 +29,6 @@ struct driver {
     bool many_spaces;   /* A sink with `spaces`, whose keys are stored as SPACE/KEY. */
     bool resync;        /* With many_spaces: every space is about to be reset. */
     bool archive_times; /* The node accepts a time as the member "archive". */
-    bool compat_0_3;    /* The node gives the results of release 0.3. */
     bool inspect;       /* 'meshnode connector check' asks for findings. `check` is set too. */
     bool can_inspect; /* Set this before driver_settings_done() if the driver handles `inspect`. */
     struct span collections; /* With `inspect`: a JSON array of the names that a sink would send. */

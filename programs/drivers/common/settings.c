@@ -59,7 +59,6 @@ void driver_start(struct driver *driver)
     driver->many_spaces = scan_member(line, "spaces").data != NULL;
     driver->resync = span_is(scan_member(line, "resync"), "true");
     driver->archive_times = span_is(scan_member(line, "archive_times"), "true");
-    driver->compat_0_3 = span_is(scan_member(line, "compat"), "\"0.3\"");
     driver->tables = settings_copy_json(scan_member(line, "tables"));
     driver->collections = settings_copy_json(scan_member(line, "collections"));
     struct span value;

@@ -304,8 +304,7 @@ static void choose_type(const struct pg_source *source, const struct pg_capture 
     const char *type = "str";
     char sized[24];
     captured = captured != NULL ? captured : "";
-    const bool vectors_are_text =
-        captured[0] != '\0' ? strstr(captured, "str") != NULL : source->driver->compat_0_3;
+    const bool vectors_are_text = strstr(captured, "str") != NULL;
     column->dimensions = (int)number(source, row, F_DIMENSIONS);
     if (is_listed(source, row, source->text_columns) ||
         (column->dimensions > LIST_LEVELS_MAX && strcmp(captured, "str") == 0) ||

@@ -158,11 +158,9 @@ static meshsync_status folders_add(meshsync_node *node, const struct settings_fo
                    folder->header->value, folder->space);
         return MESHSYNC_OK;
     }
-    meshsync_folder_options options = folder->options;
-    options.reset |= MESHSYNC_FOLDER_RESET_COMPAT_NONE; /* Release 0.3 had no [folder]. */
-    return status == MESHSYNC_OK
-               ? meshsync_folder_add(space, folder->collection, folder->path, &options, error)
-               : status;
+    return status == MESHSYNC_OK ? meshsync_folder_add(space, folder->collection, folder->path,
+                                                       &folder->options, error)
+                                 : status;
 }
 
 meshsync_status folder_sections_apply(struct daemon *daemon, const struct settings *settings,

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "compat.h"
 #include "doctor/findings.h"
 #include "ml/rules.h"
 
@@ -430,8 +429,7 @@ static bool claims_decide_unclaimed(struct claims *claims, const meshsync_collec
         *adopt = found.own || !replaces;
         return *adopt || claims_refuse(claims, info->name, "which someone else has created", "");
     }
-    return !replaces &&
-                   (found.others == CLAIMS_BY_SOURCE || compat_node_is_0_3(claims->connector->node))
+    return !replaces && found.others == CLAIMS_BY_SOURCE
                ? claims_join(claims, info)
                : claims_refuse(claims, info->name, "which holds data from other writers", "");
 }
@@ -612,8 +610,7 @@ bool claims_admit_key(struct claims *claims, const char *name, meshsync_bytes ke
     struct claims_key at = {name, key, limits.guests && effect == CLAIMS_REMOVES, 0};
     unsigned barred =
         (limits.sources ? CLAIMS_BY_SOURCE : 0U) | (limits.others ? CLAIMS_BY_OTHER : 0U);
-    if (limits.guests && effect <= (compat_node_is_0_3(claims->connector->node) ? CLAIMS_OVERWRITES
-                                                                                : CLAIMS_MERGES)) {
+    if (limits.guests && effect <= CLAIMS_MERGES) {
         barred &= CLAIMS_BY_OTHER;
     }
     if (barred == 0 || effect == CLAIMS_ADDS) {

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "compat.h"
 #include "connect/record_store.h"
 #include "connect/source_write.h"
 #include "reader/type_name.h"
@@ -88,7 +87,6 @@ bool source_greeting(struct claims *claims, json_t *line)
     }
     if ((kept != NULL && !json_put(line, "kept", kept)) ||
         !json_put(line, "archive_times", json_true()) ||
-        (compat_node_is_0_3(connector->node) && !json_put(line, "compat", json_string("0.3"))) ||
         (connector->settings->nodes.count == 0 &&
          !json_put(line, "instance", json_string(key + shared_len + 1))) ||
         (json_object_size(owned) > 0 && json_object_set(line, "owned", owned) != 0) ||

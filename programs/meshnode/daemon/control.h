@@ -41,8 +41,7 @@ enum control_flag {
     CONTROL_ERR_TTY = 1,
     CONTROL_OUT_TTY = 2,
     CONTROL_CONFIRMS = 4,
-    CONTROL_COMPAT_GIVEN = 8,
-    CONTROL_COMPAT_0_3 = 16
+    CONTROL_KNOWN_FLAGS = 7
 };
 
 enum {

@@ -181,8 +181,6 @@ static bool client_request(struct control_client *client)
         frame[0] = CONTROL_VERSION;
         frame[1] = (char)((ctx->io.err_is_tty ? CONTROL_ERR_TTY : 0) |
                           (ctx->io.out_is_tty ? CONTROL_OUT_TTY : 0) |
-                          (ctx->compat.given ? CONTROL_COMPAT_GIVEN : 0) |
-                          (ctx->compat.is_0_3 ? CONTROL_COMPAT_0_3 : 0) |
                           (client->confirms ? CONTROL_CONFIRMS : 0));
         memcpy(frame + 2, words, len);
         good = client_push(client, CONTROL_ARGS, frame, len + 2);

@@ -207,11 +207,10 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
     ctx->io.err_is_tty = (request->flags & CONTROL_ERR_TTY) != 0;
     ctx->io.out_is_tty = (request->flags & CONTROL_OUT_TTY) != 0;
     ctx->io.confirms = (request->flags & CONTROL_CONFIRMS) != 0;
-    ctx->compat.given = (request->flags & CONTROL_COMPAT_GIVEN) != 0;
-    ctx->compat.is_0_3 = (request->flags & CONTROL_COMPAT_0_3) != 0;
     daemon_context(server->daemon, ctx);
     ctx->command = cli_find(request->words_count, request->words, &used);
-    if (ctx->command == NULL || (ctx->command->flags & CLI_LOCAL) != 0) {
+    if (ctx->command == NULL || (ctx->command->flags & CLI_LOCAL) != 0 ||
+        (request->flags & ~CONTROL_KNOWN_FLAGS) != 0) {
         return cli_fail(ctx, MESHSYNC_E_UNSUPPORTED,
                         "the running node is from another release and does not support this "
                         "command; restart it with this meshnode");

@@ -10,7 +10,7 @@
     CLI_OPT_STORE_BYTES_MAX, CLI_OPT_STORE_MAP_BYTES, CLI_OPT_MEMORY_BYTES_MAX,                    \
         CLI_OPT_READERS_MAX, CLI_OPT_SNAPSHOT_MS_MAX, CLI_OPT_BUSY_WAIT_MS, CLI_OPT_KEEPALIVE_MS,  \
         CLI_OPT_RETRY_MS_MAX, CLI_OPT_CLOCK_AHEAD_MS_MAX, CLI_OPT_COMPRESSION,                     \
-        CLI_OPT_SESSIONS_MAX, CLI_OPT_COMPAT
+        CLI_OPT_SESSIONS_MAX
 
 /* Sets the members of *options that ctx->args selects, except for paths. Returns an exit code. */
 int node_options_read(struct cli_context *ctx, meshsync_options *options);

@@ -15,7 +15,6 @@
 #include "base/byte_size.h"
 #include "commands.h"
 #include "commit.h"
-#include "compat.h"
 #include "files/copies.h"
 #include "files/links.h"
 #include "files/progress.h"
@@ -304,8 +303,6 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
                                                     ? MESHSYNC_FOLDER_RESET_EVERYTHING
                                                 : links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS
                                                                 : 0};
-    options.reset |=
-        compat_is_0_3(ctx) ? MESHSYNC_FOLDER_RESET_COMPAT_0_3 : MESHSYNC_FOLDER_RESET_COMPAT_NONE;
     meshsync_status status =
         ignore != NULL ? meshsync_folder_add(ctx->space, collection, argv[1], &options, &error)
                        : MESHSYNC_E_NO_MEMORY;

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "compat.h"
 #include "health/certificate.h"
 #include "health/liveness.h"
 
@@ -42,8 +41,7 @@ static enum ready_state ready_space(meshsync_space *space, char *reason)
                                                                 : READY_FAILS;
 }
 
-/* Joining a further space must not take a node out of service. Release 0.3 did not wait for
- * the first space either. */
+/* Joining a further space must not take a node out of service. */
 static bool ready_all_spaces(meshsync_node *node, char *reason)
 {
     bool serves = false, joins = false;
@@ -61,7 +59,7 @@ static bool ready_all_spaces(meshsync_node *node, char *reason)
         serves = serves || state == READY_SERVES;
         joins = joins || state == READY_JOINING;
     }
-    return status == MESHSYNC_E_END ? serves || !joins || compat_node_is_0_3(node)
+    return status == MESHSYNC_E_END ? serves || !joins
                                     : ready_refuse(reason, meshsync_strerror(status));
 }
 

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "commands.h"
-#include "compat.h"
 #include "http/request.h"
 #include "http/server.h"
 
@@ -67,7 +66,7 @@ bool paging_begin(struct request *request)
     struct paging *page = &request->page;
     unsigned accepted = 0;
     (void)mhd.get_connection_values(request->connection, MHD_HEADER_KIND, paging_accept, &accepted);
-    const bool wants_pages = accepted == HTTP_ACCEPTS_JSON && !compat_is_0_3(&request->ctx);
+    const bool wants_pages = accepted == HTTP_ACCEPTS_JSON;
     if (page->token == NULL && page->size_text == NULL && !wants_pages) {
         return true;
     }

@@ -3,7 +3,6 @@
  * because the widths of its columns depend on all rows. */
 #include "ml/profile_output.h"
 
-#include "compat.h"
 #include "values/values.h"
 
 #include <math.h>
@@ -224,9 +223,6 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
                                          threshold > 1 ? MESHSYNC_DRIFT_THRESHOLD : threshold,
                                          "rows", output_counts(rows), "columns", report.rows))) {
         return no_memory(ctx);
-    }
-    if (compat_is_0_3(ctx) && !cli_given(&ctx->args, CLI_OPT_JUDGE_ALL)) {
-        return report.drifted ? CLI_EXIT_NEGATIVE : CLI_EXIT_DONE;
     }
     return passed ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
 }

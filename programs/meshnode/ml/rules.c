@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "commands/read_snapshot.h"
-#include "compat.h"
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
@@ -75,18 +74,14 @@ static int rules_show(struct reading *reading, const char *collection)
     if (text == NULL) {
         return no_memory(reading->ctx);
     }
-    meshsync_bytes stored = {NULL, 0};
     const meshsync_status status =
-        compat_is_0_3(reading->ctx)
-            ? meshsync_rules_get(reading->snapshot, collection, &stored, &reading->error)
-            : meshsync_rules_copy(reading->snapshot, collection, text, &reading->error);
+        meshsync_rules_copy(reading->snapshot, collection, text, &reading->error);
     int code = status == MESHSYNC_OK            ? CLI_EXIT_DONE
                : status == MESHSYNC_E_NOT_FOUND ? reading_collection(reading, collection, &info)
                                                 : reading_fail(reading, status);
     if (code == CLI_EXIT_DONE) {
         code = rules_print(reading->ctx, collection,
-                           stored.len > 0 ? stored
-                                          : meshsync_bytes_of(status == MESHSYNC_OK ? text : "{}"));
+                           meshsync_bytes_of(status == MESHSYNC_OK ? text : "{}"));
     }
     free(text);
     return code;
@@ -115,10 +110,7 @@ static int rules_store(struct cli_context *ctx, const char *collection, const ch
                         len == 0 ? "is empty" : "contains a zero byte");
     }
     const int32_t force = cli_given(&ctx->args, CLI_OPT_FORCE_RULES);
-    const int32_t compat =
-        compat_is_0_3(ctx) ? MESHSYNC_RULES_COMPAT_0_3 : MESHSYNC_RULES_COMPAT_NONE;
-    const meshsync_status status =
-        meshsync_rules_set(ctx->space, collection, text, force | compat, &error);
+    const meshsync_status status = meshsync_rules_set(ctx->space, collection, text, force, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

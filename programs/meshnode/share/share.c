@@ -202,8 +202,7 @@ static int share_folder(struct sharing *sharing)
         .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
         .marker_file = 1,
         .copy_links = cli_given(&ctx->args, CLI_OPT_COPY_LINKS),
-        .rebuilt = 1,
-        .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE};
+        .rebuilt = 1};
     if (sharing->is_new && sharing_has(sharing->path, ".git") &&
         !sharing_has(sharing->path, ".meshignore")) {
         cli_warn(ctx, "this also shares the history in .git and the files that Git ignores; to "

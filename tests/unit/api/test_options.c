@@ -133,6 +133,25 @@ static void test_sizes(void **state)
     API_FAILS(MESHSYNC_E_INVALID, msy_options_complete(NULL, &full, &error));
 }
 
+static void test_the_results_of_release_0_3_are_refused(void **state)
+{
+    meshsync_error error = {0};
+    meshsync_options options;
+    meshsync_options full;
+    (void)state;
+    meshsync_options_init(&options, sizeof options);
+    options.path = "p";
+    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_options_set(&options, "compat", "0.3", &error));
+    options.reserved = "0.3";
+    API_FAILS(MESHSYNC_E_INVALID, msy_options_complete(&options, &full, &error));
+    options.reserved = "0.5";
+    API_OK(msy_options_complete(&options, &full, &error));
+    options.reserved = NULL;
+    assert_int_equal(setenv("MESHSYNC_COMPAT", "0.3", 1), 0);
+    API_FAILS(MESHSYNC_E_INVALID, msy_options_complete(&options, &full, &error));
+    assert_int_equal(unsetenv("MESHSYNC_COMPAT"), 0);
+}
+
 static void test_together(void **state)
 {
     meshsync_error error = {0};
@@ -158,9 +177,12 @@ static void test_together(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_defaults), cmocka_unit_test(test_ranges),
-        cmocka_unit_test(test_texts),    cmocka_unit_test(test_sizes),
+        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_ranges),
+        cmocka_unit_test(test_texts),
+        cmocka_unit_test(test_sizes),
         cmocka_unit_test(test_together),
+        cmocka_unit_test(test_the_results_of_release_0_3_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -248,17 +248,6 @@ static void test_peers_widen_only_the_modes_that_they_set(void **state)
     }
 }
 
-static void test_the_struct_of_release_0_3_resets_options(void **state)
-{
-    const meshsync_folder_options old = {.size = offsetof(meshsync_folder_options, reset)};
-    (void)state;
-    begin();
-    host_add(A, (meshsync_folder_options){.all_links = 1});
-    assert_int_equal(host_info(A).options, 32 | 2);
-    API_OK(meshsync_folder_add(hosts[A].space, "f", hosts[A].directory, &old, &error));
-    assert_int_equal(host_info(A).options, 0);
-}
-
 static void test_rotation(void **state)
 {
     static const int keeps[] = {1, 2, 5};
@@ -333,7 +322,6 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_against_the_history_of_sizes, hosts_end),
         cmocka_unit_test_teardown(test_colleagues_see_stalls, hosts_end),
         cmocka_unit_test_teardown(test_peers_widen_only_the_modes_that_they_set, hosts_end),
-        cmocka_unit_test_teardown(test_the_struct_of_release_0_3_resets_options, hosts_end),
         cmocka_unit_test_teardown(test_rotation, hosts_end),
         cmocka_unit_test_teardown(test_two_syncs_in_one_millisecond, hosts_end),
         cmocka_unit_test_teardown(test_a_checkpoint_that_was_set_aside, hosts_end),

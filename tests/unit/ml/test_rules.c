@@ -215,8 +215,12 @@ static void test_status_and_copy(void **state)
     API_OK(put(MESHSYNC_RULES_COLLECTION, "r", old, MESHSYNC_RULES_APPLY, NULL));
     API_OK(meshsync_rules_set(space, "r", old, 0, &error));
     API_FAILS(MESHSYNC_E_REFUSED, put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
-    const int32_t both = MESHSYNC_RULES_NEW_DIALECT | MESHSYNC_RULES_COMPAT_0_3;
-    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_set(space, "r", old, both, &error));
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    API_OK(meshsync_rules_copy(snapshot, "r", text, &error));
+    meshsync_snapshot_close(snapshot);
+    API_OK(meshsync_rules_set(space, "r", text, 0, &error));
+    API_FAILS(MESHSYNC_E_REFUSED, put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_set(space, "other", text, 0, &error));
     API_OK(meshsync_rules_set(space, "r", old, MESHSYNC_RULES_NEW_DIALECT, &error));
     API_OK(put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
 }
