@@ -112,7 +112,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_share(meshsync_nod
  * @retval MESHSYNC_E_STATE        The node must be closed and opened again. For example, its files
  *                                 were deleted or replaced, or the disk has failed for 30 seconds.
  * @retval MESHSYNC_E_READ_ONLY    The node is read-only.
- * @retval MESHSYNC_E_UNSUPPORTED  The owner runs release 0.3.
  *
  * @threads Any. May wait for the disk or, in a client, for the owner.
  * @since 0.4

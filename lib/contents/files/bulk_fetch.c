@@ -63,7 +63,6 @@ struct bulk {
     bool has_failed_here; /* As opposed to in the storage. */
     uint32_t mode;        /* Of a new executable file. */
     bool may_move, has_duplicates;
-    bool has_old_owner; /* A release before 0.5 only fills its cache. */
 };
 
 static meshsync_status bulk_select(struct bulk *bulk, uint64_t index)
@@ -530,13 +529,6 @@ static meshsync_status bulk_gather(struct bulk *bulk, struct msy_files_state *st
     status = status == MESHSYNC_OK
                  ? msy_content_call_await(&bulk->call, &request, state, sizeof *state)
                  : status;
-    bulk->has_old_owner = status == MESHSYNC_E_PROTOCOL;
-    if (bulk->has_old_owner) {
-        msy_error_clear(&bulk->call.error);
-        request.op = MSY_FILES_DEMAND;
-        request.data.len /= 2;
-        status = msy_content_call_await(&bulk->call, &request, state, sizeof *state);
-    }
     bulk->given->failed_index =
         status == MESHSYNC_OK || bulk->count == 1 ? bulk->window[0].index : bulk->given->count;
     return status == MESHSYNC_OK ? bulk_attach(bulk) : status;
@@ -577,8 +569,7 @@ static meshsync_status bulk_collect(struct bulk *bulk, uint32_t count)
 {
     uint8_t moved[BULK_WINDOW_FILES] = {0};
     uint32_t kept = 0;
-    meshsync_status status =
-        bulk->may_move && !bulk->has_old_owner ? bulk_move(bulk, count, moved) : MESHSYNC_OK;
+    meshsync_status status = bulk->may_move ? bulk_move(bulk, count, moved) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && bulk->call.space->node->client != NULL &&
         memchr(moved, 0, count) != NULL) {
         status = msy_content_call_refresh(&bulk->call);

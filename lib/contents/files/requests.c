@@ -168,9 +168,6 @@ static meshsync_status call_demand(struct call *call)
     if ((request->flags & MSY_FILES_SUSPECT) != 0) {
         status =
             msy_cstore_verify(own->store, &call->root, range->end != 0 ? range : NULL, &damaged);
-        if (status == MESHSYNC_OK && damaged == 0 && call->is_remote) {
-            status = msy_cstore_join(own->store, &call->root); /* Release 0.3 reads no pieces. */
-        }
     }
     msy_files_take_turn(own->files);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
@@ -596,13 +593,6 @@ static meshsync_status call_import(struct call *call)
     return status;
 }
 
-static meshsync_status requests_bundled(struct call *call)
-{
-    const struct msy_gap_report report = {.route = MESHSYNC_ROUTE_BUNDLE,
-                                          .source = MSY_SOURCE_UNDATED};
-    return msy_catch_up_report(call->space, &report, call->error);
-}
-
 /* ---- The cold tier ---- */
 
 static meshsync_status call_cold_read(struct call *call)
@@ -673,7 +663,6 @@ static const struct request_type {
     [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_KEPT] = {call_kept, CREATES | TURN | ROOTS, sizeof(struct msy_files_kept)},
     [MSY_FILES_KEPT_TAG] = {call_kept_tag, TURN, sizeof(struct msy_kept_tag)},
-    [MSY_FILES_BUNDLED] = {.handle = requests_bundled, .traits = CREATES},
     [MSY_FILES_ABANDON] = {call_abandon, TURN | ROOTS, 0},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},

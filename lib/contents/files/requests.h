@@ -34,7 +34,6 @@ enum msy_files_op {
     MSY_FILES_IMPORT,    /* data (records of a bundle): struct msy_files_archive_counts. */
     MSY_FILES_SECURE,  /* wait_ms: state, which is done once tagged files of folders are copied. */
     MSY_FILES_ABANDON, /* Roots. */
-    MSY_FILES_BUNDLED, /* A client of release 0.3 has applied a bundle. */
     MSY_FILES_FOLDER,  /* number: 0 completes erasures, 1 commits, 2 also gives msy_tag_risks,
  and 3 removes old files and gives meshsync_content_report. */
     MSY_FILES_KEPT,    /* Roots, number (1 to ask peers too): struct msy_files_kept. */

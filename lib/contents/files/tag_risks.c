@@ -139,14 +139,12 @@ static meshsync_status risks_settle(struct risks_search *search)
         search->has_given_up = msy_clock_mono_ms() - search->asked_ms >=
                                (uint64_t)(search->count > 0 ? RISKS_WAIT_MS : RISKS_ASK_MS);
     }
-    const bool is_unknown = status == MESHSYNC_E_PROTOCOL;
     for (size_t i = 0; i < search->count; i++) {
         msy_tag_risks_add(search->risks, search->files[i].collection, search->files[i].key,
-                          is_unknown ? "not checked: upgrade the node's owner"
-                                     : "no reachable node has confirmed a copy");
+                          "no reachable node has confirmed a copy");
     }
     search->count = 0;
-    return is_unknown ? MESHSYNC_OK : status;
+    return status;
 }
 
 static meshsync_status risks_visit(void *user, struct msy_view *view,
@@ -183,7 +181,7 @@ static meshsync_status risks_visit(void *user, struct msy_view *view,
     return msy_files_ended(status);
 }
 
-/* Gets or sets search->kept. A failure, as with an older owner, only causes a whole check. */
+/* Gets or sets search->kept. A failure only causes a whole check. */
 static void risks_exchange_kept(struct risks_search *search, bool sets)
 {
     const struct msy_kept_tag given = search->kept;

@@ -74,7 +74,5 @@ meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *spa
         bundle->info.pending = 0;
     }
     memcpy(report.device, bundle->info.maker, sizeof report.device);
-    status = msy_catch_up_report(space, &report, bundle->error);
-    /* An owner of release 0.3 refuses the request, and has no use for it. */
-    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
+    return msy_catch_up_report(space, &report, bundle->error);
 }

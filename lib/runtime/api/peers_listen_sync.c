@@ -121,12 +121,6 @@ meshsync_status meshsync_peer_at(meshsync_node *node, uint32_t index, meshsync_p
                                                             message is kept. */
         full.last_error = MESHSYNC_E_REFUSED;
         memcpy(full.last_error_text, first.message, sizeof full.last_error_text);
-        if (full.state == MESHSYNC_PEER_REFUSED &&
-            info->size <= offsetof(meshsync_peer_info, refusals)) {
-            /* If the caller was compiled before MESHSYNC_PEER_REFUSED existed, report SYNCING
-             * instead. Such a caller may use the state as an array index. */
-            full.state = MESHSYNC_PEER_SYNCING;
-        }
     }
     return status == MESHSYNC_OK ? msy_check_write_sized(info, &full, sizeof full, "info", NULL)
                                  : status;

@@ -48,13 +48,9 @@ static meshsync_status policy_read(meshsync_space *space, const char *collection
 meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char *collection,
                                                const meshsync_policy *policy, meshsync_error *error)
 {
-    meshsync_policy full = {.size = sizeof full};
+    meshsync_policy old = {.size = sizeof old};
     meshsync_error inner;
     meshsync_status status = policy_enter(space, collection, policy, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_check_read_sized(policy, &full, sizeof full, "policy", error);
-    }
-    meshsync_policy old = {.history_ms = 0};
     if (status == MESHSYNC_OK) {
         /* Ignore a missing collection here. msy_policy_set() reports it, after checking for other
          * errors. */
@@ -63,13 +59,12 @@ meshsync_status meshsync_collection_set_policy(meshsync_space *space, const char
                      ? MESHSYNC_OK
                      : msy_check_forward(status, &inner, "reading the policy", error);
     }
+    meshsync_policy full = old; /* Members that the caller's struct lacks keep their values. */
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(policy, &full, sizeof full, "policy", error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
-    }
-    /* If the caller was compiled against a release without history_ms, keep the current retention
-     * period. */
-    if (policy->size <= offsetof(meshsync_policy, history_ms)) {
-        full.history_ms = old.history_ms;
     }
     if (full.guard_percent > POLICY_PERCENT_MAX) {
         return msy_fail(error, MESHSYNC_E_INVALID, "policy: guard_percent %llu exceeds %d",

@@ -450,8 +450,7 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     run->undo.cancelled = undo_cancelled;
     run->undo.user = run;
     status = undo_all(run, error);
-    if (run->report.warning[0] != '\0' &&
-        (report == NULL || report->size <= offsetof(meshsync_undo_report, warning))) {
+    if (run->report.warning[0] != '\0' && report == NULL) {
         msy_log_write(&node->log, MSY_LOG_WARN, "api", "%s", run->report.warning);
     }
     msy_buf_fini(&run->changed);

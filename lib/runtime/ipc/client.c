@@ -109,6 +109,19 @@ static meshsync_status client_status(const struct msy_share_message *reply, mesh
                : msy_fail(error, MESHSYNC_E_PROTOCOL, "the owner's reply is malformed");
 }
 
+/* An owner with another protocol names its release, but cannot know the client's. */
+static meshsync_status client_greeting_status(const struct msy_share_message *reply,
+                                              meshsync_error *error)
+{
+    char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    if (reply->code != MESHSYNC_E_UNSUPPORTED || !msy_share_text(reply->text, text, sizeof text)) {
+        return client_status(reply, error);
+    }
+    return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                    "this process runs meshsync %s, so upgrade the older of the two; %.150s",
+                    MESHSYNC_VERSION_STRING, text);
+}
+
 static meshsync_status client_connect(struct client_link *own, meshsync_error *error)
 {
     const meshsync_node *node = own->node;
@@ -145,7 +158,7 @@ static meshsync_status client_connect(struct client_link *own, meshsync_error *e
                  : reply.a == (uint64_t)-MESHSYNC_E_LIMIT    ? MESHSYNC_E_LIMIT
                                                              : MESHSYNC_E_UNREACHABLE;
     }
-    status = status == MESHSYNC_OK ? client_status(&reply, error)
+    status = status == MESHSYNC_OK ? client_greeting_status(&reply, error)
                                    : client_unreachable(node, status, error);
     if (status != MESHSYNC_OK) {
         msy_share_link_close(&own->link);
@@ -307,10 +320,10 @@ meshsync_status msy_client_wait(meshsync_node *node, struct msy_share_message re
     }
 }
 
-static meshsync_status client_forward(meshsync_node *node, const struct msy_replica_event *events,
-                                      uint32_t count,
-                                      void (*done)(void *user, const struct msy_replica_effect *),
-                                      void *user, meshsync_error *error)
+meshsync_status msy_client_forward(meshsync_node *node, const struct msy_replica_event *events,
+                                   uint32_t count,
+                                   void (*done)(void *user, const struct msy_replica_effect *),
+                                   void *user, meshsync_error *error)
 {
     struct msy_share_message reply = {.code = MESHSYNC_OK};
     struct msy_cursor in;
@@ -338,43 +351,6 @@ static meshsync_status client_forward(meshsync_node *node, const struct msy_repl
                               "the owner's reply is malformed, so the write may or may not have "
                               "been made: read the data before you repeat it");
         }
-    }
-    return status;
-}
-
-static bool client_has_checks(const struct msy_replica_event *event)
-{
-    return event->type == MSY_REPLICA_COMMIT && event->request->checks.len > 0;
-}
-
-meshsync_status msy_client_forward(meshsync_node *node, const struct msy_replica_event *events,
-                                   uint32_t count,
-                                   void (*done)(void *user, const struct msy_replica_effect *),
-                                   void *user, meshsync_error *error)
-{
-    bool checks = false;
-    for (uint32_t i = 0; i < count; i++) {
-        checks = checks || client_has_checks(&events[i]);
-    }
-    meshsync_status status = client_forward(node, events, count, done, user, error);
-    if (status != MESHSYNC_E_PROTOCOL || !checks) {
-        return status;
-    }
-    /* An owner that knows no checks has refused the whole batch. Only those commits must fail. */
-    msy_share_link_close(&node->client->commits.link);
-    status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        if (!client_has_checks(&events[i])) {
-            status = client_forward(node, &events[i], 1, done, user, error);
-            continue;
-        }
-        struct msy_replica_effect effect = {.type = MSY_REPLICA_DONE, .id = events[i].id};
-        effect.status =
-            msy_fail(&effect.error, MESHSYNC_E_UNSUPPORTED,
-                     "nothing was written: the process that owns %.100s cannot check a transaction "
-                     "for lost updates; upgrade it to meshsync 0.5 or later",
-                     node->options.path);
-        done(user, &effect);
     }
     return status;
 }

@@ -10,8 +10,8 @@
 /* Maximum size of a message. The largest is one full transaction, or one change of a bundle. */
 #define MSY_SHARE_MESSAGE_BYTES_MAX (32u << 20)
 /* Both sides must have the same number. Some replies are C structs, so extending one changes the
- * protocol: see tests/compat/sharing_with_release.py. */
-#define MSY_SHARE_VERSION 0x10003u
+ * protocol, and needs a new number. */
+#define MSY_SHARE_VERSION 0x10006u
 
 enum msy_share_op {
     MSY_SHARE_HELLO = 1,

@@ -59,9 +59,12 @@ static meshsync_status call_space(struct call *call, meshsync_space **space)
 static meshsync_status call_hello(struct call *call)
 {
     if (call->request->a != MSY_SHARE_VERSION) {
-        return msy_fail(&call->error, MESHSYNC_E_UNSUPPORTED,
-                        "the folder's owner runs meshsync %s: use that release in every process",
-                        MESHSYNC_VERSION_STRING);
+        const bool is_older = call->request->a < MSY_SHARE_VERSION;
+        return msy_fail(
+            &call->error, MESHSYNC_E_UNSUPPORTED,
+            "the folder's owner runs meshsync %s, and this process %s release: upgrade %s",
+            MESHSYNC_VERSION_STRING, is_older ? "an older" : "a newer",
+            is_older ? "the meshsync library or package of this process" : "the owner");
     }
     if (!msy_bytes_equal(call->request->data,
                          msy_bytes(call->session->store, MSY_SHARE_STORE_BYTES))) {
@@ -288,14 +291,6 @@ static meshsync_status call_files(struct call *call)
 
 /* ---- Waits ---- */
 
-/* A client refuses more statistics than it knows. One of release 0.4 does not say how many. */
-static size_t call_stats_bytes(const struct call *call)
-{
-    const uint64_t known =
-        call->request->a != 0 ? call->request->a : offsetof(meshsync_stats, transfer_idle_ms);
-    return known < sizeof(meshsync_stats) ? (size_t)known : sizeof(meshsync_stats);
-}
-
 static uint64_t call_deadline_ms(const struct call *call)
 {
     const uint64_t ms = call->request->a;
@@ -384,7 +379,7 @@ static meshsync_status call_query(struct call *call)
         const meshsync_status status = msy_node_get_stats(node, &as.stats);
         as.stats.transfer_idle_ms =
             msy_node_transfer_idle_ms(node, call->request->space, (uint32_t)call->request->b);
-        return call_return(call, status, &as, call_stats_bytes(call));
+        return call_return(call, status, &as, sizeof as.stats);
     }
     case MSY_SHARE_OUTLOOK:
         return call_return(call, msy_node_outlook(node, &as.outlook, &call->error), &as,
@@ -452,11 +447,6 @@ static meshsync_status call_backup(struct call *call)
         return call_malformed(call);
     }
     meshsync_status status = msy_buf_reserve(&call->data, MSY_BACKUP_HEADER_BYTES);
-    if (status == MESHSYNC_OK && call->request->a == 0) { /* Release 0.3 or 0.4. */
-        meshsync_set_interrupt(call_abandoned, call);
-        status = msy_backup_prepare_files(call->node, &call->error);
-        meshsync_set_interrupt(NULL, NULL);
-    }
     if (status == MESHSYNC_OK) {
         call->data.len = MSY_BACKUP_HEADER_BYTES;
         memset(call->data.data, 0, call->data.len);

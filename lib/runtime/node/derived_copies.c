@@ -278,8 +278,7 @@ meshsync_status msy_derived_check(meshsync_space *space, meshsync_error *error)
     if (space->node->client != NULL) {
         struct msy_client_call call = {
             .request = {.code = MSY_SHARE_CHECK, .space = space->number}};
-        const meshsync_status status = msy_client_call(space->node, &call, error);
-        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status; /* An owner of release 0.3. */
+        return msy_client_call(space->node, &call, error);
     }
     return derived_explain((meshsync_status)atomic_load(&space->derived_status), error);
 }

@@ -139,11 +139,7 @@ meshsync_status msy_node_check_health(meshsync_node *node, meshsync_error *error
     }
     if (node->client != NULL) {
         struct msy_client_call call = {.request = {.code = MSY_SHARE_CHECK}};
-        const meshsync_status status = msy_client_call(node, &call, error);
-        return status != MESHSYNC_E_PROTOCOL
-                   ? status
-                   : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                              "the folder's owner cannot check its store: update it");
+        return msy_client_call(node, &call, error);
     }
     if (node->read_only) {
         return msy_fail(error, MESHSYNC_E_READ_ONLY,

@@ -34,7 +34,7 @@ uint64_t msy_node_transfer_idle_ms(meshsync_node *node, uint32_t space, uint32_t
     if (node->client != NULL) {
         meshsync_stats stats = {.size = sizeof stats};
         struct msy_client_call call = {
-            .request = {.code = MSY_SHARE_STATS, .space = space, .a = sizeof stats, .b = peers},
+            .request = {.code = MSY_SHARE_STATS, .space = space, .b = peers},
             .result = &stats,
             .result_size = sizeof stats};
         return msy_client_call(node, &call, NULL) == MESHSYNC_OK ? stats.transfer_idle_ms : 0;
@@ -72,9 +72,8 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     struct msy_store_stats store = {0};
     struct msy_store_txn *txn = NULL;
     if (node->client != NULL) {
-        struct msy_client_call call = {.request = {.code = MSY_SHARE_STATS, .a = sizeof *stats},
-                                       .result = stats,
-                                       .result_size = sizeof *stats};
+        struct msy_client_call call = {
+            .request = {.code = MSY_SHARE_STATS}, .result = stats, .result_size = sizeof *stats};
         const meshsync_status status = msy_client_call(node, &call, NULL);
         stats_add_own(node, stats);
         return status;

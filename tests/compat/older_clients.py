@@ -1,0 +1,59 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that a daemon refuses a client of an earlier release, and the reverse, with an error that
+names the owner's release. Writes succeed once the older process is upgraded.
+usage: older_clients.py RELEASE"""
+
+import os
+import subprocess
+import sys
+
+import releases
+
+sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
+from support import MESHNODE, Checks, Node, Place, main
+
+CURRENT = os.path.join(releases.BUILD, "python")
+CLIENT = """
+import sys, meshsync as ms
+try:
+    with ms.open(sys.argv[1], client=True) as node:
+        node.space("lab").table("notes")[sys.argv[2]] = "value"
+    print("written")
+except ms.Error as error:
+    print(error)
+"""
+
+
+def write(package: str, node: Node, key: str) -> str:
+    """The outcome of a client's write."""
+    return subprocess.run([sys.executable, "-c", CLIENT, node.folder, key], check=True, text=True,
+                          env={**os.environ, "PYTHONPATH": package},
+                          stdout=subprocess.PIPE).stdout.strip()
+
+
+def test(checks: Checks, release: str) -> None:
+    old = releases.python_package(release)
+    with Place("older-clients") as place:
+        node = place.node("owner")
+        node.program = releases.meshnode(release)
+        assert node.run("space", "create", "lab").code == 0 and node.start(listen=())
+        checks.equal(write(old, node, "before"), "written", "both run the earlier release")
+        error = write(CURRENT, node, "new client")
+        checks.that(f"owner runs meshsync {release}" in error and "upgrade the older" in error,
+                    "a current client names the older daemon", error)
+        node.stop()
+
+        node.program = MESHNODE
+        assert node.start(listen=())
+        error = write(old, node, "old client")
+        checks.that(any(remedy in error for remedy in ("upgrade the meshsync library",
+                                                       "newer version")),
+                    "the older client is told to upgrade", error)
+        checks.equal(write(CURRENT, node, "after"), "written", "both are upgraded")
+        checks.equal([row["key"] for row in node.json("scan", "lab", "notes").lines()],
+                     ["after", "before"], "refused clients wrote nothing")
+
+
+if __name__ == "__main__":
+    main(lambda checks: test(checks, sys.argv[1]))
