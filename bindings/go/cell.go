@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"math"
 	"reflect"
-	"slices"
 	"time"
 	"unsafe"
 
@@ -146,29 +145,6 @@ func timeCount(c *raw.Call, v time.Time, column int32) (int32, int64) {
 		c.Failf(raw.E_TYPE, "%v is out of range; truncate it to microseconds", v)
 	}
 	return raw.KIND_NULL, 0
-}
-
-// isRounded reports whether a column of this kind lacks digits of a float.
-func isRounded(c *raw.Call, cell *raw.Cell, kind int32) bool {
-	items := unsafe.Slice(cell.Items, cell.ItemsCount)
-	switch x := cell.Real; {
-	case cell.Type.Lists > 0:
-		return slices.ContainsFunc(items, func(item raw.Cell) bool { return isRounded(c, &item, kind) })
-	case hasMembers(cell.Type.Kind):
-		members := membersOf(c, cell.Type)
-		for i := range items {
-			if isRounded(c, &items[i], members[i%len(members)].Type.Kind) {
-				return true
-			}
-		}
-		return false
-	case kind != raw.KIND_F4 && kind != raw.KIND_F2, math.IsNaN(x), math.IsInf(x, 0):
-		return false
-	case kind == raw.KIND_F4:
-		return float64(float32(x)) != x
-	default: // An f2 has 42 fewer bits in its fraction than an f8, and is a multiple of 2^-24.
-		return math.Float64bits(x)%(1<<42) != 0 || math.Trunc(x*0x1p24) != x*0x1p24
-	}
 }
 
 // embedding is the type f4[length], whose elements are copied at once.

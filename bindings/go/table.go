@@ -6,7 +6,6 @@ package meshsync
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"maps"
 	"reflect"
@@ -342,18 +341,6 @@ func (t *Table[K, R]) checkSecrets(c *raw.Call, key K, parts []any) {
 	}
 }
 
-// warnOfRounding does not refuse the write, because programs of release 0.4 rely on the rounding.
-func (t *Table[K, R]) warnOfRounding(c *raw.Call, cells []raw.Cell) {
-	for i := range cells {
-		if !isRounded(c, &cells[i], raw.KIND_F2) {
-			continue // It fits every float column, so its name need not be copied.
-		} else if name := raw.GoString(cells[i].Name); isRounded(c, &cells[i], t.columns[name].Kind) {
-			t.values.tx.space.node.warnOnce(fmt.Sprintf("table %q: column %q: the column rounds the "+
-				"float; round it first, or widen the column with TableOptions.Widen", t.values.name, name))
-		}
-	}
-}
-
 // checkKey refuses a key that would read back as another, and so could overwrite that row.
 func (t *Table[K, R]) checkKey(c *raw.Call, key K, packed string) {
 	given := follow(c, key)
@@ -415,9 +402,6 @@ func (t *Table[K, R]) put(key K, row any, when Condition) error {
 		write := raw.TableWrite{Key: raw.Copy(c, packed), Condition: *when.raw(c),
 			Cells: unsafe.SliceData(cells), CellsCount: len(cells), Mode: raw.ROW_UPDATE}
 		t.locked(c, func(tx *Tx) { c.TablePut(t.handle, tx.writer(c), &write) })
-		if c.OK() {
-			t.warnOfRounding(c, cells)
-		}
 	})
 }
 

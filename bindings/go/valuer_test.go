@@ -121,25 +121,16 @@ func TestANullStringOfRelease04StaysNull(t *testing.T) {
 	equal(t, must(reading[string, struct{ V blankable }](space, "t").Get("k")).V, blankable{})
 }
 
-func TestARoundedFloatWarnsOnce(t *testing.T) {
+func TestANarrowColumnRoundsWithoutAWarning(t *testing.T) {
 	type row struct {
 		A float64   `meshsync:",f4"`
 		B []float32 `meshsync:",f2[1]"`
-		C float64
 	}
-	node := newNode(t)
-	space, events := lab(node), must(node.Events())
-	check(store(space, "exact", "k", row{float64(float32(0.1)), []float32{2047}, 0.1}))
-	for _, name := range []string{"t", "t", "u"} {
-		check(store(space, name, "k", row{0.1, []float32{2049}, 0.1}))
-	}
-	for _, want := range []string{`"t": column "A"`, `"t": column "B"`, `"u": column "A"`} {
-		var event Event
-		for event.Kind != EventAlarm {
-			event = must(events.Next(ctx))
-		}
-		equal(t, strings.Contains(event.Value.(string), want), true)
-	}
+	write := func(space *Space) error { return store(space, "t", "k", row{0.1, []float32{2049}}) }
+	equal(t, alarmsOf(t, write), 0)
+	space := lab(newNode(t))
+	check(write(space))
+	equal(t, must(reading[string, row](space, "t").Get("k")), row{float64(float32(0.1)), []float32{2048}})
 }
 
 func encrypted(value any) []byte {

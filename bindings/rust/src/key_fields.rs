@@ -51,7 +51,7 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
     mut row: Cell,
     names: &[String],
     key: impl Fn() -> Result<Vec<Cell>>,
-    policy: missing::Policy<'_>,
+    policy: missing::Policy,
 ) -> Result<R> {
     let mut fields = None;
     R::deserialize(Fields(&mut fields)).ok();

@@ -17,10 +17,9 @@ use crate::{Error, Result, forms};
 
 /// What a table's definition tells about its missing values.
 #[derive(Clone, Copy)]
-pub struct Policy<'a> {
+pub struct Policy {
     pub is_verified: bool,
     pub has_columns: bool,
-    pub warn: &'a dyn Fn(&str),
 }
 
 /// The fields that have been seen skipped. One value does not show that: `double_option` serializes
@@ -107,7 +106,7 @@ fn find_skipped<R: Serialize + DeserializeOwned>(
 fn correct<R: Serialize + DeserializeOwned>(
     value: &R,
     cells: &[(Cell, Cell)],
-    policy: Policy<'_>,
+    policy: Policy,
 ) -> Result<Option<(R, Cell)>> {
     // What an insert refuses was not written: Some(None), or a null in a flattened map.
     let refused = value.serialize(Place::Row).err().and_then(|error| {
@@ -123,11 +122,10 @@ fn correct<R: Serialize + DeserializeOwned>(
         if policy.has_columns || policy.is_verified {
             return Ok(Some(exact));
         }
-        // Programs of release 0.4 rely on these entries.
-        (policy.warn)(
-            "a flattened map has gained an entry for each missing value; to read only the stored \
-             entries, call TableDefinition::columns",
-        );
+        return Err(Error::mismatch(
+            "a flattened map would gain an entry for each missing value; call \
+             TableDefinition::columns to read only the stored entries",
+        ));
     }
     match find_skipped(value, cells) {
         Some((name, _)) if !policy.is_verified => Err(Error::mismatch(format!(
@@ -139,7 +137,7 @@ fn correct<R: Serialize + DeserializeOwned>(
     }
 }
 
-pub fn convert<R: Serialize + DeserializeOwned>(mut row: Cell, policy: Policy<'_>) -> Result<R> {
+pub fn convert<R: Serialize + DeserializeOwned>(mut row: Cell, policy: Policy) -> Result<R> {
     let mut value = forms::convert(&row)?;
     loop {
         let Cell::Map(cells) = &row else { return Ok(value) };

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Opening and closing a node, its connections, and its list of spaces.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::{collections::BTreeSet, ffi::c_void, path::Path, ptr, time::Duration};
+use std::sync::Arc;
+use std::{ffi::c_void, path::Path, ptr, time::Duration};
 
 use crate::error::checked;
 use crate::ffi::{c_path, c_string, list, millis, or_null, text, unless};
@@ -94,7 +94,7 @@ impl<'a> Builder<'a> {
             }
             handle!(meshsync_node_open(&options)).map_err(with_remedy)?
         };
-        let mut open = Open { raw, encrypted: true, warnings: Mutex::default() };
+        let mut open = Open { raw, encrypted: true };
         // SAFETY: the node is open.
         let keys = unsafe { output!(meshsync_node_key_info(raw)) };
         // A reader may lack access to the key file. Assuming encryption only costs copies.
@@ -122,7 +122,6 @@ fn with_remedy(error: Error) -> Error {
 struct Open {
     raw: *mut sys::meshsync_node,
     encrypted: bool,
-    warnings: Mutex<BTreeSet<String>>,
 }
 
 // SAFETY: any thread may use or close a node.
@@ -178,18 +177,6 @@ impl Node {
     /// The handle for the functions in [`sys`]. Do not close it.
     pub fn as_raw(&self) -> *mut sys::meshsync_node {
         self.0.raw
-    }
-
-    /// Logs a warning, unless this node has logged it before.
-    pub(crate) fn warn_once(&self, mut message: String) {
-        while message.len() >= sys::MESHSYNC_ERROR_MESSAGE_BYTES_MAX {
-            message.pop();
-        }
-        let Ok(text) = c_string(message.as_str()) else { return };
-        if self.0.warnings.lock().unwrap_or_else(PoisonError::into_inner).insert(message) {
-            // SAFETY: the text outlives the call.
-            unsafe { call!(meshsync_node_alarm(self.as_raw(), text.as_ptr())) }.ok();
-        }
     }
 
     pub(crate) fn is_encrypted(&self) -> bool {

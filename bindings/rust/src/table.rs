@@ -218,24 +218,16 @@ impl Handle {
         self.insert_mode == sys::MESHSYNC_ROW_REPLACE
     }
 
-    fn warn(&self, message: &str) {
-        self.space.node().warn_once(format!("table {:?}: {message}", self.name));
-    }
-
-    /// Programs of release 0.4 rely on the rounding, so only a verified table refuses it.
+    /// A verified table promises that a row reads back as it was written.
     fn check_floats(&self, row: &Cell) -> Result<()> {
-        let Cell::Map(cells) = row else { return Ok(()) };
+        let (Cell::Map(cells), Some(_)) = (row, &self.read_back) else { return Ok(()) };
         for (name, cell) in cells {
             let name = name.as_name().unwrap_or_default();
             if self.columns.get(name).is_some_and(|column| cell.is_rounded_in(*column)) {
-                let message = format!(
+                return Err(Error::mismatch(format!(
                     "column {name:?}: the column rounds the float; round it first, or declare a \
                      wider type and call TableDefinition::widen"
-                );
-                if self.read_back.is_some() {
-                    return Err(Error::mismatch(message));
-                }
-                self.warn(&message);
+                )));
             }
         }
         Ok(())
@@ -348,7 +340,6 @@ impl Handle {
         let policy = missing::Policy {
             is_verified: self.read_back.is_some(),
             has_columns: self.has_columns(),
-            warn: &|message| self.warn(message),
         };
         let key_cells = || self.key_cells(key);
         cell.and_then(|row| key_fields::convert_row(row, &self.key_names, key_cells, policy))

@@ -161,7 +161,7 @@ fn alarms(events: &mut meshsync::Watch) -> Vec<String> {
 }
 
 #[test]
-fn a_flattened_map_of_a_nullable_type_is_exact_or_warns() -> Outcome {
+fn a_flattened_map_of_a_nullable_type_is_exact_or_fails() -> Outcome {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Score(Option<u8>);
     let row = |a| Flat { inner: BTreeMap::from([("a".to_string(), Score(a))]) };
@@ -170,25 +170,22 @@ fn a_flattened_map_of_a_nullable_type_is_exact_or_warns() -> Outcome {
     fails(same_rows(&columns, &[row(None)]), Type, "remove the entry");
     let (_folder, space) = lab(offline())?;
     let (txn, bare) = (space.begin_write()?, TableDefinition::<String, _>::new("t"));
-    let mut events = space.node().events()?;
     txn.open_table(bare.columns(&columns))?.insert("k", &row(Some(1)))?;
-    txn.open_table(bare)?.get("k")?;
-    assert!(matches!(&alarms(&mut events)[..], [one] if one.contains("::columns")));
+    fails(txn.open_table(bare)?.get("k"), Type, "::columns");
     Ok(())
 }
 
 #[test]
-fn a_rounded_float_warns_once() -> Outcome {
+fn only_a_verified_table_refuses_a_rounded_float() -> Outcome {
     let (_folder, space) = lab(offline())?;
     let (txn, mut events) = (space.begin_write()?, space.node().events()?);
     let columns = [("a", "f4"), ("b", "f2[1]"), ("c", "f2")];
     let definition = TableDefinition::<String, Json>::new("t").columns(&columns);
     let exact = json!({"a": 0.1f32, "b": [2047.0], "c": 0.5f64.powi(24)});
     let rounded = json!({"a": 0.1, "b": [2049.0], "c": 0.5f64.powi(25)});
-    for (row, count) in [(&exact, 0), (&rounded, 3), (&rounded, 0)] {
-        txn.open_table(definition)?.insert("k", row)?;
-        assert_eq!(alarms(&mut events).len(), count);
-    }
+    txn.open_table(definition.verified())?.update("k", &exact)?;
+    txn.open_table(definition)?.insert("k", &rounded)?;
+    assert!(alarms(&mut events).is_empty());
     fails(txn.open_table(definition.verified())?.update("k", &rounded), Type, "widen");
     Ok(())
 }
