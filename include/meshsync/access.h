@@ -156,10 +156,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 /** Options for meshsync_space_create_with(). */
 typedef struct meshsync_space_plan {
     size_t size;          /**< Set this to the sizeof of the struct. */
-    uint64_t version;     /**< The kind of space. 0 creates the default, a version 3 space. 1
-                               creates a version 1 space, which has no administrators and which
-                               nodes of release 0.1 can join. 2 creates a strict version 2 space, in
-                               which only administrators may change policies and erase values. */
+    uint64_t version;     /**< The kind of space. 0 creates the default, a version 3 space. 2
+                               creates a strict version 2 space, in which only administrators may
+                               change policies and erase values. */
     uint64_t compactable; /**< Applies only to a strict space. 0 retains all history forever. 1
                                allows compaction, as in all other spaces. Compaction requires some
                                trust: nodes accept the list of compacted changes from any member
@@ -167,8 +166,7 @@ typedef struct meshsync_space_plan {
     const char *label;    /**< NULL, or a label such as "eu" that the space requires forever. The
                                founder has it. Other devices receive no data until they are granted
                                it. A label has up to 64 ASCII letters, digits and characters of
-                               "._-", and begins with a letter or digit. Not for version 1.
-                               Since 0.3. */
+                               "._-", and begins with a letter or digit. Since 0.3. */
 } meshsync_space_plan;
 
 /**
@@ -181,8 +179,8 @@ typedef struct meshsync_space_plan {
  *
  * @param[in]  plan   Used only during the call. NULL selects the defaults.
  * @param[out] key    A buffer of MESHSYNC_RECOVERY_KEY_BYTES bytes that receives the
- *     zero-terminated recovery key, or "" for a version 1 space. The caller should wipe the buffer
- *     after use. Pass NULL to create a space without a recovery key.
+ *     zero-terminated recovery key. The caller should wipe the buffer after use.
+ *     Pass NULL to create a space without a recovery key.
  * @param[out] space  Receives the handle, which the node owns.
  *
  * @retval MESHSYNC_OK

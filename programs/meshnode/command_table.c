@@ -115,19 +115,14 @@ static const char create_details[] =
     "This device becomes the administrator of the space: it controls who may read,\n"
     "write and invite, and can revoke devices. The recovery key is printed only once,\n"
     "so write it down.\n"
-    "--version 1 creates a space without administrators, which nodes of release 0.1\n"
-    "can join.\n"
     "--version 2 creates a strict space: only administrators can change policies and\n"
     "erase data, and all history is kept forever unless you also pass --compactable.\n"
-    "Nodes of release 0.2 can join versions 1 and 2, but not the default, version 3.\n"
     "See docs/guides/access.md for a comparison.\n";
 
 static const char upgrade_details[] =
     "Only the founder can upgrade a space, and becomes its administrator. Data,\n"
     "members and permissions are preserved. The upgrade cannot be reversed and does\n"
-    "not create a recovery key. Version 2 needs release 0.2 and version 3 needs\n"
-    "release 0.3. Nodes of an earlier release receive no more data until they are\n"
-    "updated. See docs/guides/access.md.\n";
+    "not create a recovery key. See docs/guides/access.md.\n";
 
 static const char compact_details[] =
     "The freed space is reused for new data. Current values and tagged versions are\n"
@@ -762,13 +757,8 @@ void cli_subcommands(const char *word, char text[CLI_MESSAGE_BYTES_MAX])
 bool cli_prints_secret(const struct cli_context *ctx)
 {
     const struct cli_args *args = &ctx->args;
-    const char *version = cli_text(args, CLI_OPT_SPACE_VERSION);
-    if (ctx->command->handler == cmd_space_create) { /* A space of format version 1 has no recovery
-                                                        key to print. */
-        return version == NULL || !cli_same_value(CLI_OPT_SPACE_VERSION, version, "1");
-    }
-    if (ctx->command->handler == cmd_token_create || ctx->command->handler == cmd_relay_create ||
-        ctx->command->handler == cmd_relay_ticket) {
+    if (ctx->command->handler == cmd_space_create || ctx->command->handler == cmd_token_create ||
+        ctx->command->handler == cmd_relay_create || ctx->command->handler == cmd_relay_ticket) {
         return true;
     }
     return ctx->command->handler == cmd_space_invite && !cli_given(args, CLI_OPT_INVITES) &&

@@ -193,7 +193,7 @@ COMMANDS = {
     "nodes": Command("nodes"),
     "space create": Command("space create new", probe="space compact new --dry-run", options={
         **creating("space create new"),
-        "version": Option("2", "1", "9"), "compactable": Option(needs="--version 2"),
+        "version": Option("2", "101", "1"), "compactable": Option(needs="--version 2"),
         "require-label": Option("eu", "us", "e u")}),
     "space list": Command("space list"),
     "space info": Command("space info s"),

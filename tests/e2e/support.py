@@ -40,6 +40,10 @@ def encrypting(program, folder, words):
             and not os.path.exists(os.path.join(os.fsdecode(folder), "identity.key")) else [])
 
 
+# The private value of 'space create --version' for a version 1 space: MSY_PLAN_VERSION_1_FOR_TESTS.
+VERSION_1 = "101"
+
+
 class Checks:
     """Counts what held and says what did not."""
 

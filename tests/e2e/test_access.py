@@ -4,7 +4,7 @@
 and all other nodes exclude its later writes. A single-use ticket admits one device, a reader cannot
 write, and the recovery key replaces a lost founder."""
 
-from support import Place, Shapes, converged, main, until
+from support import VERSION_1, Place, Shapes, converged, main, until
 
 
 class Mesh:
@@ -150,7 +150,7 @@ def recovery(mesh, founder, key, anna, carl):
 
 def first_version(mesh, founder):
     """In a space of version 1 nobody can be removed, and the commands say so."""
-    founder.run("space", "create", "old", "--version", "1")
+    founder.run("space", "create", "old", "--version", VERSION_1)
     other = "ab" * 32
     for words in (("access", "revoke", "old", other), ("access", "grant", "old", other, "reader"),
                   ("space", "invite", "old", "--uses", "1")):

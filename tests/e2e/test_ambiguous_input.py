@@ -10,7 +10,7 @@ import os
 import shlex
 import subprocess
 
-from support import MESHNODE, Answer, Place, main
+from support import VERSION_1, MESHNODE, Answer, Place, main
 from test_options import warnings
 from test_option_refusals import Case, carry
 
@@ -138,7 +138,7 @@ def test(checks):
     with Place("intent") as place:
         case = Case(checks, place.node("node"))
         case.do("space create s")
-        case.do("space create v1 --version 1")
+        case.do(f"space create v1 --version {VERSION_1}")
         for kind in ("register", "counter", "map"):
             case.do(f"collection s {kind[0]} --type {kind}")
         members(case)

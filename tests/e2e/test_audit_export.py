@@ -10,7 +10,7 @@ import tarfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from support import MESHNODE, ROOT, Place, Shapes, command, main, until
+from support import VERSION_1, MESHNODE, ROOT, Place, Shapes, command, main, until
 
 SHAPES = Shapes()
 HEADER_BYTES, CHANGES = 128, 8
@@ -123,7 +123,7 @@ def tampering(auditor):
 
 
 def compaction(auditor):
-    for i, options in enumerate(((), ("--version", 1), ("--version", 2, "--compactable"))):
+    for i, options in enumerate(((), ("--version", VERSION_1), ("--version", 2, "--compactable"))):
         node = auditor.node(f"compacted{i}", *options)
         first = auditor.export(node)
         node.run("space", "compact", "s")

@@ -8,7 +8,7 @@ with another member by itself."""
 
 import json
 
-from support import Place, converged, digests, main, until
+from support import VERSION_1, Place, converged, digests, main, until
 
 KEYS = 400
 GONE = 40
@@ -169,7 +169,8 @@ def by_policy(checks):
     with Place("compact-policy") as place:
         nodes = [place.node(name) for name in ("first", "second")]
         first = nodes[0]
-        first.run("space", "create", "home", "--version", "1")  # Nobody waits for a checkpoint.
+        # Nobody waits for a checkpoint.
+        first.run("space", "create", "home", "--version", VERSION_1)
         for name in ("notes", "audit"):
             first.run("collection", "home", name, "--type", "register")
         checks.that(first.start(), "it runs")
@@ -208,7 +209,7 @@ def repeated(checks):
 def test(checks):
     repeated(checks)
     by_policy(checks)
-    mesh(checks, "--version", "1")
+    mesh(checks, "--version", VERSION_1)
     mesh(checks, "--version", "2", "--compactable")
     lost_server(checks)
 

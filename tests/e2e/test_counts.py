@@ -7,7 +7,7 @@ import os
 import shlex
 import time
 
-from support import Place, main
+from support import VERSION_1, Place, main
 
 
 def run(node, line, **more):
@@ -89,7 +89,7 @@ def contents(checks, place):
 
 def discarding(checks, place):
     node = place.node("compacting")
-    run(node, "space create s --version 1")
+    run(node, f"space create s --version {VERSION_1}")
     run(node, "collection s r --type register")
     run(node, "collection s own --type register --history live")
     for value in "abc":

@@ -18,7 +18,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from option_table import COMMANDS
-from support import ROOT, Answer, Place, command, main, until
+from support import VERSION_1, ROOT, Answer, Place, command, main, until
 
 # Members that differ from run to run; only whether they are set is compared.
 VOLATILE = {"version", "hlc", "id", "ticket", "recovery_key", "actor", "context", "digest",
@@ -63,7 +63,7 @@ def fixture(place):
         os.unlink(f"{source.folder}.bundle")
 
     facts = {"key": do(node, "space create s")["recovery_key"], "self": do(node, "id")["id"]}
-    do(node, "space create v1 --version 1")
+    do(node, f"space create v1 --version {VERSION_1}")
     facts["mailbox"] = do(node, "relay create m --address unix:a")["ticket"]
     for line in ("space create {}", "collection {} r --type register", "branch {} r b",
                  "put {} b k v", "tag {} new", "tag {} old", "tag {} prod --as old",
@@ -350,7 +350,7 @@ def limits(trials):
     targets = {}
     for name, extra in (("slow", ("--burst", "4KiB")), ("fast", ("--burst", "1MiB"))):
         source, target = (trials.place.node(f"{name}-{end}") for end in ("source", "target"))
-        source.run("space", "create", "s", "--version", "1")
+        source.run("space", "create", "s", "--version", VERSION_1)
         source.run("collection", "s", "r", "--type", "register")
         target.run("space", "join", source.run("space", "invite", "s").out.strip())
         for key in range(3):

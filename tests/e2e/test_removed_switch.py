@@ -16,7 +16,8 @@ def test(checks: Checks) -> None:
         assert node.start()
         refusals.append(node.run("space", "list", env=old))
         for answer in refusals:
-            checks.that(answer.code == 2 and "unset MESHSYNC_COMPAT" in answer.err, "refused", answer)
+            checks.that(answer.code == 2 and "unset MESHSYNC_COMPAT" in answer.err, "refused",
+                        answer)
         checks.equal(node.run("space", "list", env={**old, "MESHSYNC_COMPAT": "0.5"}).code, 0,
                      "a value that selected the default")
 

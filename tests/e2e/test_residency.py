@@ -9,7 +9,7 @@ from pathlib import Path
 
 from devices import WAIT_SECONDS, do, found, gets, has, id_of, says, shows, ticket, without_label
 from marker_search import search
-from support import ROOT, Place, main, until
+from support import VERSION_1, ROOT, Place, main, until
 
 VALUE, CONTENT = "marker-of-a-value", "marker-of-a-content"
 
@@ -101,7 +101,8 @@ def through_a_relay(place, checks):
 def configuration(place, checks):
     node = place.node("service")
     found(node, "--require-label", "eu")
-    refused(checks, node.run("space", "create", "t", "--version", 1, "--require-label", "eu"),
+    refused(checks,
+            node.run("space", "create", "t", "--version", VERSION_1, "--require-label", "eu"),
             "version 1")
     file = place.write("conf", b"[space s]\nrequire_label = us\n")
     refused(checks, node.run("run", "--config", file), "does not require the label us")

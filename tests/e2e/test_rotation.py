@@ -11,7 +11,7 @@ import shutil
 import socket
 
 from devices import WAIT_SECONDS, access, do, found, gets, has, id_of, says, shows, ticket
-from support import Place, Shapes, converged, main, until
+from support import VERSION_1, Place, Shapes, converged, main, until
 
 
 def finds(node, code):
@@ -128,8 +128,8 @@ def a_founder_and_a_reader_at_once(place, checks):
 
 
 def version_1(place, checks):
-    founder, member = pair(place, "--version", 1)
-    do(member, "space", "create", "left", "--version", 1)
+    founder, member = pair(place, "--version", VERSION_1)
+    do(member, "space", "create", "left", "--version", VERSION_1)
     do(member, "space", "leave", "left")
     checks.that("--anyway" in founder.run("key", "rotate").err and id_of(founder) == founder.id,
                 "a founder without a recovery key is warned")

@@ -2,6 +2,7 @@
 /* Tests that a kill or power loss at any step of a key rotation leaves a node that opens, is a
  * member of its spaces and has its data, and that only the holder of a key can name its successor.
  * It tries every MESHSYNC_KILL_STRIDE-th step (default 5). */
+#include "node/space_create_join_leave.h"
 #include "unit/api/api_kit.h"
 
 #include <string.h>
@@ -71,8 +72,10 @@ static void create(const meshsync_options *options, uint8_t *id)
     API_OK(meshsync_node_open(options, &node, &error));
     API_OK(meshsync_node_id(node, id));
     for (uint64_t version = 0; version < 2; version++) {
-        const meshsync_space_plan plan = {
-            .size = sizeof plan, .version = version, .label = version == 0 ? "eu" : NULL};
+        const meshsync_space_plan plan = {.size = sizeof plan,
+                                          .version =
+                                              version == 0 ? 0 : MSY_PLAN_VERSION_1_FOR_TESTS,
+                                          .label = version == 0 ? "eu" : NULL};
         meshsync_space *space = NULL;
         API_OK(meshsync_space_create_with(node, version == 0 ? "s" : "t", &plan, NULL, &space,
                                           &error));

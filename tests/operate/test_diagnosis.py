@@ -16,7 +16,7 @@ from pathlib import Path
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 from diagnosis import SECONDS, do, id_of, paste, run_scenes  # noqa: E402
 from proxy import Mesh  # noqa: E402
-from support import ROOT, converged, main, until  # noqa: E402
+from support import VERSION_1, ROOT, converged, main, until  # noqa: E402
 
 BUILD = os.environ.get("MESHSYNC_BUILD", os.path.join(ROOT, "build"))
 PATIENT = ("--timeout", "100")
@@ -110,7 +110,7 @@ def busy(scene, checks):
 
 
 def repeated_surveys(scene, checks):
-    a = scene.founder("--version", "1")
+    a = scene.founder("--version", VERSION_1)
     b = scene.member(a, "b")
     assert a.start() and b.start(peers=[a.address()])
     scene.connected(a, b)

@@ -132,8 +132,7 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         # Keep one object per space, because the object tracks the current transaction.
         return self._spaces_open.setdefault(space.id, space)
 
-    def space(self, name: str, *, create: bool = True, version: int = DEFAULT,
-              require_label: str | None = None) -> Space:
+    def space(self, name: str, *, create: bool = True, require_label: str | None = None) -> Space:
         """Return the space with this name, creating it if necessary.
 
         A new space has this device as its administrator, and has no recovery key.
@@ -141,36 +140,17 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         Args:
             name: The name of the space.
             create: Pass False to raise NotFound instead of creating the space.
-            version: 1 or 2 to create a space that earlier releases can join, instead of one of
-                version 3. Release 0.2 can join version 2. Release 0.1 can join version 1, which
-                has no administrators.
             require_label: A label such as "eu". The space then sends data only to devices that were
                 granted it. Raises Invalid if the space exists and does not require this label.
         """
-        if require_label is not None and version is not DEFAULT:
-            raise ValueError("earlier releases cannot join a space with require_label: omit "
-                             "version")
-        if version is not DEFAULT:
-            if version not in (1, 2):
-                raise ValueError(f"version must be 1 or 2, not {version!r}: omit it to create a "
-                                 "space of version 3")
-            version = integer("version", version, 1, 2)
         creates = flag("create", create) and not self.read_only
-        if creates and version is not DEFAULT:
-            with contextlib.suppress(Exists):
-                _core.access_create(self, name, 1, False, None, False)
-                if version == 2:  # A space that is created with version 2 would be strict.
-                    self._space_of(name, 0, None).upgrade()
-        elif creates and require_label is not None:
+        if creates and require_label is not None:
             with contextlib.suppress(Exists):
                 _core.access_create(self, name, 0, False, require_label, False)
         space = self._space_of(name, 1 if creates else 0, None)
         if require_label is not None and space.info()["label"] != require_label:
             raise Invalid(f"space {name!r} exists and does not require the label "
                           f"{require_label!r}: create a space with another name")
-        if version is not DEFAULT and version != (found := space.info()["space_version"]):
-            warn(f"version={version} has no effect: space {name!r} exists and has version {found}. "
-                 + ("Call space.upgrade()" if found == 1 else "Use another name"))
         return space
 
     def _await_storages(self) -> None:

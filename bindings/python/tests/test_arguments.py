@@ -117,13 +117,7 @@ def test_reopening_turns_on_local_discovery(tmp_path, monkeypatch):
 
 # Spaces and tables.
 
-def test_arguments_for_a_space_that_exists(node, space):
-    node.space("old", version=1)
-    with warns("has version 3"):
-        assert node.space("lab", version=1) is space
-    with warns("has version 1"):
-        node.space("old", version=2)
-    node.space("old")
+def test_compactable_needs_a_strict_space(node):
     with warns("compactable=False has no effect"):
         node.create_administered("lenient", strict=False, compactable=False)
 

@@ -5,6 +5,7 @@ import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from old_spaces import version_1_space
 
 import meshsync as ms
 
@@ -59,7 +60,7 @@ def test_compacting_waits_for_administrators(mesh, fleet):
 
 
 def test_an_upgraded_space_has_an_administrator(mesh):
-    home = mesh("founder").space("home", version=1)
+    home = version_1_space(mesh("founder"), "home")
     home.table("notes")["first"] = 1
     home.name_device("office")
     ben = mesh("ben").join(home.invite(), wait=20)
@@ -225,17 +226,17 @@ def test_the_usual_space_has_an_administrator(mesh):
         there.compact()
         home.revoke(ben.id)
         assert not home.explain(ben.id, "read")
-    assert founder.space("home", version=1).info()["space_version"] == 3
-    older = ben.join(founder.space("older", version=2).invite(), wait=20)
+    version_1_space(founder, "older").upgrade()
+    older = ben.join(founder.space("older").invite(), wait=20)
     assert older.info()["space_version"] == 2
     older.table("notes")["k"] = 1
     older.set_policy("notes", guard_keys=5)  # The space is not strict.
-    with pytest.raises(ValueError, match="1 or 2"):
-        founder.space("other", version=3)
+    with pytest.raises(TypeError, match="version"):
+        founder.space("other", version=1)
 
 
 def test_a_space_without_administrators(mesh):
-    space = mesh("founder").space("home", version=1)
+    space = version_1_space(mesh("founder"), "home")
     other = "ab" * 32
     for call in (lambda: space.grant(other, "reader"), lambda: space.revoke(other),
                  lambda: space.replace(space.node.id, other), lambda: space.invite(uses=1)):

@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import meshsync as ms
 import pytest
+from old_spaces import version_1_space
 from meshsync._table import _ADD, _DELETE
 
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -87,7 +88,9 @@ class Mesh:
     def __init__(self, stack, root, version, signer, keys):
         self.root, self.keys, self.serial = root, keys, itertools.count()
         self.nodes = [stack.enter_context(ms.open(root / str(i), network=False)) for i in range(4)]
-        self.spaces = [self.nodes[0].space("s", **({"version": version} if version < 3 else {}))]
+        self.spaces = [(version_1_space if version < 3 else ms.Node.space)(self.nodes[0], "s")]
+        if version == 2:
+            self.spaces[0].upgrade()
         self.version, self.revoked, self.was_revoked = version, False, False
         self.events = {key: [] for key in keys}
         self.known = [set() for _ in self.nodes]

@@ -6,6 +6,7 @@ import warnings
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from old_spaces import version_1_space
 
 import meshsync as ms
 
@@ -58,7 +59,7 @@ def test_shrinking_an_open_node(node):
 
 
 def test_remedies_use_python_terms(node, space):
-    old = node.space("old", version=1)
+    old = version_1_space(node, "old")
     for call in (lambda: old.invite(uses=1), lambda: old.revoke(node.id)):
         with pytest.raises(ms.Refused, match=r"space\.upgrade\(\)"):
             call()

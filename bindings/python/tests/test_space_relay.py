@@ -2,6 +2,7 @@
 """Nodes that never connect to each other sync a space through a relay."""
 
 import pytest
+from old_spaces import version_1_space
 
 import meshsync as ms
 
@@ -96,7 +97,7 @@ def test_refusals(node, space, hub):
     for error, call in ((ms.NotFound, space.wait_relay), (ms.NotFound, space.remove_relay),
                         (ms.Invalid, lambda: space.add_relay(space.invite())),
                         (ms.Invalid, lambda: space.add_relay(ticket, label="eu")),
-                        (ms.Refused, lambda: node.space("old", version=1).add_relay(ticket))):
+                        (ms.Refused, lambda: version_1_space(node, "old").add_relay(ticket))):
         with pytest.raises(error):
             call()
     space.add_relay(ticket)

@@ -30,7 +30,6 @@ struct merge {
     meshsync_policy policy; /* Of the target. */
     struct msy_branch_batch batch;
     struct msy_texts_merge text; /* Of the key that is being merged. */
-    uint64_t tolerated;          /* The conflicts that need no preference. */
     struct msy_side_path unit;   /* The unit that was merged last. */
     bool unit_is_whole;          /* True if it covers the paths below it. */
     bool unit_is_unknown;        /* True if its base is unknown, so that any write is a conflict. */
@@ -466,7 +465,6 @@ static meshsync_status merge_end_key(struct merge *merge)
     struct msy_texts_merge *text = &merge->text;
     meshsync_status status = msy_texts_settle(text, &merge->batch, merge->options.prefer);
     if (status == MESHSYNC_OK && text->conflicts) {
-        merge->tolerated += !text->blocks;
         status = merge_conflict(merge, &(meshsync_path){&text->key, 1});
     }
     msy_texts_close(text);
@@ -574,12 +572,10 @@ static meshsync_status merge_pass(struct merge *merge)
     merge->report = (meshsync_branch_report){.size = sizeof merge->report};
     merge->unit_is_whole = false;
     merge->cleared_len = 0;
-    merge->tolerated = 0;
     merge->losses = (struct msy_losses){.base = &merge->base, .batch = &merge->batch};
     const meshsync_status status = merge_changes(merge);
     const uint64_t conflicts = merge->report.conflicts;
-    if (status == MESHSYNC_OK && conflicts > merge->tolerated &&
-        merge->options.prefer == MESHSYNC_PREFER_NONE) {
+    if (status == MESHSYNC_OK && conflicts > 0 && merge->options.prefer == MESHSYNC_PREFER_NONE) {
         return merge->batch.rehearses
                    ? msy_fail(merge->call.error, MESHSYNC_E_CONFLICT,
                               "\"%s\" has %" PRIu64

@@ -201,23 +201,6 @@ static bool texts_had(const struct msy_stored_text *side, const struct msy_store
     return had;
 }
 
-/* Returns true if the branch only added words to a line that the target removed. They stay on a
- * line of their own, and programs for release 0.4 rely on such a merge to succeed. */
-static bool texts_is_orphan(const struct msy_texts_merge *merge, const struct msy_stored_text *text,
-                            struct msy_passage passage)
-{
-    const struct msy_token *tokens = text->tokens;
-    bool orphan =
-        passage.end - passage.start > passage.last - passage.first + 1 &&
-        (passage.start == 0 || (tokens[passage.first].state & MSY_TOKEN_LEAD) >= MSY_TOKEN_LF) &&
-        (passage.end == text->count || tokens[passage.end].state >= MSY_TOKEN_LF);
-    for (size_t i = passage.start; i < passage.end && orphan; i++) {
-        orphan = !msy_token_is_contested(&tokens[i]) &&
-                 !texts_find(&merge->target, tokens[i].position).state;
-    }
-    return orphan;
-}
-
 static void texts_flag_survivor(struct msy_stored_text *text, const struct msy_token *kept,
                                 const struct msy_token *removed)
 {
@@ -249,7 +232,7 @@ static void texts_flag_twins(const struct msy_stored_text *target, struct msy_st
 /* Sets `settled` for the conflicts that the merge has caused. */
 static void texts_find_conflicts(struct msy_texts_merge *merge, struct msy_stored_text *text)
 {
-    merge->conflicts = merge->blocks = merge->is_whole;
+    merge->conflicts = merge->is_whole;
     texts_flag_twins(&merge->target, text);
     if (texts_is_pruned(&text->notes)) {
         texts_judge_fields(merge, text);
@@ -261,7 +244,6 @@ static void texts_find_conflicts(struct msy_texts_merge *merge, struct msy_store
             merge->accepts = true;
         } else {
             merge->conflicts = text->tokens[passage.first].settled = true;
-            merge->blocks |= !texts_is_orphan(merge, text, passage);
         }
     }
 }
@@ -352,7 +334,7 @@ meshsync_status msy_texts_settle(struct msy_texts_merge *merge, struct msy_branc
     batch->has_values = had_values;
     if (batch->flushes != merge->flushes && batch->rehearses) {
         /* The rehearsal has discarded a part of the text, so it cannot rule out a conflict. */
-        merge->conflicts = merge->blocks = texts_diverge(merge);
+        merge->conflicts = texts_diverge(merge);
         return status;
     }
     struct msy_stored_text text = {.may_rejoin = true};

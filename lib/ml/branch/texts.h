@@ -20,7 +20,6 @@ struct msy_texts_merge {
     bool ends_in_loss; /* Like `after_loss` of the target's tokens, for the end of the text. */
     bool accepts;      /* True if a passage is `one_sided`. */
     bool conflicts;
-    bool blocks; /* True if the conflict needs a preference. */
 };
 
 /* Reads both texts if `path` is a field of one, unless the merge is already open. */
@@ -32,7 +31,7 @@ meshsync_status msy_texts_open(struct msy_texts_merge *merge, const struct msy_s
 bool msy_texts_cover(struct msy_texts_merge *merge, const meshsync_path *path, bool *takes);
 /* Records a field that both sides changed, whether or not they agree. */
 void msy_texts_note_both(struct msy_texts_merge *merge, const meshsync_path *path);
-/* After the last field, sets `conflicts` and `blocks`, and writes the preferred passages. */
+/* After the last field, sets `conflicts`, and writes the preferred passages. */
 meshsync_status msy_texts_settle(struct msy_texts_merge *merge, struct msy_branch_batch *batch,
                                  int32_t prefer);
 void msy_texts_close(struct msy_texts_merge *merge);

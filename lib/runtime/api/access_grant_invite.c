@@ -72,14 +72,17 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     if (status == MESHSYNC_OK && plan != NULL) {
         status = msy_check_read_sized(plan, &full, sizeof full, "plan", error);
     }
-    if (status == MESHSYNC_OK && full.version > 2) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "plan: version %llu is not 1 or 2",
+    if (status == MESHSYNC_OK && !msy_plan_version_valid(full.version)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID,
+                          "a space of version %llu cannot be created: omit the version, or choose "
+                          "2 for a strict space",
                           (unsigned long long)full.version);
     }
     if (status == MESHSYNC_OK) {
         status = decide_check_label(full.label, error);
     }
-    if (status == MESHSYNC_OK && full.label != NULL && full.version == 1) {
+    if (status == MESHSYNC_OK && full.label != NULL &&
+        full.version == MSY_PLAN_VERSION_1_FOR_TESTS) {
         status =
             msy_fail(error, MESHSYNC_E_INVALID,
                      "a space of version 1 has no administrators, so it cannot require a label");

@@ -185,9 +185,10 @@ static meshsync_status call_create(struct call *call)
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     meshsync_space *space = NULL;
-    if (!call_name(request->text, name) || name[0] == '\0' || request->a > 2 ||
+    if (!call_name(request->text, name) || name[0] == '\0' || !msy_plan_version_valid(request->a) ||
         request->b > MSY_ADMIN_CREATE_LOCAL || !call_name(request->data, label) ||
-        (label[0] != '\0' && (request->a == 1 || !msy_label_valid(request->data)))) {
+        (label[0] != '\0' &&
+         (request->a == MSY_PLAN_VERSION_1_FOR_TESTS || !msy_label_valid(request->data)))) {
         return call_malformed(call);
     }
     meshsync_status status = msy_buf_reserve(&call->data, sizeof key);

@@ -84,7 +84,8 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                               .lenient = is_default};
     struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
                                       .version = is_default ? MSY_SPACE_VERSION_DEFAULT
-                                                            : (int32_t)plan->version,
+                                                 : version2 ? 2
+                                                            : 1,
                                       .terms = &terms};
     struct msy_answer answer = {.space = 0};
     uint8_t seed[MSY_SIGN_SEED_BYTES];

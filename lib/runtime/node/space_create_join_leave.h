@@ -10,6 +10,15 @@
 /* The argument `b` of an MSY_SHARE_CREATE request for a local space. */
 enum { MSY_ADMIN_CREATE_LOCAL = 4 };
 
+/* The undocumented `version` of a plan that creates a version 1 space. Users may not create one,
+ * but theirs stay writable, and tests must show that. */
+enum { MSY_PLAN_VERSION_1_FOR_TESTS = 101 };
+
+static inline bool msy_plan_version_valid(uint64_t version)
+{
+    return version == 0 || version == 2 || version == MSY_PLAN_VERSION_1_FOR_TESTS;
+}
+
 /*
  * Creates a space. If `plan` is NULL, uses the default settings. If `key` is NULL, the space has no
  * recovery key. Otherwise `key` is a buffer of MESHSYNC_RECOVERY_KEY_BYTES bytes that receives the

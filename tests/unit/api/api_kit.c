@@ -12,6 +12,7 @@
 
 #include "encrypted.h"
 #include "node/handle_table.h"
+#include "node/space_create_join_leave.h"
 #include "secure/keyring.h"
 #include "store/store.h"
 
@@ -112,7 +113,9 @@ uint64_t api_space_version;
 
 meshsync_space *api_space(meshsync_node *node)
 {
-    const meshsync_space_plan plan = {.size = sizeof plan, .version = api_space_version};
+    const meshsync_space_plan plan = {
+        .size = sizeof plan,
+        .version = api_space_version == 1 ? MSY_PLAN_VERSION_1_FOR_TESTS : api_space_version};
     meshsync_error error = {0};
     meshsync_space *space = NULL;
     API_OK(meshsync_space_create_with(node, "s", &plan, NULL, &space, &error));

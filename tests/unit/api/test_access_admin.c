@@ -3,6 +3,7 @@
  * Tests the access decisions of administrators in a version 2 space. All nodes must see each
  * decision, other devices must get an error message, and a version 1 space must reject the calls.
  */
+#include "node/space_create_join_leave.h"
 #include "unit/api/api_kit.h"
 
 #include <stdbool.h>
@@ -299,7 +300,7 @@ static void test_a_space_of_version_1(void **state)
     meshsync_error error = {0};
     meshsync_space *space = NULL;
     (void)state;
-    const meshsync_space_plan plan = {.size = sizeof plan, .version = 1};
+    const meshsync_space_plan plan = {.size = sizeof plan, .version = MSY_PLAN_VERSION_1_FOR_TESTS};
     API_OK(meshsync_space_create_with(world.nodes[3], "first", &plan, key, &space, &error));
     assert_string_equal(key, "");
     const meshsync_grant given = {
@@ -324,6 +325,9 @@ static void test_arguments_without_sense(void **state)
     API_FAILS(MESHSYNC_E_INVALID,
               meshsync_space_create_with(world.nodes[0], "x", &plan, NULL, &space, &error));
     assert_null(space);
+    plan.version = 1;
+    SAYS(MESHSYNC_E_INVALID, "version 1 cannot be created",
+         meshsync_space_create_with(world.nodes[0], "x", &plan, NULL, &space, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ACTION_WRITE, 0, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, 65, 0, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ACTION_SIGN, 2, &error));

@@ -123,7 +123,7 @@ static void test_a_burst_needs_a_rate(void **state)
 
 static void test_spaces_and_collections(void **state)
 {
-    const meshsync_space_plan plan = {.size = sizeof plan, .version = 1, .compactable = 1};
+    const meshsync_space_plan plan = {.size = sizeof plan, .compactable = 1};
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     meshsync_space *other = NULL;
     (void)state;
