@@ -2,13 +2,15 @@
 /* Computes BLAKE2b for four messages at once, one in each 64-bit lane of an AVX2 register. Every
  * node computes four short hashes for each op, and a long one for each chunk of a file. Computing
  * them one at a time would leave most of the processor idle. The results equal those of
- * msy_hash(). Chunks get eight lanes where AVX-512 is fast. One or two are hashed by rows. */
+ * msy_hash(). Chunks get eight lanes where AVX-512 is fast. One or two are hashed by rows.
+ *
+ * This is our own code because libsodium hashes only one buffer at a time, which is several times
+ * slower. The hash is unkeyed: every keyed hash and key derivation uses libsodium. */
 #include <string.h>
 
-#include "secure/crypto.h"
+#include "secure/hash_kernels.h"
 
 #if defined(__x86_64__)
-#include <cpuid.h>
 #include <immintrin.h>
 
 enum { LANES_ROUNDS = 12, LANES_SIGMAS = 10, LANES_WORDS = 16, LANES_BLOCK_BYTES = 128 };
@@ -171,7 +173,7 @@ __attribute__((target("avx512vl"))) static void lanes_compress_rotating(struct l
 /* Sanitizers would make the following code 15 times slower. */
 #define LANES_UNCHECKED __attribute__((no_sanitize("address", "thread", "undefined")))
 
-/* Eight lanes. The processors before those with VBMI2 lower their clock for such registers. */
+/* Eight lanes. */
 #define WIDE_TARGET LANES_UNCHECKED __attribute__((target("avx512f")))
 #define WIDE_INLINE WIDE_TARGET __attribute__((always_inline)) static inline
 typedef uint64_t wide_words __attribute__((vector_size(8 * LANES_WIDE)));
@@ -335,59 +337,6 @@ rows_compress_rotating(struct lanes *lanes, const size_t *busy, size_t count, si
     }
 }
 
-/* A single hash is one chain of dependent steps. From Zen 5 on, AMD's vector units take two cycles
- * for each, and its integer units one. */
-static bool scalar_is_faster(void)
-{
-    static _Atomic unsigned family; /* CPUID is slow in a virtual machine. */
-    if (family == 0) {
-        unsigned id[4];
-        __cpuid(1, id[0], id[1], id[2], id[3]);
-        family = (id[0] >> 8 & 0xf) + (id[0] >> 20 & 0xff);
-    }
-    return __builtin_cpu_is("amd") && family >= 0x1a;
-}
-
-/* Half of the mixing function G. */
-LANES_UNCHECKED LANES_INLINE void scalar_mix(uint64_t *v, const size_t at[4], const uint8_t *word,
-                                             int first, int second)
-{
-    uint64_t sum;
-    __builtin_memcpy(&sum, word, sizeof sum);
-    sum += v[at[0]];
-    __asm__("" : "+r"(sum)); /* The other summand is ready last. */
-    v[at[0]] = sum + v[at[1]];
-    const uint64_t d = v[at[3]] ^ v[at[0]];
-    v[at[3]] = d >> first | d << (64 - first);
-    v[at[2]] += v[at[3]];
-    const uint64_t b = v[at[1]] ^ v[at[2]];
-    v[at[1]] = b >> second | b << (64 - second);
-}
-
-LANES_UNCHECKED LANES_TARGET static void scalar_compress(struct lanes *lanes, size_t k, size_t skip)
-{
-    const uint8_t *block = lanes->block[k] + skip;
-    uint64_t v[16];
-#pragma GCC unroll 8
-    for (size_t i = 0; i < 8; i++) {
-        v[i] = lanes->state[i][k];
-        v[i + 8] = lanes_iv[i];
-    }
-    v[12] ^= lanes->hashed[k] + skip;
-    v[14] ^= lanes->last[k];
-#pragma GCC unroll 96
-    for (size_t i = 0; i < (size_t)8 * LANES_ROUNDS; i++) {
-        const uint8_t *sigma = lanes_sigma[i / 8 % LANES_SIGMAS] + i % 8 * 2;
-        __asm__("" : "+r"(block)); /* Loading again is cheaper than spilling. */
-        scalar_mix(v, lanes_places[i % 8], block + (size_t)8 * sigma[0], 32, 24);
-        scalar_mix(v, lanes_places[i % 8], block + (size_t)8 * sigma[1], 16, 63);
-    }
-#pragma GCC unroll 8
-    for (size_t i = 0; i < 8; i++) {
-        lanes->state[i][k] ^= v[i] ^ v[i + 8];
-    }
-}
-
 static void lanes_start(struct lanes *lanes, size_t k)
 {
     for (size_t i = 0; i < 8; i++) {
@@ -431,12 +380,18 @@ static size_t lanes_take(const meshsync_bytes *messages, size_t count, uint64_t 
     return longest;
 }
 
+static size_t lanes_width(enum msy_hash_kernel kernel)
+{
+    return kernel == MSY_KERNEL_AVX512_WIDE ? LANES_WIDE : MSY_SHORTS;
+}
+
 /* Compresses the next block of each lane, and further ones until a lane is at its last block. */
-static void lanes_run(struct lanes *lanes, size_t width,
+static void lanes_run(struct lanes *lanes, enum msy_hash_kernel kernel,
                       const meshsync_bytes *const own[LANES_WIDE],
                       uint8_t tails[LANES_WIDE][LANES_BLOCK_BYTES])
 {
-    const bool rotates = __builtin_cpu_supports("avx512vl");
+    const size_t width = lanes_width(kernel);
+    const bool rotates = kernel >= MSY_KERNEL_AVX512_NARROW;
     void (*const compress)(struct lanes *, size_t) = width == LANES_WIDE ? wide_compress
                                                      : rotates           ? lanes_compress_rotating
                                                                          : lanes_compress;
@@ -455,11 +410,7 @@ static void lanes_run(struct lanes *lanes, size_t width,
         lanes->block[k] = own[k] != NULL ? lanes->block[k] : lanes->block[busy[0]];
     }
     const size_t skip = least > 0 ? (least - 1) / LANES_BLOCK_BYTES * LANES_BLOCK_BYTES : 0;
-    if (count == 1 && scalar_is_faster()) {
-        for (size_t at = 0; at <= skip; at += LANES_BLOCK_BYTES) {
-            scalar_compress(lanes, busy[0], at);
-        }
-    } else if (count <= 2) {
+    if (count <= 2) {
         (rotates ? rows_compress_rotating : rows_compress)(lanes, busy, count,
                                                            skip + LANES_BLOCK_BYTES);
     } else {
@@ -473,10 +424,10 @@ static void lanes_run(struct lanes *lanes, size_t width,
 }
 
 /* A lane takes another message when its own ends. Short ones go last, so the lanes end together. */
-static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
-                            uint8_t (*hashes)[MSY_HASH_BYTES])
+static void lanes_hash_many(enum msy_hash_kernel kernel, const meshsync_bytes *messages,
+                            size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
 {
-    const size_t width = __builtin_cpu_supports("avx512vbmi2") ? LANES_WIDE : MSY_SHORTS;
+    const size_t width = lanes_width(kernel);
     struct lanes lanes;
     uint64_t taken = 0;
     uint8_t tails[LANES_WIDE][LANES_BLOCK_BYTES] = {{0}};
@@ -490,7 +441,7 @@ static void lanes_hash_many(const meshsync_bytes *messages, size_t count,
         for (size_t k = 0; k < width; k++) {
             own[k] = current[k] < count ? &messages[current[k]] : NULL;
         }
-        lanes_run(&lanes, width, own, tails);
+        lanes_run(&lanes, kernel, own, tails);
         for (size_t k = 0; k < width; k++) {
             if (lanes.last[k] == 0) {
                 continue;
@@ -571,7 +522,7 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS], size_t lo
 }
 #endif
 
-void msy_hash_four(struct msy_short four[MSY_SHORTS])
+void msy_hash_four_with(enum msy_hash_kernel kernel, struct msy_short four[MSY_SHORTS])
 {
 #if defined(__x86_64__)
     size_t longest = 0;
@@ -582,10 +533,12 @@ void msy_hash_four(struct msy_short four[MSY_SHORTS])
         total += four[k].len + (four[k].hash != NULL ? LANES_BLOCK_BYTES : 0);
     }
     /* Four lanes take nearly twice as long as one hash, however many of them are busy. */
-    if (2 * total >= 3 * (longest + LANES_BLOCK_BYTES) && __builtin_cpu_supports("avx2")) {
+    if (2 * total >= 3 * (longest + LANES_BLOCK_BYTES) && kernel != MSY_KERNEL_LIBSODIUM) {
         lanes_hash(four, longest);
         return;
     }
+#else
+    (void)kernel;
 #endif
     for (size_t k = 0; k < MSY_SHORTS; k++) {
         const size_t first = four[k].len < MSY_SHORT_BYTES_MAX ? four[k].len : MSY_SHORT_BYTES_MAX;
@@ -597,18 +550,31 @@ void msy_hash_four(struct msy_short four[MSY_SHORTS])
     }
 }
 
-void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
+void msy_hash_four(struct msy_short four[MSY_SHORTS])
+{
+    msy_hash_four_with(msy_hash_kernel_best(), four);
+}
+
+void msy_hash_many_with(enum msy_hash_kernel kernel, const meshsync_bytes *messages, size_t count,
+                        uint8_t (*hashes)[MSY_HASH_BYTES])
 {
 #if defined(__x86_64__)
-    if (__builtin_cpu_supports("avx2")) {
+    if (kernel != MSY_KERNEL_LIBSODIUM) {
         for (size_t at = 0; at < count; at += LANES_BATCH) {
-            lanes_hash_many(messages + at, count - at < LANES_BATCH ? count - at : LANES_BATCH,
-                            hashes + at);
+            lanes_hash_many(kernel, messages + at,
+                            count - at < LANES_BATCH ? count - at : LANES_BATCH, hashes + at);
         }
         return;
     }
+#else
+    (void)kernel;
 #endif
     for (size_t i = 0; i < count; i++) {
         msy_hash(hashes[i], MSY_HASH_BYTES, &messages[i], 1);
     }
+}
+
+void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
+{
+    msy_hash_many_with(msy_hash_kernel_best(), messages, count, hashes);
 }

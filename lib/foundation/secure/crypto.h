@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cryptographic primitives. They wrap libsodium, so that only this directory includes sodium.h.
- * Hashes are BLAKE2b unless stated otherwise. msy_crypto_init() must succeed before any other
- * function is called. */
+/* Cryptographic primitives, which wrap libsodium. Hashes are BLAKE2b unless stated otherwise.
+ * msy_crypto_init() must succeed before any other function is called. */
 #ifndef MSY_SECURE_CRYPTO_H
 #define MSY_SECURE_CRYPTO_H
 
@@ -63,9 +62,6 @@ struct msy_lthash_element {
 /* Adds elements if `factor` is 1, or removes them if it is -1. It is faster than single calls. */
 void msy_lthash_update(struct msy_lthash *sum, const struct msy_lthash_element *elements,
                        size_t count, int16_t factor);
-/* Its fast path. Returns false, and changes nothing, if the processor lacks AVX2. */
-bool msy_lthash_avx2(struct msy_lthash *sum, const struct msy_lthash_element *elements,
-                     size_t count, int16_t factor);
 /* Adds all elements of `other` to `sum`. */
 void msy_lthash_merge(struct msy_lthash *sum, const struct msy_lthash *other);
 

@@ -3,7 +3,7 @@
  * clang vectorise them at -O2. */
 #include <string.h>
 
-#include "secure/crypto.h"
+#include "secure/hash_kernels.h"
 
 enum { LTHASH_SUMS = MSY_LTHASH_BYTES / 2 };
 
@@ -28,12 +28,12 @@ static inline void lthash_store(uint8_t *bytes, uint16_t value)
 #endif
 }
 
-void msy_lthash_update(struct msy_lthash *sum, const struct msy_lthash_element *elements,
-                       size_t count, int16_t factor)
+void msy_lthash_update_with(enum msy_hash_kernel kernel, struct msy_lthash *sum,
+                            const struct msy_lthash_element *elements, size_t count, int16_t factor)
 {
     uint8_t stream[MSY_LTHASH_BYTES];
     uint8_t *restrict sums = sum->sums;
-    if (count == 0 || msy_lthash_avx2(sum, elements, count, factor)) {
+    if (count == 0 || msy_lthash_avx2(kernel, sum, elements, count, factor)) {
         return;
     }
     for (size_t k = 0; k < count; k++) {
@@ -43,6 +43,12 @@ void msy_lthash_update(struct msy_lthash *sum, const struct msy_lthash_element *
             lthash_store(sums + 2 * i, (uint16_t)(lthash_load(sums + 2 * i) + term));
         }
     }
+}
+
+void msy_lthash_update(struct msy_lthash *sum, const struct msy_lthash_element *elements,
+                       size_t count, int16_t factor)
+{
+    msy_lthash_update_with(msy_hash_kernel_best(), sum, elements, count, factor);
 }
 
 static void lthash_update(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12],

@@ -2,10 +2,13 @@
 /* Expands LtHash elements with ChaCha20 (RFC 8439) and adds them to a sum. Each group of eight
  * blocks is computed at once, one in each 32-bit lane of an AVX2 register. The elements are summed
  * in that layout, so only their total is transposed. The result equals that of msy_stream()
- * followed by the addition. */
+ * followed by the addition.
+ *
+ * This is our own code because no library offers LtHash, and every op pays for it. ChaCha20 serves
+ * as a hash here: it encrypts nothing, and is given no encryption key. */
 #include <string.h>
 
-#include "secure/crypto.h"
+#include "secure/hash_kernels.h"
 
 #if defined(__x86_64__)
 #include <immintrin.h>
@@ -132,7 +135,7 @@ chacha_group_rotating(__m256i *total, const __m256i *start, const __m256i *share
 }
 
 CHACHA_INLINE void chacha_element(__m256i totals[CHACHA_GROUPS][CHACHA_WORDS],
-                                  const struct msy_lthash_element *element)
+                                  const struct msy_lthash_element *element, bool rotates)
 {
     int32_t words[CHACHA_WORDS] = {0x61707865, 0x3320646e, 0x79622d32, 0x6b206574};
     __m256i start[CHACHA_WORDS];
@@ -149,7 +152,7 @@ CHACHA_INLINE void chacha_element(__m256i totals[CHACHA_GROUPS][CHACHA_WORDS],
     for (int group = 0; group < CHACHA_GROUPS; group++) {
         shared[CHACHA_COUNTER] = start[CHACHA_COUNTER] = _mm256_add_epi32(
             _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7), _mm256_set1_epi32(group * CHACHA_LANES));
-        if (__builtin_cpu_supports("avx512vl")) {
+        if (rotates) {
             chacha_group_rotating(totals[group], start, shared);
         } else {
             chacha_group(totals[group], start, shared);
@@ -190,14 +193,15 @@ CHACHA_INLINE void chacha_add_half(uint8_t *sums, const __m256i *x, __m256i sign
     }
 }
 
-__attribute__((target("avx2"))) static void
-chacha_sum(uint8_t *sums, const struct msy_lthash_element *elements, size_t count, int16_t factor)
+__attribute__((target("avx2"))) static void chacha_sum(uint8_t *sums,
+                                                       const struct msy_lthash_element *elements,
+                                                       size_t count, int16_t factor, bool rotates)
 {
     const __m256i sign = _mm256_set1_epi16(factor);
     __m256i totals[CHACHA_GROUPS][CHACHA_WORDS];
     memset(totals, 0, sizeof totals);
     for (size_t i = 0; i < count; i++) {
-        chacha_element(totals, &elements[i]);
+        chacha_element(totals, &elements[i], rotates);
     }
     for (size_t group = 0; group < CHACHA_GROUPS; group++) {
         uint8_t *blocks = sums + group * CHACHA_LANES * CHACHA_BLOCK_BYTES;
@@ -207,16 +211,16 @@ chacha_sum(uint8_t *sums, const struct msy_lthash_element *elements, size_t coun
 }
 #endif
 
-bool msy_lthash_avx2(struct msy_lthash *sum, const struct msy_lthash_element *elements,
-                     size_t count, int16_t factor)
+bool msy_lthash_avx2(enum msy_hash_kernel kernel, struct msy_lthash *sum,
+                     const struct msy_lthash_element *elements, size_t count, int16_t factor)
 {
 #if defined(__x86_64__)
-    if (__builtin_cpu_supports("avx2")) {
-        chacha_sum(sum->sums, elements, count, factor);
+    if (kernel != MSY_KERNEL_LIBSODIUM) {
+        chacha_sum(sum->sums, elements, count, factor, kernel >= MSY_KERNEL_AVX512_NARROW);
         return true;
     }
 #else
-    (void)sum, (void)elements, (void)count, (void)factor;
+    (void)kernel, (void)sum, (void)elements, (void)count, (void)factor;
 #endif
     return false;
 }

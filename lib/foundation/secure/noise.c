@@ -6,8 +6,6 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "secure/chacha_poly.h"
-
 enum { NOISE_HASH_BYTES = 64, NOISE_BLOCK_BYTES = 128, NOISE_MESSAGES = 3, NOISE_MARK = 128 };
 
 static const char noise_name[] = "Noise_XX_25519_ChaChaPoly_BLAKE2b";
@@ -114,7 +112,9 @@ static meshsync_status noise_encrypt(struct msy_noise_cipher *cipher, meshsync_b
         return status;
     }
     noise_nonce(nonce, cipher->nonce);
-    msy_chacha_poly_seal(out->data + out->len, plain, ad, nonce, cipher->key);
+    (void)crypto_aead_chacha20poly1305_ietf_encrypt(out->data + out->len, NULL, plain.data,
+                                                    plain.len, ad.data, ad.len, NULL, nonce,
+                                                    cipher->key);
     out->len += plain.len + MSY_NOISE_TAG_BYTES;
     cipher->nonce += 1;
     return MESHSYNC_OK;
@@ -135,7 +135,9 @@ static meshsync_status noise_decrypt(struct msy_noise_cipher *cipher, meshsync_b
         return status;
     }
     noise_nonce(nonce, cipher->nonce);
-    if (!msy_chacha_poly_open(out->data + out->len, sealed, ad, nonce, cipher->key)) {
+    if (crypto_aead_chacha20poly1305_ietf_decrypt(out->data + out->len, NULL, NULL, sealed.data,
+                                                  sealed.len, ad.data, ad.len, nonce,
+                                                  cipher->key) != 0) {
         return MESHSYNC_E_AUTH;
     }
     out->len += sealed.len - MSY_NOISE_TAG_BYTES;
