@@ -5,6 +5,7 @@
 
 #include "reader/column.h"
 
+#include "base/buf.h"
 #include "base/json_scan.h"
 #include "reader/utf8.h"
 
@@ -202,27 +203,19 @@ static bool convert_bool(const struct field *field, meshsync_cell *cell)
 /* Decodes base64url into the column's scratch memory. */
 static bool convert_base64(struct column *column, const char *text, size_t len, meshsync_cell *cell)
 {
-    static const char alphabet[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    unsigned bits = 0;
-    unsigned count = 0;
-    column->scratch.len = 0;
     while (len > 0 && text[len - 1] == '=') {
         len--;
     }
-    for (size_t i = 0; i < len; i++) {
-        const char *digit = memchr(alphabet, text[i], sizeof alphabet - 1);
-        if (digit == NULL) {
-            return false;
-        }
-        bits = (bits & 0xff) << 6 | (unsigned)(digit - alphabet);
-        count += 6;
-        if (count >= 8 && !text_push(&column->scratch, (char)(bits >> (count -= 8)))) {
-            return false;
-        }
+    /* The copy only reserves memory: the bytes are shorter than their text. */
+    column->scratch.len = 0;
+    if (!text_append(&column->scratch, text, len)) {
+        return false;
     }
-    cell->bytes = (meshsync_bytes){(const uint8_t *)column->scratch.data, column->scratch.len};
-    return (bits & ((1U << count) - 1)) == 0 && count < 6;
+    uint8_t *bytes = (uint8_t *)column->scratch.data;
+    const bool good = msy_base64url_decode(text, len, bytes, len, &column->scratch.len);
+    bytes[column->scratch.len] = '\0';
+    cell->bytes = (meshsync_bytes){bytes, column->scratch.len};
+    return good;
 }
 
 /* Decodes {"b64":"..."}, as SQL writes bytes and an export writes a binary key. */

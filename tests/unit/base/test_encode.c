@@ -117,6 +117,21 @@ static void malformed_base64url_is_refused(void **state)
     }
 }
 
+static void base64url_has_exactly_64_digits(void **state)
+{
+    (void)state;
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    for (int byte = 0; byte < 256; byte++) {
+        const char text[] = {'A', 'A', 'A', (char)byte};
+        const char *digit = memchr(digits, byte, sizeof digits - 1);
+        uint8_t out[3];
+        size_t len = 1;
+        assert_int_equal(msy_base64url_decode(text, sizeof text, out, sizeof out, &len),
+                         digit != NULL);
+        assert_true(digit != NULL ? len == 3 && out[2] == digit - digits : len == 0);
+    }
+}
+
 static void hex_is_lower_case(void **state)
 {
     (void)state;
@@ -133,6 +148,7 @@ int main(void)
         cmocka_unit_test(crc32c_gives_the_published_values),
         cmocka_unit_test(crc32c_is_the_same_with_and_without_hardware),
         cmocka_unit_test(base64url_comes_back),
+        cmocka_unit_test(base64url_has_exactly_64_digits),
         cmocka_unit_test(malformed_base64url_is_refused),
         cmocka_unit_test(hex_is_lower_case),
     };
