@@ -258,8 +258,8 @@ TESTS := \
     tests/unit/replica/test_supersede.c \
     tests/unit/replica/test_tag_series.c \
     tests/unit/replica/test_values.c \
-    tests/unit/secure/test_chacha_poly.c \
     tests/unit/secure/test_crypto.c \
+    tests/unit/secure/test_hash_kernels.c \
     tests/unit/secure/test_identity.c \
     tests/unit/secure/test_noise.c \
     tests/unit/secure/test_recovery_key.c \

@@ -134,7 +134,7 @@ FOREIGN = {
     "uv.h": ("net", "node"), "uv": ("net", "node"),
     "lmdb.h": "store",
     "msgpack.h": "wire", "msgpack": "wire", "zstd.h": "wire", "zstd_errors.h": "wire",
-    "sodium.h": ("secure", "ml"), "sodium": ("secure", "ml"),
+    "sodium.h": ("base", "secure", "ml"), "sodium": ("secure", "ml"),
     "jansson.h": OUTSIDE, "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": ("net", "bucket"),
@@ -284,4 +284,4 @@ RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"
                r"_Noreturn", r"_Thread_local", r"_Generic", r"_GNU_SOURCE", r"_FORTIFY_SOURCE",
                r"RD_KAFKA_RESP_ERR__\w+", r"_private",  # Declared by librdkafka.
                r"_mm\d*_\w+", r"__m\d+i?", r"_exit", r"_SC_\w+", r"_IO\w*", r"__SIZEOF_\w+__",
-               r"__typeof__", r"__thread", r"__asm__", r"__GLIBC__", r"__cpuid")
+               r"__typeof__", r"__thread", r"__asm__", r"__GLIBC__")
