@@ -146,7 +146,7 @@ class space
             }
             result<meshsync_token> done = txn->commit(ack, timeout);
             if (done.status() != MESHSYNC_E_CONFLICT ||
-                (attempt = meshsync_txn_retry(attempt, done.error().message)) == 0) {
+                (attempt = meshsync_txn_retry_for(attempt, done.reason())) == 0) {
                 return done;
             }
         }

@@ -114,6 +114,10 @@ class failure : public std::exception
     explicit failure(const meshsync_error &error) noexcept : error_(error) {}
     const char *what() const noexcept override { return error_.message; }
     meshsync_status status() const noexcept { return error_.status; }
+    meshsync_reason reason() const noexcept
+    {
+        return static_cast<meshsync_reason>(meshsync_error_reason(&error_));
+    }
     const meshsync_error &error() const noexcept { return error_; }
 
   private:
@@ -159,6 +163,11 @@ template <class T> class [[nodiscard]] result
     meshsync_status status() const noexcept
     {
         return *this ? MESHSYNC_OK : error().status;
+    }
+    /** Returns the reason of the failure, or MESHSYNC_REASON_NONE. */
+    meshsync_reason reason() const noexcept
+    {
+        return static_cast<meshsync_reason>(meshsync_error_reason(*this ? nullptr : &error()));
     }
     /** Returns true for MESHSYNC_E_NOT_FOUND. No other error implies that the data is absent. */
     bool missing() const noexcept

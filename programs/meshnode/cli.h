@@ -355,6 +355,7 @@ struct cli_context {
     bool created;              /* True if the node did not exist before this command. */
     bool json;
     meshsync_status status; /* The last error that the command reported. */
+    int32_t reason;         /* Its enum meshsync_reason. */
     meshsync_token version; /* The version of the command's last commit, if known. */
     char queried[256];      /* The collections that 'sql' has read, for the audit log. */
     /* Sees each line of JSON output first, and returns false to omit it. May be NULL. */
@@ -442,6 +443,11 @@ int cli_error_open(struct cli_context *ctx, meshsync_status status, const meshsy
  * the write's version token, unless `token` is NULL. */
 int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
                     const meshsync_token *token);
+/* Like cli_fail(), for a message that restates an error with the given enum meshsync_reason. */
+int cli_fail_because(struct cli_context *ctx, meshsync_status status, int32_t reason,
+                     const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* Returns the "reason" of a JSON error: the name of an enum meshsync_reason, or NULL for none. */
+const char *cli_reason_name(int32_t reason);
 int cli_usage(struct cli_context *ctx, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Reports that memory ran out, and returns the exit code. */

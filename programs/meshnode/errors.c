@@ -52,6 +52,11 @@ int cli_exit_code(meshsync_status status)
     return CLI_EXIT_STORE;
 }
 
+const char *cli_reason_name(int32_t reason)
+{
+    return reason != MESHSYNC_REASON_NONE ? meshsync_reason_name(reason) : NULL;
+}
+
 static void report_json(struct cli_context *ctx, meshsync_status status, const char *message,
                         const meshsync_token *token)
 {
@@ -64,6 +69,9 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
     json_t *error = json_object();
     (void)json_object_set_new(error, "code", json_integer(status));
     (void)json_object_set_new(error, "name", json_string(meshsync_status_name(status)));
+    if (ctx->reason != MESHSYNC_REASON_NONE) {
+        (void)json_object_set_new(error, "reason", json_string(cli_reason_name(ctx->reason)));
+    }
     (void)json_object_set_new(error, "message", json_message);
     if (token != NULL) {
         char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
@@ -79,10 +87,11 @@ static void report_json(struct cli_context *ctx, meshsync_status status, const c
     json_decref(top);
 }
 
-int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
-                    const meshsync_token *token)
+static int report_error(struct cli_context *ctx, meshsync_status status, int32_t reason,
+                        const char *message, const meshsync_token *token)
 {
     ctx->status = status;
+    ctx->reason = reason;
     if (ctx->json) {
         io_discard(&ctx->io); /* A failed command prints nothing on standard output. */
         report_json(ctx, status, message, token);
@@ -94,8 +103,15 @@ int cli_error_token(struct cli_context *ctx, meshsync_status status, const char 
     return cli_exit_code(status);
 }
 
-__attribute__((format(printf, 3, 0))) static int
-report_va(struct cli_context *ctx, meshsync_status status, const char *format, va_list list)
+int cli_error_token(struct cli_context *ctx, meshsync_status status, const char *message,
+                    const meshsync_token *token)
+{
+    return report_error(ctx, status, MESHSYNC_REASON_NONE, message, token);
+}
+
+__attribute__((format(printf, 4, 0))) static int report_va(struct cli_context *ctx,
+                                                           meshsync_status status, int32_t reason,
+                                                           const char *format, va_list list)
 {
     char *message = NULL;
     if (vasprintf(&message, format, list) < 0) {
@@ -103,8 +119,8 @@ report_va(struct cli_context *ctx, meshsync_status status, const char *format, v
     } else {
         msy_hide_keys(message);
     }
-    int code =
-        cli_error_token(ctx, status, message != NULL ? message : meshsync_strerror(status), NULL);
+    int code = report_error(ctx, status, reason,
+                            message != NULL ? message : meshsync_strerror(status), NULL);
     free(message);
     return code;
 }
@@ -113,7 +129,17 @@ int cli_fail(struct cli_context *ctx, meshsync_status status, const char *format
 {
     va_list list;
     va_start(list, format);
-    int code = report_va(ctx, status, format, list);
+    int code = report_va(ctx, status, MESHSYNC_REASON_NONE, format, list);
+    va_end(list);
+    return code;
+}
+
+int cli_fail_because(struct cli_context *ctx, meshsync_status status, int32_t reason,
+                     const char *format, ...)
+{
+    va_list list;
+    va_start(list, format);
+    int code = report_va(ctx, status, reason, format, list);
     va_end(list);
     return code;
 }
@@ -122,7 +148,7 @@ int cli_usage(struct cli_context *ctx, const char *format, ...)
 {
     va_list list;
     va_start(list, format);
-    int code = report_va(ctx, MESHSYNC_E_INVALID, format, list);
+    int code = report_va(ctx, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, format, list);
     va_end(list);
     if (!ctx->json && ctx->command != NULL) {
         char hint[128];
@@ -140,7 +166,8 @@ int cli_error(struct cli_context *ctx, meshsync_status status, const meshsync_er
         return cli_error_token(ctx, status, meshsync_strerror(status), NULL);
     }
     char *adapted = message_with_remedy(ctx, error);
-    const int code = cli_error_token(ctx, status, adapted != NULL ? adapted : error->message, NULL);
+    const int code = report_error(ctx, status, meshsync_error_reason(error),
+                                  adapted != NULL ? adapted : error->message, NULL);
     free(adapted);
     return code;
 }

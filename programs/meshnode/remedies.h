@@ -6,8 +6,6 @@
 
 #include "cli.h"
 
-/* Returns true if the error reports that the node's identity.key is damaged or missing. */
-bool is_key_file_error(const struct cli_context *ctx, const meshsync_error *error);
 /* Returns the error's message with meshnode's remedy. The caller frees the result. Returns NULL if
  * memory runs out. */
 char *message_with_remedy(const struct cli_context *ctx, const meshsync_error *error);

@@ -27,10 +27,9 @@ enum msy_intent_type {
 /*
  * An internal write condition: the path was not written since it was read. The context is the
  * leaf's last LSN at that time (be64) and an enum msy_unchanged (u8). The writer ignores further
- * bytes. If the condition fails, the request fails with E_CONFLICT and MSY_CHANGED_MESSAGE.
+ * bytes. If the condition fails, the request fails with E_CONFLICT and REASON_ROW_CHANGED.
  */
 #define MSY_IF_UNCHANGED ((enum meshsync_condition_kind)4)
-#define MSY_CHANGED_MESSAGE "the row was written while this transaction was open: write it again"
 enum { MSY_UNCHANGED_BYTES = 9 };
 enum msy_unchanged {
     MSY_UNCHANGED_EXACTLY = 0,

@@ -87,7 +87,9 @@ static meshsync_status commit_check_unchanged(struct msy_commit *at,
     }
     return status != MESHSYNC_OK || holds
                ? status
-               : msy_fail(error, MESHSYNC_E_CONFLICT, MSY_CHANGED_MESSAGE);
+               : msy_fail_because(
+                     error, MESHSYNC_E_CONFLICT, MESHSYNC_REASON_ROW_CHANGED,
+                     "the row was written while this transaction was open: write it again");
 }
 
 /* Fails if a context was read before a snapshot was installed. Its LSNs then name no values. */
@@ -134,8 +136,8 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
     if (intent->condition != MESHSYNC_IF_ABSENT &&
         (intent->context.len < MSY_CONTEXT_HEAD_BYTES || intent->context.data[0] != 1 ||
          memcmp(intent->context.data + 1, at->replica->store_id, MSY_CONTEXT_STORE_BYTES) != 0)) {
-        return msy_fail(
-            error, MESHSYNC_E_INVALID,
+        return msy_fail_because(
+            error, MESHSYNC_E_INVALID, MESHSYNC_REASON_FOREIGN_CONTEXT,
             "the context is malformed or from another store: read the value again on this node");
     }
     if (intent->condition == MESHSYNC_WITH_CONTEXT) {

@@ -509,12 +509,12 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
                        (unsigned long long)earlier);
     }
     const uint64_t gone = removed + earlier;
-    return msy_fail(error, status,
-                    "%llu of %llu %s of \"%s\" would be deleted%s; its delete guard allows %llu, "
-                    "or %llu%%: commit with the option mass to override",
-                    (unsigned long long)gone, (unsigned long long)of, guard_unit(guard->type),
-                    guard->name, before, (unsigned long long)guard->keys,
-                    (unsigned long long)guard->percent);
+    return msy_fail_because(
+        error, status, MESHSYNC_REASON_DELETE_GUARD,
+        "%llu of %llu %s of \"%s\" would be deleted%s; its delete guard allows %llu, "
+        "or %llu%%: commit with the option mass to override",
+        (unsigned long long)gone, (unsigned long long)of, guard_unit(guard->type), guard->name,
+        before, (unsigned long long)guard->keys, (unsigned long long)guard->percent);
 }
 
 /* Overriding the guard for files confirms the recent deletions too. Otherwise a folder would go on

@@ -418,13 +418,15 @@ static meshsync_status journal_check_file(struct journal_reader *reader, uint64_
         return msy_fail_errno(reader->error, MESHSYNC_E_IO, errno, "stat the journal");
     }
     if (!S_ISREG(file.st_mode) || file.st_size > 2 * MSY_JOURNAL_HALF_BYTES) {
-        return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
-                        "the journal is too big or not a file");
+        return msy_fail_because(reader->error, MESHSYNC_E_STORE_CORRUPT,
+                                MESHSYNC_REASON_JOURNAL_DAMAGED,
+                                "the journal is too big or not a file");
     }
     if (journal_read_head(reader, 0) && journal_is_newer(reader->after.base, base) &&
         journal_read_record(reader, 0)) {
-        return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
-                        "the journal is newer than the data file");
+        return msy_fail_because(reader->error, MESHSYNC_E_STORE_CORRUPT,
+                                MESHSYNC_REASON_JOURNAL_NEWER,
+                                "the journal is newer than the data file");
     }
     *size = (uint64_t)file.st_size;
     return reader->status;
@@ -449,8 +451,9 @@ static meshsync_status journal_measure(struct journal_reader *reader,
     }
     /* A running writer may have added the missing record meanwhile. */
     if (has_later && !journal_step(reader, end) && reader->status == MESHSYNC_OK) {
-        return msy_fail(reader->error, MESHSYNC_E_STORE_CORRUPT,
-                        "the journal is damaged at byte %zu, before its end", (size_t)end->next);
+        return msy_fail_because(
+            reader->error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_JOURNAL_DAMAGED,
+            "the journal is damaged at byte %zu, before its end", (size_t)end->next);
     }
     /* Rows that become visible must survive a power failure. Read-only media cannot sync. */
     if (reader->status == MESHSYNC_OK && msy_fs_sync_data(reader->fd) != 0 && errno != EINVAL &&
@@ -566,8 +569,8 @@ meshsync_status msy_journal_read(const struct msy_journal *journal,
     meshsync_status status = journal_reader_open(journal, &reader);
     status = reader.fd >= 0 ? journal_measure(&reader, end) : status;
     if (status == MESHSYNC_OK && end->count < checkpoint->required) {
-        status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                          "the journal that completes the data file is missing or damaged");
+        status = msy_fail_because(error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_JOURNAL_DAMAGED,
+                                  "the journal that completes the data file is missing or damaged");
     }
     if (status == MESHSYNC_OK) {
         status = journal_replay_until(journal, &reader, end->count, fn, user, &at);

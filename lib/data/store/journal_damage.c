@@ -177,6 +177,7 @@ meshsync_status msy_journaled_replay(struct journaled_store *store,
     }
     return lost == 0
                ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                          "the journal has lost its last %llu commit(s)", (unsigned long long)lost);
+               : msy_fail_because(error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_JOURNAL_DAMAGED,
+                                  "the journal has lost its last %llu commit(s)",
+                                  (unsigned long long)lost);
 }

@@ -498,12 +498,12 @@ static meshsync_status open_check_data(struct opening *opening)
     }
     (void)close(fd); /* Nothing was written, so a close error is harmless. */
     if (status == MESHSYNC_E_STORE_CORRUPT) {
-        return msy_fail(opening->error, status, "store %.120s is damaged, %s",
-                        opening->options->path, why.message);
+        return msy_fail_from(opening->error, status, &why, "store %.120s is damaged, %s",
+                             opening->options->path, why.message);
     }
     if (status != MESHSYNC_OK) {
-        return msy_fail(opening->error, status, "store %.120s: %s", opening->options->path,
-                        why.message);
+        return msy_fail_from(opening->error, status, &why, "store %.120s: %s",
+                             opening->options->path, why.message);
     }
     opening->store->head.suspect = !marked;
     if (!read_only && msy_lmdb_mark_clear(opening->store->lock_fd) != MESHSYNC_OK) {
@@ -738,8 +738,18 @@ static meshsync_status open_journaled(struct opening *opening, struct msy_store 
         msy_journaled_watch(journaled_store(*out), opening->options->path);
     }
     return status == MESHSYNC_OK ? MESHSYNC_OK
-                                 : msy_fail(opening->error, status, "store %.120s: %s",
-                                            opening->options->path, why.message);
+                                 : msy_fail_from(opening->error, status, &why, "store %.120s: %s",
+                                                 opening->options->path, why.message);
+}
+
+/* Damaged bundles and backups have the same status, but call for another remedy than a store. */
+static meshsync_status open_note_damage(meshsync_status status, meshsync_error *error)
+{
+    if (status != MESHSYNC_E_STORE_CORRUPT || error == NULL ||
+        msy_error_reason(error) != MESHSYNC_REASON_NONE) {
+        return status;
+    }
+    return msy_fail_because(error, status, MESHSYNC_REASON_STORE_DAMAGED, "%s", error->message);
 }
 
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, struct msy_store **out,
@@ -770,13 +780,13 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
     status = open_steps(&opening);
     if (status == MESHSYNC_OK) {
         store->opened = true;
-        return open_journaled(&opening, out);
+        return open_note_damage(open_journaled(&opening, out), error);
     }
     if (opening.dir_fd >= 0) {
         (void)close(opening.dir_fd); /* Nothing was written, so a close error is harmless. */
     }
     msy_lmdb_close(&store->head);
-    return status;
+    return open_note_damage(status, error);
 }
 
 void msy_lmdb_remove_copies(int folder_fd)

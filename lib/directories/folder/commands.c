@@ -206,6 +206,17 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
     return status;
 }
 
+static int32_t commands_reason(const struct msy_folder_record *record)
+{
+    if (record->wait == MSY_WAIT_OUTDATED) {
+        return record->hold == MSY_HOLD_PRIVATE || record->hold == MSY_HOLD_NESTED
+                   ? MESHSYNC_REASON_HELD_IGNORED
+                   : MESHSYNC_REASON_HELD_OUTDATED;
+    }
+    return record->cause == MSY_CAUSE_LINK_OUTSIDE ? MESHSYNC_REASON_LINK_OUTSIDE
+                                                   : MESHSYNC_REASON_NONE;
+}
+
 /* Reports the items of one row. Returns false if the callback wants no more. */
 static bool commands_report(struct msy_rows *rows, const struct msy_row *row, int32_t kind,
                             const struct msy_folder_listing *listing)
@@ -234,6 +245,7 @@ static bool commands_report(struct msy_rows *rows, const struct msy_row *row, in
     msy_folder_record_get(rows, row->key, &record);
     item.path = record.path;
     item.detail = record.detail;
+    item.reason = kind == MESHSYNC_FOLDER_PROBLEM ? commands_reason(&record) : MESHSYNC_REASON_NONE;
     item.bytes = record.subject.size;
     bool goes_on = msy_rows_ok(rows) && (record.note != (uint32_t)kind ||
                                          msy_call_folder_item(callback, user, &item) == 0);

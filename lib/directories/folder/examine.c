@@ -42,10 +42,14 @@ struct examine {
     int32_t owner; /* The version that gets the key's own path, or -1. */
 };
 
+static const char examine_link_outside[] =
+    "the link may lead out of the folder: allow all links to create it";
+
 static void examine_problem(struct examine *at, const char *detail, bool is_retried)
 {
     at->record->note = MESHSYNC_FOLDER_PROBLEM;
     at->record->detail = detail;
+    at->record->cause = detail == examine_link_outside ? MSY_CAUSE_LINK_OUTSIDE : MSY_CAUSE_OTHER;
     at->record->is_retried = is_retried;
 }
 
@@ -412,7 +416,7 @@ static const char *examine_link(struct examine *at, struct msy_folder_version *v
     return version->data == NULL || at->folder->all_links ||
                    msy_file_link_is_inside(at->record->path, version->data)
                ? NULL
-               : "the link may lead out of the folder: allow all links to create it";
+               : examine_link_outside;
 }
 
 /* True if the user has put this file in the place of a directory whose keys are not deleted yet. */
@@ -648,6 +652,7 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
     at.open_bytes = record->subject.size;
     at.was_idle = msy_live_was_idle(record);
     record->wait = MSY_WAIT_NONE;
+    record->cause = MSY_CAUSE_OTHER;
     msy_rows_delete(&folder->rows, row->kind, row->key);
     msy_folder_read_versions(folder, entry);
     record->note = 0;

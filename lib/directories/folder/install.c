@@ -222,6 +222,7 @@ static void install_record(const struct install *at, int displaced)
     } else if (action->problem != NULL) {
         record.note = MESHSYNC_FOLDER_PROBLEM;
         record.detail = action->problem;
+        record.cause = MSY_CAUSE_OTHER;
         record.subject = action->copy.content.root;
         record.is_retried = true;
         if ((action->flags & MSY_QUEUED_RETRY) == 0) {

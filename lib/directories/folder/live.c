@@ -416,6 +416,9 @@ void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
     record->detail = seen->is_database ? LIVE_DATABASE_TEXT
                      : seen->is_idle   ? LIVE_IDLE_TEXT
                                        : LIVE_OPEN_TEXT;
+    record->cause = seen->is_database ? MSY_CAUSE_OTHER
+                    : seen->is_idle   ? MSY_CAUSE_IDLE
+                                      : MSY_CAUSE_WRITING;
     record->is_retried = true;
     record->wait = MSY_WAIT_OPEN;
     /* The interval of a synced file starts again with its next write. */
@@ -428,7 +431,7 @@ void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
 
 bool msy_live_was_idle(const struct msy_folder_record *record)
 {
-    return record->wait == MSY_WAIT_OPEN && strcmp(record->detail, LIVE_IDLE_TEXT) == 0;
+    return record->wait == MSY_WAIT_OPEN && record->cause == MSY_CAUSE_IDLE;
 }
 
 bool msy_live_is_awaited(struct msy_folder *folder, const struct msy_folder_record *record)
@@ -437,7 +440,7 @@ bool msy_live_is_awaited(struct msy_folder *folder, const struct msy_folder_reco
     /* A missing file may have been renamed, and is about to be examined. */
     return (msy_live_was_idle(record) ||
             (record->wait == MSY_WAIT_OPEN && record->copies_count == 0 &&
-             strcmp(record->detail, LIVE_OPEN_TEXT) == 0)) &&
+             record->cause == MSY_CAUSE_WRITING)) &&
            (msy_disk_stat(&folder->disk, record->path, &stamp) != 0 ||
             stamp.size >= LIVE_MINOR_BYTES || live_age_ms(&stamp) < LIVE_INTERVAL_MS);
 }

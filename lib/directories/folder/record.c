@@ -51,7 +51,10 @@ static void record_code(struct msy_row_codec *codec, struct msy_folder_record *r
         record_code_root(codec, &record->subject);
     }
     if (record->note == MESHSYNC_FOLDER_PROBLEM) {
-        record->wait = (enum msy_folder_wait)msy_row_number(codec, record->wait);
+        /* Releases before 0.6 stored no cause. The next examination of the file supplies it. */
+        const uint64_t why = msy_row_number(codec, (uint64_t)record->cause << 32 | record->wait);
+        record->wait = (enum msy_folder_wait)(uint32_t)why;
+        record->cause = (enum msy_folder_cause)(why >> 32);
         record->wait_time = msy_row_number(codec, record->wait_time);
     }
     const uint16_t count = (uint16_t)msy_row_number(codec, record->copies_count);

@@ -31,6 +31,14 @@ enum msy_folder_wait {
     MSY_WAIT_OUTDATED = 2 /* For the user. `wait_time` is the file's mtime in ns. */
 };
 
+/* The problems that callers treat specially, apart from holds. These numbers are stored. */
+enum msy_folder_cause {
+    MSY_CAUSE_OTHER = 0,
+    MSY_CAUSE_WRITING = 1,     /* A program has the file open, and is writing it. */
+    MSY_CAUSE_IDLE = 2,        /* A program has the file open, but has stopped writing it. */
+    MSY_CAUSE_LINK_OUTSIDE = 3 /* The link may lead out of the folder. */
+};
+
 /* Why a file is not committed (folder/stale.h). These numbers are stored. */
 enum msy_folder_hold {
     MSY_HOLD_NONE = 0,
@@ -54,6 +62,7 @@ struct msy_folder_record {
     const char *detail;   /* The reason for a problem. */
     struct msy_content_root subject; /* The content that the note is about. */
     bool is_retried;                 /* The note may end without a change to the file or key. */
+    enum msy_folder_cause cause;
     enum msy_folder_wait wait;
     uint64_t wait_time;
     enum msy_folder_hold hold;   /* Outlasts the note, as while the file is open or ignored. */

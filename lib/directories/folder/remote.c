@@ -19,7 +19,8 @@ enum {
 
 /* Precedes the path and the detail of a listed item. A kind of 0 ends the page. */
 struct remote_item {
-    uint64_t bytes, kind;
+    uint64_t bytes;
+    int32_t kind, reason;
 };
 
 /* Opens the longest part of an absolute path that exists, or returns -1. */
@@ -171,7 +172,8 @@ static meshsync_status remote_report_page(meshsync_bytes page, struct msy_folder
                        : MESHSYNC_E_PROTOCOL;
         }
         item.bytes = head.bytes;
-        item.kind = (int32_t)head.kind;
+        item.kind = head.kind;
+        item.reason = head.reason;
         item.path = remote_take_text(&page);
         if ((item.detail = remote_take_text(&page)) == NULL) {
             break;
@@ -249,7 +251,7 @@ struct remote_page {
 static int32_t remote_put_item(void *user, const meshsync_folder_item *item)
 {
     struct remote_page *page = user;
-    const struct remote_item head = {item->bytes, (uint64_t)item->kind};
+    const struct remote_item head = {item->bytes, item->kind, item->reason};
     page->status = msy_buf_append(page->out, &head, sizeof head);
     page->status = remote_put_text(page->status, page->out, item->path);
     page->status = remote_put_text(page->status, page->out, item->detail);
@@ -260,7 +262,7 @@ static int32_t remote_put_item(void *user, const meshsync_folder_item *item)
 static meshsync_status remote_serve_list(meshsync_space *space, struct msy_folder_remote *call,
                                          struct msy_buf *reply, meshsync_error *error)
 {
-    static const struct remote_item end = {0, 0};
+    static const struct remote_item end = {0, 0, 0};
     struct remote_page page = {{.callback = remote_put_item, .user = &page}, reply, MESHSYNC_OK};
     struct msy_folder_position *position = &page.listing.position;
     if (!remote_take(&call->data, position, sizeof *position) ||

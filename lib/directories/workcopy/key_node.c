@@ -195,7 +195,7 @@ static void key_survey(const struct msy_key_node *opened, struct key_sources *so
         }
     }
     if (msy_courier_hooks.describe(opened->folder->space, &relay) == MESHSYNC_OK) {
-        sources->is_unlisted = strstr(relay.problem, MSY_COURIER_KEY_UNLISTED) != NULL;
+        sources->is_unlisted = relay.problem_reason == MESHSYNC_REASON_READ_KEY_UNLISTED;
         sources->is_served |= relay.problem[0] == '\0';
         if (relay.problem[0] != '\0') {
             (void)msy_fail(&sources->problem, MESHSYNC_E_UNREACHABLE, "%s", relay.problem);

@@ -61,8 +61,8 @@ static meshsync_status key_read(int fd, const char *folder, struct msy_key_file 
         return key_result(errno, "stat", folder, error);
     }
     if (!S_ISREG(info.st_mode)) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                        "%.160s/" MSY_KEY_FILE_NAME " is not a file", folder);
+        return msy_fail_because(error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_KEY_FILE_DAMAGED,
+                                "%.160s/" MSY_KEY_FILE_NAME " is not a file", folder);
     }
     file->mode = info.st_mode & 07777;
     const int failure = msy_fs_read(fd, file->bytes, sizeof file->bytes, &file->len);

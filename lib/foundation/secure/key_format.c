@@ -70,8 +70,9 @@ void msy_key_file_encode(const struct msy_keyring *ring, struct msy_key_file *fi
 
 static meshsync_status key_damaged(const char *place, const char *how, meshsync_error *error)
 {
-    return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                    "%.150s/" MSY_KEY_FILE_NAME " is %s; restore it from a backup", place, how);
+    return msy_fail_because(error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_KEY_FILE_DAMAGED,
+                            "%.150s/" MSY_KEY_FILE_NAME " is %s; restore it from a backup", place,
+                            how);
 }
 
 static meshsync_status key_parse_head(const uint8_t *bytes, const char *place,
@@ -139,8 +140,8 @@ meshsync_status msy_key_file_decode(struct msy_keyring *ring, meshsync_error *er
     }
     if (keys->has_pending > 1 ||
         keys->has_pending + keys->previous_count > MSY_KEYRING_PREVIOUS_MAX) {
-        return msy_fail(error, MESHSYNC_E_STORE_CORRUPT,
-                        MSY_KEY_FILE_NAME " lists too many keys; restore it from a backup");
+        return msy_fail_because(error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_KEY_FILE_DAMAGED,
+                                MSY_KEY_FILE_NAME " lists too many keys; restore it from a backup");
     }
     return MESHSYNC_OK;
 }

@@ -77,9 +77,9 @@ meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *ou
                                  meshsync_error *error)
 {
     if (value->bytes.len > MESHSYNC_VALUE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_LIMIT,
-                        "a value of %zu bytes is over the limit of %u: store it as a file",
-                        value->bytes.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
+        return msy_fail_because(error, MESHSYNC_E_LIMIT, MESHSYNC_REASON_VALUE_TOO_LARGE,
+                                "a value of %zu bytes is over the limit of %u: store it as a file",
+                                value->bytes.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
     }
     if (value->bytes.len > 0 && value->bytes.data == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "a value has a length but no bytes");

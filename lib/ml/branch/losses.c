@@ -152,11 +152,11 @@ meshsync_status msy_losses_check(const struct msy_losses *losses, const meshsync
         (losses->files_added < losses->files_deleted ? losses->files_added : losses->files_deleted);
     if (policy != NULL && policy->guard_keys != 0 && count > policy->guard_keys &&
         count * 100 > policy->guard_percent * info.entries) {
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "the merge would remove %" PRIu64 " of %" PRIu64
-                        " values of \"%s\", which its delete guard refuses: "
-                        "merge with the option mass",
-                        count, info.entries, target->name);
+        return msy_fail_because(error, MESHSYNC_E_REFUSED, MESHSYNC_REASON_DELETE_GUARD,
+                                "the merge would remove %" PRIu64 " of %" PRIu64
+                                " values of \"%s\", which its delete guard refuses: "
+                                "merge with the option mass",
+                                count, info.entries, target->name);
     }
     return MESHSYNC_OK;
 }

@@ -196,11 +196,12 @@ static meshsync_status query_check_column(const struct msy_query_call *call,
     }
     return type->lists > 0 || length == column->length
                ? MESHSYNC_OK
-               : msy_fail(call->error, MESHSYNC_E_INVALID,
-                          "the vector has the length %u, but column \"%s\" has the type %s: pass "
-                          "%zu numbers",
-                          (unsigned)column->length, msy_query_show(column->name, shown),
-                          meshsync_type_format(type, text), length);
+               : msy_fail_because(
+                     call->error, MESHSYNC_E_INVALID, MESHSYNC_REASON_VECTOR_LENGTH,
+                     "the vector has the length %u, but column \"%s\" has the type %s: pass "
+                     "%zu numbers",
+                     (unsigned)column->length, msy_query_show(column->name, shown),
+                     meshsync_type_format(type, text), length);
 }
 
 /* Finds or adds a column. `length` is that of its vectors, or 0 for terms. */
@@ -427,9 +428,10 @@ static meshsync_status query_run(struct msy_query_call *call)
         for (size_t i = 1; i < view->count; i++) {
             view->columns[i]->added &= view->columns[i]->length > 0 || view->columns[i]->indexed;
         }
-        return msy_fail(call->error, MESHSYNC_E_INVALID,
-                        "table \"%s\" has no column \"%s\": check the name, or declare the column",
-                        view->name, msy_query_show(call->unknown[0]->name, shown));
+        return msy_fail_because(
+            call->error, MESHSYNC_E_INVALID, MESHSYNC_REASON_NO_COLUMN,
+            "table \"%s\" has no column \"%s\": check the name, or declare the column", view->name,
+            msy_query_show(call->unknown[0]->name, shown));
     }
     return status;
 }
@@ -552,9 +554,9 @@ static meshsync_status query_search(struct msy_query_call *call, const meshsync_
 {
     struct msy_column *column = NULL;
     if (search->length == 0 || search->length > MESHSYNC_QUERY_ELEMENTS_MAX) {
-        return msy_fail(call->error, MESHSYNC_E_INVALID,
-                        "the vector has the length %zu: pass 1 to %d numbers", search->length,
-                        MESHSYNC_QUERY_ELEMENTS_MAX);
+        return msy_fail_because(call->error, MESHSYNC_E_INVALID, MESHSYNC_REASON_VECTOR_LENGTH,
+                                "the vector has the length %zu: pass 1 to %d numbers",
+                                search->length, MESHSYNC_QUERY_ELEMENTS_MAX);
     }
     if (search->vector == NULL || search->metric < MESHSYNC_DISTANCE_COSINE ||
         search->metric > MESHSYNC_DISTANCE_L2 || search->reserved != 0 ||

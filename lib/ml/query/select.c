@@ -284,10 +284,11 @@ static meshsync_status select_measure(struct msy_query_call *call, struct msy_se
     (void)msy_rows_show_key(call->view, row.key, shown[0]);
     (void)msy_query_show(column->name, shown[1]);
     return length > 0 && length != column->length
-               ? msy_fail(call->error, MESHSYNC_E_INVALID,
-                          "the vector has the length %u, but column \"%s\" has the length %zu at "
-                          "key \"%s\": use vectors of one length",
-                          (unsigned)column->length, shown[1], length, shown[0])
+               ? msy_fail_because(
+                     call->error, MESHSYNC_E_INVALID, MESHSYNC_REASON_VECTOR_LENGTH,
+                     "the vector has the length %u, but column \"%s\" has the length %zu at "
+                     "key \"%s\": use vectors of one length",
+                     (unsigned)column->length, shown[1], length, shown[0])
                : msy_fail(call->error, MESHSYNC_E_TYPE,
                           "key \"%s\", column \"%s\": the value is not a vector of numbers with a "
                           "norm up to 1e140: rewrite the row or filter it out",

@@ -80,6 +80,8 @@ static const char *check_describe(const struct msy_datum *datum, char out[CHECK_
 }
 
 /* Fails with the message "PATH VALUE PROBLEM LIMIT". `datum` and `limit` may be NULL. */
+static const char check_not_finite[] = "is not finite";
+
 __attribute__((cold)) static meshsync_status check_refuse(const struct check *at,
                                                           const struct msy_datum *datum,
                                                           const char *problem,
@@ -99,10 +101,13 @@ __attribute__((cold)) static meshsync_status check_refuse(const struct check *at
         }
     }
     msy_text_escape(at->depth > 0 ? path : "value", texts[0], sizeof texts[0]);
-    return msy_fail(at->reason, MESHSYNC_E_REFUSED, "%s%s%s %s%s%s", texts[0],
-                    datum != NULL ? " " : "", datum != NULL ? check_describe(datum, texts[1]) : "",
-                    problem, limit != NULL ? " " : "",
-                    limit != NULL ? check_describe(limit, texts[2]) : "");
+    const bool is_nan = problem == check_not_finite && datum != NULL &&
+                        datum->type != MSY_JSON_STRING && isnan(datum->real);
+    return msy_fail_because(
+        at->reason, MESHSYNC_E_REFUSED,
+        is_nan ? MESHSYNC_REASON_NOT_A_NUMBER : MESHSYNC_REASON_RULES_BROKEN, "%s%s%s %s%s%s",
+        texts[0], datum != NULL ? " " : "", datum != NULL ? check_describe(datum, texts[1]) : "",
+        problem, limit != NULL ? " " : "", limit != NULL ? check_describe(limit, texts[2]) : "");
 }
 
 __attribute__((cold)) static meshsync_status
@@ -379,7 +384,7 @@ CHECK_APART static meshsync_status check_finite(struct check *at, const struct m
                                                  .finite = true,
                                                  .names_finite = true};
     meshsync_status status =
-        msy_datum_is_finite(datum) ? MESHSYNC_OK : check_refuse(at, datum, "is not finite", NULL);
+        msy_datum_is_finite(datum) ? MESHSYNC_OK : check_refuse(at, datum, check_not_finite, NULL);
     if (datum->type < MSY_JSON_ARRAY || msy_datum_is_finite_vector(datum)) {
         return status;
     }

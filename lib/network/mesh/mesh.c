@@ -185,6 +185,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
         mesh_link_drained(mesh, link, event->out_bytes);
     } else {
         link->lost = true;
+        link->end_code = event->reason;
         msy_mesh_link_close(mesh, link,
                             event->status != MESHSYNC_OK ? event->status : MESHSYNC_E_UNREACHABLE,
                             event->text != NULL ? event->text : "connection lost");

@@ -56,7 +56,8 @@ static void link_await_tunnel(struct msy_link *link, uint64_t again_ms)
     link_set_deadline(link, again_ms);
 }
 
-static void link_fail(struct msy_link *link, meshsync_status status, const char *message)
+static void link_fail_because(struct msy_link *link, meshsync_status status, int32_t reason,
+                              const char *message)
 {
     if (link->tunnel != NULL) {
         (void)snprintf(link->message, sizeof link->message, "%.70s; ", message);
@@ -64,10 +65,16 @@ static void link_fail(struct msy_link *link, meshsync_status status, const char 
     } else if (!link->failed) {
         link->failed = true;
         link->status = status;
+        link->reason = reason;
         (void)snprintf(link->message, sizeof link->message, "%.*s", (int)sizeof link->message - 1,
                        message);
     }
     msy_link_mark(link);
+}
+
+static void link_fail(struct msy_link *link, meshsync_status status, const char *message)
+{
+    link_fail_because(link, status, MESHSYNC_REASON_NONE, message);
 }
 
 static void link_fail_errno(struct msy_link *link, const char *what, int errno_value)
@@ -76,7 +83,10 @@ static void link_fail_errno(struct msy_link *link, const char *what, int errno_v
     char text[64] = "";
     const char *reason = msy_errno_text(errno_value, text, sizeof text);
     (void)snprintf(message, sizeof message, "%s: %s", what, reason);
-    link_fail(link, MESHSYNC_E_UNREACHABLE, message);
+    link_fail_because(link, MESHSYNC_E_UNREACHABLE,
+                      errno_value == ECONNREFUSED ? MESHSYNC_REASON_CONNECTION_REFUSED
+                                                  : MESHSYNC_REASON_NONE,
+                      message);
 }
 
 static struct msy_link *link_new(struct msy_network *net, uint32_t number, const char *text)
@@ -371,7 +381,7 @@ static uint64_t link_step_tunnel(struct msy_link *link, uint64_t now_ms)
     link->is_tunnelled = true;
     msy_tunnel_free(&link->tunnel);
     if (status != MESHSYNC_OK) {
-        link_fail(link, status, message);
+        link_fail_because(link, status, MESHSYNC_REASON_PROXY, message);
     } else if (link_open_poll(link)) {
         msy_log_write(link->net->port.log, MSY_LOG_INFO, "network",
                       "reached %s through the proxy %s", link->text, link->net->proxy->text);
@@ -552,6 +562,7 @@ static void link_report_down(struct msy_link *link)
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_DOWN,
                                    .link = link->number,
                                    .status = link->status,
+                                   .reason = link->reason,
                                    .text = link->message};
     bool was_closing = link->closing;
     link_destroy(link); /* Destroy the link first, because the mesh state machine may react by

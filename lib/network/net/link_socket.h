@@ -88,6 +88,7 @@ struct msy_link {
     uint32_t targets_count, target_next;
     char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* The dialled or remote address. */
     char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    int32_t reason;            /* The enum meshsync_reason of the failure. */
     struct msy_tunnel *tunnel; /* The attempt through a proxy (owned), or NULL. */
     bool is_tunnelled;         /* True if the socket leads to a proxy. */
     bool tunnel_alone;         /* True if a direct attempt has failed, or none is made. */

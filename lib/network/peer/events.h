@@ -191,6 +191,7 @@ struct msy_mesh_event {
     meshsync_bytes bytes; /* Borrowed for the duration of the step. */
     const char *text;     /* Borrowed address or error message. For LINK_UP, the remote address. */
     meshsync_status status;
+    int32_t reason; /* For LINK_DOWN: enum meshsync_reason. */
     uint64_t out_bytes;
     uint64_t id;                                              /* For RECEIVED. */
     uint32_t space;                                           /* For MISSING. */

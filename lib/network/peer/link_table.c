@@ -200,6 +200,7 @@ void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
     }
     if (!live && link->state == MSY_LINK_GREETING && !link->lost) {
         mesh->stats.handshakes_failed += 1;
+        link->end_code = MESHSYNC_REASON_HANDSHAKE;
     }
     link->end_status = status;
     link->end_reason = reason;

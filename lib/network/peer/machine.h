@@ -187,6 +187,7 @@ struct msy_mesh_link {
     uint8_t pad_key[32];        /* Key for the padding ids that hide how many spaces we have. */
     meshsync_status end_status; /* Why the link was closed. */
     const char *end_reason;     /* The reason as text; valid until the end of the step. */
+    int32_t end_code;           /* The reason as an enum meshsync_reason. */
     bool was_live;              /* True if the link was a session before it was closed. */
     bool close_notified;        /* True if the subsystems have been notified of the close. */
     /* Private state of the components; owned, and allocated when the session starts. */

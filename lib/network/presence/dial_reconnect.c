@@ -391,6 +391,7 @@ void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_lin
     address->heard_unix_ms = mesh->unix_ms;
     address->contact_unix_ms = mesh->unix_ms;
     address->last_error = MESHSYNC_OK;
+    address->last_reason = MESHSYNC_REASON_NONE;
     address->last_message[0] = '\0';
 }
 
@@ -441,6 +442,7 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
     if (status != MESHSYNC_E_EXISTS) {
         address->failures = lasted || status == MESHSYNC_OK ? 0 : address->failures + 1;
         address->last_error = status;
+        address->last_reason = link->end_code;
         (void)snprintf(address->last_message, sizeof address->last_message, "%s", message);
     }
     if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH) {

@@ -21,6 +21,7 @@ static void show_address(const struct msy_mesh_address *address, meshsync_peer_i
     info->outbound = 1;
     info->last_heard_ms = address->heard_unix_ms;
     info->last_error = address->last_error;
+    info->last_error_reason = address->last_reason;
     info->has_id = address->has_device ? 1 : 0;
     memcpy(info->id, address->device, sizeof info->id);
     memcpy(info->address, address->text, sizeof info->address);

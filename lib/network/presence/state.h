@@ -38,6 +38,7 @@ struct msy_mesh_address {
     uint64_t rest_until_ms;   /* Earliest time for the next dial of a silent device. */
     bool departed; /* True if the address is about to be removed, because its device has left. */
     meshsync_status last_error;
+    int32_t last_reason; /* enum meshsync_reason. */
     char last_message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     char text[MSY_ADDRESS_BYTES_MAX];
 };

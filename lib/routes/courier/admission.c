@@ -227,11 +227,12 @@ meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error 
     const struct msy_relay_view *view = &courier->view;
     if (courier->node->is_read_key) {
         courier->has_read = true;
-        return msy_fail(
-            error, MESHSYNC_E_REFUSED,
-            msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST
-                ? MSY_COURIER_KEY_UNLISTED
-                : "the relay has nothing for this read key yet; let the key's creator sync");
+        if (msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST) {
+            return msy_fail_because(error, MESHSYNC_E_REFUSED, MESHSYNC_REASON_READ_KEY_UNLISTED,
+                                    "the relay does not list this read key");
+        }
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "the relay has nothing for this read key yet; let the key's creator sync");
     }
     meshsync_status status = join_with(courier, NULL, join_learn, error);
     /* A refused device still asks: the refusal is unsigned and may come from a wrong clock. */

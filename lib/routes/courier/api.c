@@ -184,6 +184,8 @@ static meshsync_status relay_describe(const struct msy_relay_view *view, struct 
         ledger->at = (struct msy_ledger_numbers){.cursor = 0};
         ledger->place = view->place;
     }
+    relay->problem_reason =
+        ledger->refused || ledger->omitted ? MESHSYNC_REASON_NONE : relay->problem_reason;
     if (ledger->refused) {
         (void)snprintf(relay->problem, sizeof relay->problem,
                        "the relay refused this device at the last sync: either it was revoked, or "

@@ -237,8 +237,8 @@ static meshsync_status step_send(struct msy_courier *courier, struct step_plan *
     if (status == MESHSYNC_OK || status == MESHSYNC_E_CONFLICT || plan->squeezes) {
         return MESHSYNC_OK;
     }
-    (void)msy_fail(&courier->send_error, status, "%s",
-                   error->status == status ? error->message : meshsync_strerror(status));
+    (void)msy_fail_from(&courier->send_error, status, error->status == status ? error : NULL, "%s",
+                        error->status == status ? error->message : meshsync_strerror(status));
     msy_courier_back_off(courier, &courier->send,
                          status == MESHSYNC_E_STORE_FULL || status == MESHSYNC_E_BUSY
                              ? MSY_COURIER_REPAIR_MS_MAX

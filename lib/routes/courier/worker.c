@@ -592,12 +592,14 @@ meshsync_status msy_couriers_describe(meshsync_space *space, struct msy_ledger *
             relay->state = (int32_t)worker->state;
         }
         (void)snprintf(relay->problem, sizeof relay->problem, "%s", worker->problem.message);
+        relay->problem_reason = msy_error_reason(&worker->problem);
         ledger->at = worker->at;
         status = msy_vector_copy(&ledger->held, &worker->held);
     }
     if (worker != NULL && worker->outage.status != MESHSYNC_OK) {
         relay->state = MESHSYNC_SPACE_RELAY_UNREACHABLE;
         (void)snprintf(relay->problem, sizeof relay->problem, "%s", worker->outage.message);
+        relay->problem_reason = msy_error_reason(&worker->outage);
     }
     couriers_unlock(node);
     return status;

@@ -56,8 +56,9 @@ meshsync_status msy_pipeline_explain(const struct msy_mailbox *client, meshsync_
                              : dial->errno_value != 0
                                  ? msy_errno_text(dial->errno_value, buffer, sizeof buffer)
                                  : "";
-        return msy_fail(error, status, "cannot reach the relay at %.100s: %s%s%s", dial->at.address,
-                        direct, direct[0] != '\0' ? "; " : "", dial->proxy_problem);
+        return msy_fail_because(error, status, MESHSYNC_REASON_PROXY,
+                                "cannot reach the relay at %.100s: %s%s%s", dial->at.address,
+                                direct, direct[0] != '\0' ? "; " : "", dial->proxy_problem);
     }
     if (status == MESHSYNC_E_UNREACHABLE && dial->lookup_result != 0) {
         return msy_fail(error, status, "cannot look up the relay %.100s: %s", dial->at.address,

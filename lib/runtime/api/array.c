@@ -64,9 +64,10 @@ meshsync_status meshsync_array_pack(const meshsync_array *array, uint8_t *out,
         (meshsync_value){.bytes = {out, head_len + full.data.len}, .type = MESHSYNC_VALUE_ARRAY};
     return value->bytes.len <= MESHSYNC_VALUE_BYTES_MAX
                ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_LIMIT,
-                          "a value of %zu bytes is over the limit of %u: store it as a file",
-                          value->bytes.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
+               : msy_fail_because(
+                     error, MESHSYNC_E_LIMIT, MESHSYNC_REASON_VALUE_TOO_LARGE,
+                     "a value of %zu bytes is over the limit of %u: store it as a file",
+                     value->bytes.len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
 }
 
 /* Checks that a value to be read has the expected type. */
@@ -114,8 +115,9 @@ static meshsync_status row_write(const meshsync_row *row, struct msy_buf *out,
         meshsync_error inner = {.message = ""};
         status = msy_value_encode(&row->columns[i], out, &inner);
         if (status != MESHSYNC_OK) {
-            return msy_fail(error, status, "row: column %zu: %s", i,
-                            inner.message[0] != '\0' ? inner.message : meshsync_strerror(status));
+            return msy_fail_from(error, status, &inner, "row: column %zu: %s", i,
+                                 inner.message[0] != '\0' ? inner.message
+                                                          : meshsync_strerror(status));
         }
     }
     return MESHSYNC_OK;

@@ -75,9 +75,9 @@ meshsync_status meshsync_value_pack(const void *data, size_t len, uint8_t *out,
         return status;
     }
     if (len > MESHSYNC_VALUE_BYTES_MAX) {
-        return msy_fail(error, MESHSYNC_E_LIMIT,
-                        "a value of %zu bytes is over the limit of %u: store it as a file", len,
-                        (unsigned)MESHSYNC_VALUE_BYTES_MAX);
+        return msy_fail_because(error, MESHSYNC_E_LIMIT, MESHSYNC_REASON_VALUE_TOO_LARGE,
+                                "a value of %zu bytes is over the limit of %u: store it as a file",
+                                len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
     }
     msy_alloc_init(&alloc, NULL, NULL, 0);
     msy_buf_init(&packed, &alloc, 2 * len);

@@ -39,7 +39,4 @@ struct msy_courier_hooks {
 };
 extern const struct msy_courier_hooks msy_courier_hooks;
 
-/* The problem of a read key's node whose relay turns it away. */
-#define MSY_COURIER_KEY_UNLISTED "the relay does not list this read key"
-
 #endif

@@ -68,7 +68,8 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
             begun && round->stall_ms != 0 ? round->ends_ms + round->stall_ms : deadline_ms;
         uint64_t now_ms = msy_clock_mono_ms();
         if (now_ms >= deadline_ms) {
-            return msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
+            return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_NO_PEER, "%s",
+                                    round_no_peer);
         }
         if (round_yields(node) && now_ms >= end_at_ms) {
             const struct msy_mesh_event end = {.type = MSY_MESH_ROUND, .id = event->id};
@@ -176,7 +177,8 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     round->peers += (uint32_t)storages.report.peers;
     round->more = round->more || storages.error.status != MESHSYNC_OK;
     if (storages.error.status != MESHSYNC_OK && round->peers + relays.report.peers == 0) {
-        return msy_fail(error, storages.error.status, "%s", storages.error.message);
+        return msy_fail_from(error, storages.error.status, &storages.error, "%s",
+                             storages.error.message);
     }
     round->peers += (uint32_t)relays.report.peers;
     round->more = round->more || relays.report.more != 0 || (forwards && bytes_max != 0);
@@ -197,14 +199,15 @@ static void round_explain_dial(meshsync_node *node, meshsync_error *error)
 {
     meshsync_peer_info peer = {.size = sizeof peer};
     bool named = false;
-    if (error == NULL || strcmp(error->message, round_no_peer) != 0) {
+    if (msy_error_reason(error) != MESHSYNC_REASON_NO_PEER) {
         return;
     }
     for (uint32_t i = 0; msy_network_peer_at(node->network, i, &peer) == MESHSYNC_OK; i++) {
         if (peer.last_error == MESHSYNC_E_LIMIT ||
-            (!named && strstr(peer.last_error_text, "the proxy ") != NULL)) {
-            (void)msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with: %.60s: %s",
-                           peer.address, peer.last_error_text);
+            (!named && peer.last_error_reason == MESHSYNC_REASON_PROXY)) {
+            (void)msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_NO_PEER,
+                                   "no peer to sync with: %.60s: %s", peer.address,
+                                   peer.last_error_text);
             named = true;
         }
     }
@@ -374,7 +377,8 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
     }
     msy_progress_leave(&node->progress);
     if (status == MESHSYNC_OK && round.peers == 0) {
-        status = msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
+        status = msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_NO_PEER, "%s",
+                                  round_no_peer);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         round_explain_dial(node, error);

@@ -342,8 +342,9 @@ meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
     size_t len_before = request->bytes.len;
     meshsync_status status = msy_request_add(request, intent);
     if (status == MESHSYNC_E_LIMIT) {
-        return msy_fail(error, status, "the transaction would exceed %u ops or %u bytes: split it",
-                        (unsigned)MESHSYNC_TXN_OPS_MAX, (unsigned)MESHSYNC_TXN_BYTES_MAX);
+        return msy_fail_because(error, status, MESHSYNC_REASON_TXN_FULL,
+                                "the transaction would exceed %u ops or %u bytes: split it",
+                                (unsigned)MESHSYNC_TXN_OPS_MAX, (unsigned)MESHSYNC_TXN_BYTES_MAX);
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "transaction: %s", meshsync_strerror(status));

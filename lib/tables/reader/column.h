@@ -98,10 +98,11 @@ bool column_has_gaps(const struct column *column);
 /* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
 bool column_has_serials(const struct column *column);
 /* Converts a field. Nested values become "json" cells; see
- * column_cell_kind(). The cell is valid until the next call. */
-bool column_convert(struct column *column, const struct notation *notation,
-                    const struct field *field, meshsync_cell *cell,
-                    char message[COLUMN_MESSAGE_BYTES]);
+ * column_cell_kind(). The cell is valid until the next call. Returns REASON_NONE, or the enum
+ * meshsync_reason for which the field does not fit. */
+int32_t column_convert(struct column *column, const struct notation *notation,
+                       const struct field *field, meshsync_cell *cell,
+                       char message[COLUMN_MESSAGE_BYTES]);
 /* Returns the meshsync_kind of the cells that column_convert() makes. */
 int32_t column_cell_kind(const struct column *column);
 

@@ -9,6 +9,11 @@
 #include "base/json_scan.h"
 #include "reader/utf8.h"
 
+/* For a cell, and for a part of the key. */
+static const char *const convert_range_hints[2] = {
+    "it is out of range, so correct it, or declare a wider type and set widen",
+    "it is out of range, so correct it or use a wider type"};
+
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed)
 {
     static const char *const usual[] = {"NA",   "N/A",  "n/a",  "#N/A", "#NV", "<NA>",
@@ -138,10 +143,7 @@ static bool convert_number(struct column *column, const struct field *field, mes
     }
     if (!convert_parse(column, number, strlen(number), cell)) {
         if (integer && strpbrk(number, ".eEI") == NULL) {
-            *hint =
-                column->key
-                    ? "it is out of range, so correct it or use a wider type"
-                    : "it is out of range, so correct it, or declare a wider type and set widen";
+            *hint = convert_range_hints[column->key];
         } else if (integer && !column->key) {
             *hint = "correct it, or declare the column as f8 and set widen";
         }
@@ -401,9 +403,9 @@ static bool convert_is_missing(const struct column *column, const struct notatio
     return field_is_missing(field, notation, !text);
 }
 
-bool column_convert(struct column *column, const struct notation *notation,
-                    const struct field *field, meshsync_cell *cell,
-                    char message[COLUMN_MESSAGE_BYTES])
+int32_t column_convert(struct column *column, const struct notation *notation,
+                       const struct field *field, meshsync_cell *cell,
+                       char message[COLUMN_MESSAGE_BYTES])
 {
     char shown[CELL_SHOWN_BYTES];
     char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
@@ -413,14 +415,15 @@ bool column_convert(struct column *column, const struct notation *notation,
             : "correct it, or name it with " OPTION("missing TEXT") " if it marks a missing value";
     if (convert_is_missing(column, notation, field)) {
         *cell = (meshsync_cell){.name = NULL};
-        return true;
+        return MESHSYNC_REASON_NONE;
     }
     if (convert_value(column, notation, field, cell, &hint)) {
-        return true;
+        return MESHSYNC_REASON_NONE;
     }
     (void)snprintf(message, COLUMN_MESSAGE_BYTES, "the value '%s' does not fit the type %s: %s",
                    cell_show(field->text, field->len, shown),
                    meshsync_type_format(&column->type, type),
                    field_is_shortened(field) ? FIELD_SHORTENED_ADVICE : hint);
-    return false;
+    return hint == convert_range_hints[column->key] ? MESHSYNC_REASON_OUT_OF_RANGE
+                                                    : MESHSYNC_REASON_MISFIT;
 }

@@ -544,8 +544,9 @@ static bool load_row(struct load *load)
     char message[COLUMN_MESSAGE_BYTES];
     for (size_t i = 0; i < load->count; i++) {
         struct column *column = &load->columns[i];
-        if (!column_convert(column, &file->notation, &load->rows.fields[load->sources[i]],
-                            &load->cells[i], message)) {
+        file->reason = column_convert(column, &file->notation, &load->rows.fields[load->sources[i]],
+                                      &load->cells[i], message);
+        if (file->reason != MESHSYNC_REASON_NONE) {
             return load_fail(load, load->rows.line, column->name, message);
         }
         load->cells[i].name = column->name;
@@ -619,10 +620,9 @@ static meshsync_status load_pass(struct load *load, meshsync_table *table,
         meshsync_table_load(table, &stream, &load->options, report, &error);
     if (status != MESHSYNC_OK && (!load->failed || report->rows > 0)) {
         load->failed = false;
-        const bool row = load->file->input.sheet && strncmp(error.message, "line ", 5) == 0;
-        (void)snprintf(load->file->message, FILE_MESSAGE_BYTES, "%s%s", row ? "row " : "",
-                       error.message[0] != '\0' ? error.message + (row ? 5 : 0)
-                                                : meshsync_strerror(status));
+        load->file->reason = meshsync_error_reason(&error);
+        (void)snprintf(load->file->message, FILE_MESSAGE_BYTES, "%s",
+                       error.message[0] != '\0' ? error.message : meshsync_strerror(status));
     }
     return status;
 }
@@ -663,6 +663,7 @@ static bool load_choose_key(struct load *load, const meshsync_load_options *opti
     load->options.key = load->key;
     load->options.key_count = count;
     load->options.line_column = load_line_name;
+    load->options.lines_are_rows = load->file->input.sheet;
     file->input.csv.key = load->key[0];
     file->input.csv.keyless = count == 0;
     load->rows.prepare = file->exported ? load_unwrap : NULL;
@@ -725,6 +726,7 @@ meshsync_status file_load(struct file_load *file, meshsync_table *table,
 {
     struct load *load = calloc(1, sizeof *load);
     *report = (meshsync_load_report){.size = sizeof *report};
+    file->reason = MESHSYNC_REASON_NONE;
     (void)snprintf(file->message, FILE_MESSAGE_BYTES, "%s", load_no_memory);
     if (load == NULL) {
         return MESHSYNC_E_NO_MEMORY;

@@ -61,7 +61,8 @@ struct file_load {
                           simply rows. The load then fails without writing. */
     bool wrapped;      /* True if `exported` is set and some row has an object as its value. */
     char warnings[FILE_WARNINGS][FILE_MESSAGE_BYTES]; /* For spell_options(), or "". */
-    char message[FILE_MESSAGE_BYTES];                 /* The reason for a failure. */
+    char message[FILE_MESSAGE_BYTES];                 /* The message of a failure. */
+    int32_t reason;                                   /* Its enum meshsync_reason. */
 };
 
 /* `options` are those of meshsync_table_load(). Without key columns or a key function, the key is

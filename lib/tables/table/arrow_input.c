@@ -133,8 +133,9 @@ static meshsync_status input_ticks(struct msy_arrow_reader *reader,
                                   : "the time of day has a fraction of a microsecond");
     }
     return __builtin_mul_overflow(ticks, field->factor, &cell->integer)
-               ? msy_fail(reader->error, MESHSYNC_E_TYPE,
-                          "%lld is out of range when converted to microseconds", (long long)ticks)
+               ? msy_fail_because(reader->error, MESHSYNC_E_TYPE, MESHSYNC_REASON_OUT_OF_RANGE,
+                                  "%lld is out of range when converted to microseconds",
+                                  (long long)ticks)
                : MESHSYNC_OK;
 }
 

@@ -16,6 +16,7 @@
  * differ. */
 static const char other_type[] = "";
 static const char no_memory[] = "out of memory";
+const char msy_out_of_range[] = "out of range";
 
 static meshsync_status convert_fail(const meshsync_cell *cell, const meshsync_type *type,
                                     const char *reason, meshsync_error *error)
@@ -29,10 +30,12 @@ static meshsync_status convert_fail(const meshsync_cell *cell, const meshsync_ty
     if (error == NULL) {
         return MESHSYNC_E_TYPE;
     }
-    return msy_fail(error, MESHSYNC_E_TYPE, "%s does not fit %s: %s%s",
-                    msy_cell_describe(cell, value), meshsync_type_format(type, wanted),
-                    reason[0] == '\0' ? "its type is " : "",
-                    reason[0] == '\0' ? meshsync_type_format(&cell->type, given) : reason);
+    return msy_fail_because(
+        error, MESHSYNC_E_TYPE,
+        reason == msy_out_of_range ? MESHSYNC_REASON_OUT_OF_RANGE : MESHSYNC_REASON_MISFIT,
+        "%s does not fit %s: %s%s", msy_cell_describe(cell, value),
+        meshsync_type_format(type, wanted), reason[0] == '\0' ? "its type is " : "",
+        reason[0] == '\0' ? meshsync_type_format(&cell->type, given) : reason);
 }
 
 static bool kind_is_number(int32_t kind)
@@ -55,17 +58,17 @@ static const char *convert_integer(const meshsync_cell *cell, meshsync_cell *out
     bool fits = out->type.kind == MESHSYNC_KIND_U8
                     ? huge || cell->integer >= 0
                     : !huge && msy_integer_fits(out->type.kind, cell->integer);
-    return fits ? NULL : "out of range";
+    return fits ? NULL : msy_out_of_range;
 }
 
 static const char *convert_float(double real, meshsync_cell *out)
 {
     if (msy_kind_is_float(out->type.kind)) {
         out->real = msy_float_round(out->type.kind, real);
-        return isfinite(out->real) || !isfinite(real) ? NULL : "out of range";
+        return isfinite(out->real) || !isfinite(real) ? NULL : msy_out_of_range;
     }
     if (!(real >= -0x1p63 && real < 0x1p64)) {
-        return isnan(real) ? "it is not a number" : "out of range";
+        return isnan(real) ? "it is not a number" : msy_out_of_range;
     }
     meshsync_cell whole = {.type.kind = real < 0 ? MESHSYNC_KIND_I8 : MESHSYNC_KIND_U8};
     whole.integer = real < 0 ? (int64_t)real : (int64_t)(uint64_t)real;
@@ -377,8 +380,8 @@ static meshsync_status convert_member(const struct msy_members *members, meshsyn
     items[at].name = members->items[at].name;
     if (status == MESHSYNC_E_TYPE && error != NULL) {
         const meshsync_error cause = *error;
-        return msy_fail(error, status, "member %s: %s", msy_cell_describe(pair, name),
-                        cause.message);
+        return msy_fail_from(error, status, &cause, "member %s: %s", msy_cell_describe(pair, name),
+                             cause.message);
     }
     return status;
 }

@@ -317,6 +317,8 @@ static meshsync_status checker_call(struct checker *checker, meshsync_error *rea
     }
     if (reason != NULL) {
         reason->message[0] = '\0';
+        reason->message[MSY_ERROR_REASON_AT] =
+            MESHSYNC_REASON_NONE; /* A validator need not set it. */
     }
     return checker_status(msy_call_rules_check(checker->validator, checker->compiled,
                                                &checker->slots[0].candidate, reason));
@@ -456,8 +458,10 @@ static meshsync_status checker_refuse(const char *collection, meshsync_bytes key
                                       meshsync_error *error)
 {
     char text[MSY_KEY_DESCRIPTION_BYTES];
-    return msy_fail(
-        error, status, "key \"%s\" %s the rules of \"%s\": %s", msy_key_describe(key, text),
+    return msy_fail_because(
+        error, status,
+        status == MESHSYNC_E_REFUSED ? msy_checker_reason(reason) : MESHSYNC_REASON_NONE,
+        "key \"%s\" %s the rules of \"%s\": %s", msy_key_describe(key, text),
         status == MESHSYNC_E_REFUSED ? "breaks" : "cannot be checked against", collection,
         status == MESHSYNC_E_REFUSED ? reason->message : meshsync_strerror(status));
 }

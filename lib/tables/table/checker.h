@@ -36,4 +36,11 @@ meshsync_status msy_checker_check_row(struct msy_checker *checker,
 meshsync_status msy_checker_check_write(meshsync_txn *txn, const char *table,
                                         const struct msy_checked_row *row, meshsync_error *error);
 
+/* Returns the enum meshsync_reason for a refusal by a validator. */
+static inline int32_t msy_checker_reason(const meshsync_error *refusal)
+{
+    return msy_error_reason(refusal) == MESHSYNC_REASON_NOT_A_NUMBER ? MESHSYNC_REASON_NOT_A_NUMBER
+                                                                     : MESHSYNC_REASON_RULES_BROKEN;
+}
+
 #endif

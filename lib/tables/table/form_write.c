@@ -48,8 +48,9 @@ static meshsync_status form_misfit(const struct form_checker *checker,
     char value[MSY_CELL_DESCRIPTION_BYTES];
     char name[32];
     msy_text_escape(field == checker->column->field ? "" : field->name, name, sizeof name);
-    return msy_fail(checker->error, MESHSYNC_E_TYPE, "%s does not fit%s%s: %s",
-                    msy_cell_describe(cell, value), name[0] != '\0' ? " " : "", name, reason);
+    return msy_fail_because(checker->error, MESHSYNC_E_TYPE, MESHSYNC_REASON_MISFIT,
+                            "%s does not fit%s%s: %s", msy_cell_describe(cell, value),
+                            name[0] != '\0' ? " " : "", name, reason);
 }
 
 /* A stream announces the type of its indices before it reads a row, so the categories of a narrow

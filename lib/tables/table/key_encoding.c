@@ -83,7 +83,7 @@ meshsync_status msy_key_encode(const meshsync_column *key, const meshsync_cell *
         if (status != MESHSYNC_OK) {
             char name[MSY_KEY_DESCRIPTION_BYTES];
             msy_text_escape(key[i].name, name, sizeof name);
-            return msy_fail(error, status, "key column '%s': %s", name, inner.message);
+            return msy_fail_from(error, status, &inner, "key column '%s': %s", name, inner.message);
         }
         key_write(&cell, out);
     }

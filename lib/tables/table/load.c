@@ -55,7 +55,8 @@ uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at)
 
 const char *msy_load_unit(const struct msy_load *load)
 {
-    return load->line_input != MSY_NAME_ABSENT ? "line" : "row";
+    return load->line_input != MSY_NAME_ABSENT && load->options.lines_are_rows == 0 ? "line"
+                                                                                    : "row";
 }
 
 meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,
@@ -68,11 +69,13 @@ meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,
         return msy_fail(&load->error, status, "out of memory");
     }
     msy_text_escape(column != NULL ? column : "", name, sizeof name);
-    return msy_fail(&load->error, status, "%s %llu%s%s%s%s%s%s: %s", msy_load_unit(load),
-                    (unsigned long long)msy_load_position(load, at), key.len > 0 ? ", key \"" : "",
-                    key.len > 0 ? msy_key_describe(key, key_text) : "", key.len > 0 ? "\"" : "",
-                    column != NULL ? ", column \"" : "", name, column != NULL ? "\"" : "",
-                    cause.status == status ? cause.message : meshsync_strerror(status));
+    return msy_fail_from(
+        &load->error, status, cause.status == status ? &cause : NULL, "%s %llu%s%s%s%s%s%s: %s",
+        msy_load_unit(load), (unsigned long long)msy_load_position(load, at),
+        key.len > 0 ? ", key \"" : "", key.len > 0 ? msy_key_describe(key, key_text) : "",
+        key.len > 0 ? "\"" : "", column != NULL ? ", column \"" : "", name,
+        column != NULL ? "\"" : "",
+        cause.status == status ? cause.message : meshsync_strerror(status));
 }
 
 /* Reports a failure together with what was written. If both do not fit, the cause is shortened. */
@@ -90,11 +93,12 @@ static meshsync_status load_report_failure(const struct msy_load *load, meshsync
                        load->options.txn != NULL ? "abort the transaction" : "undo load ",
                        load->options.txn != NULL ? "" : load->report.id);
     }
-    size_t len = strnlen(cause, MESHSYNC_ERROR_MESSAGE_BYTES_MAX - 1 - strlen(written));
+    size_t len = strnlen(cause, MSY_ERROR_REASON_AT - 1 - strlen(written));
     while (((uint8_t)cause[len] & 0xC0) == 0x80) { /* Do not split a character. */
         len--;
     }
-    (void)msy_fail(error, status, "%.*s%s", (int)len, cause, written);
+    (void)msy_fail_from(error, status, explained ? &load->error : NULL, "%.*s%s", (int)len, cause,
+                        written);
     if (error != NULL && explained) {
         error->system_errno = load->error.system_errno;
     }
@@ -341,9 +345,9 @@ static void load_suggest_drop(struct msy_load *load)
         return;
     }
     if (msy_table_has_only_columns(table)) {
-        (void)msy_fail(&load->error, cause.status,
-                       "%s; the table has no rows, so you can drop it to change its types",
-                       cause.message);
+        (void)msy_fail_from(&load->error, cause.status, &cause,
+                            "%s; the table has no rows, so you can drop it to change its types",
+                            cause.message);
     }
     (void)msy_table_release(table, MESHSYNC_OK);
 }
@@ -354,6 +358,7 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
     const meshsync_error cause = load->error;
     const meshsync_type *type = &load->columns[i].type;
     meshsync_type wide = load->input.children[load->sources[i].input].type;
+    const int32_t input_kind = wide.kind;
     char text[MESHSYNC_TYPE_TEXT_BYTES_MAX];
     /* A file gives a vector as JSON text, whose length only the cell shows. */
     struct msy_arena *arena = &load->reader.arena;
@@ -370,24 +375,27 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
         msy_load_example(load, i, &field) == MESHSYNC_OK && field->exact &&
         msy_form_grow_type(&grown, NULL, field, true) == MESHSYNC_OK &&
         !msy_type_equal(&grown, type)) {
-        (void)msy_fail(&load->error, cause.status, "%s, or set add_columns", cause.message);
+        (void)msy_fail_from(&load->error, cause.status, &cause, "%s, or set add_columns",
+                            cause.message);
         return true;
     }
     if (!msy_type_widen(&wide, type) || !msy_retype_widens(type, &wide)) {
-        const bool member = strncmp(cause.message, "member ", strlen("member ")) == 0 &&
-                            msy_kind_has_members(type->kind) && load->form != NULL &&
-                            strstr(cause.message, "does not fit") != NULL;
+        const int32_t reason = msy_error_reason(&cause);
+        const bool member =
+            (reason == MESHSYNC_REASON_MISFIT || reason == MESHSYNC_REASON_OUT_OF_RANGE) &&
+            msy_kind_has_members(type->kind) && load->form != NULL &&
+            msy_kind_has_members(input_kind);
         if (member) {
-            (void)msy_fail(
-                &load->error, cause.status,
+            (void)msy_fail_from(
+                &load->error, cause.status, &cause,
                 "%s; widen the member if it is too narrow, or load it under another name",
                 cause.message);
         }
         return member;
     }
-    (void)msy_fail(&load->error, cause.status,
-                   "%s; to keep it, declare the column as %s and set widen", cause.message,
-                   meshsync_type_format(&wide, text));
+    (void)msy_fail_from(&load->error, cause.status, &cause,
+                        "%s; to keep it, declare the column as %s and set widen", cause.message,
+                        meshsync_type_format(&wide, text));
     return true;
 }
 
@@ -405,7 +413,8 @@ static meshsync_status load_check_rules(struct msy_load *load, struct msy_load_p
         .by_column = load->by_column};
     const meshsync_status status = msy_checker_check_row(load->checker, &row, &reason);
     if (status == MESHSYNC_E_REFUSED) {
-        (void)msy_fail(&load->error, status, "the row breaks the rules: %s", reason.message);
+        (void)msy_fail_because(&load->error, status, msy_checker_reason(&reason),
+                               "the row breaks the rules: %s", reason.message);
     }
     return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, row.key, NULL);
 }

@@ -16,7 +16,8 @@ struct plan_input {
     uint32_t column; /* Its position in load->columns, if it is stored. */
 };
 
-static meshsync_status plan_find(struct msy_load *load, const char *name, uint32_t *input)
+static meshsync_status plan_find(struct msy_load *load, const char *name, int32_t reason,
+                                 uint32_t *input)
 {
     char shown[PLAN_NAME_BYTES];
     char list[128] = "";
@@ -40,8 +41,9 @@ static meshsync_status plan_find(struct msy_load *load, const char *name, uint32
             (size_t)snprintf(list + len, sizeof list - len, "%s\"%s\"", len > 0 ? ", " : "", shown);
     }
     msy_text_escape(name, shown, sizeof shown);
-    return msy_fail(&load->error, MESHSYNC_E_INVALID, "the input has no column \"%s\"; it has %s",
-                    shown, list[0] != '\0' ? list : "none");
+    return msy_fail_because(&load->error, MESHSYNC_E_INVALID, reason,
+                            "the input has no column \"%s\"; it has %s", shown,
+                            list[0] != '\0' ? list : "none");
 }
 
 static meshsync_status plan_generated_key(struct msy_load *load, const meshsync_table_info *info,
@@ -79,7 +81,7 @@ static meshsync_status plan_key(struct msy_load *load, const meshsync_table_info
     for (size_t i = 0; i < count; i++) {
         const meshsync_status status =
             plan_find(load, options->key_count > 0 ? options->key[i] : info->key[i].name,
-                      &load->key_inputs[i]);
+                      MESHSYNC_REASON_NO_KEY_COLUMN, &load->key_inputs[i]);
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -463,7 +465,8 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
     }
     load->line_input = MSY_NAME_ABSENT;
     if (status == MESHSYNC_OK && load->options.line_column != NULL) {
-        status = plan_find(load, load->options.line_column, &load->line_input);
+        status =
+            plan_find(load, load->options.line_column, MESHSYNC_REASON_NONE, &load->line_input);
         if (status == MESHSYNC_OK &&
             (load->input.children[load->line_input].form != MSY_ARROW_NUMBER ||
              !msy_kind_is_integer(load->input.children[load->line_input].kind))) {

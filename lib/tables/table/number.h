@@ -52,4 +52,7 @@ const char *msy_number_to_cell(const struct msy_number *number, uint8_t decimal[
 size_t msy_number_format(const struct msy_number *number, int scale, bool scientific,
                          char out[MSY_NUMBER_TEXT_BYTES]);
 
+/* Conversions return this very pointer for a value that its type cannot hold. */
+extern const char msy_out_of_range[];
+
 #endif

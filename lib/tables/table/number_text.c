@@ -204,13 +204,14 @@ static const char *number_to_integer(const struct msy_number *number, meshsync_c
     for (int32_t i = 0; i < number->count + number->exponent; i++) {
         if (__builtin_mul_overflow(size, 10u, &size) ||
             __builtin_add_overflow(size, number_digit(number, i), &size)) {
-            return "out of range";
+            return msy_out_of_range;
         }
     }
     uint64_t max = cell->type.kind == MESHSYNC_KIND_U8 ? (number->negative ? 0 : UINT64_MAX)
                                                        : (uint64_t)INT64_MAX + number->negative;
     cell->integer = (int64_t)(number->negative ? 0 - size : size);
-    return size <= max && msy_integer_fits(cell->type.kind, cell->integer) ? NULL : "out of range";
+    return size <= max && msy_integer_fits(cell->type.kind, cell->integer) ? NULL
+                                                                           : msy_out_of_range;
 }
 
 static const char *number_to_decimal(const struct msy_number *number, uint8_t *bytes,
@@ -221,7 +222,7 @@ static const char *number_to_decimal(const struct msy_number *number, uint8_t *b
         return "too many fractional digits";
     }
     if (digits > cell->type.precision) {
-        return "out of range";
+        return msy_out_of_range;
     }
     memset(bytes, 0, MSY_DECIMAL_BYTES);
     for (int32_t i = 0; i < digits; i++) {
@@ -257,7 +258,7 @@ const char *msy_number_to_cell(const struct msy_number *number, uint8_t decimal[
     }
     cell->real = number_round(number, cell->type.kind);
     if (!isfinite(cell->real)) {
-        return "out of range";
+        return msy_out_of_range;
     }
     /* Every float kind holds the integers of three digits. JavaScript writes floats beyond 64 bits
      * as integers, with only their shortest digits. */

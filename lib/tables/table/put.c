@@ -122,7 +122,7 @@ static meshsync_status put_commit(meshsync_txn *txn, const meshsync_commit_optio
         (void)msy_fail(&inner, status, "out of memory");
     }
     for (uint32_t i = 0; i < PUT_TRIES_MAX && status == MESHSYNC_E_CONFLICT &&
-                         strcmp(inner.message, MSY_CHANGED_MESSAGE) == 0;
+                         msy_error_reason(&inner) == MESHSYNC_REASON_ROW_CHANGED;
          i++) {
         status = put_commit_again(space, &copy, unchecked, options, token, &inner);
     }
@@ -421,9 +421,10 @@ static meshsync_status put_prepare_current(struct msy_row_write *write,
         return MESHSYNC_OK;
     }
     if (!catalog->exists && unknown) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                        "there is no table \"%s\" with these columns: open it with a schema",
-                        write->table->name);
+        return msy_fail_because(
+            error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_NO_TABLE,
+            "there is no table \"%s\" with these columns: open it with a schema",
+            write->table->name);
     }
     msy_txn_rows_pause(write->txn);
     write->rows->view.stamp = 0;

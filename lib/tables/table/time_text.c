@@ -63,10 +63,10 @@ static const char *time_join(struct time_value value, meshsync_cell *cell)
         if (__builtin_mul_overflow(value.seconds + borrow, SECOND_NS / unit_ns, &cell->integer) ||
             __builtin_add_overflow(cell->integer, (value.ns - borrow * SECOND_NS) / unit_ns,
                                    &cell->integer)) {
-            return "out of range";
+            return msy_out_of_range;
         }
     }
-    return msy_integer_fits(cell->type.kind, cell->integer) ? NULL : "out of range";
+    return msy_integer_fits(cell->type.kind, cell->integer) ? NULL : msy_out_of_range;
 }
 
 const char *msy_time_convert(int32_t kind, int64_t integer, meshsync_cell *cell)
@@ -81,7 +81,7 @@ const char *msy_time_convert(int32_t kind, int64_t integer, meshsync_cell *cell)
         return msy_kind_is_local(kind) ? "it has no time zone; give it one" : time_has_zone;
     }
     return msy_integer_fits(kind, integer) ? time_join(time_split(kind, integer), cell)
-                                           : "out of range";
+                                           : msy_out_of_range;
 }
 
 static bool time_skip(struct msy_cursor *text, char wanted)

@@ -207,8 +207,8 @@ static meshsync_status export_fail(struct msy_exporter *at, meshsync_status stat
         return msy_fail(&at->error, status, "out of memory");
     }
     msy_text_escape(column, name, sizeof name);
-    return msy_fail(&at->error, status, "key \"%s\", column \"%s\": %s",
-                    msy_key_describe(key, key_text), name, cause.message);
+    return msy_fail_from(&at->error, status, &cause, "key \"%s\", column \"%s\": %s",
+                         msy_key_describe(key, key_text), name, cause.message);
 }
 
 static bool export_has_builder(struct msy_exporter *at, struct msy_export_column *column)
@@ -236,7 +236,8 @@ static meshsync_status export_append(struct msy_exporter *at, struct msy_export_
                 : msy_cell_convert_exact(cell, &column->type, &at->scratch, &converted, &at->error);
         if (status == MESHSYNC_E_TYPE && !validate) {
             const meshsync_error cause = at->error;
-            return msy_fail(&at->error, status, "%s; rewrite or delete the row", cause.message);
+            return msy_fail_from(&at->error, status, &cause, "%s; rewrite or delete the row",
+                                 cause.message);
         }
         if (status != MESHSYNC_OK || msy_cell_is_null(&converted)) {
             return status;

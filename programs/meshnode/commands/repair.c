@@ -131,7 +131,8 @@ int cmd_repair(struct cli_context *ctx, int argc, char **argv)
     /* Do not repair if the key file is damaged or missing. That error has the same status as a
      * damaged store, but moving the store aside would not fix it. */
     if (status != MESHSYNC_OK &&
-        (status != MESHSYNC_E_STORE_CORRUPT || is_key_file_error(ctx, &error))) {
+        (status != MESHSYNC_E_STORE_CORRUPT ||
+         meshsync_error_reason(&error) == MESHSYNC_REASON_KEY_FILE_DAMAGED)) {
         return cli_error(ctx, status, &error);
     }
     status = meshsync_set_aside(ctx->dir, &error);

@@ -72,6 +72,8 @@ static json_t *peer_error(const meshsync_peer_info *info)
     json_t *error = json_object();
     if (!json_put(error, "code", json_integer(info->last_error)) ||
         !json_put(error, "name", json_string(meshsync_status_name(info->last_error))) ||
+        (info->last_error_reason != MESHSYNC_REASON_NONE &&
+         !json_put(error, "reason", json_string(cli_reason_name(info->last_error_reason)))) ||
         !json_put(error, "message", json_of_bytes(meshsync_bytes_of(message)))) {
         json_decref(error);
         return NULL;

@@ -146,8 +146,8 @@ static int txn_add(struct cli_context *ctx, struct txn_tally *tally, json_t *op,
     (void)snprintf(tally->place, sizeof tally->place, "%s %" PRIu64, unit, number);
     tally->ops_count++;
     if (!row_apply_op(&tally->tables, tally->txn, tally->ttl_ms, op, &error)) {
-        return cli_fail(ctx, error.status, "%s: %s; nothing was written", tally->place,
-                        error.message);
+        return cli_fail_because(ctx, error.status, error.reason, "%s: %s; nothing was written",
+                                tally->place, error.message);
     }
     const int code = txn_check_members(ctx, op, tally);
     return code == CLI_EXIT_DONE ? txn_check_line(ctx, op, tally) : code;

@@ -22,7 +22,8 @@ static pthread_mutex_t claims_lock = PTHREAD_MUTEX_INITIALIZER;
 static bool claims_have(struct claims *claims, bool memory)
 {
     if (!memory) {
-        *claims->error = (struct row_error){MESHSYNC_E_NO_MEMORY, "out of memory"};
+        *claims->error =
+            (struct row_error){.status = MESHSYNC_E_NO_MEMORY, .message = "out of memory"};
     }
     return memory;
 }
@@ -309,11 +310,19 @@ bool claims_load(struct claims *claims, bool has_run)
     return claims_have(claims, claims->admitted != NULL && claims->joined != NULL);
 }
 
-static bool claims_refuse(struct claims *claims, const char *name, const char *why, const char *who)
+static void claims_note_refusal(struct claims *claims, int32_t reason, const char *name)
 {
     claims->error->status = MESHSYNC_E_REFUSED;
+    claims->error->reason = reason;
+    (void)snprintf(claims->refused, sizeof claims->refused, "%s", name);
+}
+
+static bool claims_refuse(struct claims *claims, const char *name, const char *why, const char *who)
+{
+    claims_note_refusal(claims, CLAIMS_FOREIGN, name);
     (void)snprintf(claims->error->message, sizeof claims->error->message,
-                   CLAIMS_REFUSAL "\"%s\", %s%.*s", name, why, (int)strcspn(who, "\""), who);
+                   "the source is not the owner of \"%s\", %s%.*s", name, why,
+                   (int)strcspn(who, "\""), who);
     return false;
 }
 
@@ -486,9 +495,9 @@ static bool claims_refuse_dropped(struct claims *claims, const meshsync_collecti
                          !claim_applies(mark, info) && !claim_applies(claim, info);
     json_decref(mark);
     if (dropped) {
-        claims->error->status = MESHSYNC_E_REFUSED;
+        claims_note_refusal(claims, CLAIMS_DROPPED, info->name);
         (void)snprintf(claims->error->message, sizeof claims->error->message,
-                       CLAIMS_DROPPED "\"%s\"", info->name);
+                       "someone has dropped \"%s\"", info->name);
     }
     return !dropped;
 }

@@ -10,10 +10,12 @@
 #include "import_export/rows.h"
 
 #define CLAIMS_COLLECTION MSY_SOURCE_CLAIMS
-/* How the message of a refusal begins. The collection's name follows in quotes. */
-#define CLAIMS_REFUSAL "the source is not the owner of "
-/* Likewise, for a collection that needs a snapshot first. */
-#define CLAIMS_DROPPED "someone has dropped "
+
+/* The reasons of a refusal, beyond those of the library. These numbers are stored. */
+enum {
+    CLAIMS_FOREIGN = 256, /* The source does not own the collection. */
+    CLAIMS_DROPPED        /* The collection needs a snapshot first. */
+};
 
 enum claims_use {
     CLAIMS_DELETE, /* Of single keys, which creates no collection. */
@@ -40,7 +42,8 @@ struct claims_limits {
 struct claims {
     const struct connector *connector;
     struct row_error *error;
-    bool dry;     /* Nothing is stored. */
+    char refused[MESHSYNC_NAME_BYTES_MAX + 1]; /* The collection of the last refusal. */
+    bool dry;                                  /* Nothing is stored. */
     bool refills; /* The driver has said that a resync restores all of its collections. */
     json_t *record;
     json_t *paused;          /* Part of `record`: maps collections to the reasons. */

@@ -165,18 +165,19 @@ static void inspect_plan(struct inspection *own, const char *name)
 static bool inspect_target(struct inspection *own, const char *name)
 {
     struct claims *claims = &own->claims;
-    const char *paused = json_text_at(json_object_get(claims->paused, name), "reason");
+    const json_t *pause = json_object_get(claims->paused, name);
+    const char *paused = json_text_at(pause, "reason");
     meshsync_collection_info info = {.size = sizeof info};
     char text[CONNECTOR_ERROR_BYTES];
     if (!claims_admit(claims, name, claims->refills ? CLAIMS_REPLACE : CLAIMS_WRITE)) {
         const bool refused = own->error.status == MESHSYNC_E_REFUSED;
         inspect_add(own, refused ? "problem" : "unknown", name, own->error.message,
-                    refused ? source_remedy(own->error.message) : NULL);
+                    refused ? source_remedy(own->error.reason) : NULL);
         return false;
     }
     if (paused[0] != '\0') {
         (void)snprintf(text, sizeof text, "is paused: %s", paused);
-        inspect_add(own, "warning", name, text, source_remedy(paused));
+        inspect_add(own, "warning", name, text, source_remedy(source_pause_reason(pause)));
     }
     if (meshsync_collection_find(own->connector.space, name, &info, NULL) == MESHSYNC_OK &&
         info.entries > 0) {

@@ -81,7 +81,10 @@ bool source_recover(struct source *source, const struct row_error *error);
 /* ---- source_pause.c ---- */
 /* Handles MESHSYNC_E_REFUSED: pauses the collection if a resync can refill it, or else fails. */
 bool source_refused(struct source *source, const struct row_error *error);
-const char *source_remedy(const char *reason);
+/* Returns the advice for a refusal, given the reason of its row_error. */
+const char *source_remedy(int32_t reason);
+/* Returns the reason of the refusal that a member of claims->paused records. */
+int32_t source_pause_reason(const json_t *pause);
 /* At the start: resyncs if the cause of a pause is gone, and warns of the others. */
 bool source_review_pauses(struct source *source);
 

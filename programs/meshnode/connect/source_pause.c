@@ -6,43 +6,50 @@
 #include "connect/source.h"
 #include "connect/warnings.h"
 #include "doctor/findings.h"
+#include "reader/remedies.h"
 
 enum { PAUSE_TEXT_BYTES = 1024 };
 
-static bool pause_is_foreign(const char *reason)
+int32_t source_pause_reason(const json_t *pause)
 {
-    return strncmp(reason, CLAIMS_REFUSAL, strlen(CLAIMS_REFUSAL)) == 0;
+    const json_t *code = json_object_get(pause, "code");
+    if (code != NULL) {
+        return (int32_t)json_integer_value(code);
+    }
+    /* Releases before 0.6 stored only the message, so these beginnings are part of their format. */
+    static const char foreign[] = "the source is not the owner of ";
+    static const char dropped[] = "someone has dropped ";
+    const char *stored = json_text_at(pause, "reason");
+    return strncmp(stored, foreign, sizeof foreign - 1) == 0   ? CLAIMS_FOREIGN
+           : strncmp(stored, dropped, sizeof dropped - 1) == 0 ? CLAIMS_DROPPED
+                                                               : MESHSYNC_REASON_DELETE_GUARD;
 }
 
-static bool pause_is_dropped(const char *reason)
+const char *source_remedy(int32_t reason)
 {
-    return strncmp(reason, CLAIMS_DROPPED, strlen(CLAIMS_DROPPED)) == 0;
-}
-
-const char *source_remedy(const char *reason)
-{
-    if (pause_is_dropped(reason)) {
+    if (reason == CLAIMS_DROPPED) {
         return "run 'meshnode connector resync' to fill it again; exclude the table first if it "
                "should stay dropped";
     }
-    return pause_is_foreign(reason)
+    return reason == CLAIMS_FOREIGN
                ? "exclude the collection and resync, or let the source overwrite it: add its name "
                  "to 'owns' "
                  "in the source's section, and reload"
                : "lift the guard or grant the right, and restart the connector";
 }
 
-/* A NULL reason withdraws the warning. */
-static bool pause_warn(struct source *source, const char *name, const char *reason)
+/* A NULL pause withdraws the warning. */
+static bool pause_warn(struct source *source, const char *name, const json_t *pause)
 {
     char id[MESHSYNC_NAME_BYTES_MAX + sizeof WARNINGS_PAUSED];
     char text[PAUSE_TEXT_BYTES];
     (void)snprintf(id, sizeof id, WARNINGS_PAUSED "%s", name);
-    if (reason == NULL) {
+    if (pause == NULL) {
         return connector_warn(source->connector, id, NULL, NULL);
     }
-    (void)snprintf(text, sizeof text, "\"%s\" is paused and receives no changes: %s", name, reason);
-    return connector_warn(source->connector, id, text, source_remedy(reason));
+    (void)snprintf(text, sizeof text, "\"%s\" is paused and receives no changes: %s", name,
+                   json_text_at(pause, "reason"));
+    return connector_warn(source->connector, id, text, source_remedy(source_pause_reason(pause)));
 }
 
 /* Returns a number that changes with the collection's delete guard, or -1. */
@@ -54,36 +61,47 @@ static json_int_t pause_guard(const struct source *source, const char *name)
                : -1;
 }
 
+/* A commit can delete from several collections, and an error has no member for the one whose guard
+ * refused. Whatever its wording, the message quotes that name and no other. */
+static void pause_find_guarded(const struct source *source, const char *message,
+                               char name[MESHSYNC_NAME_BYTES_MAX + 1])
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    char quoted[sizeof info.name + 2];
+    for (uint32_t i = 0;
+         meshsync_collection_at(source->writer.space, i, &info, NULL) == MESHSYNC_OK; i++) {
+        (void)snprintf(quoted, sizeof quoted, "\"%s\"", info.name);
+        if (strstr(message, quoted) != NULL) {
+            memcpy(name, info.name, MESHSYNC_NAME_BYTES_MAX + 1);
+            return;
+        }
+    }
+}
+
 bool source_refused(struct source *source, const struct row_error *error)
 {
     struct claims *claims = &source->writer.claims;
     char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     char reason[sizeof error->message];
-    memcpy(reason, error->message, sizeof reason);
-    char *advice = strstr(reason, ": commit with the option mass");
-    if (advice != NULL) {
-        *advice = '\0';
-    }
-    /* Only its message tells which collection has made the store refuse a commit. */
-    const char *first = strchr(reason, '"');
-    const char *last = strrchr(reason, '"');
-    if (first != NULL && last > first &&
-        (pause_is_foreign(reason) || pause_is_dropped(reason) ||
-         strstr(last, "delete guard") != NULL)) {
-        (void)snprintf(name, sizeof name, "%.*s", (int)(last - first - 1), first + 1);
+    const int32_t code = error->reason;
+    (void)spell_remedies(error->message, SPELLING_FLAGS, "connector", reason, sizeof reason);
+    if (code == CLAIMS_FOREIGN || code == CLAIMS_DROPPED) {
+        memcpy(name, claims->refused, sizeof name);
+    } else if (code == MESHSYNC_REASON_DELETE_GUARD) {
+        pause_find_guarded(source, error->message, name);
     }
     /* A guard forgets, so retries would get past it bit by bit. */
     if (!claims->refills || name[0] == '\0' || source_is_paused(&source->writer, name)) {
-        return connector_fail(source->connector, "%s; %s", reason, source_remedy(reason));
+        return connector_fail(source->connector, "%s; %s", reason, source_remedy(code));
     }
     if (!json_put(claims->paused, name,
-                  json_pack("{s:o,s:I}", "reason", json_of_text(reason), "guard",
+                  json_pack("{s:o,s:i,s:I}", "reason", json_of_text(reason), "code", code, "guard",
                             pause_guard(source, name)))) {
         return connector_retry(source->connector, "out of memory");
     }
     return (claims_save(claims) ||
             connector_retry(source->connector, "%s", claims->error->message)) &&
-           pause_warn(source, name, reason);
+           pause_warn(source, name, json_object_get(claims->paused, name));
 }
 
 /* Another node may have ended a pause. */
@@ -115,16 +133,16 @@ bool source_review_pauses(struct source *source)
          at = json_object_iter_next(claims->paused, at)) {
         const char *name = json_object_iter_key(at);
         const json_t *pause = json_object_iter_value(at);
-        const char *reason = json_text_at(pause, "reason");
+        const int32_t reason = source_pause_reason(pause);
         claims->dry = true; /* The driver may no longer send the collection. */
         const bool ended =
-            pause_is_foreign(reason)
+            reason == CLAIMS_FOREIGN
                 ? claims_admit(claims, name, CLAIMS_REPLACE)
                 : pause_guard(source, name) != json_integer_value(json_object_get(pause, "guard"));
         claims->dry = false;
-        good = ended && !pause_is_dropped(reason)
+        good = ended && reason != CLAIMS_DROPPED
                    ? connector_resync(source->connector, "a paused collection can be filled again")
-                   : pause_warn(source, name, reason);
+                   : pause_warn(source, name, pause);
     }
     return good && pause_withdraw_ended(source);
 }

@@ -15,6 +15,7 @@ bool source_error(struct source_writer *writer, meshsync_status status, const ch
     (void)vsnprintf(writer->error.message, sizeof writer->error.message, format, arguments);
     va_end(arguments);
     writer->error.status = status;
+    writer->error.reason = MESHSYNC_REASON_NONE;
     return false;
 }
 

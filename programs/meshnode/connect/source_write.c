@@ -12,16 +12,14 @@ enum { ARCHIVE_KEY_BYTES = MESHSYNC_PATH_BYTES_MAX }; /* Reserved for archive_re
 
 bool source_is_full(const struct row_error *error)
 {
-    /* Only the message distinguishes this limit from those of keys and values. */
-    return error->status == MESHSYNC_E_LIMIT &&
-           strstr(error->message, "the transaction would exceed") != NULL;
+    return error->status == MESHSYNC_E_LIMIT && error->reason == MESHSYNC_REASON_TXN_FULL;
 }
 
 bool source_is_refusal(const struct row_error *error)
 {
     return error->status == MESHSYNC_E_INVALID || error->status == MESHSYNC_E_TYPE ||
            error->status == MESHSYNC_E_LIMIT || error->status == MESHSYNC_E_UNSUPPORTED ||
-           rules_refused(error->status, error->message);
+           (error->status == MESHSYNC_E_REFUSED && rules_refused(error->reason));
 }
 
 static bool write_no_memory(struct source_writer *writer)

@@ -86,7 +86,7 @@ static void connection_address_failed(struct probe *probe, const meshsync_peer_i
     const meshsync_status status = peer->last_error;
     char label[PROBE_LABEL_BYTES];
     if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH ||
-        status == MESHSYNC_E_UNSUPPORTED || strstr(peer->last_error_text, "handshake") != NULL) {
+        status == MESHSYNC_E_UNSUPPORTED || peer->last_error_reason == MESHSYNC_REASON_HANDSHAKE) {
         report_add(report, &probe->origin, FINDING_HANDSHAKE_FAILED, id,
                    "%s accepts connections, but no session can be established", address);
     } else {

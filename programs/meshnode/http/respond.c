@@ -102,13 +102,10 @@ unsigned respond_status(const struct request *request)
     }
     switch (request->ctx.status) {
     case MESHSYNC_E_INVALID: /* A context of another node is a failed condition, not a mistake. */
-        return strstr(request->err.data, "context is malformed or from another store") != NULL
-                   ? 412
-                   : 400;
+        return request->ctx.reason == MESHSYNC_REASON_FOREIGN_CONTEXT ? 412 : 400;
     case MESHSYNC_E_TYPE:
     case MESHSYNC_E_UNSUPPORTED: return 400;
-    case MESHSYNC_E_REFUSED:
-        return rules_refused(MESHSYNC_E_REFUSED, request->err.data) ? 400 : 403;
+    case MESHSYNC_E_REFUSED: return rules_refused(request->ctx.reason) ? 400 : 403;
     case MESHSYNC_E_READ_ONLY: return 403;
     case MESHSYNC_E_NOT_FOUND: return 404;
     case MESHSYNC_E_EXISTS:

@@ -48,7 +48,7 @@ void import_progress(struct import *import, bool last)
     import->progress_open = ctx->io.err_is_tty && !last;
 }
 
-int import_fail(struct import *import, meshsync_status status, const char *message)
+int import_fail(struct import *import, meshsync_status status, int32_t reason, const char *message)
 {
     char rows[32];
     char spelled[MESHSYNC_PATH_BYTES_MAX + 1024];
@@ -61,14 +61,15 @@ int import_fail(struct import *import, meshsync_status status, const char *messa
         io_raw(&import->ctx->io, IO_ERR, "\r\033[K");
     }
     if (import->rows == 0) {
-        return cli_fail(import->ctx, status, "line %" PRIu64 ": %s; no row was committed",
-                        import->line, message);
+        return cli_fail_because(import->ctx, status, reason,
+                                "line %" PRIu64 ": %s; no row was committed", import->line,
+                                message);
     }
-    return cli_fail(import->ctx, status,
-                    "line %" PRIu64 ": %s; committed so far: %s row%s, up to line %" PRIu64
-                    " (load %s)",
-                    import->line, message, group_digits(import->rows, rows), plural_s(import->rows),
-                    import->line_committed, import->load);
+    return cli_fail_because(import->ctx, status, reason,
+                            "line %" PRIu64 ": %s; committed so far: %s row%s, up to line %" PRIu64
+                            " (load %s)",
+                            import->line, message, group_digits(import->rows, rows),
+                            plural_s(import->rows), import->line_committed, import->load);
 }
 
 static meshsync_bytes import_held_bytes(const json_t *put, size_t index)
@@ -116,7 +117,7 @@ static int import_commit(struct import *import, int32_t ack)
         import->target.txn = NULL;
     }
     if (status != MESHSYNC_OK) {
-        return import_fail(import, status,
+        return import_fail(import, status, meshsync_error_reason(&error),
                            error.message[0] != '\0' ? error.message : meshsync_strerror(status));
     }
     import->rows += import->rows_pending;
@@ -126,7 +127,7 @@ static int import_commit(struct import *import, int32_t ack)
     import->line_committed = import->line;
     import_progress(import, false);
     if (!io_alive(&import->ctx->io)) {
-        return import_fail(import, MESHSYNC_E_CANCELLED, "stopped");
+        return import_fail(import, MESHSYNC_E_CANCELLED, MESHSYNC_REASON_NONE, "stopped");
     }
     return CLI_EXIT_DONE;
 }
@@ -144,7 +145,7 @@ static int import_repeated(struct import *import, const json_t *row)
                    json_object_get(row, "field") != NULL ? " and the same field or a parent of it"
                                                          : "");
     free(key);
-    return import_fail(import, MESHSYNC_E_INVALID, message);
+    return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, message);
 }
 
 /* Commits a full batch. The commit is durable, because the duplicate check for later rows reads it
@@ -156,7 +157,7 @@ static int import_commit_batch(struct import *import)
     meshsync_status status =
         code == CLI_EXIT_DONE ? duplicates_commit(&import->seen, &error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
-        return import_fail(import, status,
+        return import_fail(import, status, meshsync_error_reason(&error),
                            error.message[0] != '\0' ? error.message : meshsync_strerror(status));
     }
     return code;
@@ -193,7 +194,7 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         meshsync_error failure = {.status = MESHSYNC_OK};
         meshsync_status status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
         if (status != MESHSYNC_OK) {
-            return import_fail(import, status, failure.message);
+            return import_fail(import, status, meshsync_error_reason(&failure), failure.message);
         }
         int code = write_lineage(import->ctx, import->target.txn);
         if (code == CLI_EXIT_DONE) {
@@ -215,7 +216,7 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
     bool good = import->key != NULL ? row_apply_keyed(&import->target, row, import->key, &error)
                                     : row_apply_exported(&import->target, row, &error);
     if (!good) {
-        return import_fail(import, error.status, error.message);
+        return import_fail(import, error.status, error.reason, error.message);
     }
     if (import->target.repeated && !cli_given(&import->ctx->args, CLI_OPT_REPLACE)) {
         return import_repeated(import, row);
@@ -242,7 +243,7 @@ static int import_jsonl(struct import *import)
     }
     if (problem != NULL) {
         import->line = lines->number;
-        code = import_fail(import, MESHSYNC_E_INVALID, problem);
+        code = import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, problem);
     }
     import->marked = lines->source.marked;
     line_reader_fini(&reader.lines);
@@ -268,7 +269,7 @@ static int import_json(struct import *import)
     }
     if (code == CLI_EXIT_DONE && got < 0) {
         import->line = items.line;
-        code = import_fail(import, MESHSYNC_E_INVALID, problem);
+        code = import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, problem);
     }
     import->marked = bytes.source.marked;
     import->list_unused = items.list != NULL && !items.list_found;

@@ -54,7 +54,7 @@ const char *import_format(const struct cli_context *ctx, const char *file);
 
 /* Aborts the open transaction and reports an error. The message includes import->line and the
  * number of rows already committed. */
-int import_fail(struct import *import, meshsync_status status, const char *message);
+int import_fail(struct import *import, meshsync_status status, int32_t reason, const char *message);
 /* Writes one row, and commits if the batch is full. input_bytes is the amount of input read so
  * far. */
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes);

@@ -235,7 +235,7 @@ static int table_record(struct table *table)
     bool good = row != NULL &&
                 (import->key == NULL ? table_exported(table, row) : table_object(table, row));
     int code = good ? import_row(import, row, import->line, table->file.csv.in->bytes)
-                    : import_fail(import, MESHSYNC_E_INVALID, table->message);
+                    : import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, table->message);
     json_decref(row);
     return code;
 }
@@ -257,7 +257,7 @@ int import_csv(struct import *import)
     }
     if (problem != NULL) {
         import->line = table.file.line;
-        code = import_fail(import, MESHSYNC_E_INVALID, problem);
+        code = import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, problem);
     }
     import->key = NULL; /* import->key may point into the table, which is freed below. */
     import->marked = bytes.source.marked;

@@ -185,7 +185,7 @@ static int typed_fail(struct typed_import *typed, meshsync_status status)
         io_raw(&import->ctx->io, IO_ERR, "\r\033[K");
     }
     (void)spell_remedies(typed->load.message, SPELLING_FLAGS, "load", message, sizeof message);
-    return cli_fail(import->ctx, status, "%s", message);
+    return cli_fail_because(import->ctx, status, typed->load.reason, "%s", message);
 }
 
 static void typed_warn(void *ctx, const char *message)

@@ -16,6 +16,8 @@ enum { ROW_MEMBERS_BYTES = 160 };
 bool row_fail(struct row_error *error, const char *member, const char *message)
 {
     error->status = message == value_too_large ? MESHSYNC_E_LIMIT : MESHSYNC_E_INVALID;
+    error->reason =
+        message == value_too_large ? MESHSYNC_REASON_VALUE_TOO_LARGE : MESHSYNC_REASON_NONE;
     (void)snprintf(error->message, sizeof error->message, "\"%.64s\" %s", member, message);
     return false;
 }
@@ -26,6 +28,7 @@ bool row_check(struct row_error *error, meshsync_status status, const meshsync_e
         return true;
     }
     error->status = status;
+    error->reason = from->status == status ? meshsync_error_reason(from) : MESHSYNC_REASON_NONE;
     (void)snprintf(error->message, sizeof error->message, "%s",
                    from->status == status && from->message[0] != '\0' ? from->message
                                                                       : meshsync_strerror(status));

@@ -10,6 +10,7 @@
 struct row_error {
     meshsync_status status;
     char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX + 64];
+    int32_t reason; /* enum meshsync_reason, or one of a connector (connect/claims.h). */
 };
 
 /* The transaction and collection to which rows are written. All pointers are borrowed. */

@@ -27,9 +27,9 @@ bool cmd_rules_reads(const struct cli_context *ctx)
     return ctx->command->handler == cmd_rules && ctx->args.argc == 2;
 }
 
-bool rules_refused(meshsync_status status, const char *message)
+bool rules_refused(int32_t reason)
 {
-    return status == MESHSYNC_E_REFUSED && strstr(message, " breaks the rules") != NULL;
+    return reason == MESHSYNC_REASON_RULES_BROKEN || reason == MESHSYNC_REASON_NOT_A_NUMBER;
 }
 
 bool rules_hide(meshsync_snapshot *snapshot, const char *collection, const meshsync_path *path)

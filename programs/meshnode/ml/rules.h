@@ -16,7 +16,7 @@ int cmd_quarantine(struct cli_context *ctx, int argc, char **argv);
 bool cmd_rules_reads(const struct cli_context *ctx);
 
 /* Returns true if a write failed because of its value, and not for lack of permission. */
-bool rules_refused(meshsync_status status, const char *message);
+bool rules_refused(int32_t reason);
 /* Returns true if a path that reads as absent has a value in quarantine. */
 bool rules_hide(meshsync_snapshot *snapshot, const char *collection, const meshsync_path *path);
 

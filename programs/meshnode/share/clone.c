@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'clone' command, which joins a share and waits until its folder or table is complete. */
-#include <errno.h>
 #include <poll.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +16,7 @@
 #include "input.h"
 #include "secret/unlock.h"
 #include "secure/ticket_flags.h"
+#include "secure/ticket_format.h"
 #include "share/confirmation.h"
 #include "share/destination.h"
 #include "share/marker.h"
@@ -27,18 +26,15 @@
 #include "values/values.h"
 
 enum { CLONE_FOLLOW_MS = 250, CLONE_REASON_BYTES = 272 };
-/* The fixed fields of a ticket, as in docs/internals/ticket.md. The rights fit their last byte. */
-enum {
-    TICKET_SPACE_AT = 1,
-    TICKET_RIGHTS_AT = 140,
-    TICKET_FLAGS_AT = 141,
-    TICKET_NAME_AT = 147,
-    TICKET_HEAD_BYTES = 213 /* Covers the longest name, in whole groups of base64. */
-};
 
 struct clone {
     struct sharing sharing; /* First, so that a callback can cast it. */
-    uint8_t ticket[TICKET_HEAD_BYTES];
+    struct {                /* The parts of the ticket that are not secret. */
+        uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+        char name[MESHSYNC_NAME_BYTES_MAX + 1];
+        uint32_t rights;
+        bool is_pushed;
+    } ticket;
     meshsync_space_relay relay;
     meshsync_error storage; /* The result of the visit; E_NOT_FOUND without a storage. */
     struct confirmation_wait confirmation;
@@ -91,14 +87,12 @@ static int clone_join(struct clone *clone)
 {
     struct sharing *sharing = &clone->sharing;
     struct cli_context *ctx = sharing->ctx;
-    meshsync_space *known = sharing_space(ctx->node, clone->ticket + TICKET_SPACE_AT);
+    meshsync_space *known = sharing_space(ctx->node, clone->ticket.space);
     meshsync_space_info info = {.size = sizeof info};
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t self[MESHSYNC_NODE_ID_BYTES];
-    char suggested[MESHSYNC_NAME_BYTES_MAX + 1];
-    (void)snprintf(suggested, sizeof suggested, "%.*s", clone->ticket[TICKET_NAME_AT - 1],
-                   (const char *)clone->ticket + TICKET_NAME_AT);
-    sharing_space_name(sharing, sharing->path[0] != '\0' ? sharing->path : suggested, name);
+    sharing_space_name(sharing, sharing->path[0] != '\0' ? sharing->path : clone->ticket.name,
+                       name);
     if (known != NULL && meshsync_space_get_info(known, &info, NULL) == MESHSYNC_OK &&
         meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
         sharing_is_sharer(known, self, sizeof self)) {
@@ -115,7 +109,7 @@ static int clone_join(struct clone *clone)
         ctx->space = known;
         status = clone_want_files(clone);
         status = status == MESHSYNC_OK ? clone_dial(clone) : status;
-        if ((clone->ticket[TICKET_RIGHTS_AT] & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
+        if ((clone->ticket.rights & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
             cli_warn(ctx, "this device stays a reader; the sharer can change that with 'meshnode "
                           "access grant'");
         }
@@ -186,17 +180,22 @@ static int clone_check_access(struct sharing *sharing)
     return sharing_check(sharing, status);
 }
 
-/* True if every address has answered that nothing listens there. Silence may be an outage. */
+static bool clone_is_dead_end(int32_t reason)
+{
+    return reason == MESHSYNC_REASON_CONNECTION_REFUSED || reason == MESHSYNC_REASON_PROXY;
+}
+
+/* True if every address has answered that nothing listens there, or the proxy has given up on it.
+ * Silence may be an outage. */
 static bool clone_is_turned_away(struct clone *clone)
 {
     meshsync_peer_info peer = {.size = sizeof peer};
-    const char *refused = strerror(ECONNREFUSED);
     for (uint32_t i = 0; meshsync_peer_at(clone->sharing.ctx->node, i, &peer) == MESHSYNC_OK; i++) {
-        if (peer.state != MESHSYNC_PEER_IDLE || strcasestr(peer.last_error_text, refused) == NULL) {
+        if (peer.state != MESHSYNC_PEER_IDLE || !clone_is_dead_end(peer.last_error_reason)) {
             return false;
         }
     }
-    return clone->relay.address[0] == '\0' || strcasestr(clone->relay.problem, refused) != NULL;
+    return clone->relay.address[0] == '\0' || clone_is_dead_end(clone->relay.problem_reason);
 }
 
 /* Shows progress, and fails if waiting longer is futile. `moved` changes with any progress. */
@@ -311,7 +310,7 @@ static int clone_await_manifest(struct clone *clone)
 static int clone_prepare(struct sharing *sharing)
 {
     struct clone *clone = (struct clone *)sharing;
-    const uint8_t *id = clone->ticket + TICKET_SPACE_AT;
+    const uint8_t *id = clone->ticket.space;
     meshsync_space *known = sharing_space(sharing->ctx->node, id);
     clone->confirmation.was_online = sharing->ctx->beside;
     if (known != NULL) {
@@ -364,13 +363,13 @@ static int32_t clone_note_problem(void *user, const meshsync_folder_item *item)
     struct clone *clone = user;
     struct cli_context *ctx = clone->sharing.ctx;
     if (!sharing_has(clone->sharing.path, item->path) ||
-        strstr(item->detail, "elsewhere") != NULL || strstr(item->detail, "erased") != NULL ||
+        item->reason == MESHSYNC_REASON_HELD_OUTDATED ||
         !clone_lacks_key(clone, meshsync_bytes_of(item->path))) {
-        clone->code = cli_fail(
-            ctx, MESHSYNC_E_CONFLICT,
+        clone->code = cli_fail_because(
+            ctx, MESHSYNC_E_CONFLICT, item->reason,
             "the copy differs at '%s': %s%s; 'meshnode folder status %s' lists all such paths",
             item->path, item->detail[0] != '\0' ? item->detail : "it is missing here",
-            strstr(item->detail, "allow all links") != NULL
+            item->reason == MESHSYNC_REASON_LINK_OUTSIDE
                 ? " (--links all), or ask the sharer to add --copy-links"
                 : "",
             meshsync_space_name(ctx->space));
@@ -549,21 +548,24 @@ static bool clone_has_read_key(const struct clone *clone)
     return clone->sharing.ticket != NULL && strncmp(clone->sharing.ticket, "msk", 3) == 0;
 }
 
-/* The library validates the ticket first, so its fixed fields are all there. */
 static meshsync_status clone_decode_ticket(struct clone *clone)
 {
     const char *text = clone->sharing.ticket;
-    char address[MESHSYNC_ADDRESS_BYTES_MAX];
-    const meshsync_status status =
-        meshsync_ticket_address_at(text, 0, address, &clone->sharing.error);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
-        return status;
+    struct msy_ticket *ticket = malloc(sizeof *ticket);
+    if (ticket == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
     }
-    return sodium_base642bin(clone->ticket, sizeof clone->ticket, text + strlen("mst1"),
-                             strnlen(text + strlen("mst1"), sizeof clone->ticket / 3 * 4) / 4 * 4,
-                             NULL, NULL, NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0
-               ? MESHSYNC_OK
-               : MESHSYNC_E_INVALID;
+    const meshsync_status status =
+        msy_ticket_decode(text, strlen(text), ticket, &clone->sharing.error);
+    if (status == MESHSYNC_OK) {
+        memcpy(clone->ticket.space, ticket->space, sizeof clone->ticket.space);
+        memcpy(clone->ticket.name, ticket->name, sizeof clone->ticket.name);
+        clone->ticket.rights = ticket->role;
+        clone->ticket.is_pushed = (ticket->uses_max & MSY_TICKET_PUSHED) != 0;
+    }
+    msy_ticket_wipe(ticket);
+    free(ticket);
+    return status;
 }
 
 static int clone_read_ticket(struct clone *clone, const char *given)
@@ -594,7 +596,7 @@ static int clone_live(struct clone *clone, const char *path)
     struct cli_context *ctx = clone->sharing.ctx;
     int code = pushed_refuse(ctx, CLI_OPTIONS(CLI_OPT_ONLY, CLI_OPT_NO_FILES, CLI_OPT_ALLOW_ERASED),
                              "needs a version, but this ticket is for a live share; add --at TAG");
-    if (path == NULL && marker_read(".", clone->ticket + TICKET_SPACE_AT, NULL)) {
+    if (path == NULL && marker_read(".", clone->ticket.space, NULL)) {
         path = ".";
     }
     code = code == CLI_EXIT_DONE ? unlock_check(ctx) : code;
@@ -617,7 +619,7 @@ int cmd_clone(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         const char *path = argc > 1 ? argv[1] : NULL;
         code = clone_has_read_key(&clone) || cli_given(&ctx->args, CLI_OPT_AT) ||
-                       (clone.ticket[TICKET_FLAGS_AT] & MSY_TICKET_PUSHED >> 24) != 0
+                       clone.ticket.is_pushed
                    ? pushed_clone(ctx, clone.sharing.ticket, path)
                    : clone_live(&clone, path);
     }

@@ -300,8 +300,9 @@ static bool report_fail_json(struct cli_context *ctx, const meshsync_error *erro
     for (size_t i = 0; i < report->files_count; i++) {
         files = report_append(files, report_file_json(&report->files[i]));
     }
-    json_t *json = json_pack("{s:{s:i,s:s,s:s,s:o,s:o,s:o}}", "error", "code", error->status,
-                             "name", meshsync_status_name(error->status), "message", escaped,
+    json_t *json = json_pack("{s:{s:i,s:s,s:s*,s:s,s:o,s:o,s:o}}", "error", "code", error->status,
+                             "name", meshsync_status_name(error->status), "reason",
+                             cli_reason_name(meshsync_error_reason(error)), "message", escaped,
                              "path", report_text(report->path), "files", files, "versions",
                              report_versions_json(report));
     char *line = json_dumps(json, JSON_COMPACT);
@@ -320,6 +321,7 @@ int path_report_fail(struct cli_context *ctx, const meshsync_error *error,
                      const meshsync_workcopy_report *report)
 {
     ctx->status = error->status;
+    ctx->reason = meshsync_error_reason(error);
     if (report == NULL || !ctx->json || !report_fail_json(ctx, error, report)) {
         (void)cli_error(ctx, error->status, error);
     }
