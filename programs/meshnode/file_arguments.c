@@ -126,12 +126,8 @@ static int files_open_input(struct cli_context *ctx, const char *name)
     if (process->in_fd < 0 || fstat(process->in_fd, &about) != 0) {
         return files_fail(ctx, name, errno);
     }
-    /* If the file is a directory, the exit code depends on the command, for compatibility with
-     * release 0.1. */
-    const meshsync_status status =
-        ctx->command->handler == cmd_import || ctx->command->handler == cmd_txn ? MESHSYNC_E_INVALID
-                                                                                : MESHSYNC_E_IO;
-    return S_ISDIR(about.st_mode) ? files_is_directory(ctx, status, name) : CLI_EXIT_DONE;
+    return S_ISDIR(about.st_mode) ? files_is_directory(ctx, MESHSYNC_E_INVALID, name)
+                                  : CLI_EXIT_DONE;
 }
 
 static int files_refuse_terminal(struct cli_context *ctx, const char *name, int fd)

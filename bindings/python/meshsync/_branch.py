@@ -81,7 +81,7 @@ class BranchMixin(SpaceBase):
             converter(self, self._branch_name(name)), _PREFERENCES.index(prefer),
             flag("dry_run", dry_run), flag("mass", mass),
             None if why is None else text("why", why), conflicts)
-        if conflicts and prefer is None and not dry_run and not version:
+        if conflicts and prefer is None and not dry_run:
             shown = ", ".join(map(repr, conflicts[:_CONFLICTS_SHOWN]))
             if len(conflicts) > _CONFLICTS_SHOWN:
                 shown += f" and {len(conflicts) - _CONFLICTS_SHOWN:,} more (see dry_run=True)"

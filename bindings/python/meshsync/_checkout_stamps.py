@@ -2,8 +2,7 @@
 """Finds out whether a checkout was written to.
 
 The file ..NAME beside a checkout has a hash of the change times, which no program can set. If they
-differ, as they also do in a copy of the node, the files are compared with the store. The file .NAME
-has a hash of sizes and modification times, without which release 0.3 would replace the checkout.
+differ, as they also do in a copy of the node, the files are compared with the store.
 """
 
 from __future__ import annotations
@@ -61,9 +60,6 @@ def record(parent: str, name: str, staged: str, tree: Tree) -> None:
             os.remove(f"{parent}/{unused}")
     entries = {one: os.lstat(f"{parent}/{staged}/{one}") for one, file in tree.files.items()
                if file.kind != "directory"}
-    with open(f"{parent}/.{name}", "wb") as file:
-        file.write(hashlib.sha256(b"".join(b"%d %d " % (info.st_size, info.st_mtime_ns)
-                                           for info in entries.values())).digest())
     _write_stamp(f"{parent}/..{name}", *_stamp(entries))
 
 

@@ -26,10 +26,6 @@ _DEFAULT_LABELS_MAX = 1 << 16  # A longer pandas index of 0, 1, 2... only number
 _MAPPINGS: dict[str, Any] = {"Counter": Counter, "OrderedDict": OrderedDict, "dict": dict}
 
 
-class SizeMismatch(Invalid, TypeError):
-    """A structure does not have the task's size. Release 0.3 raised TypeError for it."""
-
-
 def _numbers(value: Any, what: str) -> Any:
     """Return a NumPy array of real numbers, or a sparse matrix of them."""
     import numpy as np
@@ -259,9 +255,9 @@ def batches(rows: Any, task: dict[str, Any]) -> Iterator[tuple[str | None, Any]]
         if layout and array.shape[-1] != size:
             if "layout" in task or number > 0:
                 yield text, b""  # The library names the field that differs.
-            raise SizeMismatch(f"the {len(layout['fields'])} fields of this {type(batch).__name__} "
-                               f"hold {array.shape[-1]} values, but the task's size is {size}: "
-                               "submit the names and shapes that the task was created for")
+            raise Invalid(f"the {len(layout['fields'])} fields of this {type(batch).__name__} "
+                          f"hold {array.shape[-1]} values, but the task's size is {size}: "
+                          "submit the names and shapes that the task was created for")
         if array.ndim not in (1, 2) or array.shape[-1] != size:
             raise Invalid(f"rows has the shape {array.shape}, but the task needs ({size},) or "
                           f"(n, {size}): give the arrays of one row in a list or a dict")

@@ -18,7 +18,6 @@ from ._values import Content
 from ._wait import WaitMixin
 
 _T = TypeVar("_T")
-_TXN_TIMEOUT_S = 30  # The default of earlier releases causes no warning.
 _OUTLIVED = ("a transaction ended while a task that it started was writing in a nested one. Await "
              "the task inside the block, or start it outside")
 
@@ -313,7 +312,7 @@ class TxnMixin(WaitMixin):
         peers = integer("peers", peers, 0, U32_MAX)
         if peers:
             timeout = limit_of(timeout)
-        elif timeout not in (None, _TXN_TIMEOUT_S):
+        elif timeout is not None:
             warn("timeout has no effect without peers: it limits only the wait for them")
         txn = Txn(self, peers, timeout)
         txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)

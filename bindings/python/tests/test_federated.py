@@ -261,10 +261,11 @@ def test_writers_take_part_in_a_compacted_space_and_readers_are_not_charged(site
 
 def test_refused_inputs_cost_nothing(sites):
     sites.create(contributors=["b", "c"], **NOISE)
-    for rows in ([1, np.nan], [[1, 1], [np.inf, 1]], [1, 2, 3, 4], np.ones((2, 1)), 3):
+    for rows in ([1, np.nan], [[1, 1], [np.inf, 1]], [1, 2, 3, 4], np.ones((2, 1)), 3,
+                 {"a": 1}):
         with pytest.raises(ms.Invalid):
             sites.task(2).submit(1, rows)
-    for rows in ("12", [1j, 1], [None, 1], {"a": 1}, np.ma.array([1, 2], mask=[0, 1])):
+    for rows in ("12", [1j, 1], [None, 1], np.ma.array([1, 2], mask=[0, 1])):
         with pytest.raises(TypeError):
             sites.task(2).submit(1, rows)
     with pytest.raises(ms.Invalid, match="one row per person"):

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The verdicts of writes and reads equal those of jsonschema, on generated schemas and values."""
 
+import json
 import os
 import random
+import subprocess
 
 import pytest
 from jsonschema import Draft202012Validator
@@ -84,7 +86,8 @@ def accepts(table, key, value):
 @pytest.mark.filterwarnings("ignore::meshsync.ArgumentWarning")  # Random rules suit no column.
 @pytest.mark.parametrize("columns", [None, COLUMNS])
 @pytest.mark.parametrize("dialect", [1, 2])
-def test_verdicts(space, columns, dialect):
+def test_verdicts(space, tmp_path, columns, dialect):
+    space.set_rules("t", None)  # This creates the collection of rules.
     rng = random.Random(int(os.environ.get("MESHSYNC_SEED", "1")))
     table = space.table("t", columns)
     values = {f"{i:03}": make_row(rng) if columns else make_value(rng, 3) for i in range(100)}
@@ -97,7 +100,11 @@ def test_verdicts(space, columns, dialect):
                   "$defs": {"part": make_schema(rng, 1, refers=False)}}
         oracle = Draft202012Validator(schema)
         valid = [key for key, value in values.items() if oracle.is_valid(without_nulls(value))]
-        space.set_rules("t", schema, force=True)
+        if dialect == 2:
+            space.set_rules("t", schema, force=True)
+        else:  # Users have such rules in their stores, but set_rules() creates none.
+            subprocess.run(["meshnode", "-d", tmp_path / "node", "put", "lab", "meshsync.rules",
+                            "t", "--json-value", json.dumps(schema)], check=True)
         assert not [values[key] for key in set(table) ^ set(valid)], schema
         assert sorted([bad.key for bad in space.quarantine("t")] + valid) == list(values)
         with space.txn():

@@ -388,15 +388,20 @@ def test_stored_notes(space):
         space.texts("t").read("k")
 
 
-def test_a_branch_merges_like_another_device(space):
+@pytest.mark.parametrize(("prefer", "wanted"),
+                         [("target", "a\ne f"), ("branch", "a\nb c new d\ne f")])
+def test_words_added_to_a_removed_line_need_a_preference(space, prefer, wanted):
     space.texts("t")["k"] = "a\nb c d\ne"
     space.branch("t", "draft")
     space.texts("draft")["k"] = "a\nb c new d\ne"
     space.texts("t")["k"] = "a\ne"
     space.texts("t")["k"] = "a\ne f"
-    space.merge("draft")
-    assert space.texts("t")["k"] == "a\nnew\ne f"
-    assert space.texts("t").review("k") == ["new"]
+    with pytest.raises(ms.Conflict):
+        space.merge("draft")
+    assert space.texts("t")["k"] == "a\ne f"
+    assert space.merge("draft", prefer=prefer).conflicts == ["k"]
+    assert space.texts("t")["k"] == wanted
+    assert space.texts("t").review("k") == []
 
 
 def test_rules_for_words_do_not_refuse_an_edit(space):

@@ -10,8 +10,6 @@
 #include "state/rules_filter.h"
 #include "system/clock.h"
 
-/* Programs pass the default of earlier releases with any ack, so it causes no warning. */
-enum { TXN_TIMEOUT_MS = 30000 };
 /* Minimum plausible expiry time, in Unix milliseconds. A smaller value was almost certainly given
  * in seconds or as a duration by mistake. */
 #define TXN_DUE_MS_MIN UINT64_C(100000000000)
@@ -477,8 +475,7 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
     if (full->timeout_ms == 0) {
         full->timeout_ms = MSY_DEFAULT_TIMEOUT;
     }
-    if (full->timeout_ms != MSY_DEFAULT_TIMEOUT && full->timeout_ms != TXN_TIMEOUT_MS &&
-        full->ack < 1) {
+    if (full->timeout_ms != MSY_DEFAULT_TIMEOUT && full->ack < 1) {
         msy_check_warn(node, MSY_WARN_TIMEOUT);
     }
     if (txn->ttl_missed && !txn->ttl_applied) {

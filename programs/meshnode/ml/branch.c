@@ -150,8 +150,7 @@ static int merge_show(struct cli_context *ctx, const meshsync_branch_report *rep
         io_text(&ctx->io,
                 cli_given(&ctx->args, CLI_OPT_CONFLICTS)
                     ? "'meshnode conflicts' shows their values; write a row to resolve it\n"
-                : merged ? "review the texts that 'meshnode conflicts' lists\n"
-                         : "make the values equal, or add --prefer branch or --prefer target\n");
+                    : "make the values equal, or add --prefer branch or --prefer target\n");
     }
     return CLI_EXIT_DONE;
 }

@@ -362,10 +362,9 @@ static void test_a_closing_owner_does_not_deny_write_access(void **state)
 
 /* ---- Clients that misbehave ---- */
 
-static void test_another_release_is_refused(void **state)
+static void assert_version_refused(const struct pair *pair, uint64_t version, const char *remedy)
 {
-    struct pair *pair = *state;
-    struct msy_share_message message = {.code = MSY_SHARE_HELLO, .a = MSY_SHARE_VERSION + 1};
+    struct msy_share_message message = {.code = MSY_SHARE_HELLO, .a = version};
     struct msy_share_link link;
     struct msy_alloc alloc;
     msy_alloc_init(&alloc, NULL, NULL, 0);
@@ -374,8 +373,15 @@ static void test_another_release_is_refused(void **state)
     assert_int_equal(msy_share_send(&link, &message, -1), MESHSYNC_OK);
     assert_int_equal(msy_share_receive(&link, &message), MESHSYNC_OK);
     assert_int_equal(message.code, MESHSYNC_E_UNSUPPORTED);
+    assert_non_null(memmem(message.text.data, message.text.len, remedy, strlen(remedy)));
     assert_int_equal(msy_share_receive(&link, &message), MESHSYNC_E_UNREACHABLE);
     msy_share_link_close(&link);
+}
+
+static void test_another_release_is_refused(void **state)
+{
+    assert_version_refused(*state, MSY_SHARE_VERSION - 1, "upgrade the meshsync library");
+    assert_version_refused(*state, MSY_SHARE_VERSION + 1, "upgrade the owner");
 }
 
 /* Only root can check this. The system call changes the user of this thread alone. */
