@@ -2,6 +2,8 @@
 """Times and durations as text. Python's datetime and GNU date are the oracles."""
 
 import email.utils
+import io
+import json
 import os
 import random
 import subprocess
@@ -48,6 +50,43 @@ def test_times_agree_with_python():
         at = (EPOCH + timedelta(days=days, microseconds=rng.randrange(86_400 * 10**6)))
         for text, wanted in forms(at.astimezone(zone)):
             assert _core.time_ms(text) == (wanted - EPOCH) // MS, text
+
+
+def test_cells_agree_with_python(space):
+    rng = random.Random(4)
+    first = datetime(1, 1, 3, tzinfo=UTC)
+    rows = {}
+    for number in range(2000):
+        zone = timezone(timedelta(minutes=rng.randrange(-1439, 1440)))
+        after = timedelta(days=rng.randrange(3_652_000), microseconds=rng.randrange(86_400 * 10**6))
+        at = (first + after).astimezone(zone)
+        rows[str(number)] = {"at": at, "day": at.date(), "clock": at.time()}
+    table = space.table("t", {"at": "time", "day": "date", "clock": "time_of_day"})
+    texts = [{"id": key, **{name: value.isoformat() for name, value in row.items()}}
+             for key, row in rows.items()]
+    table.load(io.StringIO(json.dumps(texts)), key="id")
+    assert dict(table) == rows
+
+
+def test_a_zone_with_leap_seconds_changes_no_time(tmp_path):
+    """In such a zone, the C library's timegm() and gmtime_r() are 27 seconds off."""
+    env = {**os.environ, "TZ": "right/UTC"}
+    row = {"at": datetime(2026, 7, 1, tzinfo=UTC)}
+
+    def run(*command, data=None):
+        return subprocess.run(command, input=data, env=env, capture_output=True, text=True,
+                              check=True).stdout
+
+    if run("date", "-d", "2026-07-01", "+%s") == "1782864000\n":
+        pytest.skip("this system has no time zones with leap seconds")
+    with ms.open(tmp_path / "node", network=False) as node:
+        node.space("s").table("t", {"at": "time"})["a"] = row
+    meshnode = ("meshnode", "-d", str(tmp_path / "node"))
+    assert "2026-07-01T00:00:00Z" in run(*meshnode, "export", "s", "t")
+    run(*meshnode, "import", "s", "t", "-", "--format", "csv", "--key", "id",
+        data="id,at\nb,2026-07-01T00:00:00Z\n")
+    with ms.open(tmp_path / "node", network=False) as node:
+        assert node.space("s").table("t")["b"] == row
 
 
 def parsed(text):

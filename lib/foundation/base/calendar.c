@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the calendar. Years start in March here, so that the leap day is the last day. */
+/* Implements the calendar. Years start in March here, so that the leap day is the last day.
+ *
+ * timegm() and gmtime_r() cannot replace this arithmetic. If TZ names a "right/" zone, glibc counts
+ * leap seconds in both, so 2026-07-01 would be 27 seconds later on that node than on its peers.
+ * They also take a global lock, and timegm() turns 30 February into a day of March. */
 #include "base/calendar.h"
 
 enum {

@@ -4,8 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
+#include "base/calendar.h"
+#include "base/date.h"
 #include "reader/json_buffer.h"
 #include "values/values.h"
 
@@ -52,11 +53,10 @@ static json_t *unpack_data(meshsync_bytes *left, uint64_t len, bool text)
 /* Returns RFC 3339 text, or NULL if the timestamp is malformed or outside the years 1 to 9999. */
 static json_t *unpack_time(meshsync_bytes data)
 {
-    enum { SECONDS_BITS = 34, NS_PER_SECOND = 1000000000 };
+    enum { SECONDS_BITS = 34 };
     const size_t len = data.len;
     uint64_t ns = 0;
     uint64_t seconds = 0;
-    struct tm utc;
     char fraction[16] = "";
     if ((len == 12 && !unpack_number(&data, 2, &ns)) ||
         !unpack_number(&data, len == 4 ? 2 : 3, &seconds) || data.len != 0) {
@@ -66,16 +66,19 @@ static json_t *unpack_time(meshsync_bytes data)
         ns = seconds >> SECONDS_BITS;
         seconds -= ns << SECONDS_BITS;
     }
-    if (ns >= NS_PER_SECOND || gmtime_r(&(time_t){(time_t)seconds}, &utc) == NULL ||
-        utc.tm_year < 1 - 1900 || utc.tm_year > 9999 - 1900) {
+    const int64_t days = msy_floor_div((int64_t)seconds, MSY_DAY_SECONDS);
+    if (ns >= MSY_SECOND_NS || days < msy_calendar_days(1, 1, 1) ||
+        days > msy_calendar_days(9999, 12, 31)) {
         return NULL;
     }
+    const struct msy_calendar_date date = msy_calendar_date_of(days);
+    const int clock = (int)((int64_t)seconds - days * MSY_DAY_SECONDS);
     if (ns > 0) {
         (void)snprintf(fraction, sizeof fraction, ".%09u", (unsigned)ns);
         fraction[ns % 1000 == 0 ? 7 : 10] = '\0';
     }
-    return json_sprintf("%04d-%02d-%02dT%02d:%02d:%02d%sZ", utc.tm_year + 1900, utc.tm_mon + 1,
-                        utc.tm_mday, utc.tm_hour, utc.tm_min, utc.tm_sec, fraction);
+    return json_sprintf("%04d-%02d-%02dT%02d:%02d:%02d%sZ", date.year, date.month, date.day,
+                        clock / 3600, clock / 60 % 60, clock % 60, fraction);
 }
 
 /* Converts a MessagePack extension value to JSON. A numeric array gets its usual JSON form. Any
