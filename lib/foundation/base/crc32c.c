@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes CRC32C checksums, with the instructions of x86-64 or Arm, or with a table. */
+/* Computes CRC32C checksums, with the instructions of x86-64 or Arm, or with a table. ISA-L is
+ * slower on inputs as short as rows, and would be another dependency of the core library. */
 #include "base/buf.h"
 
 #include <string.h>

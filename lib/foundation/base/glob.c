@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Wildcard matching without recursion. Patterns come from peers, so after a mismatch only the
- * latest `*` and the latest `**` are retried, which is sufficient and bounds the time. */
+ * latest `*` and the latest `**` are retried, which is sufficient and bounds the time.
+ * fnmatch() has no `**`, and promises no such bound. */
 #include "base/glob.h"
 
 #include <string.h>

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements the JSON scanner. Static functions return the end of what they read, or NULL on an
- * error. */
+ * error.
+ *
+ * Stored JSON must keep every digit. Jansson rounds or refuses long numbers, yyjson is not in
+ * Debian 12, and YAJL is no longer maintained. The core library also links none of them. */
 #include "base/json_scan.h"
 
 #include <string.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads CSV records. The reader accepts RFC 4180 and common deviations from it. */
+/* Reads CSV records. The reader accepts RFC 4180 and common deviations from it. libcsv would
+ * replace only about a hundred of these lines, at the price of another dependency. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -4,6 +4,8 @@
  * names, and its number of fields must match the next record. Records above the header are called
  * titles and are skipped. The user must choose the header if the titles could form a table, or if a
  * later line could also be the header.
+ *
+ * CSV libraries expect the header on the first line, but reports and spreadsheets have titles.
  */
 #include <ctype.h>
 #include <stdio.h>

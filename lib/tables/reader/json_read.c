@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A JSON parser that builds jansson trees but preserves the text of numbers. See json_text.h. */
+/* A JSON parser that builds jansson trees but preserves the text of numbers. See json_text.h.
+ * Jansson's own parser rounds or refuses long numbers, yyjson is not in Debian 12, and YAJL is no
+ * longer maintained. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
