@@ -41,7 +41,16 @@ TABLES = (
     ("byte order mark", b"\xef\xbb\xbf" + PLAIN.encode(), (), WANTED),
     ("UTF-16 of Windows", utf16(PLAIN), (), WANTED),
     ("UTF-16, big endian", utf16(PLAIN, b"\xfe\xff", "utf-16-be"), (), WANTED),
-    ("UTF-16 without a mark", utf16(PLAIN, b""), (), WANTED),
+    *((f"{codec} without a mark, {what}", text.encode(codec), options, "--encoding")
+      for codec in ("utf-16-le", "utf-16-be", "utf-32-le")
+      for what, text, options in (
+          ("in German", PLAIN, ()),
+          ("in ASCII", "id,n\na,1\n", ()),
+          ("with one column", "id\na\n", ()),
+          ("with a line feed within a character", "晚上,id\n1,a\n", ()),
+          ("named as a code page", "id,n\na,1\n", ("--encoding", "latin1")))),
+    ("UTF-16 without a mark, named", utf16(PLAIN, b""), ("--encoding", "UTF-16LE"), WANTED),
+    ("zero bytes in a value", "n,id\n\0x\0,a\n", (), {"a": {"n": "\0x\0", "id": "a"}}),
     ("UTF-32", utf16(PLAIN, b"\xff\xfe\0\0", "utf-32-le"), (), WANTED),
     ("Unicode text of Excel", utf16(table(separator="\t")), (), WANTED),
     ("code page without a mark", WEST.encode("cp1252"), (), "--encoding"),
@@ -118,10 +127,10 @@ def cells(cell, kind, separator=","):
 
 # Value, its type, separator, options, what it must be or words of the message.
 CELLS = (
-    *((text, "bool", ";", (), True) for text in ("true", "TRUE", "True", " true ", "WAHR", "VRAI",
-                                                 "ИСТИНА", "1", "yes")),
-    *((text, "bool", ";", (), False) for text in ("false", "FALSE", "FALSCH", "FAUX", "FAŁSZ",
-                                                  "0")),
+    *((text, "bool", ";", (), True) for text in ("true", "TRUE", "True", " true ", "1", "yes")),
+    *((text, "bool", ";", (), False) for text in ("false", "FALSE", "0")),
+    *((text, "bool", ";", (), "write true or false")
+      for text in ("WAHR", "VRAI", "ИСТИНА", "FALSCH", "FAUX", "FAŁSZ")),
     *((text, "bool", ",", (), "neither true nor false") for text in ("", "maybe", "2", "truee")),
     ("42", "int", ",", (), 42), (" 42 ", "INT", ",", (), 42), ("-42", "int", ",", (), -42),
     ("\u221242", "int", ",", (), -42), ("42.0", "int", ",", (), 42), ("42,0", "int", ";", (), 42),
@@ -166,7 +175,11 @@ JSONS = (
     ("lines with a mark", "x.jsonl", b"\xef\xbb\xbf" + LINES.encode(), (), OF_JSON),
     ("array in UTF-16", "x.json", utf16(ARRAY), (), OF_JSON),
     ("lines in UTF-16", "x.JSONL", utf16(LINES.replace("\n", "\r\n")), (), OF_JSON),
-    ("lines in UTF-16 without a mark", "x.ndjson", utf16(LINES, b"", "utf-16-be"), (), OF_JSON),
+    ("lines in UTF-16 without a mark", "x.ndjson", utf16(LINES, b"", "utf-16-be"), (),
+     "--encoding"),
+    ("array in UTF-16 without a mark", "x.json", utf16(ARRAY, b""), (), "--encoding"),
+    ("lines in UTF-16 without a mark, named", "x.ndjson", utf16(LINES, b"", "utf-16-be"),
+     ("--encoding", "UTF-16BE"), OF_JSON),
     ("lines with carriage returns", "x.jsonl", LINES.replace("\n", "\r"), (), OF_JSON),
     ("lines with empty ones", "x.jsonl", "\n" + LINES.replace("\n", "\r\n \r\n"), (), OF_JSON),
     ("code page", "x.json", ARRAY.encode("cp1250"), (), "--encoding"),
@@ -417,15 +430,17 @@ def large(files):
 def others(files):
     """Transactions and tickets are read by the same way."""
     line = '{"op":"put","collection":"values","key":"t","value":"ü"}\r\n'
-    forms = ((b"\xef\xbb\xbf" + line.encode(), ()), (utf16(line), ()), (utf16(line, b""), ()),
+    forms = ((b"\xef\xbb\xbf" + line.encode(), ()), (utf16(line), ()),
+             (utf16(line, b""), ("--encoding", "UTF-16LE")),
              (line.encode("cp1252"), ("--encoding", "cp1252")), (line.replace("\n", ""), ()))
     for data, options in forms:
         files.node.run("del", "s", "values", "t")
         answer = files.node.json("txn", "s", *options, data=data)
         files.checks.equal((answer.one().get("ops"), files.node.run("get", "s", "values", "t").out),
                            (1, "ü\n"), f"txn of {data[:12]!r}")
-    answer = files.node.json("txn", "s", data=line.encode("cp1252"))
-    files.checks.that(answer.code == 2 and "--encoding" in answer.err, "txn in a code page", answer)
+    for data in (line.encode("cp1252"), utf16(line.replace("ü", "u"), b"")):
+        answer = files.node.json("txn", "s", data=data)
+        files.checks.that(answer.code == 2 and "--encoding" in answer.err, "txn, not UTF-8", answer)
     value = files.place.write("v.json", utf16('{"a":0.10}'))
     files.node.run("put", "s", "values", "t", "--json-value", "--file", value)
     files.checks.equal(files.node.run("get", "s", "values", "t").out, '{"a":0.10}\n',

@@ -44,7 +44,8 @@ def test_types_are_inferred_from_everyday_forms(space):
         (["1,234", "0,125"], ";", "f8", [1.234, 0.125]),
         (['"1,234"', '"1,234,567"'], ",", "i8", [1234, 1234567]),
         (["1 234,5", "1\u00a0000"], ";", "f8", [1234.5, 1000.0]),
-        (["TRUE", "false", "WAHR", ""], ",", "bool", [True, False, True, None]),
+        (["TRUE", "false", ""], ",", "bool", [True, False, None]),
+        (["WAHR", "FALSCH", "true"], ",", "str", ["WAHR", "FALSCH", "true"]),
         (["2024-01-05", "5 Feb 2024"], ",", "date", [date(2024, 1, 5), date(2024, 2, 5)]),
         (["01.02.2024"], ";", "date", [date(2024, 2, 1)]),
         (["01/02/2024", "13/02/2024"], ",", "date", [date(2024, 2, 1), date(2024, 2, 13)]),
@@ -164,6 +165,27 @@ def test_layouts_encodings_and_containers(space, tmp_path, monkeypatch):
         space.table("bad").load(tmp_path / "c.csv", key="id")
     with pytest.raises(ms.Invalid, match="separator does not apply"):
         space.table("bad").load(tmp_path / "f.json", key="id", separator=";")
+
+
+@pytest.mark.parametrize("codec", ["utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be"])
+@pytest.mark.parametrize("text", ["id,n\na,1\n", "晚上,id\n1,a\n", '{"id":"a","n":1}\n',
+                                  '[{"id":"a","n":1}]'])
+def test_wide_text_without_a_mark_needs_its_encoding(space, codec, text):
+    table = space.table("t")
+    for options in ({}, {"key": "id"}, {"encoding": "utf-8"}, {"encoding": "latin_1"}):
+        with pytest.raises(ms.Invalid, match="encoding="):
+            table.load(io.BytesIO(text.encode(codec)), **options)
+    assert table.load(io.BytesIO(text.encode(codec)), key="id", encoding=codec) == 1
+    assert list(table) == ["a"]
+
+
+@pytest.mark.parametrize("word", ["WAHR", "FALSCH", "VRAI", "ЛОЖЬ"])
+def test_a_boolean_column_refuses_the_words_of_other_languages(space, word):
+    table = space.table("t", {"paid": "bool"})
+    table["b"] = {"paid": True}
+    with pytest.raises(ms.Invalid, match=f"line 3.*'paid'.*{word}.*write true or false"):
+        table.load(io.StringIO(f"id,paid\na,true\nb,{word}\n"), key="id")
+    assert table["b"] == {"paid": True}
 
 
 def test_json_keeps_its_own_types(space):

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses booleans and numbers in CSV cells, in the locale-specific forms that people and
+/* Parses booleans in CSV cells, and numbers in the locale-specific forms that people and
  * spreadsheets write. */
 #include "reader/cells.h"
 
@@ -10,15 +10,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* Spellings of true and false, including those of localized spreadsheets. */
-static const char *const cell_bools[][2] = {
-    {"true", "false"},       {"1", "0"},          {"yes", "no"},
-    {"WAHR", "FALSCH"},      {"VRAI", "FAUX"},    {"VERDADERO", "FALSO"},
-    {"VERDADEIRO", "FALSO"}, {"VERO", "FALSO"},   {"WAAR", "ONWAAR"},
-    {"SANT", "FALSKT"},      {"SAND", "FALSK"},   {"SANN", "USANN"},
-    {"TOSI", "EPÄTOSI"},     {"PRAWDA", "FAŁSZ"}, {"PRAVDA", "NEPRAVDA"},
-    {"IGAZ", "HAMIS"},       {"DOĞRU", "YANLIŞ"}, {"ИСТИНА", "ЛОЖЬ"},
-};
+static const char *const cell_bools[][2] = {{"true", "false"}, {"1", "0"}, {"yes", "no"}};
 
 /* Unicode characters that are equivalent to an ASCII character in a number or around a cell. */
 static const struct {
@@ -139,7 +131,7 @@ bool cell_bool(const char *text, size_t len, bool *value, char message[CELL_MESS
             }
         }
     }
-    return cell_refuse(message, text, len, "is neither true nor false");
+    return cell_refuse(message, text, len, "is neither true nor false: write true or false");
 }
 
 /* ---- Numbers ---- */

@@ -191,7 +191,8 @@ static bool convert_date(struct column *column, const struct notation *notation,
            convert_parse(column, date.iso, day ? 10 : strlen(date.iso), cell);
 }
 
-static bool convert_bool(const struct field *field, meshsync_cell *cell)
+static bool convert_bool(const struct column *column, const struct field *field,
+                         meshsync_cell *cell, const char **hint)
 {
     char message[CELL_MESSAGE_BYTES];
     bool truth = cell_is(field->text, field->len, "t") || cell_is(field->text, field->len, "y");
@@ -199,6 +200,10 @@ static bool convert_bool(const struct field *field, meshsync_cell *cell)
                       cell_is(field->text, field->len, "n") ||
                       cell_bool(field->text, field->len, &truth, message);
     *cell = meshsync_cell_bool(NULL, truth ? 1 : 0);
+    if (!good && !column->key) {
+        *hint = "write true or false, or name it with " OPTION(
+            "missing TEXT") " if it marks a missing value";
+    }
     return good;
 }
 
@@ -351,7 +356,7 @@ static bool convert_value(struct column *column, const struct notation *notation
             *hint = "write it as JSON, with NaN in quotes";
         }
         return convert_json(column, field, cell);
-    case MESHSYNC_KIND_BOOL: return convert_bool(field, cell);
+    case MESHSYNC_KIND_BOOL: return convert_bool(column, field, cell, hint);
     case MESHSYNC_KIND_BYTES:
         if (field->form == FIELD_TEXT) {
             return strncmp(field->text, "b64:", 4) != 0 ||

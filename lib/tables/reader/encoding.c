@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Detects the encoding of a text input and converts it to UTF-8 with iconv. */
+/* Converts a text input to UTF-8 with iconv, from the encoding that its byte order mark or the user
+ * names. An encoding is never guessed. */
 #include "reader/encoding.h"
 
 #include <errno.h>
@@ -11,6 +12,8 @@
 
 /* Maximum length of a character in any encoding, including shift sequences. */
 enum { SOURCE_CHARACTER_BYTES_MAX = 8 };
+/* Bounds the header of a file without separators. A line of a table has ASCII before that. */
+enum { SOURCE_HEADER_BYTES_MAX = 1024 };
 
 /* Byte order marks. If one mark is a prefix of another, the longer one must be listed first. */
 static const struct {
@@ -87,19 +90,6 @@ static void source_fill(struct source *source)
     }
 }
 
-/* Detects UTF-16 without a byte order mark by its zero bytes, assuming that the text starts with
- * ASCII. */
-static const char *source_unmarked(const uint8_t *raw, size_t len)
-{
-    if (len >= 4 && raw[0] != 0 && raw[1] == 0 && raw[2] != 0 && raw[3] == 0) {
-        return "UTF-16LE";
-    }
-    if (len >= 4 && raw[0] == 0 && raw[1] != 0 && raw[2] == 0 && raw[3] != 0) {
-        return "UTF-16BE";
-    }
-    return NULL;
-}
-
 /* Reads the first bytes and determines the encoding. */
 static void source_begin(struct source *source)
 {
@@ -121,9 +111,6 @@ static void source_begin(struct source *source)
             return;
         }
     }
-    const char *unmarked = source_unmarked(source->raw, source->raw_len);
-    source->marked = unmarked != NULL;
-    source->encoding = unmarked != NULL ? unmarked : source->encoding;
     for (size_t i = 0; i < sizeof source_marks / sizeof source_marks[0]; i++) {
         if (source->raw_len >= source_marks[i].len &&
             memcmp(source->raw, source_marks[i].bytes, source_marks[i].len) == 0) {
@@ -152,11 +139,33 @@ static ssize_t source_refuse(struct source *source)
     (void)snprintf(message, sizeof message, "the byte 0x%02X is not valid %.32s%s",
                    source->raw[source->raw_at], encoding,
                    source->marked
-                       ? ", the file's detected encoding: the file is damaged or mixes encodings"
+                       ? ", which the byte order mark names: the file is damaged or mixes encodings"
                        : ": give the file's encoding with " OPTION(
                              "encoding NAME") ", such as 'windows-1252' for Western Europe");
     (void)spell_options(message, source->input.spelling, source->problem, sizeof source->problem);
     return -1;
+}
+
+/* UTF-16 and UTF-32 without a mark can pass for UTF-8 or a code page, but each of their ASCII
+ * characters then has a zero byte beside it. Values may contain zero bytes, so only the header is
+ * checked: the text up to the first line end after a separator. An earlier line end may be half of
+ * a Chinese character. Returns len, or -1 after a zero byte. */
+static ssize_t source_check_header(struct source *source, const char *text, ssize_t len)
+{
+    static const char message[] =
+        "the text has zero bytes, like UTF-16 without a byte order mark: save it as UTF-8, or give "
+        "its encoding with " OPTION("encoding NAME") ", such as 'UTF-16LE'";
+    for (ssize_t i = 0; i < len && source->header_len < SOURCE_HEADER_BYTES_MAX; i++) {
+        if (text[i] == '\0') {
+            (void)spell_options(message, source->input.spelling, source->problem,
+                                sizeof source->problem);
+            return -1;
+        }
+        const bool ends = source->has_separator && (text[i] == '\n' || text[i] == '\r');
+        source->has_separator = source->has_separator || strchr(",;\t|", text[i]) != NULL;
+        source->header_len = ends ? SOURCE_HEADER_BYTES_MAX : source->header_len + 1;
+    }
+    return len;
 }
 
 /* source_copy() and source_convert() return 0 if no complete, valid character is buffered. */
@@ -191,7 +200,7 @@ ssize_t source_read(struct source *source, void *data, size_t len)
         ssize_t n =
             source->converts ? source_convert(source, data, len) : source_copy(source, data, len);
         if (n > 0) {
-            return n;
+            return source->marked ? n : source_check_header(source, data, n);
         }
         size_t left = source->raw_len - source->raw_at;
         if (left >= SOURCE_CHARACTER_BYTES_MAX || (left > 0 && source->ended)) {

@@ -19,7 +19,9 @@ struct source {
     uint8_t *raw;         /* Undecoded input; owned. */
     size_t raw_len, raw_at;
     bool begun, ended, converts;
-    bool marked;                        /* True if the encoding was detected from the input. */
+    size_t header_len;  /* Bytes checked for a zero byte, or the limit once the header has ended. */
+    bool has_separator; /* True if those bytes include a field separator. */
+    bool marked;        /* True if the input has a byte order mark. */
     char problem[SOURCE_MESSAGE_BYTES]; /* Error message, or "" if no error has occurred. */
 };
 

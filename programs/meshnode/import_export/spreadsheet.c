@@ -90,13 +90,28 @@ static bool sheet_digit(const char *text, size_t len)
     return false;
 }
 
+/* A spreadsheet turns the words of its own language into booleans, and "faux" then comes back as
+ * "FAUX". An import reads none of these words as a boolean. */
+static bool sheet_boolean(const char *text, size_t len)
+{
+    static const char *const words[] = {
+        "TRUE",      "FALSE",      "YES",  "NO",    "WAHR",  "FALSCH",  "VRAI",   "FAUX",
+        "VERDADERO", "VERDADEIRO", "VERO", "FALSO", "WAAR",  "ONWAAR",  "SANT",   "FALSKT",
+        "SAND",      "FALSK",      "SANN", "USANN", "TOSI",  "EPÄTOSI", "PRAWDA", "FAŁSZ",
+        "PRAVDA",    "NEPRAVDA",   "IGAZ", "HAMIS", "DOĞRU", "YANLIŞ",  "ИСТИНА", "ЛОЖЬ"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (cell_is(text, len, words[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if a spreadsheet might convert the text to another type. Date formats depend on the
  * locale, so any short text with a digit is assumed to be at risk. So is text with a #, such as
  * #N/A. Multi-line text and JSON objects are never converted. */
 static bool sheet_changes(const char *text, size_t len)
 {
-    char message[CELL_MESSAGE_BYTES];
-    bool truth = false;
     bool digits = false;
     size_t letters = 0;
     for (size_t i = 0; i < len && letters <= SHEET_LETTERS_MAX; i++) {
@@ -108,7 +123,7 @@ static bool sheet_changes(const char *text, size_t len)
         letters += (uint8_t)text[i] >= 'A' ? 1 : 0;
     }
     return (digits && letters <= SHEET_LETTERS_MAX && text[0] != '{') || sheet_runs(text, len) ||
-           cell_bool(text, len, &truth, message);
+           sheet_boolean(text, len);
 }
 
 /* Returns the length of the UTF-8 character that starts with this byte. */
