@@ -160,20 +160,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *fold
                                                                 meshsync_error *error);
 
 /**
- * Convert the node in `options->path`, with its files and synced folders, to the format of a
- * release, which the node then keeps writing. The format of 0.4 and 0.5 needs less disk space. A
- * rollback to 0.3 first checks that everything can be converted, and otherwise changes nothing. No
- * node may have the folder open. After a crash, this release still reads all data, and the call can
- * be repeated.
+ * Shrink the data that the node in `options->path` stored in the format of release 0.3 or earlier.
+ * Table rows are then stored once instead of twice, and similar old versions of files begin to share
+ * their pieces when the node next runs. New data always has this form. Afterwards, releases before
+ * 0.6 refuse the node. No node may have the folder open. After a crash, all data is still readable,
+ * and the call can be repeated.
  *
  * @param[in] options  The node's folder, and its secret if it is encrypted.
- * @param[in] release  "0.5" or "0.4" for an upgrade; "0.4-rollback" or "0.3" for a rollback.
+ * @param[in] release  "0.4", "0.5" or "0.6", which all do the same.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID        The release is another one.
- * @retval MESHSYNC_E_STATE          The node uses a feature that cannot be converted, such as a
- *                                   cold tier. The message names the remedy.
- * @retval MESHSYNC_E_STORE_FULL     The converted files would exceed `content_bytes_max`.
+ * @retval MESHSYNC_E_INVALID        The release is another one. To return to an earlier release,
+ *                                   restore the backup from before the upgrade.
  * @retval MESHSYNC_E_NOT_FOUND      The folder contains no store.
  * @retval MESHSYNC_E_SECRET         The secret is missing or wrong.
  * @retval MESHSYNC_E_STORE_LOCKED   A node has the folder open, for writing or reading.

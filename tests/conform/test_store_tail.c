@@ -125,11 +125,6 @@ static int open_file(const char *name)
 static void some_readers_need_flushes(void **state)
 {
     (void)state;
-    struct flock as_in_0_2 = {.l_type = F_RDLCK, .l_start = INT64_C(1) << 62, .l_len = 1};
-    const int fd = open_file(MSY_LMDB_DATA_NAME);
-    assert_int_equal(fcntl(fd, F_OFD_SETLK, &as_in_0_2), 0);
-    assert_true(commit_reaches_tree("2"));
-    assert_int_equal(close(fd), 0);
     assert_false(commit_reaches_tree("3"));
     fixture_close(&reader);
     reader.alloc.bytes_max = 8 << 20;

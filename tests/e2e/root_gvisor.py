@@ -134,7 +134,7 @@ def beside_the_host(checks: Checks, place: Place, a: Node) -> None:
     Path(a.folder, "writer.lease").touch()  # The remedy, without its wait.
     os.utime(Path(a.folder, "writer.lease"), (0, 0))
     code, output = inside("meshnode -d a backup saved; meshnode -d c restore saved;"
-                          "meshnode -d c migrate 0.3; meshnode -d c put s rows k v")
+                          "meshnode -d c migrate 0.5; meshnode -d c put s rows k v")
     checks.that(code == 0, "the remedy, and maintenance in a sandbox", output)
     must(place.node("volume/d"), "restore", place.path("volume/saved"))
     must(a, "shrink")

@@ -1,52 +1,34 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that at every amount of free disk space, 'migrate 0.3' completes or changes nothing."""
+"""Tests that at every amount of free disk space, 'migrate' completes or loses nothing."""
 
 import os
-import random
 import subprocess
 import sys
 from pathlib import Path
 
 from root_disk_full import MIB, fill
-from support import Checks, Place, main, until
-from test_old_versions import SECONDS, run
-
-ROWS = 20000
+from support import ROOT, Checks, Place, main
+from test_old_versions import run
 
 
 def migrate_on_full_disk(checks: Checks, place: Place) -> None:
-    node, filler = place.node("disk/node"), Path(place.path("disk/filler"))
-    folder, data = Path(node.folder), random.Random(1).randbytes(3 * MIB)
-    versions = {f"v{i}": data[:2 * MIB + 5000 * i] for i in range(4)}
-    run(node, "space", "create", "lab")
-    assert node.start(listen=())
-    run(node, "collection", "lab", "rows", "--key", "id:i8", "--columns", "text:str")
-    run(node, "import", "lab", "rows", "--format", "csv", place.write(
-        "rows", "id,text\n" + "".join(f"{i},{'x' * 200}\n" for i in range(ROWS))))
-    run(node, "collection", "lab", "files", "--type", "register")
-    for tag, version in versions.items():
-        run(node, "put", "lab", "files", "f", "--content", "--file", place.write("f", version))
-        run(node, "tag", "lab", tag)
-    assert until(lambda: len(list(folder.glob("content/*/data/*.bin"))) == 1, SECONDS)
-    node.stop()
-
-    before = sorted(folder.glob("content/*/data/*"))
+    subprocess.run(["tar", "-xf", Path(ROOT, "tests/vectors/formats-0.6.tar.xz"), "-C",
+                    place.path("disk"), "copied"], check=True)
+    node, filler = place.node("disk/copied"), Path(place.path("disk/filler"))
+    data = Path(node.folder, "data.mdb")
+    rows, size = run(node, "scan", "lab", "t"), data.stat().st_size
     fill(filler)
     refusals = 0
-    while (answer := node.run("migrate", "0.3")).code != 0:
-        assert "free some space" in answer.err and not (folder / "format.0.3").exists(), answer
-        assert sorted(folder.glob("content/*/data/*")) == before
-        os.truncate(filler, filler.stat().st_size - 2 * MIB)
+    while (answer := node.run("migrate", "0.5")).code != 0:
+        assert answer.code > 0 and "full" in answer.err, answer
+        assert run(node, "scan", "lab", "t") == rows
+        os.truncate(filler, filler.stat().st_size - MIB)
         refusals += 1
-    checks.that(refusals > 8, "both the rows and the files need space", refusals)
-    checks.equal(list(folder.glob("content/*/data/*.part")), [], "no pieces remain")
-    for tag, version in versions.items():
-        checks.that(node.run("get", "lab", "files", "f", "--at", tag, "--file", "-").raw == version,
-                    f"the file at {tag}")
-    checks.equal(len(run(node, "scan", "lab", "rows").splitlines()), ROWS, "the rows")
-    fill(filler)
-    run(node, "migrate", "0.3")  # With nothing to convert, it needs no space.
+    checks.that(refusals > 2, "the copy needs space", refusals)
+    checks.that(data.stat().st_size < size, "the store is smaller")
+    checks.that(run(node, "scan", "lab", "t") == rows, "the rows")
+    run(node, "verify", "lab")
 
 
 def test(checks: Checks) -> None:

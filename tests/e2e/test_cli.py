@@ -589,7 +589,7 @@ def whole(case, space):
     answer = other.json("shrink")
     case.checks.that(answer.code == 0 and case.shapes.wrong("shrink", answer.one()) == "",
                      "its file is shrunk", answer)
-    answer = other.json("migrate", "0.3")
+    answer = other.json("migrate", "0.5")
     case.checks.that(answer.code == 0 and case.shapes.wrong("migrate", answer.one()) == "",
                      "and migrated", answer)
     repair(case, other)

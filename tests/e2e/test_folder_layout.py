@@ -73,12 +73,11 @@ def old_files(checks: Checks, place: Place, *options: str) -> None:
     b.must("clone", ticket, "data")
     checks.that(not has_secret(work, b.home), f"an erasure reaches them {options}")
     del files["cat/secret"]
-    b.must("migrate", "0.4-rollback")
-    checks.that((b.home / "data/.meshsync/id").exists() and not list(work.glob("work-*")), "back")
-    checks.equal(old_versions(b), sorted([*files.values(), b"tiny"]), f"rollback {options}")
     for name in "first", "second/nested":
         b.must("folder", "add", "data", "data", "--work-dir", name)
     checks.equal(sorted(os.listdir(b.home / "data")), [".meshsync", "cat"], "converted again")
+    checks.equal(list(work.glob("work-*")), [], "the first working directory is gone")
+    checks.equal(old_versions(b), sorted([*files.values(), b"tiny"]), f"moved {options}")
     checks.equal(len(list(b.home.glob("second/nested/*/old/*"))), 5, "the old files follow")
     checks.that("inside" in b.run("folder", "add", "data", "data", "--work-dir", "data/x").err,
                 "a working directory is never synced")
@@ -158,7 +157,6 @@ def kept_store(checks: Checks, place: Place) -> None:
     (a.home / "data/file").unlink()
     a.must("folder", "sync", "data")
     checks.equal(keys(a, "key", "file", "other"), ["other"], "the kept mark, serial and records")
-    a.must("migrate", "0.4-rollback")
     a.must("folder", "add", "data", "data", "--work-dir", "work")
     a.must("folder", "sync", "data")
     checks.equal(keys(a, "key"), [], "conversions keep the mark")

@@ -329,36 +329,37 @@ static void snapshots_and_copies_are_whole(void **state)
     fixture_fini(&copy);
 }
 
-/* Takes the lock with which a reader of release 0.1 or 0.2 opens a store. Returns -1 if refused. */
+/* Takes the lock that a reader of release 0.1 or 0.2 holds. */
 static int open_as_release(int minor)
 {
     const int fd =
         open(path_of(&fixture, minor == 1 ? "lock.mdb" : "data.mdb"), O_RDWR | O_CLOEXEC);
-    struct flock locks[] = {{.l_type = F_WRLCK, .l_start = getpid() + 9, .l_len = 1},
-                            {.l_type = F_RDLCK, .l_start = INT64_C(1) << 62}};
-    if (fcntl(fd, F_OFD_SETLK, &locks[minor - 1]) == 0) {
-        return fd;
-    }
-    assert_int_equal(close(fd), 0);
-    return -1;
+    struct flock lock = {
+        .l_type = F_RDLCK, .l_start = minor == 1 ? 0 : INT64_C(1) << 62, .l_len = 1};
+    assert_int_equal(fcntl(fd, F_OFD_SETLK, &lock), 0);
+    return fd;
 }
 
+/* Such a reader may be open while the journal is recovered, before the node refuses to start. */
 static void earlier_releases_never_see_a_checkpoint(void **state)
 {
     (void)state;
     open_store();
     for (int minor = 1; minor <= 2; minor++) {
-        commit_into_flush(flushes + 1);
-        assert_int_equal(open_as_release(minor), -1);
-        holds = false;
-        OK(msy_store_flush(fixture.store));
         const uint32_t before = flushes;
+        const uint32_t first = commits;
         const int fd = open_as_release(minor);
         for (int i = 0; i < 20; i++) {
             OK(commit());
             assert_false(flushes != before || is_extended(&fixture));
         }
         assert_int_equal(close(fd), 0);
+        OK(msy_store_flush(fixture.store));
+        const uint32_t second = commits;
+        commit_into_flush(flushes + 1);
+        assert_true(commits - second <= second - first); /* So the reader has prevented one. */
+        holds = false;
+        OK(msy_store_flush(fixture.store));
     }
 }
 

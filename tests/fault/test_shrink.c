@@ -13,6 +13,7 @@
 
 #include "encrypted.h"
 #include "fault/disk.h"
+#include "leaf/control.h"
 #include "tries.h"
 
 enum { LARGE_BYTES = 100000, LARGE_COUNT = 12, STATES_AT_EACH_PLACE = 8 };
@@ -198,6 +199,50 @@ static void bulk_rows(const char *folder, bool writes, meshsync_digest *digest)
     API_OK(meshsync_node_close(node));
 }
 
+/* Gives a leaf a copy of its row, as release 0.3 stored it. */
+static void copy_row(struct msy_store_txn *from, const struct msy_store_each *row,
+                     struct msy_alloc *alloc, struct msy_store_txn *to)
+{
+    meshsync_error error = {0};
+    struct msy_leaf leaf;
+    struct msy_buf encoded;
+    meshsync_bytes payload;
+    msy_leaf_init(&leaf, alloc);
+    msy_buf_init(&encoded, alloc, 1 << 20);
+    API_OK(msy_leaf_read(&leaf, row->key, row->value));
+    if (leaf.entries_count == 1 && msy_entry_is_bulk(&leaf.entries[0])) {
+        API_OK(msy_control_payload(from, &leaf.entries[0], &payload));
+        leaf.entries[0].payload = payload;
+        API_OK(msy_leaf_write(&leaf, row->key, &encoded));
+        API_OK(msy_store_put(to, MSY_TABLE_STATE, row->key, msy_buf_bytes(&encoded), MSY_PUT_ANY));
+    }
+    msy_buf_fini(&encoded);
+    msy_leaf_fini(&leaf);
+}
+
+static void copy_rows(const char *folder)
+{
+    meshsync_error error = {0};
+    struct msy_alloc alloc;
+    struct msy_store *store = NULL;
+    struct msy_store_txn *to = NULL;
+    struct msy_store_each row = {.table = MSY_TABLE_STATE};
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    const struct msy_store_options options = {
+        .alloc = &alloc, .path = folder, .map_bytes = 64 << 20, .has_leaves = true};
+    API_OK(test_open_store(&options, &store, &error));
+    API_OK(msy_store_begin(store, MSY_TXN_READ, &row.txn));
+    API_OK(msy_store_begin(store, MSY_TXN_WRITE, &to));
+    while (msy_store_each(&row)) {
+        copy_row(row.txn, &row, &alloc, to);
+    }
+    API_OK(row.status);
+    msy_store_abort(row.txn);
+    API_OK(msy_store_commit(to));
+    msy_store_close(store);
+    API_OK(test_shrink(folder, NULL, &error));
+}
+
 static void test_a_cut_at_any_action_of_a_migration(void **state)
 {
     char place[API_PATH_BYTES_MAX];
@@ -212,10 +257,10 @@ static void test_a_cut_at_any_action_of_a_migration(void **state)
     const meshsync_options options = test_options(folder);
     struct disk *disk = disk_record(place, DISK_HONEST);
     bulk_rows(folder, true, &digest);
+    copy_rows(folder);
     const int32_t begun = disk_events_count(disk);
-    API_OK(meshsync_migrate(&options, "0.3", &error));
     const off_t large = stat_of(folder, "data.mdb").st_size;
-    API_OK(meshsync_migrate(&options, "0.4", &error));
+    API_OK(meshsync_migrate(&options, "0.5", &error));
     disk_stop();
     assert_true(stat_of(folder, "data.mdb").st_size < large);
     for (int32_t cut = begun; cut <= disk_events_count(disk); cut++) {
@@ -226,7 +271,7 @@ static void test_a_cut_at_any_action_of_a_migration(void **state)
                                : disk_rebuild(disk, cut, &random, &fates, left));
             api_join(folder, left, "n");
             bulk_rows(folder, false, NULL);
-            API_OK(meshsync_migrate(&options, cut % 2 == i ? "0.3" : "0.4", &error));
+            API_OK(meshsync_migrate(&options, "0.5", &error));
             assert_whole(folder, &digest);
             api_remove(left);
         }

@@ -361,14 +361,14 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
 
 def migrate(folder: str | os.PathLike[str], release: str, *, secret: Secret = None,
             secret_file: SecretFile = None, secret_command: SecretCommand = None) -> None:
-    """Convert a node's store to the format of a release, which the node then keeps writing.
+    """Shrink the data that a node stored in the format of release 0.3 or earlier.
 
     Args:
-        release: "0.5" or "0.4", whose format needs less disk space. For a rollback,
-            "0.4-rollback" or "0.3".
+        release: "0.4", "0.5" or "0.6", which all do the same.
 
     Raises:
-        WrongState: A feature in use, such as a cold tier, has no way back. Nothing was changed.
+        ValueError: The release is another one. To return to an earlier release, restore the
+            backup from before the upgrade.
         Locked: The node is open in this or another process.
     """
     path = expanded(folder)

@@ -41,31 +41,63 @@ def check(folder, values):
     subprocess.run(["meshnode", "-d", folder, "verify", "lab"], check=True, timeout=120)
 
 
-def test_a_store_at_rest_keeps_the_chosen_format(tmp_path):
-    values = rows("old", range(17000))  # A migration takes two transactions.
-    write(tmp_path, values)
-    assert copies(tmp_path, b"<old-") == len(values)
-    ms.migrate(tmp_path, "0.3")
-    assert copies(tmp_path, b"<old-") == 2 * len(values)
-    write(tmp_path, rows("new"))
-    assert copies(tmp_path, b"<new-") == 2 * ROWS
-    ms.migrate(tmp_path, "0.4")
-    assert (copies(tmp_path, b"<old-"), copies(tmp_path, b"<new-")) == (len(values), ROWS)
-    check(tmp_path, values | rows("new"))
-
-
-def test_a_released_store_at_rest_changes_only_on_request(tmp_path):
-    with tarfile.open(VECTORS / "tables-altered-0.3.tar.gz") as archive:
+def kept(place, name, vector="formats-0.6.tar.xz"):
+    """Unpacks a node. tests/compat/kept_formats.py describes those of the default vector."""
+    with tarfile.open(VECTORS / vector) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(tmp_path)
-    folder = tmp_path / "store"
+        archive.extractall(place / "kept")
+    return place / "kept" / name
+
+
+def test_old_rows_at_rest_shrink_only_on_request(tmp_path):
+    folder, values = kept(tmp_path, "copied"), rows("old", range(17000))  # Two transactions.
+    new = rows("new", range(17000, 17000 + ROWS))
+    write(folder, new)
+    assert (copies(folder, b"<old-"), copies(folder, b"<new-")) == (2 * len(values), ROWS)
+    check(folder, values | new)
+    ms.migrate(folder, "0.5")
+    assert (copies(folder, b"<old-"), copies(folder, b"<new-")) == (len(values), ROWS)
+    check(folder, values | new)
+
+
+def test_a_store_of_0_3_at_rest_gets_new_rows_once(tmp_path):
+    folder = kept(tmp_path, "store", "tables-altered-0.3.tar.gz")
     with ms.open(folder, network=False) as node:
         node.space("lab").drop("t")
     write(folder, rows("new"))
-    assert copies(folder, b"<new-") == 2 * ROWS
-    ms.migrate(folder, "0.4")
     assert copies(folder, b"<new-") == ROWS
     check(folder, rows("new"))
+
+
+def test_the_kept_store_and_backup_of_0_6_at_rest(tmp_path):
+    folder = kept(tmp_path, "current")
+    ms.restore(folder.parent / "current.backup", tmp_path / "restored")
+    for one in (folder, tmp_path / "restored"):
+        check(one, rows("old"))
+        write(one, rows("new", range(900)))
+        check(one, rows("old") | rows("new", range(900)))
+
+
+@pytest.mark.parametrize("replaced", [900, 1400])
+def test_a_migration_at_rest_finds_trimmed_rows(tmp_path, replaced):
+    folder, values = kept(tmp_path, f"trimmed-{replaced}"), rows("old") | rows("new", range(replaced))
+    del values["00007"], values["01450"]
+    check(folder, values)
+    before = copies(folder, b"<new-")
+    ms.migrate(folder, "0.5")
+    assert copies(folder, b"<new-") == before - (replaced - 1)
+    check(folder, values)
+
+
+def test_a_migration_at_rest_finds_concurrent_rows(tmp_path):
+    folder = kept(tmp_path, "concurrent")
+    with ms.open(folder, read_only=True) as node:
+        values = dict(node.space("lab").table("t").items())
+    assert values in (rows("one"), rows("two"))
+    assert (copies(folder, b"<one-"), copies(folder, b"<two-")) == (2 * ROWS, 2 * ROWS)
+    ms.migrate(folder, "0.5")
+    assert (copies(folder, b"<one-"), copies(folder, b"<two-")) == (ROWS, ROWS)
+    check(folder, values)
 
 
 def test_refused_migrations(tmp_path):
@@ -74,9 +106,10 @@ def test_refused_migrations(tmp_path):
     with ms.open(tmp_path, network=False), pytest.raises(ms.Locked):
         ms.migrate(tmp_path, "0.4")
     with ms.open(tmp_path, read_only=True), pytest.raises(ms.Locked):
-        ms.migrate(tmp_path, "0.3")
-    with pytest.raises(ValueError, match="unknown release"):
-        ms.migrate(tmp_path, "0.2")
+        ms.migrate(tmp_path, "0.5")
+    for release in ("0.4-rollback", "0.3", "0.2", ""):
+        with pytest.raises(ValueError, match="restore the backup from before the upgrade"):
+            ms.migrate(tmp_path, release)
 
 
 @pytest.mark.parametrize("replaced", [900, 1400])  # Offsets in the record, and in the leaves.
@@ -95,9 +128,8 @@ def test_trimming_and_erasure_move_rows(tmp_path, replaced):
         assert dict(node.space("lab").at("before")["t"].items()) == values
     check(tmp_path, values)
     assert copies(tmp_path, b"<new-7>") + copies(tmp_path, b"<old-1450>") == 0
-    for release in ("0.3", "0.4"):
-        ms.migrate(tmp_path, release)
-        check(tmp_path, values)
+    ms.migrate(tmp_path, "0.5")
+    check(tmp_path, values)
 
 
 def test_a_snapshot_and_a_backup_at_rest_hold_each_row_once(tmp_path):
@@ -118,9 +150,7 @@ def test_a_snapshot_and_a_backup_at_rest_hold_each_row_once(tmp_path):
             (tmp_path / "backup").unlink()
             shutil.rmtree(tmp_path / "three")
     check(tmp_path / "three", values)
-    ms.migrate(tmp_path / "two", "0.3")
     check(tmp_path / "two", values)
-    assert copies(tmp_path / "two", b"<new-") - copies(tmp_path / "three", b"<new-") == 900
 
 
 def test_concurrent_rows_in_bundles(tmp_path, exchange):
@@ -134,11 +164,9 @@ def test_concurrent_rows_in_bundles(tmp_path, exchange):
             exchange(here, there)
             values = dict(there.table("t").items())
     assert values in (rows("one"), rows("two"))
-    for release, times in (("0.3", 2), ("0.4", 1)):
-        check(tmp_path / "one", values)
-        ms.migrate(tmp_path / "one", release)
-        for word in (b"<one-", b"<two-"):
-            assert copies(tmp_path / "one", word) == times * ROWS
+    check(tmp_path / "one", values)
+    for word in (b"<one-", b"<two-"):
+        assert copies(tmp_path / "one", word) == ROWS
 
 
 def damage(folder, text):
@@ -186,9 +214,8 @@ def test_a_peer_repairs_a_row_that_was_damaged_at_rest(tmp_path):
             assert table["00008"] == rows("old")["00008"]
             with pytest.raises(ms.Corrupt):
                 table["00007"]
-        for release in ("0.3", "0.4"):
-            with pytest.raises(ms.Corrupt, match="incomplete"):
-                ms.migrate(folder, release)
+        with pytest.raises(ms.Corrupt, match="incomplete"):
+            ms.migrate(folder, "0.5")
         with ms.open(folder, peers=one.addresses) as two:
             for _ in range(1200):
                 try:

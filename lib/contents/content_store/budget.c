@@ -384,9 +384,6 @@ static uint64_t budget_index_share(const struct msy_cstore *store)
 bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
 {
     bool unlocked = false;
-    if (store->is_unlimited) {
-        return false;
-    }
     if (bytes > 0 && bytes <= store->unchecked_bytes && (int64_t)bytes <= budget_allowed(store)) {
         store->unchecked_bytes -= bytes;
         return false;

@@ -13,7 +13,7 @@ meshsync_status msy_cstore_cold_enable(struct msy_cstore *store)
 {
     msy_cs_begin_update(store);
     if (store->meta.cold.state == MSY_CSTORE_COLD_OFF &&
-        msy_cs_check_errno(store, msy_cs_format_mark_cold(store, true))) {
+        msy_cs_check_errno(store, msy_cs_format_mark_cold(store))) {
         store->meta.cold.state = MSY_CSTORE_COLD_LISTING;
         store->has_updates = true;
     }

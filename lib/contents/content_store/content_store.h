@@ -62,9 +62,6 @@ struct msy_cstore_options {
      * read-only process should ask the writing one to call msy_cstore_verify(). */
     void (*on_damage)(void *user, const struct msy_content_root *root);
     msy_cstore_cold_fn read_cold; /* Optional. */
-    /* Optional. Called without a lock before a content is split. E_BUSY postpones that, and any
-     * other failure leaves the content whole. */
-    meshsync_status (*may_split)(void *user, bool has_pieces);
     void *user;
 };
 /* If the index is lost or corrupt, this rebuilds it from the files. Uses, pins, in-place copies and
@@ -495,8 +492,6 @@ meshsync_status msy_cstore_mark(struct msy_cstore *store, const struct msy_conte
 /* Does a bounded amount of splitting, on one thread at a time. Returns E_END if there is none to
  * do, and E_BUSY if the rest must wait. `finished` gets a content that is now split, or zeros. */
 meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_root *finished);
-/* Gives a split content its own bytes again, permanently. Ignores any other content. */
-meshsync_status msy_cstore_join(struct msy_cstore *store, const struct msy_content_root *root);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
  * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers, 'k' for the cold tier and

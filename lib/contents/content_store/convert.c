@@ -125,7 +125,7 @@ meshsync_status msy_cstore_convert(struct msy_cstore *from, struct msy_cstore *t
     }
     status = status == MESHSYNC_OK ? convert_table(&convert, MSY_CS_ENTRIES) : status;
     if (status == MESHSYNC_OK && from->has_cold_format) {
-        status = msy_cs_status(msy_cs_format_mark_cold(to, true));
+        status = msy_cs_status(msy_cs_format_mark_cold(to));
     }
     status = status == MESHSYNC_OK ? msy_cstore_sync(to, NULL) : status;
     msy_thread_unguard(&guard);

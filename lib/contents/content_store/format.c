@@ -65,25 +65,15 @@ int msy_cs_format_open(struct msy_cstore *store)
     return result;
 }
 
-int msy_cs_format_mark_cold(struct msy_cstore *store, bool is_cold)
+int msy_cs_format_mark_cold(struct msy_cstore *store)
 {
-    if (store->has_cold_format == is_cold || store->dir_fd < 0) {
+    if (store->has_cold_format || store->dir_fd < 0) {
         return 0;
     }
     struct msy_cs_file file = {.fd = openat(store->dir_fd, FORMAT_NAME, O_WRONLY | O_CLOEXEC)};
-    store->has_cold_format = is_cold;
+    store->has_cold_format = true;
     const int result = file.fd >= 0 ? format_write(store, &file) : errno;
-    store->has_cold_format = result == 0 ? is_cold : !is_cold;
+    store->has_cold_format = result == 0;
     msy_cs_file_close(&file);
     return result;
-}
-
-int msy_cs_format_peek_cold(int dir_fd, bool *is_cold)
-{
-    char text[sizeof FORMAT_FIRST] = "";
-    struct msy_cs_file file = {.fd = openat(dir_fd, FORMAT_NAME, O_RDONLY | O_CLOEXEC)};
-    const int result = file.fd >= 0 && read(file.fd, text, sizeof text - 1) >= 0 ? 0 : errno;
-    msy_cs_file_close(&file);
-    *is_cold = text[FORMAT_DIGIT] >= '1' + FORMAT_COLD;
-    return result == ENOENT ? 0 : result;
 }

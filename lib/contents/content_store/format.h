@@ -10,9 +10,7 @@
  * store->has_cold_format. Returns EPROTO for an unknown format, and ENOKEY if only one of the store
  * and the node is encrypted. */
 int msy_cs_format_open(struct msy_cstore *store);
-/* Durably records whether the store has a cold tier. */
-int msy_cs_format_mark_cold(struct msy_cstore *store, bool is_cold);
-/* Finds that out for a closed store. Any later format counts as cold. */
-int msy_cs_format_peek_cold(int dir_fd, bool *is_cold);
+/* Durably records that the store has a cold tier. */
+int msy_cs_format_mark_cold(struct msy_cstore *store);
 
 #endif

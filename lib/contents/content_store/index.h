@@ -84,7 +84,6 @@ struct msy_cstore {
     struct msy_buf path;
     int dir_fd;
     bool has_cold_format;
-    bool is_unlimited; /* A migration has checked the budget and the disk in advance. */
     struct msy_cs_disk disk;
     uint8_t *key, *index_key; /* Of the data files and the index, or NULL. One allocation. */
 

@@ -38,7 +38,6 @@ struct msy_cstore_writer {
     struct msy_alloc *alloc;
     enum ingest_purpose purpose;
     bool is_tentative;
-    bool joins;                              /* Its bytes replace the pieces of a split content. */
     const char *path;                        /* For INGEST_IN_PLACE. */
     const struct msy_content_root *expected; /* May be NULL. */
     meshsync_status status;                  /* The first failure. */
@@ -314,8 +313,7 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
         msy_cs_load(store, &added->root, &record);
     }
     const bool takes_lists = writer->lists != 0 && !msy_cs_is_complete(&record);
-    const bool takes_bytes = !is_in_place && (writer->joins || !msy_cs_is_stored(&record));
-    record.is.flags |= writer->joins ? MSY_CS_JOINED : 0u;
+    const bool takes_bytes = !is_in_place && !msy_cs_is_stored(&record);
     if (takes_lists) {
         msy_cs_drop_lists(store, &record);
         record.is.lists = writer->lists;
@@ -707,33 +705,6 @@ meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_co
     }
     status = status == MESHSYNC_OK && verifies ? ingest_mark_verified(store, root) : status;
     return msy_cs_explain(store, status, error);
-}
-
-meshsync_status msy_cstore_join(struct msy_cstore *store, const struct msy_content_root *root)
-{
-    struct msy_cstore_info info;
-    struct msy_cstore_writer *writer = NULL;
-    struct msy_cstore_reader *reader = NULL;
-    struct msy_cstore_added added = {0};
-    uint8_t buffer[1024]; /* The reader and the writer have large ones. */
-    meshsync_status status = msy_cstore_info(store, root, &info);
-    if (status != MESHSYNC_OK || !info.is_split || !info.is_stored) {
-        return status;
-    }
-    status = ingest_new(store, INGEST_COPY_IN, &writer);
-    if (status == MESHSYNC_OK) {
-        writer->expected = root;
-        writer->joins = true;
-        writer->status = msy_cstore_reader_new(store, root, &reader);
-        for (size_t at = 0, got = 0; at < root->size && writer->status == MESHSYNC_OK; at += got) {
-            writer->status = msy_cstore_read(reader, at, buffer, sizeof buffer, &got);
-            ingest_append(writer, msy_bytes(buffer, got));
-        }
-        status = ingest_finish(writer, &added);
-    }
-    msy_cstore_reader_free(reader);
-    msy_cstore_writer_free(writer);
-    return status;
 }
 
 meshsync_status msy_cs_adopt_file(struct msy_cstore *store, const struct msy_cs_file *file)

@@ -20,8 +20,8 @@ enum {
     /* In the row, this replaces the full `stored_bytes` of a split content. Release 0.3 thus takes
      * the content for absent. */
     MSY_CS_ALL_PIECES = 1 << 22,
-    MSY_CS_JOINED = 1 << 23,
-    MSY_CS_OLD = 1 << 24, /* See enum msy_cstore_mark for these two. */
+    MSY_CS_JOINED = 1 << 23, /* Release 0.4 or 0.5 made it whole again, for release 0.3. */
+    MSY_CS_OLD = 1 << 24,    /* See enum msy_cstore_mark for these two. */
     MSY_CS_SNAPSHOT = 1 << 25,
     MSY_CS_BORROWED = 1 << 29,    /* Its one in-place copy is only a base for deltas. */
     MSY_CS_GIVEN = 1 << 30,       /* See `was_given` in struct msy_cstore_info. */

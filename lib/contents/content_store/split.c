@@ -93,18 +93,6 @@ static meshsync_status split_choose(struct split_job *job)
     return status == MESHSYNC_OK && shared < SPLIT_SHARED_MIN ? MESHSYNC_E_NOT_FOUND : status;
 }
 
-static meshsync_status split_ask(struct msy_cstore *store)
-{
-    const uint8_t table = MSY_CS_SPLITS;
-    struct msy_store_row row = {0};
-    msy_cs_begin(store);
-    const bool has_pieces = msy_cs_next(store, msy_bytes(&table, 1), &row);
-    const meshsync_status status = msy_cs_end(store);
-    return status == MESHSYNC_OK && store->options.may_split != NULL
-               ? store->options.may_split(store->options.user, has_pieces)
-               : status;
-}
-
 /* ---- Writing a segment ---- */
 
 /* Adds a piece to the segment, and writes it unless an intact one is stored. */
@@ -231,7 +219,6 @@ static meshsync_status split_segment(struct msy_cstore *store, const struct msy_
     msy_cstore_tree_init(&job->tree, store, root);
     msy_thread_guard_files(&guard);
     meshsync_status status = offset == 0 ? split_choose(job) : MESHSYNC_OK;
-    status = status == MESHSYNC_OK && offset == 0 ? split_ask(store) : status;
     status = status == MESHSYNC_OK ? split_write(job, offset) : status;
     msy_thread_unguard(&guard);
     msy_tree_cursor_fini(&job->tree.cursor);
@@ -323,8 +310,6 @@ meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_ro
             if (status == MESHSYNC_OK || status == MESHSYNC_E_BUSY) {
                 return status;
             }
-        } else if (may && split_ask(store) == MESHSYNC_E_BUSY) {
-            return MESHSYNC_E_BUSY;
         }
         /* After a failure the version stays whole, until a similar one proposes it again. */
         status = split_finish(store, root);

@@ -97,8 +97,6 @@ struct msy_files_space {
     struct msy_buf ignored;   /* See files/ignored.h. */
     struct msy_buf row;       /* The value of the row that was read last. */
     atomic_bool has_damage;
-    /* A client has committed the folders, as it does before a backup with contents. */
-    atomic_bool expects_backup;
     /* In the owner, a random number for this opening. In a client, the number of the owner that
      * took its oldest unsynced content, or 0. */
     _Atomic uint64_t opening;

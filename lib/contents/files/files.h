@@ -9,7 +9,6 @@
 
 #include "wire/value_content.h"
 
-struct msy_migration;
 struct msy_share_message;
 
 struct msy_cstore;
@@ -46,8 +45,6 @@ struct msy_folder_hooks {
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);
-    /* Takes a step of a rollback for the folders of a stopped node. */
-    meshsync_status (*migrate)(struct msy_migration *migration);
 };
 enum { MSY_FILES_FIRST_FOLDER_OP = 256 };
 extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/directories/folder. */
@@ -56,9 +53,6 @@ extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/directo
  * there is none, `create` makes it and starts the worker; otherwise the result is E_NOT_FOUND. */
 meshsync_status msy_files_store(meshsync_space *space, bool create, struct msy_cstore **store,
                                 meshsync_error *error);
-/* Opens the content store of a stopped node's space. The caller closes it. */
-meshsync_status msy_files_open_stopped(const struct msy_migration *migration,
-                                       const uint8_t *space_id, struct msy_cstore **store);
 /* Applies the rules to a key, which is not encoded as a path. */
 meshsync_want msy_files_rule(meshsync_space *space, const char *collection, meshsync_bytes key,
                              uint64_t size);

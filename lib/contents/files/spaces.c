@@ -48,23 +48,6 @@ static void spaces_on_damage(void *user, const struct msy_content_root *root)
     msy_files_wake_space(own);
 }
 
-static meshsync_status spaces_may_split(void *user, bool has_pieces)
-{
-    const struct msy_files_space *own = user;
-    struct msy_store_txn *txn = NULL;
-    if (msy_store_begin(own->files->node->store, MSY_TXN_READ, &txn) != MESHSYNC_OK) {
-        return MESHSYNC_E_BUSY;
-    }
-    meshsync_status status = msy_format_permit(txn, MSY_USES_SHARED_PIECES, has_pieces, NULL);
-    /* Release 0.3 takes a split content for absent. It cannot open a store with bulk rows. */
-    if (status == MESHSYNC_OK && !msy_log_has_need(txn, MSY_NEED_BULK_ROWS) &&
-        msy_store_has_earlier_readers(txn)) {
-        status = MESHSYNC_E_BUSY;
-    }
-    msy_store_abort(txn);
-    return status;
-}
-
 static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_error *error)
 {
     const meshsync_node *node = own->files->node;
@@ -77,7 +60,6 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
                                          .space = {own->space->id, sizeof own->space->id},
                                          .on_damage = spaces_on_damage,
                                          .read_cold = own->files->read_cold,
-                                         .may_split = spaces_may_split,
                                          .user = own};
     msy_files_path(own->space, "", path);
     if (node->simulation != NULL) {

@@ -99,9 +99,6 @@ meshsync_status msy_relay_row_put(struct msy_store_txn *txn, uint32_t first, enu
     meshsync_status status = value.len > 0
                                  ? msy_store_put(txn, MSY_TABLE_META, key, value, MSY_PUT_ANY)
                                  : msy_store_del(txn, MSY_TABLE_META, key);
-    if (status == MESHSYNC_OK && value.len > 0 && row >= MSY_STORAGE_ROW_TICKET) {
-        status = msy_log_need(txn, MSY_NEED_STORAGE);
-    }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides whether leaves may refer to bulk rows, and migrates a store in either direction. */
+/* Decides whether leaves may refer to bulk rows, and converts the copies in older stores. */
 #include "leaf/bulk_rows.h"
 
 #include "base/error.h"
@@ -54,18 +54,8 @@ static bool bulk_has_ordered_rows(const struct msy_op *op, const struct msy_op *
 meshsync_status msy_bulk_begin(struct msy_store_txn *txn, const struct msy_change *change,
                                uint32_t first, uint32_t end, bool *bulk)
 {
-    *bulk = false;
-    if (change->ops_count < BULK_OPS_MIN ||
-        !bulk_has_ordered_rows(change->ops + first, change->ops + end)) {
-        return MESHSYNC_OK;
-    }
-    const meshsync_status status = msy_format_permit(txn, MSY_USES_BULK_ROWS, false, NULL);
-    if (status != MESHSYNC_OK) { /* Copies are always valid, so a damaged flag stops no write. */
-        return status == MESHSYNC_E_UNSUPPORTED || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                      : status;
-    }
-    /* A process checks the store's features only when it opens the store. */
-    *bulk = msy_log_has_need(txn, MSY_NEED_BULK_ROWS) || !msy_store_has_earlier_readers(txn);
+    *bulk = change->ops_count >= BULK_OPS_MIN &&
+            bulk_has_ordered_rows(change->ops + first, change->ops + end);
     return *bulk ? msy_log_need(txn, MSY_NEED_BULK_ROWS) : MESHSYNC_OK;
 }
 
@@ -79,8 +69,7 @@ struct bulk_migration {
     struct msy_buf encoded;
     uint64_t lsn;                   /* The current record. */
     uint8_t key[MSY_KEY_BYTES_MAX]; /* The current leaf. */
-    size_t key_len;
-    uint32_t items; /* Examined in this transaction. */
+    uint32_t items;                 /* Examined in this transaction. */
 };
 
 static meshsync_status bulk_put_leaf(struct bulk_migration *at, meshsync_bytes key)
@@ -146,66 +135,8 @@ static meshsync_status bulk_refer_next(struct bulk_migration *at)
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Reads the bulk rows of a leaf into its entries, and adds their sizes to *bytes. */
-static meshsync_status bulk_load_rows(struct msy_store_txn *txn, struct msy_leaf *leaf,
-                                      uint64_t *bytes)
-{
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf->entries_count; i++) {
-        struct msy_leaf_entry *entry = &leaf->entries[i];
-        if (msy_entry_is_bulk(entry)) {
-            meshsync_bytes payload = {NULL, 0};
-            status = msy_control_payload(txn, entry, &payload);
-            entry->payload = payload;
-            *bytes += payload.len;
-        }
-    }
-    return status;
-}
-
-meshsync_status msy_bulk_measure(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                 uint64_t *bytes)
-{
-    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE, .releases = true};
-    struct msy_leaf leaf;
-    msy_leaf_init(&leaf, alloc);
-    msy_store_allow_interrupt(txn);
-    while (msy_store_each(&row)) {
-        uint64_t added = 0;
-        row.status = msy_leaf_read(&leaf, row.key, row.value);
-        row.status = row.status == MESHSYNC_OK ? bulk_load_rows(txn, &leaf, &added) : row.status;
-        *bytes += added > 0 ? row.key.len + row.value.len + added : 0;
-    }
-    msy_leaf_fini(&leaf);
-    return row.status;
-}
-
-/* Gives the next leaf copies of its bulk rows. Returns E_END after the last one. */
-static meshsync_status bulk_copy_next(struct bulk_migration *at)
-{
-    struct msy_store_each row = {
-        .txn = at->txn, .table = MSY_TABLE_STATE, .from = msy_bytes(at->key, at->key_len)};
-    meshsync_status status = MESHSYNC_E_END;
-    uint64_t added = 0;
-    while (msy_store_each(&row)) {
-        const int order = msy_bytes_compare(row.key, row.from);
-        if (order < 0 || row.key.len > sizeof at->key) {
-            row.status = MESHSYNC_E_STORE_CORRUPT;
-        } else if (order > 0) {
-            memcpy(at->key, row.key.data, row.key.len);
-            at->key_len = row.key.len;
-            status = msy_leaf_read(&at->leaf, row.key, row.value);
-            row.status = MESHSYNC_E_END;
-        }
-    }
-    status = row.status != MESHSYNC_OK ? row.status : status;
-    status = status == MESHSYNC_OK ? bulk_load_rows(at->txn, &at->leaf, &added) : status;
-    return status == MESHSYNC_OK && added > 0 ? bulk_put_leaf(at, msy_bytes(at->key, at->key_len))
-                                              : status;
-}
-
 /* Fills one transaction, and sets *done if it is the last. */
-static meshsync_status bulk_step(struct bulk_migration *at, bool refers, bool *done)
+static meshsync_status bulk_step(struct bulk_migration *at, bool *done)
 {
     msy_store_expect_many(at->txn);
     msy_store_allow_interrupt(at->txn);
@@ -213,29 +144,25 @@ static meshsync_status bulk_step(struct bulk_migration *at, bool refers, bool *d
     const uint32_t mark = msy_store_mark(at->txn);
     for (at->items = 0; status == MESHSYNC_OK && at->items < BULK_STEP_ITEMS; at->items++) {
         msy_store_release(at->txn, mark);
-        status = refers ? bulk_refer_next(at) : bulk_copy_next(at);
+        status = bulk_refer_next(at);
     }
     *done = status == MESHSYNC_E_END;
-    if (!*done) {
-        return status;
-    }
-    /* An erasure may have written MSY_RECORD_OFFSETS, so release 0.2 must stay out. */
-    return refers ? MESHSYNC_OK : msy_log_need(at->txn, MSY_NEED_SNAPSHOTS);
+    return *done ? MESHSYNC_OK : status;
 }
 
-static meshsync_status bulk_run(struct bulk_migration *at, struct msy_store *store, bool refers)
+static meshsync_status bulk_run(struct bulk_migration *at, struct msy_store *store)
 {
     meshsync_status status = MESHSYNC_OK;
     bool done = false;
     while (status == MESHSYNC_OK && !done &&
            (status = msy_store_begin(store, MSY_TXN_WRITE, &at->txn)) == MESHSYNC_OK) {
-        msy_store_fail(at->txn, bulk_step(at, refers, &done));
+        msy_store_fail(at->txn, bulk_step(at, &done));
         status = msy_store_commit(at->txn);
     }
     return status;
 }
 
-static meshsync_status bulk_migrate(struct msy_alloc *alloc, struct msy_store *store, bool refers)
+meshsync_status msy_bulk_upgrade(struct msy_alloc *alloc, struct msy_store *store)
 {
     struct bulk_migration *at = (struct bulk_migration *)msy_new(alloc, sizeof *at);
     if (at == NULL) {
@@ -245,21 +172,11 @@ static meshsync_status bulk_migrate(struct msy_alloc *alloc, struct msy_store *s
     msy_leaf_init(&at->leaf, alloc);
     msy_buf_init(&at->bytes, alloc, BULK_BYTES_MAX);
     msy_buf_init(&at->encoded, alloc, BULK_BYTES_MAX);
-    const meshsync_status status = bulk_run(at, store, refers);
+    const meshsync_status status = bulk_run(at, store);
     msy_buf_fini(&at->encoded);
     msy_buf_fini(&at->bytes);
     msy_leaf_fini(&at->leaf);
     msy_change_fini(&at->change);
     msy_free(alloc, at, sizeof *at);
     return status;
-}
-
-meshsync_status msy_bulk_upgrade(struct msy_alloc *alloc, struct msy_store *store)
-{
-    return bulk_migrate(alloc, store, true);
-}
-
-meshsync_status msy_bulk_downgrade(struct msy_alloc *alloc, struct msy_store *store)
-{
-    return bulk_migrate(alloc, store, false);
 }

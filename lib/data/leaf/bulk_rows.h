@@ -30,15 +30,11 @@ static inline void msy_entry_refer(struct msy_leaf_entry *entry, meshsync_bytes 
 }
 
 /* Call before applying the ops from `first` up to `end`. Sets *bulk if they include bulk rows to
- * which leaves may refer, and then records that earlier releases cannot read the store. */
+ * which leaves may refer, and then records that for msy_bulk_in_use(). */
 meshsync_status msy_bulk_begin(struct msy_store_txn *txn, const struct msy_change *change,
                                uint32_t first, uint32_t end, bool *bulk);
-/* Checks that all bulk rows can be read, and adds the size that their leaves have with copies. */
-meshsync_status msy_bulk_measure(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                 uint64_t *bytes);
-/* These rewrite the leaves of all bulk rows as references, and as copies. They take many
- * transactions, each of which leaves a valid store. Nothing else may write meanwhile. */
+/* Rewrites the leaves that copy bulk rows as references. It takes many transactions, each of which
+ * leaves a valid store. Nothing else may write meanwhile. */
 meshsync_status msy_bulk_upgrade(struct msy_alloc *alloc, struct msy_store *store);
-meshsync_status msy_bulk_downgrade(struct msy_alloc *alloc, struct msy_store *store);
 
 #endif

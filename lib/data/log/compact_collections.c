@@ -123,7 +123,7 @@ meshsync_status msy_watermarks_split(struct msy_store_txn *txn, uint32_t space, 
     }
     status = msy_watermarks_read(txn, space, MSY_WATERMARKS_SHARED, &watermark);
     if (status == MESHSYNC_OK) {
-        status = msy_log_need(txn, (enum msy_need)(MSY_NEED_COMPACTED | MSY_NEED_WATERMARKS));
+        status = msy_log_need(txn, MSY_NEED_COMPACTED);
     }
     if (status == MESHSYNC_OK) {
         status = watermarks_put(txn, space, MSY_WATERMARKS_SHARED, &watermark);

@@ -8,7 +8,6 @@
 #include "log/compact_stubs.h"
 #include "log/compact_sweep.h"
 #include "log/excluded.h"
-#include "log/format_features.h"
 #include "log/history.h"
 #include "log/history_gap.h"
 #include "log/partial.h"

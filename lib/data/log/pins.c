@@ -111,9 +111,6 @@ meshsync_status msy_pins_put_slot(struct msy_pins *pins, enum msy_slot_kind kind
     if (status == MESHSYNC_OK && pins->slot == 0) {
         status = pins_allocate(pins);
     }
-    if (status == MESHSYNC_OK && state == MSY_SLOT_HELD) {
-        status = msy_log_need(pins->txn, MSY_NEED_SNAPSHOTS);
-    }
     if (status == MESHSYNC_OK) {
         status = msy_store_put(pins->txn, MSY_TABLE_NAMES, pins_slot_key(key, pins),
                                msy_buf_bytes(&value), MSY_PUT_ANY);

@@ -53,7 +53,7 @@ meshsync_status msy_pins_next_slot(struct msy_pins *pins, struct msy_slot *slot)
 /* Returns E_NOT_FOUND if the slot does not exist. */
 meshsync_status msy_pins_get_slot(const struct msy_pins *pins, struct msy_slot *slot);
 /* Writes a slot. If pins->slot is 0, creates one and sets its number. `cert` is an encoded
- * certificate, which must not point into the store. A held slot sets MSY_NEED_SNAPSHOTS. */
+ * certificate, which must not point into the store. */
 meshsync_status msy_pins_put_slot(struct msy_pins *pins, enum msy_slot_kind kind,
                                   enum msy_slot_state state, meshsync_bytes cert,
                                   struct msy_alloc *alloc);

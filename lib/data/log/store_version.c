@@ -68,16 +68,6 @@ bool msy_log_has_need(struct msy_store_txn *txn, enum msy_need need)
     return status == MESHSYNC_OK ? (needs & need) != 0 : status != MESHSYNC_E_NOT_FOUND;
 }
 
-meshsync_status msy_log_drop_need(struct msy_store_txn *txn, enum msy_need need)
-{
-    uint32_t needs = 0;
-    const meshsync_status status = meta_number(txn, MSY_META_NEEDS, &needs);
-    if ((needs & need) == 0) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-    }
-    return meta_put_number(txn, MSY_META_NEEDS, needs & ~(uint32_t)need);
-}
-
 meshsync_status msy_log_check_format(struct msy_store_txn *txn, meshsync_error *error)
 {
     uint32_t format = 0;

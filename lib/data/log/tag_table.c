@@ -61,9 +61,7 @@ meshsync_status msy_tag_table_put(struct msy_store_txn *txn, uint32_t space, str
         const meshsync_status status = msy_store_del(txn, MSY_TABLE_NAMES, key);
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    /* An earlier release would overwrite values without preserving them. */
-    meshsync_status status = msy_log_need(txn, MSY_NEED_SNAPSHOTS);
-    status = status == MESHSYNC_OK ? msy_log_need(txn, MSY_NEED_COMPACTED) : status;
+    meshsync_status status = msy_log_need(txn, MSY_NEED_COMPACTED);
     if (status == MESHSYNC_OK) {
         status = msy_buf_append_be32(table, msy_crc32c(0, table->data, len));
     }

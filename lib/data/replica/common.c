@@ -166,15 +166,7 @@ meshsync_status msy_replica_put_row(struct msy_replica *replica,
     uint8_t key[5];
     struct msy_buf row;
     msy_buf_init(&row, replica->alloc, 512);
-    const enum msy_need need = space->row.version > 2 ? MSY_NEED_SNAPSHOTS : MSY_NEED_SPACE;
-    meshsync_status status =
-        space->row.version > 1 ? msy_log_need(replica->txn, need) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && space->row.label[0] != 0) {
-        status = msy_log_need(replica->txn, MSY_NEED_LABELS);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_buf_reserve(&row, 512);
-    }
+    meshsync_status status = msy_buf_reserve(&row, 512);
     if (status == MESHSYNC_OK) {
         msy_space_row_write(&space->row, &row);
         status = msy_store_put(replica->txn, MSY_TABLE_SPACES,

@@ -21,8 +21,8 @@ enum { TRIM_LEAVES_MAX = 512 };
 static meshsync_status trim_note(struct msy_replica *replica, uint32_t space, uint64_t lsn,
                                  const struct msy_change *change)
 {
-    meshsync_status status = msy_log_need(replica->txn, MSY_NEED_TRIMMED);
-    if (status == MESHSYNC_OK && change->form == MSY_FORM_PARTIAL) {
+    meshsync_status status = MESHSYNC_OK;
+    if (change->form == MSY_FORM_PARTIAL) {
         status =
             msy_history_raise_floor(replica->txn, space, &change->header.actor, change->header.seq);
     }

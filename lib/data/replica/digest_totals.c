@@ -90,8 +90,5 @@ meshsync_status msy_totals_settle(struct msy_replica *replica, struct msy_space_
                                  format. */
     msy_replica_space_changed(replica, space);
     status = totals_sum(replica, space->number);
-    if (status == MESHSYNC_OK) {
-        status = msy_log_need(replica->txn, MSY_NEED_TOTALS);
-    }
     return status == MESHSYNC_OK ? msy_replica_put_row(replica, space) : status;
 }

@@ -597,9 +597,6 @@ static meshsync_status apply_store(struct msy_install_job *job)
                      ? msy_excluded_mark(replica->txn, copy->number, change->lsn, false)
                      : status;
     }
-    if (status == MESHSYNC_OK && change->parsed.form != MSY_FORM_FULL) {
-        status = msy_log_need(replica->txn, MSY_NEED_TRIMMED);
-    }
     if (status == MESHSYNC_OK && change->parsed.form == MSY_FORM_PARTIAL) {
         status = msy_history_raise_floor(replica->txn, copy->number, &change->tip.actor,
                                          change->tip.seq);

@@ -37,10 +37,10 @@ static meshsync_status open_get_u64(struct msy_store_txn *txn, const char *name,
     return status;
 }
 
-static meshsync_status open_new_store(struct msy_replica *replica, enum msy_format new_format)
+static meshsync_status open_new_store(struct msy_replica *replica)
 {
     uint8_t format[4];
-    msy_put_be32(format, MSY_SCHEMA_VERSION);
+    msy_put_be32(format, MSY_SCHEMA_VERSION_MAX);
     replica->entropy.fill(replica->entropy.user, replica->store_id, sizeof replica->store_id);
     meshsync_status status =
         msy_store_put(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_FORMAT),
@@ -53,7 +53,7 @@ static meshsync_status open_new_store(struct msy_replica *replica, enum msy_form
         status = msy_store_put(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY),
                                msy_bytes(msy_identity_public(replica->identity), 32), MSY_PUT_ANY);
     }
-    return status == MESHSYNC_OK ? msy_format_set(replica->txn, new_format) : status;
+    return status;
 }
 
 /* Fails unless the store is empty. This prevents a store that has lost its format record from being
@@ -257,8 +257,25 @@ static meshsync_status open_memory(struct msy_replica *replica)
                : MESHSYNC_E_NO_MEMORY;
 }
 
-static meshsync_status open_tables(struct msy_replica *replica, enum msy_format new_format,
-                                   meshsync_error *error)
+/* Closes the store to releases before 0.6, and ends the transaction. The row bypasses the journal,
+ * so that they find it whatever becomes of that file. */
+static meshsync_status open_upgrade(struct msy_store_txn *txn, meshsync_error *error)
+{
+    msy_store_use_reserve(txn);
+    msy_store_expect_many(txn);
+    msy_store_fail(txn, msy_log_need(txn, MSY_NEED_RELEASE_0_6));
+    const meshsync_status status = msy_store_commit_alone(txn);
+    if (status == MESHSYNC_E_STORE_VERSION) {
+        return msy_fail(error, status,
+                        "a program of a release before 0.6 has the node open, as a reader or a "
+                        "client: end it, and start it with this release");
+    }
+    return status == MESHSYNC_OK ? MESHSYNC_OK
+                                 : msy_fail(error, status, "cannot write the store's format: %s",
+                                            meshsync_strerror(status));
+}
+
+static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *error)
 {
     bool fresh = false;
     meshsync_status status = msy_store_begin(replica->store, MSY_TXN_WRITE, &replica->txn);
@@ -267,7 +284,7 @@ static meshsync_status open_tables(struct msy_replica *replica, enum msy_format 
     }
     status = open_check(replica, &fresh, error);
     if (status == MESHSYNC_OK && fresh) {
-        status = open_new_store(replica, new_format);
+        status = open_new_store(replica);
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_load_flags(replica->txn);
@@ -276,11 +293,8 @@ static meshsync_status open_tables(struct msy_replica *replica, enum msy_format 
             (void)msy_fail(error, status, "the store's space records cannot be read");
         }
     }
-    if (status == MESHSYNC_OK && fresh) {
-        status = msy_store_commit(replica->txn);
-        if (status != MESHSYNC_OK) {
-            (void)msy_fail(error, status, "the new store cannot be written");
-        }
+    if (status == MESHSYNC_OK && !msy_log_has_need(replica->txn, MSY_NEED_RELEASE_0_6)) {
+        status = open_upgrade(replica->txn, error);
     } else {
         msy_store_abort(replica->txn);
     }
@@ -351,7 +365,7 @@ meshsync_status msy_replica_open(const struct msy_replica_options *options, uint
         status = open_repair(replica, options->check_entries_max, error);
     }
     if (status == MESHSYNC_OK) {
-        status = open_tables(replica, options->new_format, error);
+        status = open_tables(replica, error);
     }
     if (status != MESHSYNC_OK) {
         msy_replica_close(replica);

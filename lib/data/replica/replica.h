@@ -47,7 +47,6 @@ struct msy_replica_options {
     const struct msy_helper *helper; /* Borrowed; may be NULL. */
     struct msy_clock_trust *ticking; /* Borrowed, so that it outlives a replica whose step fails.
                                         May be NULL. */
-    enum msy_format new_format;      /* Used only if the store is new. */
 };
 
 struct msy_terms;

@@ -176,7 +176,6 @@ struct journaled_store {
     uint64_t memtable_bytes_max;
     uint64_t dirty_bytes_max;
     struct journaled_flusher flusher;
-    bool bars_readers; /* See msy_store_has_earlier_readers(). */
     struct journaled_shown shown;
     struct journaled_tail tail;
     struct journaled_access access;

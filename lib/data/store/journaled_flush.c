@@ -30,15 +30,16 @@ static uint64_t flush_min(uint64_t a, uint64_t b)
 
 /* ---- Steps of both kinds of flush ---- */
 
-/* Keeps out all processes that would ignore a checkpoint. Returns false if it cannot. */
+/* Returns false if a reader would ignore a checkpoint. One of an earlier release may still be there
+ * during the recovery that precedes the store's upgrade. */
 static bool flush_allow_checkpoints(struct journaled_store *store)
 {
-    if (msy_journaled_check_lost(store, true) || msy_lmdb_has_readers(store->tree)) {
+    if (msy_journaled_check_lost(store, true) || msy_lmdb_has_readers(store->tree) ||
+        msy_lmdb_has_oldest_readers(store->tree)) {
         return false;
     }
     store->checkpointed = true;
-    return msy_lmdb_bar_old_readers(store->tree, store->journal.folder_fd) &&
-           msy_journal_extend(&store->journal);
+    return msy_journal_extend(&store->journal);
 }
 
 static meshsync_status flush_begin_slice(struct journaled_store *store, struct msy_write_back *pass,
@@ -283,7 +284,6 @@ meshsync_status msy_journaled_flush_commit(struct journaled_store *store,
         if (!msy_journaled_check_lost(store, true)) {
             msy_journal_shrink(&store->journal, MSY_JOURNAL_BYTES_MAX);
         }
-        msy_lmdb_admit_old_readers(store->tree);
     }
     if (settles) {
         journaled_note(store, msy_write_back_settle(store->tree));
@@ -320,7 +320,7 @@ meshsync_status msy_journaled_make_room(struct journaled_store *store)
         }
         msy_journaled_flush_wait(store);
         if (in_journal <= FLUSH_SLOW_BYTES) {
-            return msy_journaled_flush(store); /* Readers of earlier releases can open again. */
+            return msy_journaled_flush(store); /* This ends the series, so the journal shrinks. */
         }
     }
     if (store->frozen != NULL || in_memory >= store->room_bytes || msy_flushes_early(store) ||

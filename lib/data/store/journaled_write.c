@@ -94,25 +94,15 @@ static void writer_stop(struct journaled_store *store)
     (void)pthread_mutex_unlock(&store->lock);
 }
 
-bool msy_store_has_earlier_readers(struct msy_store_txn *txn)
+meshsync_status msy_store_commit_alone(struct msy_store_txn *txn)
 {
-    if (txn->store->ops != &msy_journaled_ops) {
-        return false;
-    }
-    struct journaled_store *store = journaled_store(txn->store);
-    const bool has_readers = msy_lmdb_has_earlier_readers(store->tree);
-    if (has_readers || txn->mode == MSY_TXN_READ) {
-        return has_readers;
-    }
-    store->bars_readers = msy_lmdb_bar_earlier_readers(store->tree, true);
-    return !store->bars_readers || msy_lmdb_has_earlier_readers(store->tree);
+    return txn->store->ops == &msy_journaled_ops
+               ? msy_lmdb_commit_alone(journaled_store(txn->store)->tree, txn)
+               : msy_store_commit(txn);
 }
 
 static void writer_end(struct journaled_txn *txn)
 {
-    if (txn->store->bars_readers) {
-        txn->store->bars_readers = !msy_lmdb_bar_earlier_readers(txn->store->tree, false);
-    }
     MSY_ASSERT(txn->iters_open == 0);
     msy_store_abort(txn->tree);
     msy_store_abort(txn->before);
@@ -194,7 +184,7 @@ static meshsync_status writer_journal(struct journaled_txn *txn)
         msy_journal_add(&store->journal, &row);
     }
     msy_journaled_match_access(store);
-    if (!store->bars_readers && msy_journaled_defer(store)) {
+    if (msy_journaled_defer(store)) {
         return MESHSYNC_OK;
     }
     status = msy_journal_write(&store->journal);

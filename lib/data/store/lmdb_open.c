@@ -28,14 +28,14 @@
 enum { OPEN_CHECKED_PAGES = 1024 };
 
 /*
- * Length of the byte range that the writer locks in writer.lock. Writers of earlier releases lock
- * the whole file instead, so a reader can tell which kind of writer is running. This matters
- * because earlier writers ignore the locks that readers set on the data file (lmdb_readers.c).
+ * Length of the byte range that the writer locks in writer.lock. The writer shortens the range by
+ * its process id, because the kernel does not report the holder of an OFD lock. Other processes can
+ * then name the writer, even on a full disk.
  *
- * The writer shortens the range by its process id, because the kernel does not report the holder of
- * an OFD lock. Other processes can then name the writer, even on a full disk.
+ * Writers of releases before 0.6 lock a longer range, which includes the byte at this offset.
  */
-#define OPEN_LOCK_BYTES (INT64_C(1) << 62)
+#define OPEN_LOCK_BYTES (INT64_C(1) << 61)
+#define OPEN_EARLIER_LOCK_BYTES (INT64_C(1) << 62)
 
 /* LMDB 1.0 has another page layout, which its previews, numbered 0.9.90, have too. It calls the
  * files of 0.9 invalid, and this library could not check its pages. */
@@ -80,8 +80,8 @@ static meshsync_status open_fail_lmdb(const struct opening *opening, int result,
     if (result == EAGAIN) { /* LMDB's lock for this process id is already held. */
         return msy_fail(
             opening->error, MESHSYNC_E_RESOURCE,
-            "store %.100s: process id %ld already has it open, here or in another container, "
-            "beside a node of an earlier release; restart that node with this release",
+            "store %.100s: a program of an earlier release has it open under the same process id "
+            "%ld, here or in another container; end that program",
             opening->options->path, (long)getpid());
     }
     if (result > 0) {
@@ -215,8 +215,9 @@ bool msy_store_find_writer(int folder_fd, int32_t *pid)
 {
     int64_t len = 0;
     const bool locked = open_find_lock(folder_fd, 0, &len);
-    const bool named = locked && len <= OPEN_LOCK_BYTES && len >= OPEN_LOCK_BYTES - INT32_MAX;
-    *pid = named ? (int32_t)(OPEN_LOCK_BYTES - len) : 0;
+    const int64_t missing =
+        (len > OPEN_LOCK_BYTES ? OPEN_EARLIER_LOCK_BYTES : OPEN_LOCK_BYTES) - len;
+    *pid = locked && missing >= 0 && missing <= INT32_MAX ? (int32_t)missing : 0;
     return locked;
 }
 
@@ -230,6 +231,46 @@ bool msy_store_may_have_host_writer(int folder_fd)
               !open_find_lock(folder_fd, 0, &len);
     }
     return may;
+}
+
+static meshsync_status open_fail_owned(const struct opening *opening, meshsync_status status)
+{
+    char holder[24] = "";
+    int32_t pid = 0;
+    if (msy_store_find_writer(opening->dir_fd, &pid) && pid != 0) {
+        (void)snprintf(holder, sizeof holder, " (id %d)", (int)pid);
+    }
+    if (open_is_locked(opening, OPEN_LOCK_BYTES)) {
+        return msy_fail(opening->error, status,
+                        "store %.120s: it is open for writing in a process%s of a release before "
+                        "0.6: stop that process, and start it with this release",
+                        opening->options->path, holder);
+    }
+    return msy_fail(opening->error, status,
+                    "store %.160s: it is already open for writing in this or another process%s",
+                    opening->options->path, holder);
+}
+
+/* A writer of a release before 0.6 would overlook some locks of this reader, so each keeps the
+ * other out. A copy of a node may lack the lock file, and another user may be denied it. */
+static meshsync_status open_bar_earlier_writers(const struct opening *opening)
+{
+    struct flock lock = {
+        .l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = OPEN_LOCK_BYTES, .l_len = 1};
+    const int fd = openat(opening->dir_fd, MSY_LMDB_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0) {
+        return errno == ENOENT || errno == EACCES || errno == ELOOP
+                   ? MESHSYNC_OK
+                   : open_fail_errno(opening, errno, "open " MSY_LMDB_LOCK_NAME);
+    }
+    msy_inherit_register(fd);
+    opening->store->barring_fd = fd;
+    if (msy_fs_set_lock(fd, &lock) == 0) {
+        return MESHSYNC_OK;
+    }
+    return errno == EAGAIN || errno == EACCES
+               ? open_fail_owned(opening, MESHSYNC_E_STORE_VERSION)
+               : open_fail_errno(opening, errno, "lock " MSY_LMDB_LOCK_NAME);
 }
 
 /* Takes the writer lock, which is an open file description (OFD) lock. Unlike a process lock, it is
@@ -252,14 +293,7 @@ static meshsync_status open_lock(struct opening *opening)
         return MESHSYNC_OK;
     }
     if (errno == EAGAIN || errno == EACCES) {
-        char holder[24] = "";
-        int32_t pid = 0;
-        if (msy_store_find_writer(opening->dir_fd, &pid) && pid != 0) {
-            (void)snprintf(holder, sizeof holder, " (id %d)", (int)pid);
-        }
-        return msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
-                        "store %.160s: it is already open for writing in this or another process%s",
-                        opening->options->path, holder);
+        return open_fail_owned(opening, MESHSYNC_E_STORE_LOCKED);
     }
     return open_fail_errno(opening, errno, "lock " MSY_LMDB_LOCK_NAME);
 }
@@ -331,7 +365,7 @@ static MDB_env *open_env(const struct opening *opening, const char *path, unsign
 
 /* Preallocates LMDB's reader table, then opens an LMDB environment. Opens the environment again if
  * another process replaced the reader table in the meantime. */
-static MDB_env *open_env_with_readers(const struct opening *opening, unsigned flags, int *result)
+static MDB_env *open_env_with_readers(const struct opening *opening, int *result)
 {
     const struct msy_store_options *options = opening->options;
     struct stat before = {0};
@@ -341,11 +375,11 @@ static MDB_env *open_env_with_readers(const struct opening *opening, unsigned fl
         return NULL;
     }
     (void)fstatat(opening->dir_fd, "lock.mdb", &before, 0); /* Stays zero if the file is missing. */
-    MDB_env *env = open_env(opening, options->path, flags, result);
+    MDB_env *env = open_env(opening, options->path, 0, result);
     if (env != NULL && fstatat(opening->dir_fd, "lock.mdb", &after, 0) == 0 && before.st_ino != 0 &&
         after.st_ino != before.st_ino) {
         mdb_env_close(env);
-        env = open_env(opening, options->path, flags, result);
+        env = open_env(opening, options->path, 0, result);
     }
     return env;
 }
@@ -556,31 +590,16 @@ static meshsync_status open_fail_env(const struct opening *opening, int result)
                                 (unsigned long long)(opening->map_bytes >> 20));
 }
 
-/* Opens the store read-only. Readers normally announce their snapshots with file locks and do not
- * use LMDB's reader table. A writer of an earlier release ignores those locks. If such a writer is
- * running, the reader table is used instead. */
+/* Readers announce their snapshots with file locks, and do not use LMDB's reader table. */
 static meshsync_status open_reader(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
     int result = MDB_SUCCESS;
-    store->shows = !open_is_locked(opening, OPEN_LOCK_BYTES);
-    if (!store->shows && msy_fs_access(opening->dir_fd, "lock.mdb", W_OK) != 0 && errno != ENOENT) {
-        return msy_fail_errno(
-            opening->error, MESHSYNC_E_PERMISSION, errno,
-            "store %.120s: it is open in a node of an earlier release, which requires readers to "
-            "have write access; restart that node with this release",
-            opening->options->path);
-    }
-    store->env = store->shows
-                     ? open_env(opening, opening->options->path, MDB_RDONLY | MDB_NOLOCK, &result)
-                     : open_env_with_readers(opening, MDB_RDONLY, &result);
-    if (store->env != NULL && !store->shows) {
-        result = mdb_env_get_fd(store->env, &store->data_fd);
-    }
+    store->env = open_env(opening, opening->options->path, MDB_RDONLY | MDB_NOLOCK, &result);
     if (result != MDB_SUCCESS) {
         return open_fail_env(opening, result);
     }
-    if (!store->shows || msy_lmdb_announce_opening(store, opening->dir_fd)) {
+    if (msy_lmdb_announce_opening(store, opening->dir_fd)) {
         return MESHSYNC_OK;
     }
     return errno == EAGAIN || errno == ESTALE
@@ -608,7 +627,7 @@ static int open_free_slots(struct opening *opening)
     }
     mdb_txn_abort(txn);
     mdb_env_close(store->env);
-    store->env = open_env_with_readers(opening, 0, &result);
+    store->env = open_env_with_readers(opening, &result);
     return result;
 }
 
@@ -623,7 +642,7 @@ static meshsync_status open_writer(struct opening *opening)
         msy_private_table_remove(&table);
     }
     if (!store->has_private_table) {
-        store->env = open_env_with_readers(opening, 0, &result);
+        store->env = open_env_with_readers(opening, &result);
         result = store->env != NULL ? open_free_slots(opening) : result;
     }
     open_follow(opening); /* Do this even after a failure, which may have left files behind. */
@@ -669,7 +688,7 @@ static meshsync_status open_data(struct opening *opening)
         return open_fail_lmdb(opening, result, "open tables");
     }
     msy_tree_map(store);
-    if (store->shows) {
+    if (read_only) {
         msy_lmdb_announce_opened(store);
     } else if (!store->has_private_table && !msy_lmdb_hold_table(store, opening->dir_fd)) {
         return open_fail_errno(opening, errno, "lock lock.mdb");
@@ -684,9 +703,7 @@ static meshsync_status open_steps(struct opening *opening)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (writes) {
-        status = open_lock(opening);
-    }
+    status = writes ? open_lock(opening) : open_bar_earlier_writers(opening);
     status = status == MESHSYNC_OK ? open_lease(opening) : status;
     if (status != MESHSYNC_OK) {
         return status;

@@ -4,7 +4,7 @@
  * transaction. Where overwriting a file needs free space, a full disk makes that write a SIGBUS.
  *
  * LMDB expects the table beside the data file. It is therefore given a temporary folder in memory,
- * with a link to the data file. Only readers of release 0.1 need to share the table.
+ * with a link to the data file. Readers in other processes do not use the table.
  */
 #ifndef MSY_STORE_LMDB_PRIVATE_TABLE_H
 #define MSY_STORE_LMDB_PRIVATE_TABLE_H

@@ -15,9 +15,9 @@
  * Either snapshot protects the pages of commit n in time, because LMDB never reuses them before
  * commit n + 3.
  *
- * Readers of earlier releases are listed in lock.mdb. LMDB's locks on that file are process locks.
- * Such locks are lost when the application closes any other descriptor of the file, for example
- * after copying the folder. This code therefore replaces them with open file description locks.
+ * A process checks the store's format only when it opens the store. The commit that closes a store
+ * to releases before 0.6 therefore needs their readers gone. These lock other bytes than ours, or,
+ * in release 0.1, lock.mdb.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -25,21 +25,18 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
-#include "fs/lock_list.h"
 #include "fs/range_lock.h"
 #include "store/lmdb_store.h"
 
-/* A reader that needs each commit in the B-tree locks this byte while it has the store open. */
-#define READERS_OPEN_AT (INT64_C(1) << 62)
-#define READERS_COMMITS_AT (READERS_OPEN_AT + 1)
-/* Only readers of release 0.2 lock this byte while they open the store. */
-#define READERS_OLD_AT (INT64_MAX - 1)
-/* Every reader since release 0.3 locks this byte. Release 0.2 takes it for a reader's lock too. */
-#define READERS_FOLLOWING_AT (READERS_OLD_AT - 1)
-/* Since release 0.5, that lock starts here. */
-#define READERS_CURRENT_AT (READERS_FOLLOWING_AT - 1)
-/* Only readers of releases 0.2 to 0.4 lock this byte while they open the store. */
-#define READERS_EARLIER_AT (READERS_CURRENT_AT - 1)
+/* Readers of release 0.2 lock this byte. Those of 0.3 to 0.5 do so if they need flushes. */
+#define READERS_FIRST_AT (INT64_C(1) << 62)
+#define READERS_COMMITS_AT (READERS_FIRST_AT + 1)
+/* Every reader locks this byte while it has the store open. */
+#define READERS_OPEN_AT (INT64_MAX - 6)
+/* A reader that needs each commit in the B-tree locks this one too. */
+#define READERS_FLUSHES_AT (INT64_MAX - 5)
+/* Readers of releases 0.3 to 0.5 lock some of the bytes from here on. */
+#define READERS_EARLIER_AT (INT64_MAX - 4)
 
 /* Under a lower memory limit, the rows of a full journal could leave a reader too little. */
 enum { READERS_FOLLOWING_BYTES_MIN = 512 << 20 };
@@ -65,16 +62,14 @@ static bool readers_can_follow(const struct msy_lmdb_store *store)
 
 bool msy_lmdb_want_flushes(const struct msy_lmdb_store *store, bool wants)
 {
-    struct flock lock = readers_range(wants ? F_RDLCK : F_UNLCK, READERS_OPEN_AT, 1);
-    const bool always_does = !store->shows || !readers_can_follow(store);
-    return always_does || msy_fs_set_lock(store->data_fd, &lock) == 0;
+    struct flock lock = readers_range(wants ? F_RDLCK : F_UNLCK, READERS_FLUSHES_AT, 1);
+    return !readers_can_follow(store) || msy_fs_set_lock(store->data_fd, &lock) == 0;
 }
 
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 {
-    const int64_t from = readers_can_follow(store) ? READERS_COMMITS_AT : READERS_OPEN_AT;
-    struct flock lock = readers_range(F_RDLCK, from, READERS_EARLIER_AT - from);
-    struct flock current = readers_range(F_RDLCK, READERS_CURRENT_AT, 2);
+    const int64_t last = readers_can_follow(store) ? READERS_OPEN_AT : READERS_FLUSHES_AT;
+    struct flock lock = readers_range(F_RDLCK, READERS_COMMITS_AT, last + 1 - READERS_COMMITS_AT);
     struct stat mapped;
     struct stat own;
     struct stat named;
@@ -90,7 +85,6 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
     /* Set the lock, then look up the file name again. Until the lock is set, msy_store_shrink() may
      * replace the file. */
     if (msy_fs_set_lock(store->data_fd, &lock) != 0 ||
-        msy_fs_set_lock(store->data_fd, &current) != 0 ||
         fstatat(folder_fd, MSY_LMDB_DATA_NAME, &named, 0) != 0) {
         return false;
     }
@@ -101,7 +95,7 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 void msy_lmdb_announce_opened(const struct msy_lmdb_store *store)
 {
     struct flock lock =
-        readers_range(F_UNLCK, READERS_COMMITS_AT, READERS_EARLIER_AT - READERS_COMMITS_AT);
+        readers_range(F_UNLCK, READERS_COMMITS_AT, READERS_OPEN_AT - READERS_COMMITS_AT);
     (void)msy_fs_set_lock(store->data_fd, &lock); /* Releasing a lock cannot fail. */
 }
 
@@ -178,36 +172,19 @@ bool msy_lmdb_is_newest(const struct msy_store_txn *base)
 
 bool msy_lmdb_has_readers(const struct msy_store *base)
 {
-    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
-    return readers_hold(store->data_fd, READERS_OPEN_AT, 1) ||
-           readers_hold(store->readers_fd, 0, 1);
+    return readers_hold(((const struct msy_lmdb_store *)base)->data_fd, READERS_FLUSHES_AT, 1);
 }
 
 bool msy_lmdb_has_any_readers(const struct msy_store *base)
 {
-    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
-    return readers_hold(store->data_fd, READERS_FOLLOWING_AT, 1) || msy_lmdb_has_readers(base);
+    return readers_hold(((const struct msy_lmdb_store *)base)->data_fd, READERS_OPEN_AT, 1);
 }
 
-bool msy_lmdb_has_earlier_readers(const struct msy_store *base)
+bool msy_lmdb_has_oldest_readers(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
-    struct flock lock = readers_range(F_WRLCK, READERS_FOLLOWING_AT, 1);
-    if (msy_fs_test_lock(store->data_fd, &lock) != 0) {
-        return true;
-    }
-    if (lock.l_type == F_UNLCK) {
-        return msy_lmdb_has_readers(base);
-    }
-    /* The query shows only one of the locks. */
-    return lock.l_start != READERS_CURRENT_AT ||
-           !msy_fs_locks_start_at(store->data_fd, READERS_CURRENT_AT, READERS_FOLLOWING_AT);
-}
-
-bool msy_lmdb_bar_earlier_readers(const struct msy_store *base, bool bars)
-{
-    struct flock lock = readers_range(bars ? F_WRLCK : F_UNLCK, READERS_EARLIER_AT, 1);
-    return msy_fs_set_lock(((const struct msy_lmdb_store *)base)->data_fd, &lock) == 0;
+    return readers_hold(store->data_fd, READERS_FIRST_AT, 1) ||
+           readers_hold(store->readers_fd, 0, 1);
 }
 
 bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit)
@@ -217,7 +194,7 @@ bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit)
 
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
 {
-    struct flock lock = readers_range(F_WRLCK, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT);
+    struct flock lock = readers_range(F_WRLCK, READERS_FIRST_AT, 0);
     struct flock table = readers_range(F_WRLCK, 0, 1);
     if (msy_fs_set_lock(store->data_fd, &lock) != 0 ||
         msy_fs_test_lock(store->readers_fd, &table) != 0) {
@@ -244,7 +221,7 @@ void msy_lmdb_unpin_all(struct msy_lmdb_store *store)
 meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store)
 {
     struct msy_store_txn *last = NULL;
-    if (!readers_hold(store->data_fd, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT)) {
+    if (!readers_hold(store->data_fd, READERS_FIRST_AT, 0)) {
         msy_lmdb_unpin_all(store);
         return MESHSYNC_OK;
     }
@@ -274,7 +251,9 @@ meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store)
 
 /* ---- lock.mdb ---- */
 
-/* Converts a process lock into an open file description lock, without releasing it in between. */
+/* Converts a process lock into an open file description lock, without releasing it in between.
+ * A process lock is lost when the application closes any other descriptor of the file, for example
+ * after copying the folder. The next process to open the table would then reset it. */
 static bool readers_take_over(int fd, int64_t at)
 {
     struct flock lock = readers_range(F_RDLCK, at, 1);
@@ -308,36 +287,35 @@ bool msy_lmdb_bar_table(struct msy_lmdb_store *store, int folder_fd)
     return true;
 }
 
-/* A reader of release 0.1 needs the byte of its process id in lock.mdb. */
-static bool readers_lock_old(const struct msy_lmdb_store *store, bool locks)
+/* ---- Readers of releases before 0.6 ---- */
+
+/* Takes or releases the bytes that they need to open the store. A reader of release 0.1 needs the
+ * byte of its process id in lock.mdb, unless msy_lmdb_bar_table() already has those. */
+static bool readers_lock_earlier(const struct msy_lmdb_store *store, bool locks)
 {
-    struct flock old = readers_range(locks ? F_WRLCK : F_UNLCK, READERS_OLD_AT, 1);
+    struct flock first = readers_range(locks ? F_WRLCK : F_UNLCK, READERS_FIRST_AT, 1);
+    struct flock last = readers_range(first.l_type, READERS_EARLIER_AT, 0);
     struct flock below = readers_range(locks ? F_RDLCK : F_UNLCK, 1, getpid() - 1);
     struct flock above = readers_range(below.l_type, getpid() + 1, 0);
-    return msy_fs_set_lock(store->barring_fd, &old) == 0 &&
-           (store->has_private_table ||
-            ((below.l_len == 0 || msy_fs_set_lock(store->readers_fd, &below) == 0) &&
-             msy_fs_set_lock(store->readers_fd, &above) == 0));
+    if (msy_fs_set_lock(store->data_fd, &first) != 0 ||
+        msy_fs_set_lock(store->data_fd, &last) != 0) {
+        return false;
+    }
+    return store->has_private_table ||
+           ((below.l_len == 0 || msy_fs_set_lock(store->readers_fd, &below) == 0) &&
+            msy_fs_set_lock(store->readers_fd, &above) == 0);
 }
 
-bool msy_lmdb_bar_old_readers(struct msy_store *base, int folder_fd)
+meshsync_status msy_lmdb_commit_alone(struct msy_store *base, struct msy_store_txn *txn)
 {
-    struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
-    uint32_t freed = 0;
-    if (store->barring_fd < 0) { /* A lock on LMDB's descriptor would survive in a forked child. */
-        store->barring_fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDWR | O_CLOEXEC);
-        msy_inherit_register(store->barring_fd);
+    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
+    if (!readers_lock_earlier(store, true)) {
+        const bool is_held = errno == EAGAIN || errno == EACCES;
+        msy_store_fail(txn, is_held ? MESHSYNC_E_STORE_VERSION : MESHSYNC_E_IO);
+    } else if (msy_lmdb_has_oldest_readers(base)) {
+        msy_store_fail(txn, MESHSYNC_E_STORE_VERSION);
     }
-    (void)msy_store_sweep_readers(base, &freed); /* The locks make dead readers look alive. */
-    return store->barring_fd >= 0 && readers_lock_old(store, true) && !msy_lmdb_has_readers(base);
-}
-
-void msy_lmdb_admit_old_readers(struct msy_store *base)
-{
-    struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
-    if (store->barring_fd >= 0) {
-        (void)readers_lock_old(store, false); /* Releasing a lock cannot fail. */
-        msy_fs_close_locked(store->barring_fd);
-        store->barring_fd = -1;
-    }
+    const meshsync_status status = msy_store_commit(txn);
+    (void)readers_lock_earlier(store, false); /* Releasing a lock cannot fail. */
+    return status;
 }

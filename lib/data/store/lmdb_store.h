@@ -126,14 +126,11 @@ struct msy_lmdb_store {
     struct msy_fs_lease lease;
     int lock_fd;        /* Holds the writer lock; -1 in a read-only store. */
     const uint8_t *map; /* Address of LMDB's map, or NULL if all reads go through LMDB. */
-    /* The data file. Normally this is LMDB's descriptor. If the `shows` flag is set, it is a
-     * separate, owned descriptor that holds the reader's locks. */
+    /* The data file. A writer borrows LMDB's descriptor. A read-only store owns a separate one,
+     * which holds its locks (lmdb_readers.c). */
     int data_fd;
-    int barring_fd; /* Owned, or -1. Holds the lock that keeps readers of release 0.2 out. */
-    int readers_fd; /* Holds this process's locks on lock.mdb; -1 if that file is not
-                                  used. */
-    bool shows;     /* True if the store is read-only and announces its snapshots with
-                                  file locks (lmdb_readers.c). */
+    int barring_fd; /* Owned by a read-only store, or -1. Keeps writers before 0.6 out. */
+    int readers_fd; /* Holds the writer's locks on lock.mdb; -1 in a read-only store. */
     struct msy_lmdb_txn *kept; /* Owned by the writer, newest first. These snapshots stop LMDB from
                                   reusing pages that other processes are reading. */
 
@@ -334,19 +331,16 @@ bool msy_lmdb_bar_table(struct msy_lmdb_store *store, int folder_fd);
 bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit);
 /* True if another process has the store open for reading. */
 bool msy_lmdb_has_any_readers(const struct msy_store *store);
-/* True if such a process needs each commit in the B-tree, as those of earlier releases do. */
+/* True if such a process needs each commit in the B-tree. */
 bool msy_lmdb_has_readers(const struct msy_store *store);
-/* False if all readers certainly run release 0.5 or later. */
-bool msy_lmdb_has_earlier_readers(const struct msy_store *store);
-/* Sets whether other readers are kept from opening the store. Fails while one is opening it. */
-bool msy_lmdb_bar_earlier_readers(const struct msy_store *store, bool bars);
+/* True if a reader of an earlier release does, as all of releases 0.1 and 0.2 do. */
+bool msy_lmdb_has_oldest_readers(const struct msy_store *store);
 /* Prevents readers from opening this data file until the store is closed. Returns 0 on success,
- * EAGAIN if a reader has the file open, or another errno value. Readers of earlier releases are
+ * EAGAIN if a reader has the file open, or another errno value. Readers of release 0.1 are
  * detected but cannot be locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
-/* Keeps readers of earlier releases from opening the store. Returns false if one has it open. */
-bool msy_lmdb_bar_old_readers(struct msy_store *store, int folder_fd);
-void msy_lmdb_admit_old_readers(struct msy_store *store);
+/* Implements msy_store_commit_alone(). `txn` belongs to the journaled store above this one. */
+meshsync_status msy_lmdb_commit_alone(struct msy_store *store, struct msy_store_txn *txn);
 
 /* Returns the number of the commit that a transaction reads. Used by the journaled store. */
 uint64_t msy_lmdb_txn_id(const struct msy_store_txn *txn);

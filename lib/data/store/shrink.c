@@ -88,8 +88,7 @@ static meshsync_status shrink_switch(struct shrink *at, const char *copy)
         msy_fs_sync_dir(at->folder_fd) != 0) {
         return shrink_fail(at->error, "remove the journal");
     }
-    /* Check again: a reader of an earlier release ignores the lock and may have opened the
-     * store. */
+    /* Check again: a reader of release 0.1 ignores the lock and may have opened the store. */
     meshsync_status status = shrink_bar_readers(at);
     if (status != MESHSYNC_OK) {
         return status;

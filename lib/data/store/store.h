@@ -21,11 +21,11 @@
 /* Format versions of the tables (docs/internals/storage.md), and the keys of MSY_TABLE_META that
  * the store itself reads. */
 enum {
-    MSY_SCHEMA_VERSION = 4,    /* Format of new stores. */
-    MSY_SCHEMA_VERSION_MAX = 5 /* Format of stores that use newer features; see log/excluded.h. */
+    MSY_SCHEMA_VERSION = 4,    /* The layout to which store/format_upgrade.h converts. */
+    MSY_SCHEMA_VERSION_MAX = 5 /* The same layout with MSY_META_NEEDS. */
 };
 #define MSY_META_FORMAT "format" /* be32 */
-#define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/excluded.h. */
+#define MSY_META_NEEDS "needs"   /* be32: enum msy_need, in log/store_version.h. */
 #define MSY_META_FORKS "forks"   /* be64: number of forks found; see log/lookup_forks.c. */
 #define MSY_META_TIMED                                                                             \
     "timed" /* u8, set to 1 if any value has an expiry time; see log/ttl_queue.h. */
@@ -121,7 +121,7 @@ meshsync_status msy_store_check_library(meshsync_error *error);
 meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
                                     struct msy_store **store, meshsync_error *error);
 /* Returns true if a writer has the store in this folder open. Sets *pid to its process id, or to 0
- * if the writer is of an earlier release. */
+ * if the writer is of release 0.1 or 0.2. */
 bool msy_store_find_writer(int folder_fd, int32_t *pid);
 /* True in a gVisor sandbox if a writer outside it has the store open, or ended without closing it.
  * The sandbox sees no locks of the host, so it cannot tell which. */
@@ -141,9 +141,6 @@ typedef meshsync_status (*msy_store_edit_fn)(void *user, struct msy_store *store
 /* Like msy_store_shrink(), but first calls `edit` with the store, and refills all pages. */
 meshsync_status msy_store_rewrite(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
                                   msy_store_edit_fn edit, void *user, meshsync_error *error);
-/* In the owner, false if certainly no process of release 0.4 or earlier has the store open. If
- * `txn` writes, no such process can then open the store until `txn` ends. It may take 20 ms. */
-bool msy_store_has_earlier_readers(struct msy_store_txn *txn);
 bool msy_store_is_encrypted(const struct msy_store *store);
 /* Opens a store in memory, for the simulator. A simulated crash aborts any open transaction, but
  * committed data survives. */
@@ -161,6 +158,9 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
 /* Commits a transaction. The transaction ends even on failure. The changes are durable when this
  * returns MESHSYNC_OK. */
 meshsync_status msy_store_commit(struct msy_store_txn *txn);
+/* The same, while no process of a release before 0.6 can open the store. Commits nothing and returns
+ * E_STORE_VERSION if one has it open. */
+meshsync_status msy_store_commit_alone(struct msy_store_txn *txn);
 /* Aborts a transaction. Accepts NULL. */
 void msy_store_abort(struct msy_store_txn *txn);
 

@@ -173,14 +173,14 @@ static bool lmdb_is_consistent(struct msy_lmdb_txn *txn)
     MDB_envinfo info;
     memcpy(first, &txn->root, sizeof first);
     msy_lmdb_fence(); /* Also publishes the reader's slot before the check. */
-    if (store->shows ? !msy_lmdb_announce(txn)
-                     : mdb_env_info(store->env, &info) != MDB_SUCCESS ||
-                           info.me_last_txnid > mdb_txn_id(txn->txn) + 1) {
+    if (store->head.read_only ? !msy_lmdb_announce(txn)
+                              : mdb_env_info(store->env, &info) != MDB_SUCCESS ||
+                                    info.me_last_txnid > mdb_txn_id(txn->txn) + 1) {
         return false;
     }
     (void)msy_tree_begin(txn); /* The caller has the result for the same roots. */
     const bool is_same = memcmp(first, (const uint8_t *)&txn->root, sizeof first) == 0;
-    if (!is_same && store->shows) {
+    if (!is_same && store->head.read_only) {
         msy_lmdb_withdraw(txn);
     }
     return is_same;
@@ -195,7 +195,7 @@ static int lmdb_renew_consistent(struct msy_lmdb_txn *txn)
         }
         result = msy_tree_begin(txn);
         if (lmdb_is_consistent(txn)) {
-            if (result != MDB_SUCCESS && txn->store->shows) {
+            if (result != MDB_SUCCESS && txn->store->head.read_only) {
                 msy_lmdb_withdraw(txn);
             }
             return result;
@@ -367,7 +367,7 @@ static void lmdb_end_read(struct msy_lmdb_txn *txn)
     if (__atomic_sub_fetch(&txn->users, 1, __ATOMIC_ACQ_REL) > 0) {
         return; /* The last user ends the shared transaction. */
     }
-    if (txn->store->shows) {
+    if (txn->store->head.read_only) {
         msy_lmdb_withdraw(txn);
     }
     msy_lmdb_fence(); /* All reads end before the writer may reuse their pages. */
@@ -744,7 +744,7 @@ void msy_lmdb_close(struct msy_store *base)
     lmdb_free_iters(store->alloc, &store->writer.spare);
     if (store->env != NULL) {
         int fd = lmdb_keep_file(store);
-        msy_fs_release_locks(store->shows ? -1 : store->data_fd); /* LMDB closes that one. */
+        msy_fs_release_locks(store->head.read_only ? -1 : store->data_fd); /* LMDB closes it. */
         mdb_env_close(store->env);
         lmdb_mark(store, fd);
     }
@@ -752,7 +752,7 @@ void msy_lmdb_close(struct msy_store *base)
     msy_lmdb_checksum_cache_free(store);
     msy_fs_close_locked(store->barring_fd);
     msy_fs_close_locked(store->readers_fd);
-    msy_fs_close_locked(store->shows ? store->data_fd : -1);
+    msy_fs_close_locked(store->head.read_only ? store->data_fd : -1);
     msy_fs_lease_release(&store->lease,
                          store->lease.is_held != 0 && msy_lmdb_mark_is_absent(store->lease.dir_fd));
     msy_fs_close_locked(store->lock_fd); /* The writer lock is released last. */

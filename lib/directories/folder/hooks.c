@@ -5,7 +5,6 @@
 #include "folder/old.h"
 #include "folder/registry.h"
 #include "folder/remote.h"
-#include "folder/rollback.h"
 #include "folder/step.h"
 
 static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
@@ -198,6 +197,5 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .commit = hooks_commit,
                                                   .check_storage = hooks_check_storage,
                                                   .request = msy_folder_remote_serve,
-                                                  .migrate = msy_folders_roll_back,
                                                   .completed = hooks_completed,
                                                   .rules_changed = hooks_rules_changed};

@@ -366,26 +366,6 @@ static bool patterns_have_vanished(const struct patterns_search *search)
     return had_text;
 }
 
-bool msy_patterns_are_plain(struct msy_folder *folder, bool is_mounted)
-{
-    struct msy_disk_stamp stamp;
-    const char *texts[2];
-    if (!is_mounted) {
-        struct msy_folder_record record;
-        const struct msy_folder_copy *copy =
-            msy_folder_record_at(&folder->rows, MSY_FOLDER_IGNORE_FILE, &record);
-        return record.copies_count <= 1 && (copy == NULL || !S_ISLNK(copy->stamp.mode));
-    }
-    meshsync_bytes rest = patterns_stored(folder);
-    const bool has_set = patterns_next(&rest, texts);
-    if (rest.len > 0 || (has_set && patterns_are_foreign(folder))) {
-        return false;
-    }
-    return msy_disk_stat(&folder->disk, MSY_FOLDER_IGNORE_FILE, &stamp) == 0
-               ? !S_ISLNK(stamp.mode)
-               : !has_set || texts[0][0] == 0;
-}
-
 void msy_patterns_load(struct msy_folder *folder)
 {
     struct patterns_search search = {.folder = folder};

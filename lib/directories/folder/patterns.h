@@ -16,8 +16,6 @@ void msy_patterns_retire(struct msy_folder *folder);
 void msy_patterns_remember(struct msy_folder *folder);
 /* Keeps the node from fetching ignored files between the adding of a folder and its first step. */
 void msy_patterns_announce(struct msy_folder *folder);
-/* False if more than the regular file .meshignore and the local patterns keeps files private. */
-bool msy_patterns_are_plain(struct msy_folder *folder, bool is_mounted);
 /* True for .meshignore, and for a file to which it links. */
 bool msy_patterns_is_source(const struct msy_folder *folder, const char *path);
 /* Call this before a batch changes the disk. */

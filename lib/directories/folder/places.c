@@ -8,7 +8,6 @@
 
 #include "folder/layout.h"
 #include "fs/kernel.h"
-#include "log/format_features.h"
 
 const char *msy_places_home(struct msy_rows *rows, const meshsync_node *node)
 {
@@ -55,18 +54,13 @@ bool msy_places_overlaps(const char *a, const char *b)
 const char *msy_places_work_dir(struct msy_folders *folders, struct msy_folder *folder,
                                 const meshsync_folder_options *options)
 {
-    struct msy_store_txn *txn = NULL;
-    meshsync_error error = {0};
     size_t existing = 0;
     const bool is_given = options->work_dir != NULL && options->work_dir[0] != 0;
-    if ((!is_given && options->marker_file == 0) || !msy_folder_ok(folder) ||
-        !msy_rows_check(&folder->rows, msy_node_begin_read(folders->node, &txn, NULL), NULL)) {
+    if ((!is_given && options->marker_file == 0) || !msy_folder_ok(folder)) {
         return NULL;
     }
-    const meshsync_status status = msy_format_permit(txn, MSY_USES_MARKER_FILE, false, &error);
-    msy_node_end_read(txn);
-    if (!is_given || !msy_rows_check(&folder->rows, status, &error)) {
-        return status == MESHSYNC_OK ? "" : NULL;
+    if (!is_given) {
+        return "";
     }
     const char *path = msy_places_resolve(folder, options->work_dir, &existing);
     for (uint32_t i = 0; i <= folders->count && msy_folder_ok(folder); i++) {

@@ -14,7 +14,6 @@
 #include "ipc/client.h"
 #include "node/backup_copy.h"
 #include "node/cold_record.h"
-#include "node/format_mark.h"
 #include "node/git_ignore.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
@@ -214,11 +213,11 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     restore->file.has_tail = has_keys ? restore->header[MSY_BACKUP_AT_HAS_TAIL] != 0
                                       : version == MSY_BACKUP_VERSION_TAIL;
     if (version < MSY_BACKUP_VERSION || version > MSY_BACKUP_VERSION_TAIL ||
-        store_version > msy_format_of_backup_max()) {
+        store_version > MSY_BACKUP_STORE_VERSION) {
         return msy_fail(
             error, MESHSYNC_E_STORE_VERSION,
             "backup format %u, store format %u: this release supports 1 to 3, and up to %d",
-            (unsigned)version, (unsigned)store_version, (int)msy_format_of_backup_max());
+            (unsigned)version, (unsigned)store_version, MSY_BACKUP_STORE_VERSION);
     }
     const uint64_t length = msy_get_be64(restore->header + MSY_BACKUP_AT_LENGTH);
     restore->length = length - msy_get_be64(restore->header + MSY_BACKUP_AT_SETTINGS);
@@ -326,7 +325,6 @@ static meshsync_status restore_new_id(struct restore *restore, bool *has_tier)
             msy_store_abort(txn);
         }
     }
-    status = status == MESHSYNC_OK ? msy_format_mark_update(restore->folder_fd, store) : status;
     msy_store_close(store);
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(restore->error, status, "cannot set the store id: %s",
@@ -352,7 +350,6 @@ static void restore_undo(const struct restore *restore)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
-    (void)msy_format_mark_set(restore->folder_fd, MSY_FORMAT_CURRENT);
     if (!restore->had_git_ignore) {
         (void)unlinkat(restore->folder_fd, MSY_GIT_IGNORE_NAME, 0);
     }

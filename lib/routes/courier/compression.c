@@ -30,13 +30,6 @@ void msy_compression_settle(struct msy_courier *courier)
     }
 }
 
-bool msy_compression_bars_rollback(struct msy_courier *courier)
-{
-    const struct msy_ledger_member *self = msy_ledger_member(&courier->ledger, courier->node->id);
-    return courier->view.admin && courier->ledger.members_count > 1 && self != NULL &&
-           self->decompresses;
-}
-
 int msy_compression_offer(struct msy_courier *courier, uint8_t bits[MSY_COMPRESSION_BITS_BYTES])
 {
     const struct msy_relay_view *view = &courier->view;

@@ -13,8 +13,6 @@ bool msy_compression_accepts(const struct msy_courier *courier);
 bool msy_compression_is_unannounced(const struct msy_courier *courier);
 /* Moves what join requests have said into the ledger, so that an upload outlasts a restart. */
 void msy_compression_settle(struct msy_courier *courier);
-/* True if other members may compress for this device, and it may drop their envelopes. */
-bool msy_compression_bars_rollback(struct msy_courier *courier);
 /* Sets a bit in the zeroed `bits` for each member of the view that accepts compression. Returns the
  * zstd level if all do, and otherwise 0. */
 int msy_compression_offer(struct msy_courier *courier, uint8_t bits[MSY_COMPRESSION_BITS_BYTES]);

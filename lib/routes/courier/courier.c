@@ -102,7 +102,6 @@ meshsync_status msy_courier_save(struct msy_courier *courier, meshsync_error *er
         return MESHSYNC_OK;
     }
     msy_compression_settle(courier);
-    courier->ledger.bars_rollback = msy_compression_bars_rollback(courier);
     msy_buf_init(&row, &courier->node->alloc, UINT32_MAX);
     meshsync_status status = msy_buf_append_u8(&row, MSY_RELAY_ROW_LEDGER);
     if (status == MESHSYNC_OK && courier->ledger.place.address[0] != '\0') {

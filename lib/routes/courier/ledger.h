@@ -101,7 +101,6 @@ struct msy_ledger {
     bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */
     bool refused;             /* The relay kept this device out when it last answered. */
     bool omitted;             /* The last envelopes had no place for this device. */
-    bool bars_rollback;       /* msy_compression_bars_rollback(), when the ledger was stored. */
     /* The keys of replaced secrets, under which the mailbox may have the only copy of a file. */
     uint8_t earlier_count, earlier[MSY_LEDGER_EARLIER_MAX][32];
     /* The space's previous mailboxes at this relay, newest first. */

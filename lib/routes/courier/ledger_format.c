@@ -8,7 +8,7 @@ enum {
     FORMAT_TENTATIVE = 2,
     FORMAT_REQUESTS = 4,
     FORMAT_REFUSED = 8,
-    FORMAT_BARS_ROLLBACK = 16,
+    /* Ledgers of release 0.5 may have 16 set, which no longer means anything. */
     FORMAT_OMITTED = 32
 };
 
@@ -149,7 +149,6 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
                                      (ledger->secret_is_tentative ? FORMAT_TENTATIVE : 0) |
                                      (ledger->omitted ? FORMAT_OMITTED : 0) |
                                      (ledger->refused ? FORMAT_REFUSED : 0) |
-                                     (ledger->bars_rollback ? FORMAT_BARS_ROLLBACK : 0) |
                                      (ledger->requests.waiting ? FORMAT_REQUESTS : 0));
     format_put_secret(&ledger->secret, out);
     /* Release 0.3 rejects a zero in place of the secret. */
@@ -212,7 +211,6 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
         (void)msy_cursor_u8(&in, &flags);
     }
     ledger->requests.waiting = (flags & FORMAT_REQUESTS) != 0;
-    ledger->bars_rollback = (flags & FORMAT_BARS_ROLLBACK) != 0;
     ledger->omitted = (flags & FORMAT_OMITTED) != 0;
     ledger->refused = (flags & FORMAT_REFUSED) != 0;
     ledger->secret_is_shared = (flags & FORMAT_SHARED) != 0;

@@ -99,9 +99,7 @@ meshsync_status meshsync_migrate(const meshsync_options *options, const char *re
     struct msy_protection_call call = {0};
     meshsync_status status = msy_check_given(options, "options", error);
     status = status == MESHSYNC_OK ? msy_check_given(release, "release", error) : status;
-    status = status == MESHSYNC_OK
-                 ? msy_migration_parse(release, &call.release, &call.is_rollback, error)
-                 : status;
+    status = status == MESHSYNC_OK ? msy_migration_check_release(release, error) : status;
     return status == MESHSYNC_OK
                ? encryption_run(&call, options, msy_protection_migrate, "migrate", error)
                : status;

@@ -14,7 +14,6 @@ static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsy
 {
     struct msy_store_txn *txn = NULL;
     meshsync_bytes value;
-    uint32_t format = 0;
     meshsync_status status = msy_node_begin_read(node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -22,12 +21,11 @@ static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsy
     status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &value);
     if (status == MESHSYNC_OK && value.len == MSY_BACKUP_STORE_ID_BYTES) {
         memcpy(header + MSY_BACKUP_AT_STORE_ID, value.data, value.len);
-        status = msy_format_of_backup(txn, &format);
     } else {
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the store's id cannot be read");
     }
     msy_node_end_read(txn);
-    msy_put_be32(header + MSY_BACKUP_AT_STORE_VERSION, format);
+    msy_put_be32(header + MSY_BACKUP_AT_STORE_VERSION, MSY_BACKUP_STORE_VERSION);
     return status;
 }
 

@@ -34,13 +34,12 @@ enum {
     MSY_BACKUP_AT_ADDRESSES = 112
 };
 
+/* The value at MSY_BACKUP_AT_STORE_VERSION. It stands for MSY_NEED_RELEASE_0_6, so that earlier
+ * releases, which accept up to 6, refuse the file before they restore anything. */
+enum { MSY_BACKUP_STORE_VERSION = 7 };
+
 /* Copies the store into a regular file, after the place of the header, and fills in `header`. */
 meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header,
                                 meshsync_error *error);
-
-/* lib/contents/files makes all contents readable for the backup of a client that may run release
- * 0.3. */
-extern meshsync_status (*const msy_backup_prepare_files)(meshsync_node *node,
-                                                         meshsync_error *error);
 
 #endif

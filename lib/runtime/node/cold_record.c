@@ -16,18 +16,3 @@ meshsync_status msy_cold_record_find(struct msy_store_txn *txn, bool *has_tier)
     msy_wipe(&row, sizeof row);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
-
-meshsync_status msy_cold_record_permit(struct msy_store *store, meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    bool has_tier = false;
-    meshsync_status status = msy_store_begin(store, MSY_TXN_READ, &txn);
-    status = status == MESHSYNC_OK ? msy_cold_record_find(txn, &has_tier) : status;
-    if (status != MESHSYNC_OK) {
-        status = msy_fail(error, status, "cannot read the store: %s", meshsync_strerror(status));
-    } else if (!has_tier) {
-        status = msy_format_permit(txn, MSY_USES_COLD_TIER, false, error);
-    }
-    msy_store_abort(txn);
-    return status;
-}

@@ -12,7 +12,5 @@
 #define MSY_COLD_EXPECTED_FILE "cold.expected"
 
 meshsync_status msy_cold_record_find(struct msy_store_txn *txn, bool *has_tier);
-/* Checks that the record exists, or that the node's format allows it. */
-meshsync_status msy_cold_record_permit(struct msy_store *store, meshsync_error *error);
 
 #endif

@@ -90,24 +90,3 @@ int msy_envelope_files_remove(const meshsync_space *space)
     const int second = msy_envelope_file_remove(space, MSY_ENVELOPE_OUT);
     return first != 0 ? first : second;
 }
-
-/* The folder may also have files of the user, so the whole name must match. */
-static int envelope_file_visit(void *user, int dir_fd, const char *name)
-{
-    static const char prefix[] = "envelope-";
-    (void)user;
-    if (strncmp(name, prefix, sizeof prefix - 1) != 0) {
-        return 0;
-    }
-    const char *id = name + sizeof prefix - 1;
-    const size_t len = strspn(id, "0123456789abcdef");
-    const bool matches =
-        len == 32 && (strcmp(id + len, ".in") == 0 || strcmp(id + len, ".out") == 0);
-    return !matches || unlinkat(dir_fd, name, 0) == 0 ? 0 : errno;
-}
-
-int msy_envelope_files_clear(int folder_fd)
-{
-    const int result = msy_fs_each(folder_fd, ".", envelope_file_visit, NULL);
-    return result == 0 ? msy_fs_sync_dir(folder_fd) : result;
-}

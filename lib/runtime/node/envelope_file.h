@@ -28,7 +28,5 @@ void msy_envelope_file_close(struct msy_envelope_file *file);
 /* These return 0 or an errno value. A missing file is no failure. */
 int msy_envelope_file_remove(const meshsync_space *space, enum msy_envelope_way way);
 int msy_envelope_files_remove(const meshsync_space *space);
-/* Durably removes the files of all spaces. */
-int msy_envelope_files_clear(int folder_fd);
 
 #endif

@@ -41,7 +41,8 @@ static const char *const git_node_patterns[] = {
     "/cold.backup*", "/cold.expected", "/cold.url*", "/content.limit*", "/erasures", "/outlook",
     "/outlook.new", "/relay-ticket-" GIT_HEX4 "*", "/repaired", "/restored", "/succession",
     "/cold.lock", "/workcopy.lock",
-    "/format.0.3", "/format.inherited", "/envelope-" GIT_ID, "/work-" GIT_ID,
+    "/format.0.3", "/format.inherited", /* Release 0.5 may have left these. */
+    "/envelope-" GIT_ID, "/work-" GIT_ID,
     GIT_CONTENTS("/content/"), GIT_STORE("/folders/"), "/frozen/*-" GIT_ID, "/frozen/.meshsync-*",
     GIT_STORE("/mailboxes/"), "/mailboxes/" GIT_HEX12 "*", "/mailboxes/rebuilt/",
     "/mailboxes/roster", "/mailboxes/roster.new", "/private/lock", "/private/" GIT_ID, NULL};

@@ -260,12 +260,8 @@ meshsync_status msy_protection_shrink(struct msy_protection_call *call)
 
 static meshsync_status protection_migrate(struct msy_protection_call *call, const uint8_t *key)
 {
-    struct msy_migration migration = {.alloc = call->alloc,
-                                      .folder = call->options.path,
-                                      .key = key,
-                                      .release = call->release,
-                                      .is_rollback = call->is_rollback,
-                                      .error = &call->error};
+    struct msy_migration migration = {
+        .alloc = call->alloc, .folder = call->options.path, .key = key, .error = &call->error};
     return msy_migration_run(&migration);
 }
 

@@ -18,8 +18,6 @@ meshsync_status msy_protection_export(const meshsync_node *node, uint8_t *key,
 struct msy_protection_call {
     meshsync_options options;
     struct msy_alloc *alloc;
-    enum msy_release release; /* The target of a migration. */
-    bool is_rollback;
     uint64_t freed_bytes;
     uint32_t peers_count;
     meshsync_journal_damage damage;

@@ -42,7 +42,8 @@ static bool aside_mark(const char *folder, int folder_fd)
 static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd,
                                   meshsync_error *error)
 {
-    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    /* Every writer locks the first byte. Readers lock a later one. */
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = 1};
     struct stat found;
     char name[ASIDE_NAME_BYTES];
     unsigned number = 0;

@@ -9,7 +9,6 @@
 #include "ipc/client.h"
 #include "node/common.h"
 #include "node/compact_driver.h"
-#include "node/format_mark.h"
 #include "node/trim_thread.h"
 #include "replica/step.h"
 #include "store/deferred_commit.h"
@@ -185,7 +184,6 @@ static meshsync_status writer_open_machine(struct msy_writer *writer, meshsync_e
         .clock_ahead_ms_max = node->options.clock_ahead_ms_max,
         .helper = &writer->helper.port,
         .ticking = &writer->ticking,
-        .new_format = msy_format_mark_choose(node),
     };
     if (!writer->checked && msy_store_is_suspect(node->store)) {
         options.check_entries_max = MSY_CHECK_ENTRIES_MAX;

@@ -130,7 +130,6 @@ static meshsync_status token_locate_space(meshsync_node *node, struct token *tok
     if (status == MESHSYNC_OK && token_is_for(token, space)) {
         return MESHSYNC_OK;
     }
-    token->name_is_reused = status == MESHSYNC_OK;
     for (uint32_t i = 0; (status = meshsync_space_at(node, i, &space)) == MESHSYNC_OK; i++) {
         const char *name = meshsync_space_name(space);
         if (name != NULL && token_is_for(token, space)) {

@@ -25,9 +25,8 @@ struct token {
     char space[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the only permitted space, or "" for all. */
     uint8_t space_id[MESHSYNC_SPACE_ID_BYTES]; /* Identifies that space, whatever its name. */
     bool orphaned;                             /* True if the node no longer has that space. */
-    bool name_is_reused; /* The name that the token stores now belongs to another space. */
-    bool has_s3;         /* The node accepts its credentials for S3. */
-    uint8_t s3_hash[TOKEN_HASH_BYTES]; /* Of their key id. */
+    bool has_s3;                               /* The node accepts its credentials for S3. */
+    uint8_t s3_hash[TOKEN_HASH_BYTES];         /* Of their key id. */
     enum token_role role;
     uint64_t created_ms;
     uint64_t expires_ms; /* Unix time, or 0 for never. */

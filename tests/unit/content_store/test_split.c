@@ -78,8 +78,6 @@ static void versions_survive_crashes_rebuilding_and_conversion(void **state)
     store = store_open("b", 0);
     assert_int_equal(store_totals(store).disk_bytes, bytes);
     assert_false(store_info(store, roots[0]).is_complete);
-    OK(msy_cstore_join(store, &roots[1]));
-    assert_false(store_info(store, roots[1]).is_split);
     expect_versions(store, 1, VERSIONS);
     for (size_t i = 1; i < VERSIONS; i++) {
         OK(msy_cstore_remove(store, &roots[i]));

@@ -258,31 +258,12 @@ static void test_an_upgrade_sums_anew(void **state)
     }
 }
 
-/* A library that knows version 2 and no totals would add increments to such digests. */
-static void test_the_store_says_what_it_needs(void **state)
-{
-    (void)state;
-    for (int totals = 0; totals <= 1; totals++) {
-        struct msy_store_txn *txn = NULL;
-        meshsync_bytes needs;
-        found(&founder, 1, &(const struct msy_terms){.totals = totals == 1});
-        assert_int_equal(msy_store_begin(founder.store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-        assert_int_equal(msy_store_get(txn, MSY_TABLE_META, msy_key_name("needs"), &needs),
-                         MESHSYNC_OK);
-        assert_int_equal(msy_get_be32(needs.data), totals == 1 ? 64 : 0);
-        msy_store_abort(txn);
-        kit_close(&founder);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_counter_is_one_element),
-        cmocka_unit_test(test_only_totals_matter),
+        cmocka_unit_test(test_a_counter_is_one_element), cmocka_unit_test(test_only_totals_matter),
         cmocka_unit_test(test_no_increment_is_needed),
         cmocka_unit_test(test_a_newcomer_counts_before_it_knows_the_terms),
-        cmocka_unit_test(test_an_upgrade_sums_anew),
-        cmocka_unit_test(test_the_store_says_what_it_needs)};
+        cmocka_unit_test(test_an_upgrade_sums_anew)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -228,31 +228,6 @@ static void test_when_a_checkpoint_is_worth_it(void **state)
     kit_close(&founder);
 }
 
-static uint32_t format_of(struct kit *kit)
-{
-    struct msy_store_txn *txn = NULL;
-    uint32_t format = 0;
-    assert_int_equal(msy_store_begin(kit->store, MSY_TXN_READ, &txn), MESHSYNC_OK);
-    assert_int_equal(msy_log_format(txn, &format), MESHSYNC_OK);
-    msy_store_abort(txn);
-    return format;
-}
-
-/* Earlier versions read stores with spaces of version 1 only, and refuse others in words. */
-static void test_only_such_stores_need_more(void **state)
-{
-    struct kit kit;
-    (void)state;
-    kit_open(&kit, 1, NULL);
-    assert_int_equal(kit_create(&kit, msy_key_name("first")).status, MESHSYNC_OK);
-    assert_int_equal(format_of(&kit), MSY_SCHEMA_VERSION);
-    assert_int_equal(kit_create_second(&kit, msy_key_name("second"), NULL).status, MESHSYNC_OK);
-    assert_int_equal(format_of(&kit), MSY_SCHEMA_VERSION_MAX);
-    kit_reopen(&kit);
-    assert_int_equal(format_of(&kit), MSY_SCHEMA_VERSION_MAX);
-    kit_close(&kit);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -260,7 +235,6 @@ int main(void)
         cmocka_unit_test(test_version_1_stays),
         cmocka_unit_test(test_versions_of_changes),
         cmocka_unit_test(test_when_a_checkpoint_is_worth_it),
-        cmocka_unit_test(test_only_such_stores_need_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
