@@ -659,7 +659,7 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_ANYWAY), CLI_LOCAL | CLI_WRITES, 0, 0, cmd_key_discard},
     {"shrink", "", "Return the store's free space to the disk (the node must be stopped)", NULL, 0,
      CLI_LOCAL, 0, 0, cmd_shrink},
-    {"migrate", "RELEASE", "Convert a stopped node: 0.5, 0.4, 0.4-rollback or 0.3", NULL, 0,
+    {"migrate", "RELEASE", "Shrink the old data of a stopped node; RELEASE is 0.5", NULL, 0,
      CLI_LOCAL, 1, 1, cmd_migrate},
     {"repair", "", "Move a damaged store aside, so that it can be rebuilt from peers",
      repair_details, 0, CLI_LOCAL, 0, 0, cmd_repair},

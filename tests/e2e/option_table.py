@@ -515,7 +515,7 @@ COMMANDS = {
     **{name: Command(f"{name} --anyway", {"anyway": Option(shown_by="tests/e2e/test_rotation.py")})
        for name in ("key rotate", "key discard")},
     "shrink": Command("shrink"),
-    "migrate": Command("migrate 0.3"),
+    "migrate": Command("migrate 0.5"),
     "repair": Command("repair"),
 }
 

@@ -92,7 +92,7 @@ MAY_INCLUDE = {
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
     "storage": (*STATE, "system", "fs", "node", "api", "access", "archive", "courier", "files",
                 "cold", "bucket/bucket.h", "content/content.h", "content_store", "net/net.h"),
-    "folder": ("content_store/deleted.h", "log/format_features.h",
+    "folder": ("content_store/deleted.h",
                *STATE, "system", "node", "ipc", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h",

@@ -245,7 +245,7 @@ CALLS = {
     "restore": lambda w: dict(NO_SECRET, file=w.backup(), folder=w.folder / "restored",
                               content_path=w.folder / "contents", progress=False),
     "salvage": lambda w: dict(NO_SECRET, folder=w.closed_node()),
-    "migrate": lambda w: dict(NO_SECRET, folder=w.closed_node(), release="0.3"),
+    "migrate": lambda w: dict(NO_SECRET, folder=w.closed_node(), release="0.5"),
     "shrink": lambda w: dict(NO_SECRET, folder=w.closed_node()),
     "protection": lambda w: dict(folder=w.Node.path),
     "protect": lambda w: dict(NO_SECRET, folder=w.Node.path, new_secret=OTHER, new_secret_file=None,

@@ -105,20 +105,3 @@ def test_refusals(node, space, hub):
         node.space("second").add_relay(ticket)
     with pytest.raises(ms.Error, match="not started"):
         space.wait_relay()
-
-
-def test_an_administrator_ends_compression_before_a_rollback(tmp_path, hub):
-    with ms.open(tmp_path / "a") as a, ms.open(tmp_path / "b") as b:
-        here = a.space("lab")
-        here.add_relay(hub.create_mailbox("lab", quota=10 ** 7))
-        b.join(here.invite(), wait=60)
-        here.wait_relay(60)
-    ms.migrate(tmp_path / "a", "0.5")
-    ms.migrate(tmp_path / "a", "0.4")  # Programs of that release upgrade in this way.
-    for release in ("0.4-rollback", "0.3"):
-        ms.migrate(tmp_path / "b", release)
-        with pytest.raises(ms.Error, match=r"compressed envelopes \(lab\).*meshnode migrate"):
-            ms.migrate(tmp_path / "a", release)
-    with ms.open(tmp_path / "a", compression=4) as a:
-        a.space("lab").wait_relay(60)
-    ms.migrate(tmp_path / "a", "0.4-rollback")

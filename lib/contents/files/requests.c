@@ -705,12 +705,6 @@ meshsync_status msy_requests_execute(meshsync_space *space, const struct msy_fil
     if (request->op == MSY_FILES_FOLDER) {
         struct msy_tag_risks risks = {.count = 0};
         const bool is_tag = request->number == 2;
-        struct msy_files_space *own = NULL;
-        if (is_remote && request->number == 1 &&
-            msy_files_acquire(space, false, &own, NULL) == MESHSYNC_OK) {
-            atomic_store(&own->expects_backup, true);
-        }
-        msy_files_release(own);
         const meshsync_status status =
             request->number == 0 ? msy_folder_hooks.erase(space, error)
                                  : msy_folder_hooks.commit(space, is_tag ? &risks : NULL, error);

@@ -13,7 +13,6 @@
 #include "fs/fs.h"
 #include "ipc/client.h"
 #include "node/folder_check.h"
-#include "node/format_mark.h"
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/private_files.h"
@@ -178,9 +177,6 @@ static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *err
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     const meshsync_status status = msy_writer_init(&node->writer, node, error);
-    if (status == MESHSYNC_OK) { /* A full disk leaves this to the next opening. */
-        (void)msy_format_mark_update(node->folder_fd, node->store);
-    }
     if (status == MESHSYNC_OK && node->options.advertise != NULL) {
         msy_addrfile_set_publics(node->remember, node->options.advertise);
     }

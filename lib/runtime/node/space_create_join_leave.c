@@ -5,7 +5,6 @@
 #include "base/interrupt.h"
 #include "ipc/client.h"
 #include "node/catch_up.h"
-#include "node/cold_record.h"
 #include "node/courier_hooks.h"
 #include "node/derived_copies.h"
 #include "node/files_hooks.h"
@@ -126,11 +125,7 @@ meshsync_status msy_admin_local(meshsync_node *node, const char *name, meshsync_
     if (node->client != NULL) {
         return admin_in_owner(node, &call, space, error);
     }
-    /* Both setting and attaching a cold tier begin with its record. */
-    meshsync_status status = strcmp(name, MSY_COLD_RECORD) == 0
-                                 ? msy_cold_record_permit(node->store, error)
-                                 : MESHSYNC_OK;
-    status = status == MESHSYNC_OK ? admin_call(node, &event, name, &answer, error) : status;
+    const meshsync_status status = admin_call(node, &event, name, &answer, error);
     return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
 }
 
