@@ -52,7 +52,7 @@ static const char import_details[] =
     "A table with columns, or --infer-types, gives typed rows; --key may then list\n"
     "several columns, as in --key site,day. Unchanged typed rows are not written.\n"
     "With --key or --infer-types, a missing table is created.\n"
-    "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
+    "Byte order marks and the CSV separator are detected automatically.\n"
     "Ambiguous input is rejected, and the error names the option that resolves it.\n"
     "A large import takes several transactions; after an error, the rows that were\n"
     "already committed are kept.\n";
