@@ -105,13 +105,17 @@ def stored(node: Node) -> list[bytes]:
     return [Path(node.folder, name).read_bytes() for name in ("data.mdb", "identity.key")]
 
 
-def is_refused(checks: Checks, node: Node, *phrases: str) -> None:
+def is_refused(checks: Checks, node: Node, looks_damaged: bool = False) -> None:
+    reason = "journal" if looks_damaged else "has format 5" if OLD == "0.1" else "newer"
     for words in (("get", "lab", "notes", "first"), ("put", "lab", "notes", "first", "lost"),
                   ("run", "--listen", "127.0.0.1:0"), ("init",), ("repair",)):
         answer = attempt(OLD, node, *words)
-        if words == ("repair",) and "unknown command" in answer.err:
+        if words == ("repair",) and looks_damaged:
+            checks.that("moved aside" in answer.out, "a repair keeps the files", answer)
+            for file in Path(node.folder).glob("*.damaged-1"):
+                file.rename(file.with_suffix(""))
             continue
-        checks.that(answer.code > 0 and any(phrase in answer.err for phrase in phrases),
+        checks.that(answer.code > 0 and reason in answer.err,
                     f"release {OLD} refuses {words} on {Path(node.folder).name}", answer)
 
 
@@ -144,7 +148,7 @@ def reading_and_writing(checks: Checks, place: Place) -> None:
     run(NEW, migrated, "migrate", "0.5")
     for one in (node, migrated, create(place, "new", NEW)):
         before = stored(one)
-        is_refused(checks, one, "newer", "format")
+        is_refused(checks, one)
         checks.that(stored(one) == before, "the refusals change nothing")
         checks.equal(run(NEW, one, "get", "lab", "notes", "first"), "kept", "the value")
         run(NEW, one, "verify", "lab")
@@ -160,8 +164,7 @@ def killed(checks: Checks, place: Place) -> None:
             program.process.kill()
         checks.equal(journal.stat().st_size > 16 << 20, name == "extended", "the journal's size")
         # These two read the journal before the format, and take a long one for damaged.
-        phrases = ("journal",) if name == "extended" and OLD < "0.3" else ()
-        is_refused(checks, node, "newer", "format", *phrases)
+        is_refused(checks, node, looks_damaged=name == "extended" and OLD < "0.3")
         with opened(NEW, node, network=False) as program:
             program.do(f"assert list(lab.table('many').values()) == ['x' * {size}] * {count}")
         run(NEW, node, "verify", "lab")
