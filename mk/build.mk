@@ -119,6 +119,14 @@ $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(ML_STATIC) $(SIM_STATIC) $
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) $^ $(ML_LIBS) -o $(PUBLISH)
 
+# The example node with only the first four layers. Every object of them is linked, so any use of a
+# higher layer is an undefined symbol.
+$(O)/tests/core/mesh_node: $(call objects,examples/mesh_node.c tests/core/absent_layers.c \
+    $(call layer_sources,$(wordlist 1,4,$(LAYERS))))
+	@mkdir -p $(@D)
+	$(call say,LD)$(LINK) $^ $(DEP_LIBS) -o $(PUBLISH)
+-include $(O)/obj/tests/core/absent_layers.d
+
 # bench_steps times internal functions, which it lists in WRAP() lines.
 $(O)/bench/bench_steps: BENCH_WRAPS = \
     $(shell sed -n 's/^WRAP(\(.*\));/-Wl,--wrap=msy_\1/p' bench/bench_steps.c)

@@ -143,6 +143,7 @@ CONNECT_TSAN = ("exec", "schedule")
 # The make targets that a script needs besides meshnode and its drivers.
 SCRIPT_TARGETS = {"connect/test_many_spaces": ("python",),
                   "e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
+                  "e2e/test_core": ("examples", f"{BUILD}/tests/core/mesh_node"),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
                   "e2e/root_gvisor": ("python",), "e2e/test_share_evidence": ("python",),
                   "e2e/test_absent_members": ("python",),

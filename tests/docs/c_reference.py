@@ -19,7 +19,7 @@ NOTICE = "<!-- Generated from include/meshsync/ by 'make abi-accept'. Edit the h
 COLUMNS = 100
 # The sections of the index. The headers of libmeshsync-ml and any that are not listed follow them.
 TOPICS = {
-    "Basics": "meshsync types status node options space write read watch merge",
+    "Basics": "meshsync core types status node options space write read watch merge",
     "Replication": "sync contact bundle space_relay relay",
     "Access and encryption": "access roles encryption secret rotation",
     "History": "version diff undo erase compact",

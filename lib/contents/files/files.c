@@ -20,6 +20,7 @@
 #include "files/cold_space.h"
 #include "files/commit_gate.h"
 #include "files/dead_letters.h"
+#include "files/migrate.h"
 #include "files/pack_hooks.h"
 #include "files/references.h"
 #include "files/rules.h"
@@ -543,6 +544,7 @@ const struct msy_files_hooks msy_files_hooks = {.health = files_health,
                                                 .commit_begin = files_commit_begin,
                                                 .commit_end = msy_commit_gate_leave,
                                                 .check_tag = msy_availability_check_tag,
+                                                .migrate = msy_files_migrate,
                                                 .request = msy_requests_serve};
 
 /* ---- For lib/directories/folder ---- */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Takes the step of a migration for the content store of a stopped node's space. */
+#include "files/migrate.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -7,9 +9,8 @@
 #include "content_store/migrate.h"
 #include "files/files.h"
 #include "files/settings.h"
-#include "node/migration.h"
 
-static meshsync_status migrate_files(const struct msy_migration *migration, const uint8_t *space_id)
+meshsync_status msy_files_migrate(const struct msy_migration *migration, const uint8_t *space_id)
 {
     char path[MSY_FILES_PATH_BYTES_MAX];
     char name[MSY_FILES_NAME_BYTES];
@@ -40,6 +41,3 @@ static meshsync_status migrate_files(const struct msy_migration *migration, cons
     msy_cstore_close(store);
     return status;
 }
-
-meshsync_status (*const msy_migration_of_files)(const struct msy_migration *migration,
-                                                const uint8_t *space_id) = migrate_files;

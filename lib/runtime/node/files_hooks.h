@@ -7,6 +7,8 @@
 #include "store/health.h"
 #include "wire/content_link.h"
 
+struct msy_migration;
+
 struct msy_files_usage {
     uint64_t kept_bytes, evictable_bytes; /* Sums over the spaces. */
     uint64_t free_bytes;                  /* The least that fits in any space after eviction. */
@@ -55,6 +57,8 @@ struct msy_files_hooks {
     /* Counts a tag's files without an intact copy. Returns E_NOT_FOUND if the rules want one. */
     meshsync_status (*check_tag)(meshsync_space *space, const char *tag, uint64_t *missing,
                                  meshsync_error *error);
+    /* Lets the old versions of a space's files share pieces. The node is stopped. */
+    meshsync_status (*migrate)(const struct msy_migration *migration, const uint8_t *space_id);
     /* Executes a client's MSY_SHARE_FILES request. `fd` arrived with it, or is -1. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "leaf/bulk_rows.h"
+#include "node/files_hooks.h"
 
 meshsync_status msy_migration_check_release(const char *release, meshsync_error *error)
 {
@@ -47,7 +48,7 @@ static meshsync_status migration_files(const struct msy_migration *migration,
     meshsync_status status = msy_store_begin(store, MSY_TXN_READ, &txn);
     while (status == MESHSYNC_OK &&
            (status = msy_history_next_space(txn, &number, &space)) == MESHSYNC_OK) {
-        status = msy_migration_of_files(migration, space.id);
+        status = msy_files_hooks.migrate(migration, space.id);
     }
     msy_wipe(&space, sizeof space); /* It may contain a ticket's secret. */
     msy_store_abort(txn);

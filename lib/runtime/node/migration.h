@@ -16,8 +16,4 @@ struct msy_migration {
 meshsync_status msy_migration_check_release(const char *release, meshsync_error *error);
 meshsync_status msy_migration_run(struct msy_migration *migration);
 
-/* lib/contents/files lets the old versions of the files of each space share pieces. */
-extern meshsync_status (*const msy_migration_of_files)(const struct msy_migration *migration,
-                                                       const uint8_t *space_id);
-
 #endif
