@@ -287,7 +287,6 @@ const KIND_NULL = 0
 const KIND_BOOL = 1
 const KIND_I8 = 5
 const KIND_U8 = 9
-const KIND_F2 = 10
 const KIND_F4 = 11
 const KIND_F8 = 12
 const KIND_STR = 16
@@ -712,7 +711,7 @@ type Options struct {
 	FallbackProxy     *byte
 	NoProxy           *byte
 	SessionsMax       uint64
-	Compat            *byte
+	Reserved          *byte
 }
 
 var _ [344]int = [unsafe.Sizeof(Options{})]int{}
@@ -759,7 +758,7 @@ var _ [304]int = [unsafe.Offsetof(Options{}.Proxy)]int{}
 var _ [312]int = [unsafe.Offsetof(Options{}.FallbackProxy)]int{}
 var _ [320]int = [unsafe.Offsetof(Options{}.NoProxy)]int{}
 var _ [328]int = [unsafe.Offsetof(Options{}.SessionsMax)]int{}
-var _ [336]int = [unsafe.Offsetof(Options{}.Compat)]int{}
+var _ [336]int = [unsafe.Offsetof(Options{}.Reserved)]int{}
 
 type Path struct {
 	Parts      *Bytes
@@ -770,26 +769,26 @@ var _ [16]int = [unsafe.Sizeof(Path{})]int{}
 var _ [8]int = [unsafe.Offsetof(Path{}.PartsCount)]int{}
 
 type PeerInfo struct {
-	Size          int
-	RttUs         uint64
-	LagChanges    uint64
-	BehindChanges uint64
-	LastHeardMs   uint64
-	BytesIn       uint64
-	BytesOut      uint64
-	Spaces        uint64
-	State         int32
-	Outbound      int32
-	LastError     int32
-	HasId         int32
-	Id            [32]uint8
-	Address       [300]byte
-	LastErrorText [248]byte
-	Reserved      [4]uint8
-	InBytesPerS   uint64
-	OutBytesPerS  uint64
-	SpaceVersion  uint64
-	Refusals      uint64
+	Size            int
+	RttUs           uint64
+	LagChanges      uint64
+	BehindChanges   uint64
+	LastHeardMs     uint64
+	BytesIn         uint64
+	BytesOut        uint64
+	Spaces          uint64
+	State           int32
+	Outbound        int32
+	LastError       int32
+	HasId           int32
+	Id              [32]uint8
+	Address         [300]byte
+	LastErrorText   [248]byte
+	LastErrorReason int32
+	InBytesPerS     uint64
+	OutBytesPerS    uint64
+	SpaceVersion    uint64
+	Refusals        uint64
 }
 
 var _ [696]int = [unsafe.Sizeof(PeerInfo{})]int{}
@@ -807,7 +806,7 @@ var _ [76]int = [unsafe.Offsetof(PeerInfo{}.HasId)]int{}
 var _ [80]int = [unsafe.Offsetof(PeerInfo{}.Id)]int{}
 var _ [112]int = [unsafe.Offsetof(PeerInfo{}.Address)]int{}
 var _ [412]int = [unsafe.Offsetof(PeerInfo{}.LastErrorText)]int{}
-var _ [660]int = [unsafe.Offsetof(PeerInfo{}.Reserved)]int{}
+var _ [660]int = [unsafe.Offsetof(PeerInfo{}.LastErrorReason)]int{}
 var _ [664]int = [unsafe.Offsetof(PeerInfo{}.InBytesPerS)]int{}
 var _ [672]int = [unsafe.Offsetof(PeerInfo{}.OutBytesPerS)]int{}
 var _ [680]int = [unsafe.Offsetof(PeerInfo{}.SpaceVersion)]int{}

@@ -59,8 +59,6 @@ pub const MESHSYNC_REPORT_BYTES_MAX: usize = 8192;
 pub const MESHSYNC_ROLLOUT_DEVICES_MAX: usize = 10000;
 pub const MESHSYNC_ROLLOUT_WHY_BYTES_MAX: usize = 1023;
 pub const MESHSYNC_RULES_BYTES_MAX: usize = 65536;
-pub const MESHSYNC_RULES_COMPAT_0_3: usize = 512;
-pub const MESHSYNC_RULES_COMPAT_NONE: usize = 1024;
 pub const MESHSYNC_RULES_COPY_BYTES_MAX: usize = 65568;
 pub const MESHSYNC_RULES_DEPTH_MAX: usize = 8;
 pub const MESHSYNC_RULES_NEW_DIALECT: usize = 256;
@@ -127,6 +125,35 @@ pub const MESHSYNC_E_PROTOCOL: meshsync_status_code = -201;
 pub const MESHSYNC_E_AUTH: meshsync_status_code = -202;
 pub const MESHSYNC_E_REFUSED: meshsync_status_code = -203;
 pub const MESHSYNC_E_INTERNAL: meshsync_status_code = -900;
+pub type meshsync_reason = i32;
+pub const MESHSYNC_REASON_NONE: meshsync_reason = 0;
+pub const MESHSYNC_REASON_STALE_READ: meshsync_reason = 1;
+pub const MESHSYNC_REASON_YIELDED: meshsync_reason = 2;
+pub const MESHSYNC_REASON_ROW_CHANGED: meshsync_reason = 3;
+pub const MESHSYNC_REASON_FOREIGN_CONTEXT: meshsync_reason = 4;
+pub const MESHSYNC_REASON_TXN_FULL: meshsync_reason = 5;
+pub const MESHSYNC_REASON_VALUE_TOO_LARGE: meshsync_reason = 6;
+pub const MESHSYNC_REASON_DELETE_GUARD: meshsync_reason = 7;
+pub const MESHSYNC_REASON_RULES_BROKEN: meshsync_reason = 8;
+pub const MESHSYNC_REASON_NO_TABLE: meshsync_reason = 20;
+pub const MESHSYNC_REASON_NO_COLUMN: meshsync_reason = 21;
+pub const MESHSYNC_REASON_NO_KEY_COLUMN: meshsync_reason = 22;
+pub const MESHSYNC_REASON_OUT_OF_RANGE: meshsync_reason = 23;
+pub const MESHSYNC_REASON_NOT_A_NUMBER: meshsync_reason = 24;
+pub const MESHSYNC_REASON_MISFIT: meshsync_reason = 25;
+pub const MESHSYNC_REASON_VECTOR_LENGTH: meshsync_reason = 26;
+pub const MESHSYNC_REASON_STORE_DAMAGED: meshsync_reason = 40;
+pub const MESHSYNC_REASON_JOURNAL_DAMAGED: meshsync_reason = 41;
+pub const MESHSYNC_REASON_JOURNAL_NEWER: meshsync_reason = 42;
+pub const MESHSYNC_REASON_KEY_FILE_DAMAGED: meshsync_reason = 43;
+pub const MESHSYNC_REASON_NO_PEER: meshsync_reason = 60;
+pub const MESHSYNC_REASON_CONNECTION_REFUSED: meshsync_reason = 61;
+pub const MESHSYNC_REASON_PROXY: meshsync_reason = 62;
+pub const MESHSYNC_REASON_HANDSHAKE: meshsync_reason = 63;
+pub const MESHSYNC_REASON_READ_KEY_UNLISTED: meshsync_reason = 64;
+pub const MESHSYNC_REASON_HELD_OUTDATED: meshsync_reason = 80;
+pub const MESHSYNC_REASON_HELD_IGNORED: meshsync_reason = 81;
+pub const MESHSYNC_REASON_LINK_OUTSIDE: meshsync_reason = 82;
 pub type meshsync_value_type = i32;
 pub const MESHSYNC_VALUE_NIL: meshsync_value_type = 0;
 pub const MESHSYNC_VALUE_BYTES: meshsync_value_type = 1;
@@ -346,9 +373,6 @@ pub type meshsync_cost = i32;
 pub const MESHSYNC_COST_DEFAULT: meshsync_cost = 0;
 pub const MESHSYNC_COST_LOW: meshsync_cost = 1;
 pub const MESHSYNC_COST_MINIMAL: meshsync_cost = 2;
-pub type meshsync_compat = i32;
-pub const MESHSYNC_COMPAT_NONE: meshsync_compat = 0;
-pub const MESHSYNC_COMPAT_0_3: meshsync_compat = 3;
 pub type meshsync_held_by = i32;
 pub const MESHSYNC_HELD_BY_NOTHING: meshsync_held_by = 0;
 pub const MESHSYNC_HELD_BY_HISTORY: meshsync_held_by = 1;
@@ -376,8 +400,6 @@ pub const MESHSYNC_FOLDER_RESET_ALL_MODES: meshsync_folder_reset = 4;
 pub const MESHSYNC_FOLDER_RESET_RECEIVE_ONLY: meshsync_folder_reset = 8;
 pub const MESHSYNC_FOLDER_RESET_NO_GUARD: meshsync_folder_reset = 16;
 pub const MESHSYNC_FOLDER_RESET_EVERYTHING: meshsync_folder_reset = 31;
-pub const MESHSYNC_FOLDER_RESET_COMPAT_0_3: meshsync_folder_reset = 32;
-pub const MESHSYNC_FOLDER_RESET_COMPAT_NONE: meshsync_folder_reset = 64;
 pub type meshsync_folder_state = i32;
 pub const MESHSYNC_FOLDER_IDLE: meshsync_folder_state = 0;
 pub const MESHSYNC_FOLDER_SYNCING: meshsync_folder_state = 1;
@@ -678,7 +700,7 @@ pub type meshsync_checker_compare_fn = Option<unsafe extern "C" fn(*mut c_void, 
 pub type meshsync_checker_unlisted_fn = Option<unsafe extern "C" fn(*mut c_void, *const u8) -> i32>;
 /// Receives the names of a table's renamed and dropped columns, which are valid until the next call. Candidates have the current names, and no dropped columns.
 pub type meshsync_checker_follow_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_column_name, usize)>;
-/// Describes why a call failed. The caller owns this struct, and a call writes it only on failure.
+/// Describes why a call failed. The caller owns this struct, and a call writes it only on failure. It also holds a reason, which meshsync_error_reason() returns. To keep the reason, copy the whole struct.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_error {
@@ -1111,11 +1133,11 @@ layout!(meshsync_access_question 40: size 0, device 8, collection 16, path 24, a
 pub struct meshsync_space_plan {
     /// Set this to the sizeof of the struct.
     pub size: usize,
-    /// The kind of space. 0 creates the default, a version 3 space. 1 creates a version 1 space, which has no administrators and which nodes of release 0.1 can join. 2 creates a strict version 2 space, in which only administrators may change policies and erase values.
+    /// The kind of space. 0 creates the default, a version 3 space. 2 creates a strict version 2 space, in which only administrators may change policies and erase values.
     pub version: u64,
     /// Applies only to a strict space. 0 retains all history forever. 1 allows compaction, as in all other spaces. Compaction requires some trust: nodes accept the list of compacted changes from any member that has the delete right (see docs/guides/compaction.md).
     pub compactable: u64,
-    /// NULL, or a label such as "eu" that the space requires forever. The founder has it. Other devices receive no data until they are granted it. A label has up to 64 ASCII letters, digits and characters of "._-", and begins with a letter or digit. Not for version 1. Since 0.3.
+    /// NULL, or a label such as "eu" that the space requires forever. The founder has it. Other devices receive no data until they are granted it. A label has up to 64 ASCII letters, digits and characters of "._-", and begins with a letter or digit. Since 0.3.
     pub label: *const c_char,
 }
 default!(meshsync_space_plan, size);
@@ -1723,11 +1745,11 @@ pub struct meshsync_options {
     pub no_proxy: *const c_char,
     /// Number of sessions at which the node turns further peers away: 1 to 2048. The default, 0, selects 2048.
     pub sessions_max: u64,
-    /// The release that the program was written for: "0.3", "0.4" or "0.5". The default, NULL or "", selects the environment variable MESHSYNC_COMPAT. Since 0.5.
-    pub compat: *const c_char,
+    /// Leave this NULL.
+    pub reserved: *const c_char,
 }
 default!(meshsync_options, size);
-layout!(meshsync_options 344: size 0, path 8, log 16, log_user 24, allocate 32, allocate_user 40, store_map_bytes 48, store_bytes_max 56, memory_bytes_max 64, snapshot_ms_max 72, busy_wait_ms 80, keepalive_ms 88, retry_ms_max 96, clock_ahead_ms_max 104, readers_max 112, mode 116, log_level 120, create 124, compression 128, send_bytes_per_s 136, send_peer_bytes_per_s 144, send_burst_bytes 152, send_day_bytes 160, send_hours 168, metered 176, exchange 184, remember 192, history_ms 200, content_path 208, content_bytes_max 216, secret 224, secret_user 232, encrypt 240, protect 248, cost 256, pinned_bytes_max 264, syncs_per_day 272, sync_bytes 280, memtable_bytes_max 288, advertise 296, proxy 304, fallback_proxy 312, no_proxy 320, sessions_max 328, compat 336);
+layout!(meshsync_options 344: size 0, path 8, log 16, log_user 24, allocate 32, allocate_user 40, store_map_bytes 48, store_bytes_max 56, memory_bytes_max 64, snapshot_ms_max 72, busy_wait_ms 80, keepalive_ms 88, retry_ms_max 96, clock_ahead_ms_max 104, readers_max 112, mode 116, log_level 120, create 124, compression 128, send_bytes_per_s 136, send_peer_bytes_per_s 144, send_burst_bytes 152, send_day_bytes 160, send_hours 168, metered 176, exchange 184, remember 192, history_ms 200, content_path 208, content_bytes_max 216, secret 224, secret_user 232, encrypt 240, protect 248, cost 256, pinned_bytes_max 264, syncs_per_day 272, sync_bytes 280, memtable_bytes_max 288, advertise 296, proxy 304, fallback_proxy 312, no_proxy 320, sessions_max 328, reserved 336);
 /// Options for meshsync_space_compact(). Set unused members to zero.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2028,11 +2050,11 @@ pub struct meshsync_folder_item {
     pub bytes: u64,
     /// enum meshsync_folder_item_kind.
     pub kind: i32,
-    /// Always 0.
-    pub reserved: i32,
+    /// The enum meshsync_reason of a problem.
+    pub reason: i32,
 }
 default!(meshsync_folder_item, size);
-layout!(meshsync_folder_item 40: size 0, path 8, detail 16, bytes 24, kind 32, reserved 36);
+layout!(meshsync_folder_item 40: size 0, path 8, detail 16, bytes 24, kind 32, reason 36);
 /// The output of a merge function.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2190,8 +2212,8 @@ pub struct meshsync_peer_info {
     pub address: [c_char; 300],
     /// The message for last_error.
     pub last_error_text: [c_char; 248],
-    /// Always 0.
-    pub reserved: [u8; 4],
+    /// The enum meshsync_reason of last_error.
+    pub last_error_reason: i32,
     /// Throughput from the peer in bytes per second, measured during large transfers, or 0 if unknown.
     pub in_bytes_per_s: u64,
     /// Throughput to the peer in bytes per second, or 0 if unknown.
@@ -2202,7 +2224,7 @@ pub struct meshsync_peer_info {
     pub refusals: u64,
 }
 default!(meshsync_peer_info, size);
-layout!(meshsync_peer_info 696: size 0, rtt_us 8, lag_changes 16, behind_changes 24, last_heard_ms 32, bytes_in 40, bytes_out 48, spaces 56, state 64, outbound 68, last_error 72, has_id 76, id 80, address 112, last_error_text 412, reserved 660, in_bytes_per_s 664, out_bytes_per_s 672, space_version 680, refusals 688);
+layout!(meshsync_peer_info 696: size 0, rtt_us 8, lag_changes 16, behind_changes 24, last_heard_ms 32, bytes_in 40, bytes_out 48, spaces 56, state 64, outbound 68, last_error 72, has_id 76, id 80, address 112, last_error_text 412, last_error_reason 660, in_bytes_per_s 664, out_bytes_per_s 672, space_version 680, refusals 688);
 /// The replication status of one space with one connected peer.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2469,9 +2491,13 @@ pub struct meshsync_space_relay {
     pub problem: [c_char; 248],
     /// What the last fault was, or "".
     pub fault: [c_char; 248],
+    /// The enum meshsync_reason of `problem`.
+    pub problem_reason: i32,
+    /// Always 0.
+    pub reserved: i32,
 }
 default!(meshsync_space_relay, size);
-layout!(meshsync_space_relay 936: size 0, unsent_changes 8, unsent_files 16, missing_files 24, stored_bytes 32, quota_bytes 40, synced_ms 48, in_bytes 56, out_bytes 64, faults 72, fault_ms 80, state 88, relay 92, mailbox 124, address 140, problem 440, fault 688);
+layout!(meshsync_space_relay 944: size 0, unsent_changes 8, unsent_files 16, missing_files 24, stored_bytes 32, quota_bytes 40, synced_ms 48, in_bytes 56, out_bytes 64, faults 72, fault_ms 80, state 88, relay 92, mailbox 124, address 140, problem 440, fault 688, problem_reason 936, reserved 940);
 /// The storage of a space, as this node last saw it.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3132,9 +3158,11 @@ pub struct meshsync_load_options {
     pub generate_keys: u64,
     /// 1 to keep the Arrow types and metadata of new columns. In a new table, `key` then becomes a typed key.
     pub exact: u64,
+    /// 1 if errors should call the numbers of `line_column` rows, as for a spreadsheet.
+    pub lines_are_rows: u64,
 }
 default!(meshsync_load_options, size);
-layout!(meshsync_load_options 144: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128, exact 136);
+layout!(meshsync_load_options 152: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128, exact 136, lines_are_rows 144);
 /// The result of a load. It is also set if the load fails.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3912,6 +3940,10 @@ unsafe extern "C" {
     pub fn meshsync_strerror(status: meshsync_status) -> *const c_char;
     /// Return the name of a status, such as "MESHSYNC_E_LIMIT". The result is a static string, never NULL. For MESHSYNC_E_PROCESS_FORKED it is the older name, "MESHSYNC_E_FORKED".
     pub fn meshsync_status_name(status: meshsync_status) -> *const c_char;
+    /// Return the enum meshsync_reason of an error that a failed call has written, or MESHSYNC_REASON_NONE for NULL.
+    pub fn meshsync_error_reason(error: *const meshsync_error) -> i32;
+    /// Return the name of an enum meshsync_reason, such as "MESHSYNC_REASON_DELETE_GUARD". The result is a static string, never NULL.
+    pub fn meshsync_reason_name(reason: i32) -> *const c_char;
     /// Format an id or a digest as zero-terminated, lower-case hexadecimal text. must hold 2 * len + 1 bytes.
     pub fn meshsync_hex_format(data: *const u8, len: usize, out: *mut c_char);
     /// Parse hexadecimal text, in either letter case, into an id or a digest of exactly bytes.
@@ -3977,6 +4009,8 @@ unsafe extern "C" {
     /// Call a function in a checked transaction and commit it. If another local commit got in between, call it again in a new transaction. A call that keeps losing gets precedence over other calls.
     pub fn meshsync_transact(space: *mut meshsync_space, options: *const meshsync_commit_options, callback: meshsync_transact_fn, user: *mut c_void, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Decide whether to repeat a checked transaction, and back off if so. This is the step between the attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0 if the failure is final.
+    pub fn meshsync_txn_retry_for(attempt: u64, reason: i32) -> u64;
+    /// Like meshsync_txn_retry_for(), for a caller that has kept only the message of the error.
     pub fn meshsync_txn_retry(attempt: u64, message: *const c_char) -> u64;
     /// Set a register or a map field.
     pub fn meshsync_txn_put(txn: *mut meshsync_txn, collection: *const c_char, path: *const meshsync_path, value: *const meshsync_value, condition: *const meshsync_condition, error: *mut meshsync_error) -> meshsync_status;
@@ -4240,8 +4274,6 @@ unsafe extern "C" {
     pub fn meshsync_cold_count_erased_spaces(node: *mut meshsync_node, count: *mut u32, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until the cold tier has every complete content that this node keeps, and no erased bytes. To include the contents that are still on other nodes, call meshsync_content_wait() first.
     pub fn meshsync_cold_flush(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Get the effect of the option `compat`. A client has its own setting, not that of the owner.
-    pub fn meshsync_compat_get(node: *const meshsync_node, compat: *mut i32, error: *mut meshsync_error) -> meshsync_status;
     /// Set all options to their defaults.
     pub fn meshsync_options_init(options: *mut meshsync_options, size: usize);
     /// Set one option from text. is the name of a member of meshsync_options, other than the callbacks and their arguments.
@@ -4250,7 +4282,7 @@ unsafe extern "C" {
     pub fn meshsync_space_compact(space: *mut meshsync_space, options: *const meshsync_compact_options, report: *mut meshsync_compact_report, error: *mut meshsync_error) -> meshsync_status;
     /// Return the free space inside a store file to the file system, for example after compacting or erasing a space. No node may have the folder open. The disk must have enough free space for a copy of the data in use. Data, versions and cursors are unaffected, even after a failure or a crash.
     pub fn meshsync_shrink(folder: *const c_char, freed_bytes: *mut u64, error: *mut meshsync_error) -> meshsync_status;
-    /// Convert the node in `options-\>path`, with its files and synced folders, to the format of a release, which the node then keeps writing. The format of 0.4 and 0.5 needs less disk space. A rollback to 0.3 first checks that everything can be converted, and otherwise changes nothing. No node may have the folder open. After a crash, this release still reads all data, and the call can be repeated.
+    /// Shrink the data that the node in `options-\>path` stored in the format of release 0.3 or earlier. Table rows are then stored once instead of twice, and similar old versions of files begin to share their pieces when the node next runs. New data always has this form. Afterwards, releases before 0.6 refuse the node. No node may have the folder open. After a crash, all data is still readable, and the call can be repeated.
     pub fn meshsync_migrate(options: *const meshsync_options, release: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Call for each device that meshsync_access_next() lists, in the same order. A result other than MESHSYNC_OK ends the list, and is returned.
     pub fn meshsync_contact_list(space: *mut meshsync_space, callback: meshsync_contact_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
@@ -4288,7 +4320,7 @@ unsafe extern "C" {
     pub fn meshsync_erasable_next(space: *mut meshsync_space, collection: *mut meshsync_erasable, error: *mut meshsync_error) -> meshsync_status;
     /// List the copies and renames of erased files that the erasing node had not received. A path may be listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
     pub fn meshsync_erasure_survivors(space: *mut meshsync_space, callback: meshsync_survivor_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
-    /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset. The node option `compat` resets more; see docs/reference/compatibility.md.
+    /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset.
     pub fn meshsync_folder_add(space: *mut meshsync_space, collection: *const c_char, directory: *const c_char, options: *const meshsync_folder_options, error: *mut meshsync_error) -> meshsync_status;
     /// Announce that the files of a space are for a folder that will be added soon. Files that arrive earlier can then be moved into the directory, instead of being written a second time. Call it right after joining the space. It affects only speed, lasts until the node closes, and has no effect in a client.
     pub fn meshsync_folder_expect(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
@@ -4788,7 +4820,7 @@ unsafe extern "C" {
     pub fn meshsync_rules_set(space: *mut meshsync_space, collection: *const c_char, json: *const c_char, force: i32, error: *mut meshsync_error) -> meshsync_status;
     /// Get the stored rules of a collection as of a snapshot. To set them again, use meshsync_rules_copy().
     pub fn meshsync_rules_get(snapshot: *mut meshsync_snapshot, collection: *const c_char, json: *mut meshsync_bytes, error: *mut meshsync_error) -> meshsync_status;
-    /// Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it. If the node option `compat` is "0.3", set the result with MESHSYNC_RULES_NEW_DIALECT.
+    /// Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it.
     pub fn meshsync_rules_copy(snapshot: *mut meshsync_snapshot, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Look for likely mistakes in a collection's current rules: an unknown column or device, or a keyword that does not suit its column's type.
     pub fn meshsync_rules_review(space: *mut meshsync_space, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
