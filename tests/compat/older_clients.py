@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a daemon refuses a client of an earlier release, and the reverse, with an error that
-names the owner's release. Writes succeed once the older process is upgraded.
+says which process to upgrade. Writes succeed once the older process is upgraded.
 usage: older_clients.py RELEASE"""
 
 import os
@@ -40,16 +40,15 @@ def test(checks: Checks, release: str) -> None:
         assert node.run("space", "create", "lab").code == 0 and node.start(listen=())
         checks.equal(write(old, node, "before"), "written", "both run the earlier release")
         error = write(CURRENT, node, "new client")
-        checks.that(f"owner runs meshsync {release}" in error and "upgrade the older" in error,
+        checks.that("release before 0.6" in error and "start it with this release" in error,
                     "a current client names the older daemon", error)
         node.stop()
 
         node.program = MESHNODE
         assert node.start(listen=())
         error = write(old, node, "old client")
-        checks.that(any(remedy in error for remedy in ("upgrade the meshsync library",
-                                                       "newer version")),
-                    "the older client is told to upgrade", error)
+        # The store's format stops it before it reaches the socket, which test_share.c covers.
+        checks.that("newer version" in error, "the older client is told to upgrade", error)
         checks.equal(write(CURRENT, node, "after"), "written", "both are upgraded")
         checks.equal([row["key"] for row in node.json("scan", "lab", "notes").lines()],
                      ["after", "before"], "refused clients wrote nothing")

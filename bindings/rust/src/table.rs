@@ -111,8 +111,7 @@ struct Handle {
     /// Without declared columns, the library would clear those that the row's type lacks.
     insert_mode: sys::meshsync_row_mode,
     /// Without this, the node could close before the destructor runs.
-    space: Space,
-    name: String,
+    _space: Space,
 }
 
 impl Drop for Handle {
@@ -195,8 +194,7 @@ impl Handle {
                 former: vec![],
                 key_names: vec![key_fields::UNTYPED.into()],
                 columns: [].into(),
-                space: space.clone(),
-                name: schema.name.into(),
+                _space: space.clone(),
             };
             let current = writes.then(|| space.begin_read()).transpose()?;
             let snapshot = current.as_ref().map_or(source, Source::Read).snapshot()?;

@@ -109,19 +109,6 @@ static meshsync_status client_status(const struct msy_share_message *reply, mesh
                : msy_fail(error, MESHSYNC_E_PROTOCOL, "the owner's reply is malformed");
 }
 
-/* An owner with another protocol names its release, but cannot know the client's. */
-static meshsync_status client_greeting_status(const struct msy_share_message *reply,
-                                              meshsync_error *error)
-{
-    char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
-    if (reply->code != MESHSYNC_E_UNSUPPORTED || !msy_share_text(reply->text, text, sizeof text)) {
-        return client_status(reply, error);
-    }
-    return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                    "this process runs meshsync %s, so upgrade the older of the two; %.150s",
-                    MESHSYNC_VERSION_STRING, text);
-}
-
 static meshsync_status client_connect(struct client_link *own, meshsync_error *error)
 {
     const meshsync_node *node = own->node;
@@ -158,7 +145,7 @@ static meshsync_status client_connect(struct client_link *own, meshsync_error *e
                  : reply.a == (uint64_t)-MESHSYNC_E_LIMIT    ? MESHSYNC_E_LIMIT
                                                              : MESHSYNC_E_UNREACHABLE;
     }
-    status = status == MESHSYNC_OK ? client_greeting_status(&reply, error)
+    status = status == MESHSYNC_OK ? client_status(&reply, error)
                                    : client_unreachable(node, status, error);
     if (status != MESHSYNC_OK) {
         msy_share_link_close(&own->link);
