@@ -109,6 +109,31 @@ def push(ada):
                 ada.checks.equal(len(ada.must("log", "d", "--json").lines()), count, what)
 
 
+def undelivered(ben):
+    """A push that is killed before it creates its version must not make the next one forget that
+    the previous version is still undelivered."""
+    ada = User(ben.checks, ben.place, "sharer")
+    ada.push(OLD)
+    server, ticket = ada.serve("d", "--write")
+    ben.must("clone", ticket)
+    server.stop()
+    pinned, record = ben.text("d.mesh"), ben.home / ".meshwork/d/record"
+    ben.make(NEW)
+    ben.checks.that(ben.run("push", "d").code > 0, "nobody takes the version")
+    before = record.read_bytes()
+    ben.write("d/z", "another edit")
+    for count in range(1, 10):
+        traced(ben, ben.run, ("push", "d"), "fsync", "-f", "-P", str(record.parent),
+               f"--inject=fsync:signal=KILL:when={count}")
+        if record.read_bytes() != before:
+            break
+    ben.checks.that(record.read_bytes() != before, "the push was killed after noting its version")
+    ben.make(NEW)
+    answer = ben.run("push", "d")
+    ben.checks.that(answer.code > 0 and "the pin is unchanged" in answer.err, "it fails", answer)
+    ben.checks.equal(ben.text("d.mesh"), pinned, "the undelivered version is not pinned")
+
+
 def clone(ben):
     ada = User(ben.checks, ben.place, "sharer")
     ada.push(NEW)
@@ -145,7 +170,7 @@ def without_modes(ada):
 
 
 def test(checks):
-    for case in (pull, merge, push, clone, edited_meanwhile, without_modes):
+    for case in (pull, merge, push, undelivered, clone, edited_meanwhile, without_modes):
         if case.__name__ in sys.argv or not {*sys.argv[1:]} - {"--all"}:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))

@@ -19,7 +19,8 @@
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
 
-/* Only a forged record is deeper. Its children start again, so that no depth overflows. */
+/* A version's depth exceeds that of its parents. Only a forged version reaches this limit, and a
+ * push does not take it as a parent, so that no depth overflows. */
 #define PUSH_DEPTH_MAX (UINT64_C(1) << 62)
 enum { PUSH_RIGHTS = MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE | MESHSYNC_ACTION_TAG };
 
@@ -197,7 +198,8 @@ static meshsync_status push_deliver(struct msy_wc_push *push, bool is_required)
     return msy_wc_deliver(push->call, &delivery);
 }
 
-/* Git may have changed the pin since the last pull. */
+/* Git may have changed the pin since the last pull. Adds a note if the push has replaced a pin
+ * whose changes the new version lacks. */
 static void push_note_unpulled(struct msy_wc_call *call, const char *pinned)
 {
     const char *base = call->record.state.base.name;
@@ -220,9 +222,15 @@ static meshsync_status push_finish(struct msy_wc_push *push)
     struct msy_wc_state *state = &call->record.state;
     const struct msy_wc_ref pinned = call->pin.version;
     const bool is_keeper = msy_wc_is_keeper(call);
-    meshsync_status status =
-        push_deliver(push, !is_keeper && state->pushing.name[0] != '\0' &&
-                               !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE));
+    MSY_ASSERT(state->base.name[0] != '\0' && strcmp(state->base.name, push->base.ref.name) == 0);
+    MSY_ASSERT(state->pushing.name[0] == '\0' ||
+               strcmp(state->pushing.name, state->base.name) == 0);
+    /* A push that ended before creating its version has overwritten `pushing`, which may have
+     * named the undelivered base. */
+    const bool is_pending = state->pushing.name[0] != '\0' ||
+                            (push->resumes && strcmp(pinned.name, state->base.name) != 0);
+    meshsync_status status = push_deliver(
+        push, is_pending && !is_keeper && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE));
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -255,6 +263,7 @@ static meshsync_status push_find_base(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
     struct msy_wc_state *state = &call->record.state;
+    push->resumes = state->pushing.name[0] != '\0';
     meshsync_status status = msy_wc_version_get(call, state->pushing.name, &push->base);
     if (status == MESHSYNC_OK) {
         status = push_advance_base(call);
@@ -311,14 +320,14 @@ static meshsync_status push_check_base(struct msy_wc_push *push)
     if (status != MESHSYNC_OK || is_current) {
         return status;
     }
-    /* The other members need this side's version too, so that any of them can merge. */
+    /* The push is refused. An earlier version from here is still delivered, so that any member can
+     * merge the two lines. */
     if (state->pushing.name[0] != '\0') {
         (void)push_finish(push);
     } else if (push->has_backlog && !push->base.is_pruned) {
         const size_t notes_count = call->report->notes_count;
         (void)push_deliver(push, false);
-        call->report->notes_count =
-            notes_count; /* They would seem to describe the refused files. */
+        call->report->notes_count = notes_count; /* Its notes would seem to be about this push. */
     }
     if (push->heads.count > 1) {
         return msy_wc_refuse_heads(call, &push->heads);
@@ -392,7 +401,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
                         "--replace-unpulled",
                         edits->unseen, call->shown);
     }
-    /* An unmounted disk looks like this too. */
+    /* An empty path is refused, because it may be the mount point of a missing disk. */
     const struct msy_wc_listing *found =
         edits->scan.files.count > 0 ? &edits->scan.files : &edits->files;
     for (uint32_t i = 0; !has_files && i < found->count; i++) {
@@ -415,7 +424,8 @@ static meshsync_status push_scan(struct msy_wc_push *push)
 
 /* ---- The version ---- */
 
-/* Sets *is_free, or fails unless the base has the tag and may keep it. */
+/* Sets *is_free if no version has the requested tag. A tag that exists is an error, unless it names
+ * the base and the push creates no new version. */
 static meshsync_status push_check_tag(struct msy_wc_push *push, bool is_new, bool *is_free)
 {
     struct msy_wc_call *call = push->call;

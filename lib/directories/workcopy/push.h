@@ -9,12 +9,14 @@
 struct msy_wc_push {
     struct msy_wc_call *call;
     struct msy_wc_heads heads;
-    struct msy_wc_version base; /* It counts as pruned if the node lacks it. */
-    struct msy_wc_version version, parent;
+    struct msy_wc_version base;    /* Marked as pruned if the node lacks it. */
+    struct msy_wc_version version; /* The one to create. */
+    struct msy_wc_version parent;  /* Scratch space for reading its parents. */
     struct msy_wc_edits edits;
     struct msy_wc_listing files; /* Those of the new version, with whole roots and inline data. */
-    bool has_backlog;
-    bool trusts_base; /* Another machine keeps the bytes of the base. */
+    bool resumes;                /* An earlier push has not finished. */
+    bool has_backlog;            /* Some earlier version may be undelivered. */
+    bool trusts_base;            /* Another machine keeps the bytes of the base. */
 };
 
 /* Turns edits.files into `files`, and makes their bytes durable. */
