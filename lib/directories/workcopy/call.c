@@ -16,6 +16,16 @@ meshsync_status msy_wc_no_memory(struct msy_wc_call *call)
     return msy_fail(call->error, MESHSYNC_E_NO_MEMORY, "out of memory");
 }
 
+meshsync_status msy_wc_check_assertions(struct msy_wc_call *call)
+{
+    if (msy_assert_failures() == call->assertions) {
+        return MESHSYNC_OK;
+    }
+    return msy_fail(call->error, MESHSYNC_E_INTERNAL,
+                    "an internal check of meshsync has failed; report this bug, and repeat the "
+                    "command");
+}
+
 void msy_wc_phase(struct msy_wc_call *call, meshsync_workcopy_phase phase)
 {
     call->progress = (meshsync_workcopy_progress){

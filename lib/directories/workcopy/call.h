@@ -13,7 +13,8 @@
 
 enum { MSY_WC_NAME_BYTES = MESHSYNC_NAME_BYTES_MAX + 1 };
 
-/* Set by storage.h. A read key only reads the log, and keeps no session. */
+/* The call's use of its storage, which storage.h sets. With a read key, the temporary node reads
+ * the log itself, so `session` stays NULL. */
 struct msy_wc_storage {
     struct msy_storage *session;
     struct msy_packs *packs; /* NULL unless the session has read the whole log. */
@@ -42,12 +43,14 @@ struct msy_wc_call {
     char directory[PATH_MAX]; /* The node's folder, or "" for the node of a read key. */
     bool has_synced;          /* Another member, a relay or the storage has answered. */
     bool owns_node, has_connected, has_addresses, is_online;
-    int turn_fd;
+    int turn_fd;         /* Locked while the call owns the node, so that other calls wait for it. */
+    uint64_t assertions; /* msy_assert_failures() when the call began. */
 
     meshsync_workcopy_progress progress;
     uint64_t progress_ms;
     bool is_cancelled;
-    char scratch[PATH_MAX + NAME_MAX]; /* For one path at a time, which no stack has room for. */
+    /* A buffer for one path, which is too large for the stack. */
+    char scratch[PATH_MAX + NAME_MAX];
 };
 
 static inline bool msy_wc_has_flag(const struct msy_wc_call *call, uint64_t flag)
@@ -55,6 +58,9 @@ static inline bool msy_wc_has_flag(const struct msy_wc_call *call, uint64_t flag
     return (call->options.flags & flag) != 0;
 }
 meshsync_status msy_wc_no_memory(struct msy_wc_call *call);
+/* Returns E_INTERNAL if an assertion has failed during the call. That stops a node's own writes,
+ * but not those to the user's files, or those through a node in another process. */
+meshsync_status msy_wc_check_assertions(struct msy_wc_call *call);
 
 /* Zeroes the counters of call->progress. */
 void msy_wc_phase(struct msy_wc_call *call, meshsync_workcopy_phase phase);
@@ -77,7 +83,8 @@ static inline bool msy_wc_selects_none(const char *only)
 /* Writes options.only in the form of msy_wc_state.only, which is "" if a pattern is "**". */
 meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ONLY_BYTES_MAX]);
 bool msy_wc_matches(const char *only, const char *path);
-/* A working copy always has its .meshignore too, lest it push ignored files. */
+/* Like msy_wc_matches(), but always selects .meshignore. A partial copy without that file would
+ * push the files that it ignores. */
 bool msy_wc_is_selected(const char *only, const char *path);
 
 #endif

@@ -52,6 +52,7 @@ static int saved_write(int fd, const struct msy_wc_listing *listing, struct msy_
 meshsync_status msy_wc_listing_write_file(struct msy_wc_call *call, const char *name,
                                           const struct msy_wc_listing *listing)
 {
+    MSY_ASSERT(call->record.lock_fd >= 0);
     struct msy_fs_replacement file = {
         .dir_fd = call->record.dir_fd, .name = name, .temporary = MSY_WC_LISTING_PREFIX "new"};
     struct msy_buf block;
@@ -149,6 +150,7 @@ static int saved_sweep_one(void *user, int dir_fd, const char *name)
 
 void msy_wc_listing_sweep(struct msy_wc_call *call)
 {
+    MSY_ASSERT(call->record.lock_fd >= 0);
     (void)msy_fs_each(call->record.dir_fd, ".", saved_sweep_one, &call->record.state);
 }
 

@@ -184,7 +184,7 @@ meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct 
 {
     struct pin_parser parser = {.pin = pin, .shown = shown, .error = error};
     memset(pin, 0, sizeof *pin);
-    /* Three-dimensional models have the same suffix. */
+    /* Three-dimensional models also end in .mesh, and must not be taken for pins. */
     if (text.len > 0 && memmem(text.data, text.len, "meshsync", strlen("meshsync")) == NULL) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "'%s.mesh' is not a pin; rename that file, or restore the pin from Git",
@@ -274,6 +274,7 @@ meshsync_status msy_wc_pin_read(const struct msy_wc_place *place, struct msy_wc_
 meshsync_status msy_wc_pin_write(const struct msy_wc_record *record, const struct msy_wc_pin *pin,
                                  meshsync_error *error)
 {
+    MSY_ASSERT(record->lock_fd >= 0);
     const struct msy_wc_place *place = record->place;
     char temporary[NAME_MAX + sizeof MSY_WC_WORK_NAME "//pin.new"];
     struct msy_wc_pin old;

@@ -20,7 +20,7 @@ enum { PROJECT_DEPTH_MAX = 16, PROJECT_ENTRIES_MAX = 500000 };
 struct project_walk {
     msy_wc_visit_fn visit;
     void *user;
-    bool wants_records; /* Or else pins. */
+    bool wants_records; /* The search is for records, and not for pins. */
     uint32_t depth, entries;
     char path[PATH_MAX], pin[PATH_MAX];
 };

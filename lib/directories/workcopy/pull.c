@@ -25,7 +25,8 @@ struct pull {
     uint32_t sides_count;
 };
 
-/* A version that the node has lost since the last push or pull is not on its way. */
+/* True if the pinned version may still arrive. A missing base does not count: the node once had it,
+ * so it was lost, and waiting would not help. */
 static bool pull_lacks_pinned(struct msy_wc_call *call)
 {
     struct msy_wc_version *version = msy_new(call->alloc, sizeof *version);
@@ -164,7 +165,8 @@ static meshsync_status pull_resolve_pin(struct pull *pull)
     return status == MESHSYNC_OK ? pull_merge_sides(pull) : status;
 }
 
-/* A new clone has no pin with which it could merge. */
+/* Refuses "main" while there are several heads. A new clone has nothing to merge into, so its
+ * message suggests choosing one head. */
 static meshsync_status pull_refuse_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads)
 {
     const meshsync_status status = msy_wc_refuse_heads(call, heads);
@@ -296,7 +298,7 @@ static meshsync_status pull_path(struct msy_wc_call *call, const void *path)
             return MESHSYNC_E_NOT_FOUND;
         }
         memcpy(call->pin.space, state->space, sizeof state->space);
-        call->pin.version = state->pulling; /* That of an interrupted clone. */
+        call->pin.version = state->pulling; /* An interrupted clone has written no pin yet. */
     }
     status =
         status == MESHSYNC_OK ? msy_wc_open_space(call, MSY_WC_WRITES | MSY_WC_USES_KEY) : status;

@@ -4,6 +4,7 @@
 #include "base/internal_collections.h"
 #include "folder/names.h"
 #include "secure/crypto.h"
+#include "storage/packs.h"
 #include "workcopy/manifest.h"
 #include "workcopy/push.h"
 
@@ -26,7 +27,7 @@ struct commit_pass {
 
 static meshsync_status commit_flush(struct commit_pass *pass)
 {
-    /* The tags keep whatever a push deletes. */
+    /* The delete guard is bypassed, because the tags of earlier versions keep the deleted files. */
     const meshsync_commit_options options = {.size = sizeof options, .mass = 1};
     meshsync_txn *txn = pass->txn;
     pass->txn = NULL;
@@ -89,7 +90,8 @@ static meshsync_status commit_compare(struct commit_pass *pass, const char *at)
     meshsync_status status = msy_wc_each_value(call, MSY_WC_FILES, at, commit_read, pass);
     status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &pass->current) : status;
     while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
-        /* A tag would retain the bytes of losing siblings too. */
+        /* Here `stamp` is the number of siblings. A key with several is written again, because a
+         * tag would also retain the bytes of the hidden ones. */
         if (!msy_wc_entry_equal(join.at[0], join.at[1]) || join.entries[1].stamp != 1 ||
             join.entries[0].root.levels != join.entries[1].root.levels || pass->needs_change) {
             pass->needs_change = false;
@@ -132,6 +134,9 @@ static meshsync_status commit_back_off(struct msy_wc_call *call, uint32_t attemp
 
 meshsync_status msy_wc_push_commit(struct msy_wc_push *push)
 {
+    const struct msy_packs *packs = push->call->storage.packs;
+    MSY_ASSERT(push->call->record.state.pulling.name[0] == '\0');
+    MSY_ASSERT(packs == NULL || msy_packs_are_flushed(packs));
     struct msy_wc_call *call = push->call;
     struct commit_pass pass = {.call = call, .files = &push->files, .differs = true};
     meshsync_status status = MESHSYNC_OK;
@@ -156,9 +161,15 @@ meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
     struct msy_wc_call *call = push->call;
     const struct msy_wc_version *version = &push->version;
     const char *id = version->ref.name;
+    MSY_ASSERT(version->token[0] != '\0');
+    MSY_ASSERT(strcmp(call->record.state.pushing.name, id) == 0);
+    meshsync_status status = msy_wc_check_assertions(call);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     struct msy_buf record;
     msy_buf_init(&record, call->alloc, sizeof *version);
-    meshsync_status status = msy_wc_version_encode(version, &record);
+    status = msy_wc_version_encode(version, &record);
     /* A head that has arrived during the push stays one. */
     const meshsync_condition seen = {{push->heads.context, push->heads.context_len},
                                      .kind = MESHSYNC_WITH_CONTEXT};

@@ -230,6 +230,7 @@ meshsync_status msy_wc_record_open(struct msy_wc_record *record, const struct ms
 
 meshsync_status msy_wc_record_save(struct msy_wc_record *record, meshsync_error *error)
 {
+    MSY_ASSERT(record->lock_fd >= 0);
     struct msy_buf bytes;
     msy_buf_init(&bytes, record->place->alloc, RECORD_BYTES_MAX);
     const int failure =

@@ -12,13 +12,14 @@ struct msy_wc_ref {
     uint8_t hash[MESHSYNC_DIGEST_BYTES];    /* Of its listing. */
 };
 
-/* The stored part. It is all zeros if there is no record. */
+/* What the file .meshwork/NAME/record holds. It is all zeros if there is no such file. */
 struct msy_wc_state {
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
     struct msy_wc_ref base;    /* The version that was last pushed or pulled here. */
     struct msy_wc_ref pulling; /* The target of an unfinished pull. A push must refuse. */
     struct msy_wc_ref pushing; /* The version that a push is about to create. */
-    /* The further parents of the next push, up to the first empty name. */
+    /* The versions that pulls have merged into the files, up to the first empty name. With the
+     * base, they become the parents of the next push. */
     char merged[MSY_WC_MERGED_MAX][MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t link[8];                  /* See msy_wc_record_trust_link(). */
     char only[MSY_WC_ONLY_BYTES_MAX]; /* The selection, one pattern per line, or "" for all. */

@@ -114,8 +114,9 @@ bool msy_wc_node_is_borrowed(const char *directory)
     return is_locked;
 }
 
-/* A call does not share the node that it owns, because it would end under its clients. Its lock
- * only asks other calls for patience, so a failure to take it is harmless. */
+/* Opens the node as its owner, or else as a client of the owner. A call that owns the node accepts
+ * no clients, because it closes the node when it returns. Its lock only tells other calls to wait
+ * without a time limit, so a failure to take it is harmless. */
 static meshsync_status session_own_or_attach(struct msy_wc_call *call, meshsync_options options)
 {
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_len = 1};
@@ -423,10 +424,14 @@ static meshsync_status session_run(struct msy_wc_call *call, const struct msy_wc
 {
     call->error = &call->report->error;
     call->shown = "the path";
+    call->assertions = msy_assert_failures();
     call->pin_error.status = MESHSYNC_E_NOT_FOUND;
     call->place.parent_fd = call->record.dir_fd = call->record.lock_fd = call->turn_fd = -1;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     meshsync_status status = command->run(call, arguments);
+    if (status == MESHSYNC_OK) {
+        status = msy_wc_check_assertions(call);
+    }
     msy_wc_storage_close(call, status);
     session_close(call);
     status = status == MESHSYNC_OK ? msy_wc_report_status(call->report) : status;

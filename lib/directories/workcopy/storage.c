@@ -67,7 +67,7 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
         status = msy_storage_open(space, &options, &storage->session, call->error);
         status = status == MESHSYNC_OK ? msy_storage_read(storage->session, call->error) : status;
     }
-    /* This node may have the changes that the log has lost. */
+    /* A visit may repair a damaged log, by uploading the changes that it has lost. */
     if (status == MESHSYNC_E_STORE_CORRUPT && storage->session != NULL) {
         status = msy_storage_visit(storage->session, call->error);
     }
@@ -104,6 +104,7 @@ meshsync_status msy_wc_storage_check_latest(struct msy_wc_call *call)
 /* A whole visit uploads files before the changes that name them, and carries out erasures. */
 static meshsync_status storage_publish(struct msy_wc_call *call)
 {
+    MSY_ASSERT(msy_packs_are_flushed(call->storage.packs));
     meshsync_storage_info info = {.size = sizeof info};
     const meshsync_status status = meshsync_storage_get(call->space, &info, call->error);
     return status != MESHSYNC_OK ? status
@@ -344,7 +345,8 @@ meshsync_status msy_wc_storage_supply(struct msy_wc_call *call, const struct msy
     return status == MESHSYNC_OK ? msy_packs_flush(packs) : status;
 }
 
-/* A prune that has not seen the envelope may have retired packs meanwhile. */
+/* Runs after the envelope, and uploads again the files whose packs were retired meanwhile. A prune
+ * that read the log before the envelope does not know that this version needs them. */
 static meshsync_status storage_confirm(struct msy_wc_call *call, const char *id,
                                        const struct msy_wc_listing *files)
 {

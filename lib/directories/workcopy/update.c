@@ -46,7 +46,8 @@ static meshsync_status update_unname(struct msy_wc_call *call, struct msy_wc_lis
 
 /* ---- The target ---- */
 
-/* The files lack the listing hash of their version. Only as many erasures can explain that. */
+/* Handles a target whose files do not match its listing hash. That is legitimate only if files are
+ * missing, and at least as many were erased. Otherwise the version is forged or damaged. */
 static meshsync_status update_excuse(struct msy_wc_update *update)
 {
     struct msy_wc_call *call = update->call;
@@ -193,7 +194,7 @@ static meshsync_status update_read_target(struct msy_wc_update *update,
 
 /* ---- The local side ---- */
 
-/* Git may have put the pin of other data here. */
+/* False if the pin names another space than the record does, as after a Git checkout. */
 static bool update_is_same_data(const struct msy_wc_call *call)
 {
     return memcmp(call->record.state.space, call->pin.space, sizeof call->pin.space) == 0;
@@ -382,14 +383,15 @@ static meshsync_status update_record_base(struct msy_wc_update *update,
     (void)snprintf(state->only, sizeof state->only, "%s", update->only);
     state->base = update->version.ref;
     state->pulling = (struct msy_wc_ref){.name = ""};
-    /* A push must still deliver the base, but not return to an earlier one. */
+    /* `pushing` stays only if it names the new base, which then still awaits its delivery.
+     * Otherwise the next push would adopt it as the base, and forget this pull. */
     if (strcmp(state->pushing.name, state->base.name) != 0 || state->merged[0][0] != '\0') {
         state->pushing = state->pulling;
     }
     return msy_wc_record_save(&call->record, call->error);
 }
 
-/* No step creates the directory of a copy without files. */
+/* Creates the directory for --no-files, where no step does so. */
 static meshsync_status update_make_root(struct msy_wc_call *call)
 {
     msy_git_hide_path(call->place.parent, call->place.name, false);
@@ -409,7 +411,8 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
         memcpy(state->node, call->directory, sizeof state->node);
     }
     if (has_steps) {
-        (void)unlinkat(call->record.dir_fd, MSY_WC_OWN_NAME, 0); /* The steps remove those files. */
+        /* The steps remove the files outside the selection, which this file lists. */
+        (void)unlinkat(call->record.dir_fd, MSY_WC_OWN_NAME, 0);
         status = msy_wc_check_steps(update);
         status = status == MESHSYNC_OK ? msy_wc_stage(update) : status;
         status = status == MESHSYNC_OK ? msy_wc_check_steps(update) : status;
@@ -419,7 +422,8 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
     if (status == MESHSYNC_OK && msy_wc_selects_none(update->only)) {
         status = update_make_root(call);
     }
-    /* Until now, the base's listing was needed to recognize erased files. */
+    /* The listing is saved only now. It may replace that of the base, which a repeated pull would
+     * need in order to recognize the erased files that are still on disk. */
     if (status == MESHSYNC_OK && (has_steps || update->erased.count > 0 ||
                                   memcmp(state->base.hash, ref->hash, sizeof ref->hash) != 0)) {
         status = msy_wc_listing_save(
@@ -432,7 +436,7 @@ static meshsync_status update_apply(struct msy_wc_update *update, const struct m
     }
     status = status == MESHSYNC_OK ? update_record_base(update, goal) : status;
     if (status == MESHSYNC_OK) {
-        (void)msy_fs_remove_tree(call->record.dir_fd, MSY_WC_STAGED); /* Or else the next time. */
+        (void)msy_fs_remove_tree(call->record.dir_fd, MSY_WC_STAGED); /* The next pull retries. */
         msy_wc_listing_sweep(call);
     }
     return status;
@@ -491,6 +495,7 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
 
 meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal *goal)
 {
+    MSY_ASSERT(call->record.lock_fd >= 0);
     struct msy_wc_update *update = msy_new(call->alloc, sizeof *update);
     if (update == NULL) {
         return msy_wc_no_memory(call);

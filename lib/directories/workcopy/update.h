@@ -17,11 +17,14 @@ struct msy_wc_goal {
     const struct msy_wc_manifest *manifest;
     const struct msy_wc_heads *heads;
     const char *name, *only;
-    const uint8_t *hash; /* That in the pin, or NULL. */
-    bool joins;          /* A merge keeps the base's changes even if the version is its ancestor. */
-    bool carries;        /* A merge keeps only the unpushed changes. */
-    const char *since; /* Or only the changes since this version, without joining the histories. */
-    bool is_last;      /* The pin is written. */
+    const uint8_t *hash; /* The listing hash that the pin requires, or NULL. */
+    /* These two say which local changes a merge keeps. */
+    bool joins;   /* Keeps the base's changes even if `name` is its ancestor. */
+    bool carries; /* Keeps only the unpushed changes. */
+    /* Unless NULL, a merge keeps only the changes since this version, as for a cherry-pick, and
+     * does not make the base a parent of the next push. */
+    const char *since;
+    bool is_last; /* True for the last update of a pull, which writes the pin. */
 };
 
 meshsync_status msy_wc_update(struct msy_wc_call *call, const struct msy_wc_goal *goal);
@@ -32,8 +35,8 @@ struct msy_wc_step {
     uint32_t wanted; /* In `target`, or in `base`. */
     bool is_from_base;
     bool needs_copy; /* The local file may go only if some version has its bytes. */
-    bool is_done;
-    uint8_t levels; /* Of the local file's hash tree, which a scan may not know. */
+    bool is_done;    /* The wanted file is already in place. */
+    uint8_t levels;  /* Of the local file's hash tree, which a scan may not know. */
 };
 
 struct msy_wc_update {
@@ -45,13 +48,13 @@ struct msy_wc_update {
     struct timespec scanned; /* The file system's time before the scan. */
     struct msy_wc_scan scan;
     struct msy_wc_listing target, base, ancestor;
-    struct msy_wc_listing erased; /* A part of `base`. */
+    struct msy_wc_listing erased; /* The files of `base` that have been erased since. */
     struct msy_wc_listing named;  /* If `target` is a single file, that file under its name. */
     bool merges, forces, lacks_erased;
     bool resumes;      /* An earlier pull was interrupted. */
-    bool has_ancestor; /* Otherwise a merge starts from the base. */
-    bool is_base_kept;
-    bool stores_base;  /* This node is meant to have all its bytes. */
+    bool has_ancestor; /* A merge compares with `ancestor` instead of `base`. */
+    bool is_base_kept; /* There is no base, or the node still has its tag. */
+    bool stores_base;  /* This node is a keeper, so it should have the base's bytes. */
     bool follows_root; /* The path is a link that a push has trusted. */
 
     struct msy_wc_step *steps; /* In order of path. */

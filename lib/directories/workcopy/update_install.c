@@ -97,7 +97,8 @@ static meshsync_status install_recheck(struct install *install)
     if (failure != 0 && failure != ENOENT) {
         return install_check(install, failure);
     }
-    /* An edit in the same tick leaves the stamp alone, and removing a hard link changes it. */
+    /* An equal stamp proves nothing for a file that changed in the clock tick of the scan, or
+     * later. A different one may come from the removal of a hard link. Both cases read the file. */
     bool is_equal = failure == 0 && msy_wc_stamp(&install->found) == install->sides.local->stamp &&
                     (changed->tv_sec != scanned.tv_sec
                          ? changed->tv_sec < scanned.tv_sec
@@ -317,6 +318,16 @@ meshsync_status msy_wc_check_steps(struct msy_wc_update *update)
 
 meshsync_status msy_wc_install(struct msy_wc_update *update)
 {
+    const struct msy_wc_record *record = &update->call->record;
+    MSY_ASSERT(record->lock_fd >= 0 && update->staged_fd >= 0);
+    MSY_ASSERT(strcmp(record->state.pulling.name, update->version.ref.name) == 0);
+    for (uint32_t i = 0; i < update->steps_count; i++) {
+        MSY_ASSERT(!update->steps[i].needs_copy);
+    }
+    const meshsync_status status = msy_wc_check_assertions(update->call);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     msy_wc_phase(update->call, MESHSYNC_WORKCOPY_INSTALLING);
     update->call->progress.total_files = update->steps_count;
     msy_wc_cache_tick(&update->cache);

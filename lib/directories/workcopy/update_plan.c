@@ -121,11 +121,12 @@ static bool plan_is_disposable(const struct plan *plan)
            strcmp(msy_file_name(plan->join.path), MSY_WC_COPY_NAME) == 0;
 }
 
-/* A node that was restored without its files has versions whose only bytes are in the path. */
+/* True if the node has a content. After a restore from a backup without files, the working copy may
+ * hold the only bytes of a version, which a pull must then not replace. */
 static bool plan_is_stored(const struct plan *plan, struct msy_content_root root)
 {
     bool is_kept = false;
-    /* A cached id lacks the height of its tree. */
+    /* The hash cache does not store the height of a content's tree, so each height is tried. */
     for (root.levels = 0; !is_kept && root.levels <= MSY_CONTENT_LEVELS_MAX; root.levels++) {
         is_kept =
             msy_bulk_is_kept(plan->update->call->space, &root, &is_kept, NULL) == MESHSYNC_OK &&
@@ -243,7 +244,7 @@ static meshsync_status plan_merge(struct plan *plan)
         (msy_wc_has_bytes(ours) || msy_wc_has_bytes(theirs))) {
         plan_object(plan, PLAN_CONFLICT, either, MESHSYNC_WORKCOPY_CONFLICT);
     } else if (keeps_ours && !is_selected && msy_wc_has_bytes(either)) {
-        /* The next push would take this file from the new base. */
+        /* Our change would be lost: outside the selection, a push takes files from its base. */
         plan_object(plan, PLAN_UNSELECTED, either, MESHSYNC_WORKCOPY_CONFLICT);
     }
     update->own += keeps_ours;
@@ -341,7 +342,8 @@ static void plan_cross_off(struct plan *plan, const struct msy_wc_listing *versi
     }
 }
 
-/* A tag that cannot be read proves nothing. */
+/* Clears needs_copy for the files that a tag has. An unreadable tag is skipped, which can only make
+ * the pull refuse. */
 static meshsync_status plan_search_tag(struct plan *plan, const char *name, bool *is_kept)
 {
     struct msy_wc_call *call = plan->update->call;

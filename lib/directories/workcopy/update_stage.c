@@ -13,7 +13,7 @@
 
 struct stage {
     struct msy_wc_update *update;
-    uint32_t *steps; /* Those that need bytes. */
+    uint32_t *steps; /* The indices of the steps that need a file or a link. */
     meshsync_error revoked;
 };
 
@@ -68,25 +68,39 @@ static meshsync_status stage_describe(void *user, uint64_t index, struct msy_bul
     return MESHSYNC_OK;
 }
 
-/* Without the whole root of its previous version, a file is fetched whole and not as a delta. */
+/* Returns the height of a local file's hash tree, without which the new version is fetched whole
+ * and not as a delta. The hash cache does not store it, but the base has it if the file is
+ * unedited. Any failure only costs the delta. Opens *base at the first use. */
 static uint8_t stage_find_levels(struct msy_wc_update *update, meshsync_snapshot **base,
                                  const struct msy_wc_entry *local)
 {
     const struct msy_wc_call *call = update->call;
     const char *id = call->record.state.base.name;
+    if (local->root.levels > 0 || local->root.size <= MSY_CHUNK_BYTES_MIN || id[0] == '\0') {
+        return local->root.levels;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    if (*base == NULL) {
+        status = meshsync_snapshot_open_at(call->space, id, base, NULL);
+    }
+    if (status != MESHSYNC_OK) {
+        return 0;
+    }
     struct msy_file_key buffer;
-    struct msy_reference reference;
-    meshsync_entry found;
     const meshsync_bytes key =
         msy_file_key_of(msy_key_name(msy_wc_name_of(update, local->path)), &buffer);
-    const bool is_known =
-        local->root.levels == 0 && local->root.size > MSY_CHUNK_BYTES_MIN && id[0] != '\0' &&
-        (*base != NULL || meshsync_snapshot_open_at(call->space, id, base, NULL) == MESHSYNC_OK) &&
-        meshsync_get(*base, update->manifest->collection, &(meshsync_path){&key, 1}, &found,
-                     NULL) == MESHSYNC_OK &&
-        msy_reference_decode(found.value.bytes, &reference) &&
-        memcmp(reference.root.id, local->root.id, sizeof local->root.id) == 0;
-    return is_known ? reference.root.levels : local->root.levels;
+    meshsync_entry found;
+    status =
+        meshsync_get(*base, update->manifest->collection, &(meshsync_path){&key, 1}, &found, NULL);
+    if (status != MESHSYNC_OK) {
+        return 0;
+    }
+    struct msy_reference reference;
+    const bool is_reference = msy_reference_decode(found.value.bytes, &reference);
+    if (!is_reference || memcmp(reference.root.id, local->root.id, sizeof local->root.id) != 0) {
+        return 0;
+    }
+    return reference.root.levels;
 }
 
 static int32_t stage_progress(void *user, const meshsync_content_progress *progress)

@@ -9,6 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <meshsync/workcopy.h>
 
 #include "log/history.h"
 #include "node/node.h"
@@ -93,6 +97,46 @@ static void test_noted_anywhere(void **state)
     freeze_end(&freeze);
 }
 
+static int32_t freeze_fail_once(void *has_failed, const meshsync_workcopy_progress *progress)
+{
+    (void)progress;
+    if (!*(bool *)has_failed) {
+        msy_assert_count();
+    }
+    *(bool *)has_failed = true;
+    return 0;
+}
+
+/* A pull needs no commit, so the frozen node alone would not keep it from the user's files. */
+static void test_pull_changes_no_file(void **state)
+{
+    struct freeze freeze;
+    meshsync_error error = {0};
+    char project[API_PATH_BYTES_MAX], path[API_PATH_BYTES_MAX], file[API_PATH_BYTES_MAX];
+    bool has_failed = false;
+    (void)state;
+    freeze_begin(&freeze);
+    api_folder(project);
+    api_join(path, project, "data");
+    api_join(file, path, "file");
+    assert_int_equal(mkdir(path, 0700), 0);
+    assert_int_equal(fclose(fopen(file, "w")), 0);
+    meshsync_workcopy_options options = {
+        .size = sizeof options, .node = freeze.node, .flags = MESHSYNC_WORKCOPY_OFFLINE};
+    API_OK(meshsync_workcopy_push(path, &options, NULL, &error));
+    assert_int_equal(unlink(file), 0);
+    options.progress = freeze_fail_once;
+    options.user = &has_failed;
+    API_FAILS(MESHSYNC_E_INTERNAL, meshsync_workcopy_pull(path, &options, NULL, &error));
+    assert_int_not_equal(access(file, F_OK), 0);
+    freeze_reopen(&freeze);
+    options.node = freeze.node;
+    API_OK(meshsync_workcopy_pull(path, &options, NULL, &error));
+    assert_int_equal(access(file, F_OK), 0);
+    freeze_end(&freeze);
+    api_remove(project);
+}
+
 #ifndef MSY_ASSERT_ABORTS
 /* What follows a broken assertion in a release build reads and writes nothing that is not there. */
 static void test_memory_stays_safe(void **state)
@@ -145,6 +189,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_noted_anywhere),
+        cmocka_unit_test(test_pull_changes_no_file),
 #ifndef MSY_ASSERT_ABORTS
         cmocka_unit_test(test_memory_stays_safe),
         cmocka_unit_test(test_damaged_memory),
