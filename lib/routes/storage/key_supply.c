@@ -131,7 +131,8 @@ static meshsync_status supply_run(struct msy_storage *storage, bool ignores_obje
 meshsync_status msy_keys_supply(struct msy_storage *storage, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && storage->write_key == NULL) { /* A ticket may just expire. */
+    /* If a ticket expires meanwhile, even the new key is outdated, and another one is needed. */
+    while (status == MESHSYNC_OK && storage->write_key == NULL) {
         status = msy_keys_create(storage, error);
         status = status == MESHSYNC_OK ? msy_keys_judge(storage) : status;
     }

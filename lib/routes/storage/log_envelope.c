@@ -142,7 +142,8 @@ static meshsync_status take_open(struct msy_log_reader *reader, struct msy_log_r
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
 }
 
-/* Rule 7. The view must be open. */
+/* Sets *trusts if the sender's redactions may be applied (rule 7, see key_rules.h). The view must
+ * be open. */
 static meshsync_status take_trusts(const struct msy_log_reader *reader, const uint8_t sender[32],
                                    bool *trusts)
 {

@@ -125,7 +125,8 @@ static meshsync_status scan_list(struct log_scan *scan, meshsync_error *error)
     }
     msy_buf_fini(&ledger->envelopes);
     ledger->envelopes = listed;
-    /* The word of a revoked device no longer counts. */
+    /* What the log holds is computed again if an envelope has vanished, or after a revocation,
+     * because the envelopes of a revoked device no longer count. */
     if (scan->has_lost || memcmp(ledger->at.revoked, storage->state->view.revoked, 32) != 0) {
         scan->has_lost = true;
         msy_storage_log_rewind(ledger);
@@ -197,7 +198,9 @@ meshsync_status msy_storage_log_count(struct msy_storage *storage, const uint8_t
     return status == MESHSYNC_OK ? scan_count_acks(state, sender, note->acks) : status;
 }
 
-/* A device that may vouch for redactions sends them again if their sender may not. */
+/* True if an envelope's changes count as being in the log, so that this node need not upload them.
+ * New nodes accept redacted values only from a member that may erase. If this node may and the
+ * sender may not, it therefore uploads those changes again. */
 static bool scan_counts(const struct msy_storage *storage, const struct msy_log_reading *reading)
 {
     const struct msy_storage_state *state = storage->state;
@@ -358,7 +361,9 @@ static meshsync_status scan_run(struct log_scan *scan, meshsync_error *error)
         }
         const bool is_whole = state->unusable.status == MESHSYNC_OK && scan->count > 0;
         const bool is_same = !scan->has_grown && !has_other_keys;
-        /* Members that keep writing must not hold up a reader. A complaint needs more evidence. */
+        /* A usable log is accepted after a few rounds even if it still grows, so that busy writers
+         * cannot hold up a reader. An unusable one is reported only once it has stopped
+         * changing. */
         if (status != MESHSYNC_OK ||
             (is_steady && (is_whole ? was_whole && (is_same || round > SCAN_ROUNDS_SURE)
                                     : is_same && round > SCAN_ROUNDS_SURE))) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An envelope is deleted only after a full one is durable whose writer had applied it. Two writers
- * can therefore never delete each other's full envelopes. */
+/* Uploads envelopes, and compacts the log. An envelope is deleted only after a full one is durable
+ * whose writer had applied it. Of two full envelopes that are written at once, neither writer has
+ * applied the other's, so both remain. */
 #include "storage/log_write.h"
 
 #include "archive/bundle_compress.h"
@@ -10,7 +11,7 @@
 #include "storage/log_read.h"
 
 enum {
-    POST_ENVELOPES_MAX = 500, /* They fit into one page of a listing. */
+    POST_ENVELOPES_MAX = 500, /* Keeps the log within one page of a listing. */
     POST_ENVELOPES_MIN = 8    /* Fewer cost a new node too little to be worth replacing. */
 };
 
@@ -231,7 +232,8 @@ static meshsync_status post_may_compact(const struct msy_storage *storage, meshs
                                                 "storage's log on another member");
 }
 
-/* The first part goes first, which marks the rest as garbage. */
+/* Deletes part 0 first. If the deletion is interrupted, readers then see that the rest is garbage,
+ * and not a damaged envelope. */
 static meshsync_status post_delete(struct msy_storage *storage, const struct msy_log_name *last,
                                    meshsync_error *error)
 {
@@ -265,6 +267,8 @@ static meshsync_status post_delete_replaced(struct msy_storage *storage, meshsyn
 
 meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_error *error)
 {
+    MSY_ASSERT(storage->state->has_read && storage->may_write);
+    MSY_ASSERT(storage->state->view.log.txn != NULL && storage->write_key != NULL);
     struct msy_storage_state *state = storage->state;
     const size_t count = state->ledger.envelopes.len / sizeof(struct msy_known_envelope);
     const bool is_asked =
@@ -277,6 +281,9 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
         return status != MESHSYNC_OK ? status : post_may_compact(storage, error);
     }
     struct msy_known_envelope *known = (void *)state->ledger.envelopes.data;
+    /* The full envelope is durable and in the ledger. A space without changes needs none. */
+    MSY_ASSERT(!compacts || state->ledger.envelopes.len > count * sizeof *known ||
+               state->view.tips.count == 0);
     for (size_t i = 0; compacts && i < count; i++) {
         known[i].flags |=
             post_replaces(storage, &known[i]) ? MSY_KNOWN_REPLACED | MSY_KNOWN_SETTLED : 0;
@@ -284,7 +291,8 @@ meshsync_status msy_storage_log_write(struct msy_storage *storage, meshsync_erro
     state->has_compacted = state->has_compacted || compacts;
     status = post_delete_replaced(storage, error);
     status = status == MESHSYNC_OK && compacts ? msy_keys_compact(storage, error) : status;
-    /* Credentials that cannot delete are enough for syncing. */
+    /* A failure to delete matters only if the caller asked for it, or if erased data remains.
+     * Credentials without the right to delete are thus enough for syncing. */
     return is_asked || status == MESHSYNC_E_CANCELLED || msy_storage_log_has_erased(storage)
                ? status
                : MESHSYNC_OK;

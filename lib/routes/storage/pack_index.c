@@ -339,7 +339,8 @@ meshsync_status msy_packs_delete_hidden(struct msy_packs *packs, struct msy_pack
                                  : status;
 }
 
-/* With credentials that cannot delete, each merge would add a larger index. */
+/* Tests the credentials by deleting a name that no index has. If they could not delete the small
+ * indexes, each merge would only add a larger one. */
 static bool pack_can_delete(const struct msy_packs *packs)
 {
     const meshsync_cold_tier *backend = &packs->storage->backend;
@@ -367,7 +368,8 @@ static void pack_choose_indexes(struct msy_packs *packs, bool purges)
     const bool merges = small >= PACK_SMALL_INDEXES_MAX && pack_can_delete(packs);
     for (uint32_t i = 1; i < packs->indexes.end; i++) {
         struct msy_pack *index = &indexes[i];
-        /* An unreadable index may mention anything, and the catalogs make up for it. */
+        /* A purge also deletes an unreadable index, because it may mention erased contents. The
+         * catalogs of the packs have the same information. */
         index->is_chosen = index->is_listed &&
                            ((purges && (!index->is_known || index->described < index->count)) ||
                             (merges && index->is_known && index->bytes < PACK_SMALL_INDEX_BYTES));
@@ -380,6 +382,7 @@ static meshsync_status pack_describe(struct msy_packs *packs, struct msy_pack *p
     struct msy_pack_record record = {.bytes = pack->bytes, .data_bytes = pack->data_bytes};
     struct msy_pack *index = &packs->indexes.items[job->number];
     meshsync_status status = MESHSYNC_OK;
+    MSY_ASSERT(!pack->is_pending);
     msy_buf_reset(&job->catalog);
     for (uint32_t i = 0; i < pack->count && status == MESHSYNC_OK; i++) {
         const struct msy_cstore_entry entry = msy_packs_entry(&packs->extents[pack->first + i]);

@@ -1,10 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the tables of objects and extents, and finds the extents that cover a content. */
+/*
+ * The map from a content to the packs that hold its bytes. Every upload asks it which ranges the
+ * storage lacks, every download which ranges to request, and a prune which packs are still needed.
+ * If it wrongly claimed a range, nobody would upload that range, and the file would be lost.
+ *
+ * An extent is a range of one content within one pack. A small file is one extent, and a large one
+ * has one for each pack that it spans, and for each long run of zeros. Extents may overlap, because
+ * members upload without a lock, and a prune copies before it deletes.
+ *
+ * The node stores no copy of the map. msy_packs_refresh() builds it in memory from the indexes, so
+ * its size limits the number of files in a storage:
+ *
+ *   An extent   48 bytes for the content's root (id, length, height, padding), 16 for the range,
+ *               12 for the pack, the offset and the hash chain, and 4 for flags: 80 bytes. The hash
+ *               table has one or two slots of 4 bytes for each, which makes 84 to 88.
+ *   A pack      88 bytes for about 16 MiB of data. An index takes the same.
+ *
+ * A million small files thus take about 88 MB, and a terabyte of large ones about 11 MB. The arrays
+ * grow by doubling, so up to twice as much may be allocated.
+ *
+ * Entries refer to each other by their number in an array, which is half the size of a pointer and
+ * survives growth. Number 0 means none. Nothing is ever removed: a pack that has vanished is no
+ * longer `is_listed`, and lookups skip its extents. The extents of a pack are consecutive, so that
+ * `first` and `count` describe them.
+ */
 #include "storage/pack_map.h"
 
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
+
+_Static_assert(sizeof(struct msy_pack_extent) <= 80 && sizeof(struct msy_pack) <= 88,
+               "the sizes above, and the limits in pack_map.h, depend on these");
 
 meshsync_status msy_packs_tick(void *user)
 {
@@ -235,6 +262,7 @@ meshsync_status msy_packs_add_extent(struct msy_packs *packs, uint32_t number,
 {
     struct msy_pack *pack = &packs->packs.items[number];
     const bool is_hole = extent->offset == MSY_CSTORE_HOLE;
+    MSY_ASSERT(pack->count == 0 || pack->first + pack->count == packs->extents_end);
     if (packs->extents_end == MSY_PACKS_EXTENTS_MAX) {
         return pack_fail_limit(packs);
     }
@@ -271,7 +299,8 @@ uint32_t msy_packs_next_extent(const struct msy_packs *packs, const struct msy_c
     for (; number != 0; number = packs->extents[number].next) {
         const struct msy_pack_extent *extent = &packs->extents[number];
         const struct msy_pack *pack = &packs->packs.items[extent->pack];
-        /* A pack that was read again has left its earlier extents behind. */
+        /* A pack whose size changed was read again, and got new extents. Those before `first` are
+         * outdated. */
         if (msy_root_compare(&extent->root, root) == 0 && pack->is_known && number >= pack->first) {
             break;
         }
@@ -357,6 +386,7 @@ meshsync_status msy_packs_submit(struct msy_packs *packs)
         return packs->failed;
     }
     struct msy_pack *pack = &packs->packs.items[job->number];
+    MSY_ASSERT(pack->is_pending && pack->count > 0);
     const meshsync_status status =
         msy_pack_catalog_finish(&job->catalog, pack->created_ms, pack->erasures);
     pack->bytes = (uint32_t)(job->data.len + job->catalog.len + MSY_COLD_TRAILER_BYTES);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state that the parts of storage/packs.h share: which pack has which bytes. The listing of
- * the packs is the truth. An index only saves the reading of their catalogs. */
+/* The state that the parts of storage/packs.h share: which pack has which bytes. pack_map.c
+ * explains the map and its size. */
 #ifndef MSY_STORAGE_PACK_MAP_H
 #define MSY_STORAGE_PACK_MAP_H
 
@@ -10,7 +10,7 @@
 
 /* Maximum number of packs, and of indexes, in a storage. That is about 60 TiB of files. */
 #define MSY_PACKS_OBJECTS_MAX (1u << 22)
-/* Maximum number of files and parts of files in a storage. Each takes 90 bytes of memory. */
+/* Maximum number of files and parts of files in a storage. Their map then takes about 6 GB. */
 #define MSY_PACKS_EXTENTS_MAX (1u << 26)
 
 enum { MSY_PACKS_BUCKETS = 4096, MSY_PACKS_CATALOGS = 512 };
@@ -19,17 +19,20 @@ enum { MSY_PACKS_BUCKETS = 4096, MSY_PACKS_CATALOGS = 512 };
 struct msy_pack {
     uint8_t id[MSY_PACK_ID_BYTES];
     uint64_t created_ms;
-    uint64_t erasures; /* Those against which all its files have been checked, or 0. */
-    uint32_t next;     /* In its bucket. */
+    /* The number of erasures that are known to concern none of its files, or 0. A search for erased
+     * data skips the pack while no further erasure is known. */
+    uint64_t erasures;
+    uint32_t next; /* The next object in its hash chain, or 0. */
     uint32_t bytes, data_bytes;
-    uint32_t first,
-        count;          /* The extents of a pack. For an index, `count` is that of its records. */
+    /* The consecutive extents of a pack. For an index, `count` is the number of its records. */
+    uint32_t first, count;
     uint32_t index;     /* The index that describes a pack, or 0. */
-    uint32_t described; /* The listed packs that name this index. */
-    bool is_listed, is_retired;
-    bool is_known;   /* It has been read. */
-    bool is_pending; /* Its upload has not ended. */
-    bool is_chosen;  /* For deletion. */
+    uint32_t described; /* For an index, the number of listed packs that rely on it. */
+    bool is_listed;     /* The last listing had it, or this session has uploaded it since. */
+    bool is_retired;    /* A marker announces its deletion. */
+    bool is_known;      /* Its catalog, or an index's records, are in the map. */
+    bool is_pending;    /* Its upload has not ended. */
+    bool is_chosen;     /* The current prune or merge of indexes will delete it. */
 };
 struct msy_pack_table {
     const char *prefix;
@@ -44,8 +47,10 @@ struct msy_pack_extent {
     uint32_t pack, next;
     uint32_t offset; /* For a hole, where the data continues. */
     bool is_hole;
-    bool is_bad;                   /* It has failed in the current read. */
-    bool is_referenced, is_needed; /* A duplicate is referenced, but not needed. */
+    bool is_bad; /* It has failed in the current read. */
+    /* Set by a prune. All extents of a content in use are referenced, but of several that hold the
+     * same range, only one is needed. */
+    bool is_referenced, is_needed;
 };
 
 /* A part of a content, with the extent that has it, or 0 for a gap. */
@@ -60,8 +65,8 @@ struct msy_packs {
     struct msy_alloc *alloc;
     meshsync_error *error, unread_error; /* The second stands in for NULL. */
     struct msy_content_call call;        /* Reports to the session's caller. */
-    struct msy_cstore_progress progress; /* If set, it is called instead. */
-    uint64_t reported_bytes;             /* Its argument. */
+    struct msy_cstore_progress progress; /* If set, it reports instead of `call`. */
+    uint64_t reported_bytes;             /* The progress that either one reports. */
 
     struct msy_pack_table packs, indexes;
     struct msy_pack_extent *extents;
@@ -69,7 +74,7 @@ struct msy_packs {
     uint32_t *buckets, buckets_count;
     uint64_t multiplier;       /* Random, so that crafted ids do not share a bucket. */
     bool has_news;             /* The last refresh has found a new pack or a marker. */
-    meshsync_error unreadable; /* Why it could not read one of the packs. */
+    meshsync_error unreadable; /* Why the last refresh could not read a pack. */
     struct msy_buf candidates;
 
     struct msy_pack_jobs requests, uploads;
@@ -82,7 +87,7 @@ struct msy_packs {
     struct msy_pack_job *filling; /* The next upload, or NULL. */
     meshsync_status failed;       /* Of an upload. Nothing can be flushed afterwards. */
     uint64_t uploaded_bytes, indexed_bytes;
-    uint64_t erasures;   /* Of the session, before the push chose its files. */
+    uint64_t erasures;   /* The session's number before any file was chosen. */
     uint64_t sent;       /* The fingerprint of the contents before the envelope. */
     uint64_t idle_names; /* The fingerprint of the packs, if this visit found them unchanged. */
     bool is_pruning, must_confirm;
@@ -119,8 +124,10 @@ struct msy_cstore_entry msy_packs_entry(const struct msy_pack_extent *extent);
 /* Returns the next extent of a content, or 0. Start with 0. */
 uint32_t msy_packs_next_extent(const struct msy_packs *packs, const struct msy_content_root *root,
                                uint32_t after);
-/* Replaces what `parts` holds with a range's struct msy_pack_part, in order. A reader may use
- * retired packs, and anybody else pending ones. */
+/* Divides a range of a content into consecutive parts, and stores them in `parts` as struct
+ * msy_pack_part. A reader needs bytes that exist now, so it gets listed packs, even retired ones. A
+ * writer needs bytes that will last, so it gets unretired packs, even those still being
+ * uploaded. */
 meshsync_status msy_packs_cover(struct msy_packs *packs, const struct msy_content_root *root,
                                 struct msy_cstore_range range, bool is_reader,
                                 struct msy_buf *parts);
@@ -134,5 +141,11 @@ bool msy_packs_is_outage(meshsync_status status);
 meshsync_status msy_packs_submit(struct msy_packs *packs);
 /* Waits until all added contents are durable. */
 meshsync_status msy_packs_drain(struct msy_packs *packs);
+
+/* True if no added content still waits for its upload. */
+static inline bool msy_packs_are_flushed(const struct msy_packs *packs)
+{
+    return packs->filling == NULL && packs->uploads.started == packs->uploads.ended;
+}
 
 #endif

@@ -5,6 +5,7 @@
 #include "files/all_references.h"
 #include "storage/marker.h"
 #include "storage/packs.h"
+#include "storage/state.h"
 
 enum {
     /* More than twice the time for which a mount caches a listing: a minute by default with NFS,
@@ -21,8 +22,10 @@ struct pack_pruner {
     uint64_t erasures; /* Of the session, before the references were found. */
     bool is_erasure;
     bool only_finishes; /* It retires no further packs, which would restart the wait. */
-    bool needs_history, lacks_history; /* Without it, replaced files look like erased ones. */
-    bool lacks_tag;                    /* A tag is unreadable, so the references are unknown. */
+    /* Once compaction has discarded history, replaced files look like erased ones. No pack is then
+     * deleted until all writers have acknowledged the erasure. */
+    bool needs_history, lacks_history;
+    bool lacks_tag; /* A tag is unreadable, so the references are unknown. */
     struct msy_packs_pruned result;
     struct msy_buf parts, wants;
 };
@@ -91,7 +94,8 @@ static bool pack_is_wasteful(struct pack_pruner *pruner, const struct msy_pack *
         }
     }
     if (pruner->is_erasure || !has_garbage) {
-        /* The garbage in a checked pack is from a running push, or was replaced later. */
+        /* A pack that was already checked for these erasures stays. Its unreferenced contents
+         * belong to a running push, or were replaced later. */
         return has_garbage &&
                (pack->erasures == 0 || pack->erasures != pruner->packs->storage->erasures);
     }
@@ -190,15 +194,21 @@ static meshsync_status pack_delete_chosen(struct pack_pruner *pruner)
         status = status == MESHSYNC_OK ? pack_find_references(pruner) : status;
         status = status == MESHSYNC_OK ? pack_rescue(pruner) : status;
     } while (status == MESHSYNC_E_NOT_FOUND && ++attempts < PACK_ATTEMPTS_MAX);
-    if (pack_defers_deletion(pruner)) { /* Meanwhile, pushes rely on the copies. */
+    /* While the deletion waits, pushes already rely on the copies. */
+    if (status != MESHSYNC_OK || pack_defers_deletion(pruner)) {
         return status;
     }
     for (uint32_t i = 1; i < table->end; i++) {
         struct msy_pack *pack = &table->items[i];
         pack->is_chosen = pack->is_chosen && (pack->is_known || !pack->is_listed);
+        MSY_ASSERT(!pack->is_chosen || pack->is_retired);
     }
-    status =
-        status == MESHSYNC_OK ? msy_packs_apply_chosen(packs, table, MSY_PACK_PACKS, true) : status;
+    MSY_ASSERT(packs->storage->state->has_read && msy_packs_are_flushed(packs));
+    status = msy_storage_poll(packs->storage, packs->error); /* It reports a failed assertion. */
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_packs_apply_chosen(packs, table, MSY_PACK_PACKS, true);
     status = status == MESHSYNC_OK ? msy_packs_apply_chosen(packs, table, MSY_PACK_MARKERS, true)
                                    : status;
     for (uint32_t i = 1; i < table->end && status == MESHSYNC_OK; i++) {

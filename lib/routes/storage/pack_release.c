@@ -89,7 +89,8 @@ static meshsync_status release_count(struct release *release)
     return status == MESHSYNC_OK && release->status.handover_count == 0 ? MESHSYNC_E_END : status;
 }
 
-/* Packs are of no use without the log, and a prune keeps only the contents that it names. */
+/* Counts the changes that the log lacks. While there are any, the node keeps its copies, because a
+ * prune deletes the contents that no change in the log refers to. */
 static meshsync_status release_count_unsent(struct msy_packs *packs, uint64_t *unsent)
 {
     struct msy_storage_state *state = packs->storage->state;

@@ -291,7 +291,8 @@ meshsync_status msy_packs_send(struct msy_packs *packs, bool is_forced)
 
 meshsync_status msy_packs_confirm(struct msy_packs *packs)
 {
-    /* Makes up for a listing that was skipped before the envelope. */
+    /* A background visit may skip listing many packs before its envelope. If it then uploaded
+     * changes, it must list them now. */
     const bool lists = packs->storage->state->is_background && !pack_is_polling(packs->storage) &&
                        !packs->must_confirm && packs->idle_names == 0;
     const meshsync_status status = lists ? msy_packs_send(packs, false) : MESHSYNC_OK;

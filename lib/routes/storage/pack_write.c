@@ -63,7 +63,8 @@ static meshsync_status pack_begin(struct msy_packs *packs)
     struct msy_pack_job *job = NULL;
     uint32_t number = 0;
     meshsync_status status = msy_pack_jobs_next(&packs->uploads, &job);
-    /* While packs are being copied, the other jobs are taken. */
+    /* A long upload writes indexes on the way, so that resuming it reads few catalogs. That needs
+     * the jobs in `requests`, which are busy while packs are being copied. */
     if (status == MESHSYNC_OK && packs->requests.started == 0 &&
         packs->uploaded_bytes - packs->indexed_bytes >= PACK_UNINDEXED_BYTES_MAX) {
         status = msy_packs_write_index(packs, false);
@@ -162,7 +163,9 @@ static meshsync_status pack_add_entry(struct msy_packs *packs, const struct pack
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (source->reader != NULL || source->chunks != NULL) { /* It may be about to be erased. */
+    /* Bytes from the store or from another pack may await an erasure, so the next search for erased
+     * data must not skip this pack. */
+    if (source->reader != NULL || source->chunks != NULL) {
         packs->packs.items[job->number].erasures = 0;
     }
     entry.nodes = msy_buf_bytes(&job->entries);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The files in a storage (docs/internals/packs.md). Like a session, these functions work in the
- * owner of a node and in a client, on one thread at a time. Call them without the turn.
- * A push refreshes, adds and flushes before its envelope, and again after it. */
+ * owner of a node and in a client, on one thread at a time. Call them without the content worker's
+ * turn (files/common.h). A push refreshes, adds and flushes before its envelope, and again after
+ * it. */
 #ifndef MSY_STORAGE_PACKS_H
 #define MSY_STORAGE_PACKS_H
 

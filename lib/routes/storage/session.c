@@ -99,7 +99,8 @@ static meshsync_status session_refuse(const struct msy_storage *storage, meshsyn
                                        : "this device's access was revoked; ask an administrator");
 }
 
-/* This precedes any upload, which would make an emptied storage look intact. */
+/* Tells the node that it has all changes of the storage, unless the log is empty. This must precede
+ * any upload, after which a storage that was emptied would look intact. */
 static meshsync_status session_caught_up(struct msy_storage *storage, meshsync_error *error)
 {
     const struct msy_storage_state *state = storage->state;
@@ -154,7 +155,8 @@ meshsync_status msy_storage_read(struct msy_storage *storage, meshsync_error *er
     if (status != MESHSYNC_OK || !is_own || strcmp(place.url, state->place.url) == 0) {
         return status;
     }
-    /* Nobody would read what this session went on to write. */
+    /* The log says that the storage has moved or was removed, so nobody would read further
+     * uploads. */
     state->has_read = false;
     return place.url[0] == '\0'
                ? msy_fail(error, MESHSYNC_E_NOT_FOUND,

@@ -76,7 +76,8 @@ static meshsync_status state_load(struct msy_storage *storage, meshsync_error *e
     status =
         status == MESHSYNC_OK ? msy_ledger_log_has(*log, &state->ledger.held.news, &has) : status;
     if (status == MESHSYNC_E_PROTOCOL || (status == MESHSYNC_OK && !has)) {
-        /* A repair of the store may have dropped changes, and revocations among them. */
+        /* The ledger is unreadable, or names changes that a repair of the store has dropped. Those
+         * may include revocations, so only a new read of the storage can be trusted. */
         msy_storage_ledger_fini(&state->ledger);
         msy_storage_ledger_init(&state->ledger, storage->alloc);
         status = MESHSYNC_OK;
@@ -108,6 +109,7 @@ meshsync_status msy_storage_new(meshsync_space *space, const char *url,
         .space = space, .alloc = alloc, .state = state, .options.size = sizeof made->options};
     (void)snprintf(made->url, sizeof made->url, "%s", url != NULL ? url : place.local_url);
     state->place = place;
+    state->assertions = msy_assert_failures();
     msy_relay_view_init(&state->view, space);
     msy_storage_ledger_init(&state->ledger, alloc);
     msy_buf_init(&state->audience.parties, alloc, UINT32_MAX);
@@ -277,6 +279,11 @@ meshsync_status msy_storage_step(struct msy_storage *storage, msy_storage_step_f
 
 meshsync_status msy_storage_poll(const struct msy_storage *storage, meshsync_error *error)
 {
+    if (msy_assert_failures() != storage->state->assertions) {
+        return msy_fail(error, MESHSYNC_E_INTERNAL,
+                        "an internal check of meshsync has failed; report this bug, and restart "
+                        "the node");
+    }
     if (msy_progress_closing(&storage->space->node->progress) ||
         atomic_load(&storage->space->erased)) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node or the space is closing");

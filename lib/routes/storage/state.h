@@ -16,26 +16,30 @@ struct msy_storage_state {
     struct msy_audience audience;
     struct msy_space_row_descriptor row;
     struct msy_storage_ledger ledger;
-    struct msy_buf exported;              /* Holds msy_storage.keys. */
-    uint8_t ticket_seed[32];              /* Zeros once the storage has keys for this device. */
-    uint8_t write_public[32];             /* Of msy_storage.write_key. */
-    struct msy_identity *loaded_identity; /* A client loads these two itself. */
+    struct msy_buf exported;  /* Holds msy_storage.keys. */
+    uint8_t ticket_seed[32];  /* Zeros once the storage has keys for this device. */
+    uint8_t write_public[32]; /* Of msy_storage.write_key. */
+    /* Envelopes are signed with the device's secret key. A node that is a client of another process
+     * does not hold that key, so its session loads the key and the key ring from the node's folder.
+     * Both are owned, and are NULL if the node has its own. */
+    struct msy_identity *loaded_identity;
     struct msy_keyring *loaded_ring;
-    const struct msy_identity *identity; /* These two are set by msy_storage_identify(). */
-    struct msy_envelope *envelope;
+    const struct msy_identity *identity; /* The node's or the loaded one. Borrowed. */
+    struct msy_envelope *envelope;       /* Seals envelopes with that identity. */
 
     uint64_t deadline_ms; /* Monotonic, or 0 for none. */
+    uint64_t assertions;  /* msy_assert_failures() when the session was opened. */
     uint64_t in_bytes, out_bytes;
-    uint64_t uploads; /* Number of puts that no listing has followed. */
-    bool has_read;    /* The last read has reached the end of the log. */
-    bool has_compacted;
-    bool is_unsaved; /* The node is full, so only this session has the latest ledger. */
-    bool heard_other;
-    bool is_background;
+    uint64_t uploads;        /* Number of puts that no listing has followed. */
+    bool has_read;           /* The last read has reached the end of the log. */
+    bool has_compacted;      /* A requested compaction or repair is done, and is not repeated. */
+    bool is_unsaved;         /* The node is full, so only this session has the latest ledger. */
+    bool heard_other;        /* The session has counted an envelope of another member. */
+    bool is_background;      /* The node itself started the visit, so no caller waits for it. */
     bool is_sync;            /* The visit is the whole call, and no part of a push or pull. */
     bool is_current;         /* The session is for the space's own URL, and ends if that changes. */
     bool defers_outcome;     /* A visit stores only its final result. */
-    meshsync_error unusable; /* Why that read could not use an envelope, or has the status OK. */
+    meshsync_error unusable; /* Why the last read could not use an envelope, or else OK. */
 
     const uint8_t *recovery_seed; /* If set, it opens key objects in place of a ticket. */
     meshsync_error erasure_delay; /* See msy_packs_erase(). */
@@ -49,6 +53,7 @@ meshsync_status msy_storage_find(meshsync_space *space, struct msy_storage_place
                                  meshsync_error *error);
 /* Opens the view, lists the audience, and accepts the keys that have become acceptable. */
 meshsync_status msy_storage_look(struct msy_storage *storage, meshsync_error *error);
+/* Sets `identity` and `envelope`. In a client, the first call loads the device's key. */
 meshsync_status msy_storage_identify(struct msy_storage *storage, meshsync_error *error);
 
 /* The row MSY_STORAGE_ROW_OUTCOME. */

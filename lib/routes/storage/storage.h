@@ -75,7 +75,7 @@ struct msy_storage {
     bool has_weak_listings;           /* A network file system may list stale names. */
     meshsync_content_options options; /* The caller's, or zeros. */
 
-    /* Opening, reading, preparing and writing update these. The keys may then move. */
+    /* Opening, reading, preparing and writing update these, and invalidate pointers to the keys. */
     const struct msy_storage_key *keys;
     uint32_t keys_count;
     const struct msy_storage_key *write_key; /* NULL unless just prepared or written. */
@@ -92,7 +92,8 @@ meshsync_status msy_storage_open(meshsync_space *space, const meshsync_content_o
                                  struct msy_storage **storage, meshsync_error *error);
 /* Accepts NULL. */
 void msy_storage_close(struct msy_storage *storage);
-/* Returns E_CANCELLED if the node is closing, or the caller has been interrupted. */
+/* Fails if the session must stop: with E_CANCELLED if the node is closing or the caller has been
+ * interrupted, E_TIMEOUT after its deadline, and E_INTERNAL after a failed assertion. */
 meshsync_status msy_storage_poll(const struct msy_storage *storage, meshsync_error *error);
 
 /* Applies the whole log, or fails. Without news, it makes three requests. */

@@ -10,6 +10,7 @@
 #include <meshsync/ticket.h>
 
 #include "base/entropy.h"
+#include "base/error.h"
 #include "system/clock.h"
 
 static meshsync_error error;
@@ -375,6 +376,21 @@ static void a_directory_serves_clients_and_started_nodes(void **state)
     api_remove(folder);
 }
 
+/* The frozen node cannot stop requests to the storage, so the session has to. */
+static void a_failed_assertion_stops_a_visit(void **state)
+{
+    (void)state;
+    PUBLISH(0, "key");
+    api_put(SPACE(0), "later", "v");
+    const size_t count = team.count, envelopes = shelf_count("log/");
+    team.meanwhile = msy_assert_count;
+    API_FAILS(MESHSYNC_E_INTERNAL,
+              team_sync(0, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_NO_FILES, &error));
+    team.meanwhile = NULL;
+    assert_int_equal(team.count, count);
+    assert_int_equal(shelf_count("log/"), envelopes);
+}
+
 #define TEAM_TEST(name) cmocka_unit_test_setup_teardown(name, team_setup, team_teardown)
 
 int main(void)
@@ -393,6 +409,7 @@ int main(void)
         TEAM_TEST(objects_stay_few_with_many_recipients),
         TEAM_TEST(the_log_compacts_itself),
         TEAM_TEST(a_directory_serves_clients_and_started_nodes),
+        TEAM_TEST(a_failed_assertion_stops_a_visit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
