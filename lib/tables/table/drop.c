@@ -14,7 +14,7 @@
 
 /* Maximum number of keys per commit. Deleting a key that has fields writes a version vector. */
 enum { DROP_VALUES_MAX = MESHSYNC_TXN_OPS_MAX - 8, DROP_MAPS_MAX = 8192 };
-/* Room that the keys leave for the records of the last commit. A schema has up to 400 KiB. */
+/* Bytes of a transaction that are reserved for the drop's records. A schema has up to 400 KiB. */
 enum { DROP_RECORDS_BYTES = 1 << 20 };
 
 struct drop {

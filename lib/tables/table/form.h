@@ -68,7 +68,7 @@ struct msy_form {
     size_t category_bytes;
     uint32_t grafts; /* Number of fields that msy_form_graft() has taken. */
     uint32_t parts;  /* Number of layouts that have a part of the form. */
-    uint32_t rank;   /* The rank for the next one. */
+    uint32_t rank;   /* The rank for the next part, which orders the parts. */
     bool took;       /* True if some category is `taken`. */
     bool changed, has_required, has_narrow_key;
 };
@@ -102,7 +102,7 @@ struct msy_form_column *msy_form_set(struct msy_form *form, const char *name,
                                      struct msy_arrow_field *field);
 /* Removes the categories that are not recorded. form may be NULL. */
 meshsync_status msy_form_revert(struct msy_form *form);
-/* Takes all changes as recorded. */
+/* Marks all changes as recorded, after their commit, so that no later part repeats them. */
 void msy_form_settle(struct msy_form *form);
 
 /* ---- form_members.c ---- */
@@ -120,13 +120,15 @@ meshsync_status msy_form_widen(struct msy_form *form, struct msy_arrow_field *fi
                                const meshsync_type *type);
 /* Returns true if a field has the type, except for null types and the set and order of members. */
 bool msy_form_is_within(const struct msy_arrow_field *field, const meshsync_type *type);
-/* Gives such a field the type and its order. Returns false if it lacks a part of the type. */
+/* Gives a field for which msy_form_is_within() holds the type, and orders its members as the type
+ * does. Returns false if the field lacks a part of the type. */
 bool msy_form_arrange(struct msy_arrow_field *field, const meshsync_type *type);
 /* Replaces null types by those of `from`, and appends its further members if `adds` is true.
  * Returns false if memory runs out. */
 bool msy_form_graft(struct msy_form *form, struct msy_arrow_field *to,
                     const struct msy_arrow_field *from, bool adds);
-/* Does the same to a type, whose field is `kept` or NULL. Returns E_INVALID beyond the limits. */
+/* Like msy_form_graft(), but extends a column's type by the `input` field. `kept` is the column's
+ * field, or NULL. Returns E_INVALID if the type would exceed the limits. */
 meshsync_status msy_form_grow_type(meshsync_type *type, const struct msy_arrow_field *kept,
                                    const struct msy_arrow_field *input, bool adds);
 
@@ -182,8 +184,8 @@ meshsync_status msy_form_check(struct msy_form *form, struct msy_form_column *co
 meshsync_status msy_form_check_key(struct msy_form *form, struct msy_columns columns,
                                    meshsync_bytes key, struct msy_arena *arena,
                                    meshsync_error *error);
-/* Takes the values of the dictionaries in a checked array, if the load defines them. `input` has
- * the type of the column. */
+/* Adds the values of the dictionaries in a checked array to the column's categories, if this load
+ * began that list or extends its order. `input` has the type of the column. */
 meshsync_status msy_form_define(struct msy_form *form, struct msy_form_column *column,
                                 const struct msy_arrow_field *input, const struct ArrowArray *array,
                                 struct msy_arrow_reader *reader);

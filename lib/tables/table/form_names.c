@@ -9,7 +9,8 @@
 
 enum { RENAMED_PATH_BYTES = 96 };
 
-/* A path starts with the key of the metadata. # is any item, and * is the name of any member. */
+/* The places in JSON metadata that hold the name of a column. A path starts with the metadata's
+ * key. # stands for any item of an array, and * for the names of an object's members. */
 static const char *const renamed_paths[] = {
     "huggingface/info/features/*",
     "pandas/columns/#/name",
@@ -83,13 +84,26 @@ static bool renamed_value(struct renamer *at, const char *path, struct msy_json_
         char below[RENAMED_PATH_BYTES];
         const int len =
             snprintf(below, sizeof below, "%s/%.*s", path, (int)name.len - 2, name.at + 1);
-        renamed_append(at, ",", mark > start);
-        bool kept = !keyed || renamed_name(at, name);
-        renamed_append(at, name.at, object && !keyed ? name.len : 0);
-        renamed_append(at, ":", object);
-        kept = renamed_value(at, keyed || len >= (int)sizeof below ? "" : below, value) && kept;
-        at->out.len = kept ? at->out.len : mark;
-        remains = remains && (kept || keyed || !object);
+        if (mark > start) {
+            renamed_append(at, ",", 1);
+        }
+        bool keeps_name = true;
+        if (keyed) {
+            keeps_name = renamed_name(at, name);
+        } else if (object) {
+            renamed_append(at, name.at, name.len);
+        }
+        if (object) {
+            renamed_append(at, ":", 1);
+        }
+        const bool keeps_value =
+            renamed_value(at, keyed || len >= (int)sizeof below ? "" : below, value);
+        if (!keeps_name || !keeps_value) {
+            at->out.len = mark;
+            /* A list of columns, or an object keyed by them, only loses the entry. Any other object
+             * describes the dropped column, and goes as a whole. */
+            remains = remains && (keyed || !object);
+        }
     }
     renamed_append(at, object ? "}" : "]", 1);
     return remains;

@@ -90,6 +90,7 @@ meshsync_status meshsync_txn_set_load(meshsync_txn *txn, char *id, meshsync_erro
 
 void msy_load_commit_start(struct msy_load_commit *commit, meshsync_txn *txn, bool mass)
 {
+    MSY_ASSERT(commit->node == NULL);
     struct msy_answer *answer = &commit->answer;
     commit->node = txn->work.node;
     (void)msy_exclusive_acquire(&txn->exclusive, "transaction", NULL); /* Only the load has it. */

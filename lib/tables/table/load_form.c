@@ -1,5 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Extends the form of a table by the fields and the dictionaries of an exact load's input. */
+/*
+ * Lets an exact load add to the form of its table (form.h), so that reading the table as Arrow
+ * gives back the input's own schema.
+ *
+ * Rows store a timestamp without its time zone, and a category as its plain value. The form keeps
+ * such details as one Arrow field for each column. A load adds to it at two points:
+ *
+ * 1. While planning, each new column gets the input's field. A column that the table already has
+ *    keeps its field, so that earlier rows keep their Arrow type, although load_plan.c may add
+ *    members to it. Its Hugging Face class names may only grow at the end.
+ * 2. Before the rows of each batch, the form takes the values of the batch's dictionaries. That
+ *    preserves their order, and the categories that no row uses.
+ *
+ * Both change only load->form in memory. load_write.c commits the changes with the next row.
+ */
 #include "table/handle.h"
 #include "table/load.h"
 
@@ -17,6 +31,7 @@ static const char *load_stored_name(const struct msy_load *load, const char *nam
     return msy_names_stored(&table->catalog, name);
 }
 
+/* Makes a field of the input the form of its new column. `creates` is true for a new table. */
 static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_field *field,
                                        bool creates)
 {
@@ -26,7 +41,7 @@ static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_f
     const uint32_t at = msy_name_index_find(&known->index, msy_key_name(name));
     const bool in_key = at != MSY_NAME_ABSENT && at >= known->columns_count;
     if (at == MSY_NAME_ABSENT ? field->type.kind != MESHSYNC_KIND_NULL : in_key && !creates) {
-        return MESHSYNC_OK; /* It only supplies the key. */
+        return MESHSYNC_OK; /* The field only supplies the key, so no new column needs it. */
     }
     struct msy_form_column *column = msy_form_set(load->form, name, field);
     if (column == NULL) {
@@ -35,7 +50,7 @@ static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_f
     if (msy_form_has_features(load->schema.metadata)) {
         load->form->input_metadata = load->schema.metadata;
     }
-    field->required = field->required && creates; /* Earlier rows have no value. */
+    field->required = field->required && creates; /* Earlier rows lack the new column. */
     column->applies = field->exact && at != MSY_NAME_ABSENT &&
                       msy_type_equal(&field->own, &known->columns[at].type);
     column->changed = load->form->changed = true;
@@ -45,6 +60,8 @@ static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_f
                : MESHSYNC_OK;
 }
 
+/* Labels are stored as positions in a column's list of class names. An input may extend that list,
+ * but any other list would give the stored labels another meaning, and is refused. */
 static meshsync_status load_keep_classes(struct msy_load *load, const struct msy_arrow_field *field)
 {
     struct msy_form *form = load->form;
@@ -91,6 +108,7 @@ meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catal
         }
         status = status == MESHSYNC_OK ? load_keep_classes(load, field) : status;
     }
+    /* Only these fields allow fewer values than their column's type, so only they need checks. */
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         struct msy_form_column *column = msy_form_find(
             form, load_stored_name(load, load->columns[i].name), &load->columns[i].type);

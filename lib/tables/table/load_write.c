@@ -59,7 +59,8 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
     const struct msy_load_row *rows = load->rows;
     const bool remember = !last || load->earlier.count > 0;
     const bool keep_last = load->options.duplicates == MESHSYNC_DUPLICATES_LAST;
-    /* To mark rows, the set holds the number of each key's latest row. */
+    /* A check can mark the rows that a later one supersedes, so that the real load skips them. For
+     * that, `earlier` holds the number of each key's latest row, and not of its first. */
     const bool marks = load->options.check_only != 0 && load->options.superseded_len > 0;
     uint32_t kept = 0;
     for (uint32_t from = 0, to = 1; from < load->rows_count; from = to++) {
@@ -67,6 +68,8 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
                msy_bytes_equal(msy_load_key(&rows[to]), msy_load_key(&rows[from]))) {
             to++;
         }
+        /* Sorting has brought equal keys together, or a key could be written twice. */
+        MSY_ASSERT(to == load->rows_count || rows[from].order <= rows[to].order);
         uint64_t first = marks ? write_number(load, &rows[to - 1])
                          : remember || to - from > 1
                              ? msy_load_position(load, load_place(load, &rows[from]))
@@ -120,7 +123,7 @@ static meshsync_status write_defer(struct msy_load *load, struct msy_load_row *r
     struct msy_load_copies *copies = &load->deferred;
     const struct msy_load_place at = load_place(load, row);
     struct msy_load_copy copy = {msy_load_key(row), NULL, msy_load_position(load, at)};
-    const meshsync_status status = write_read_cells(load, at); /* A put may alter them. */
+    const meshsync_status status = write_read_cells(load, at); /* The put may have altered them. */
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -238,7 +241,8 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
                                         .cells_count = load->columns_count,
                                         .mode = load->columns_count > 0 ? MESHSYNC_ROW_REPLACE
                                                                         : MESHSYNC_ROW_UPDATE};
-    if (row->deferred) { /* Its transaction is being repeated. */
+    /* The row was deferred before a conflict made the load repeat this transaction. */
+    if (row->deferred) {
         run->next += 1;
         return MESHSYNC_OK;
     }
@@ -329,6 +333,7 @@ static meshsync_status write_record(struct write_run *run, meshsync_txn *txn, ui
 
 static void write_committed(struct write_run *run, const meshsync_token *version)
 {
+    MSY_ASSERT(run->commit.node == NULL);
     write_count(run, run->started);
     if (version->len > 0) {
         run->load->report.version = *version;
@@ -384,6 +389,8 @@ static meshsync_status write_commit(struct write_run *run, meshsync_txn *txn, bo
                                              .ack = ends && last ? load->options.ack : 0,
                                              .mass = load->options.mass};
     meshsync_token version = {.len = 0};
+    MSY_ASSERT(run->commit.node == NULL && run->done <= run->next);
+    MSY_ASSERT(load->options.check_only == 0 && load->options.txn == NULL);
     run->started = run->next;
     object->work.request.bulk = object->work.request.bytes.len >= WRITE_BULK_BYTES;
     /* The first commit may create the table and record its columns, which the next one must see. */
@@ -422,6 +429,9 @@ static meshsync_status write_transactions(struct write_run *run, bool last)
             status = MESHSYNC_OK;
         }
     }
+    /* The writer thread must not answer into a `run` that is gone. */
+    MSY_ASSERT(run->commit.node == NULL);
+    MSY_ASSERT(status != MESHSYNC_OK || run->done == load->rows_count);
     return status;
 }
 

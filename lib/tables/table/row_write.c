@@ -104,6 +104,14 @@ static meshsync_status record_adopt_form(meshsync_table *table, meshsync_txn *tx
     return status;
 }
 
+/* True if this layout is known to be recorded once the transaction commits. */
+static bool record_is_added(const meshsync_table *table, const meshsync_txn *txn,
+                            const struct msy_layout *layout)
+{
+    const struct msy_recorded *recorded = &table->recorded[layout == table->known ? 0 : 1];
+    return recorded->txn == txn->handle && memcmp(recorded->id, layout->id, sizeof layout->id) == 0;
+}
+
 meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
                                      const struct msy_layout *layout, meshsync_error *error)
 {
@@ -112,7 +120,7 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
     struct msy_recorded *recorded = &table->recorded[listed ? 0 : 1];
     uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
     bool exists = false;
-    if (recorded->txn == txn->handle && memcmp(recorded->id, layout->id, sizeof layout->id) == 0) {
+    if (record_is_added(table, txn, layout)) {
         return MESHSYNC_OK;
     }
     const bool empty = layout->columns_count == 0 && layout->key_count == 0;
@@ -477,6 +485,7 @@ static void value_warn_of_siblings(const struct msy_row_write *write,
 
 meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_error *error)
 {
+    MSY_ASSERT(write->count >= write->layout->columns_count);
     meshsync_table *table = write->table;
     struct write_base base = {.exists = false};
     struct write_result result = {write->layout, write->cells, write->roles, false};
@@ -509,6 +518,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     if (status != MESHSYNC_OK) {
         return status;
     }
+    MSY_ASSERT(record_is_added(table, write->txn, result.layout));
     status = msy_row_encode(result.layout, result.cells, &table->encoded, &value, &inner);
     status =
         status == MESHSYNC_OK ? write_payload(write->txn, &value, &intent.payload, &inner) : status;

@@ -83,8 +83,7 @@ meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error);
 
 /* These three functions implement meshsync_table_get_info(), meshsync_table_get() and
  * meshsync_table_next(). Acquire the snapshot with msy_read_acquire(). `scan` is an open scan
- * object
- * of that snapshot (msy_handle_get()). The caller checks the snapshot's age now and then. */
+ * object of that snapshot (msy_handle_get()). The caller checks the snapshot's age now and then. */
 meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapshot,
                                meshsync_table_info *info, meshsync_error *error);
 meshsync_status msy_table_get(meshsync_table *table, meshsync_snapshot *snapshot,
