@@ -47,6 +47,7 @@ static int clone_upload(struct sharing *sharing, bool has_files)
 
 int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
 {
+    MSY_ASSERT(folder == NULL || sharing->manifest.ready);
     struct cli_context *ctx = sharing->ctx;
     meshsync_space_info info = {.size = sizeof info};
     int code = sharing_check(sharing, meshsync_space_get_info(ctx->space, &info, &sharing->error));
@@ -56,7 +57,8 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    /* Another writer may just have deleted its copy, which must not block everyone. */
+    /* Only a stalled folder on the sharer fails the clone. Another writer may just have deleted its
+     * copy, which must not block everyone. */
     meshsync_folder_stall stall = {.size = sizeof stall};
     for (uint32_t i = 0; folder != NULL && meshsync_folder_stall_at(ctx->space, folder->collection,
                                                                     i, &stall, NULL) == MESHSYNC_OK;

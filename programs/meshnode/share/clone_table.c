@@ -164,7 +164,8 @@ static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHAR
     return found;
 }
 
-/* Counts the changes since `before`, which is empty if only this node's records tell. */
+/* Counts for the summary what has changed since the data version `before`. If that is empty, it is
+ * looked up by the old file's hash. Also remembers the version of the new file. */
 static meshsync_status saving_note_update(struct sharing *sharing, const struct file_record *now,
                                           bool exists, char before[SAVING_VERSION_BYTES])
 {
@@ -310,10 +311,16 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
                         "another name",
                         sharing->path);
     }
-    code = code == CLI_EXIT_DONE ? sharing_check(sharing, file_record_write(sharing, now)) : code;
-    return code != CLI_EXIT_DONE || same || output_file_finish(file, fd)
-               ? code
-               : saving_fail(sharing, errno);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    MSY_ASSERT(!exists || is_copy);
+    code = sharing_check(sharing, file_record_write(sharing, now));
+    if (code != CLI_EXIT_DONE || same) {
+        return code;
+    }
+    const bool is_in_place = output_file_finish(file, fd);
+    return is_in_place ? CLI_EXIT_DONE : saving_fail(sharing, errno);
 }
 
 /* Creates the file's directories, and names a file if the path is a directory. */
@@ -343,6 +350,7 @@ static bool saving_place(struct sharing *sharing)
 
 int clone_table(struct sharing *sharing, bool *written)
 {
+    MSY_ASSERT(sharing->path[0] == '/');
     struct file_record now = {.space = {0}};
     struct output_file file;
     uint8_t before[SHARING_HASH_BYTES];

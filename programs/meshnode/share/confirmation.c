@@ -75,6 +75,7 @@ void confirmation_begin(struct confirmation_writer *writer, meshsync_space *spac
 void confirmation_write(struct confirmation_writer *writer, meshsync_space *space,
                         const char *problem, bool fails)
 {
+    MSY_ASSERT(!fails || problem[0] != '\0');
     if (!writer->is_due) {
         return;
     }
@@ -123,7 +124,8 @@ void confirmation_prepare(struct confirmation_wait *wait, meshsync_space *space)
     json_decref(json);
 }
 
-/* Repeats the device's name, which is the only record that a reader may write. */
+/* Asks the sharer for a comparison, by writing this device's name again. That is the only record
+ * that a reader may write, and the sharer takes any control record as a request. */
 static void confirmation_request(struct confirmation_wait *wait, meshsync_space *space,
                                  const uint8_t *self)
 {
@@ -144,8 +146,8 @@ static void confirmation_request(struct confirmation_wait *wait, meshsync_space 
     wait->ask_ms = monotonic_ms() + CONFIRMATION_ASK_MS;
 }
 
-/* Returns true if the sharer is a peer. A delayed sample of its clock is too low, so the highest
- * one counts. */
+/* Returns true if the sharer is connected, and estimates the command's start by the sharer's clock.
+ * Network delay makes an estimate too early, so the latest one counts. */
 static bool confirmation_find_sharer(struct confirmation_wait *wait, struct sharing *sharing)
 {
     meshsync_space *space = sharing->ctx->space;
@@ -204,7 +206,8 @@ bool confirmation_is_awaited(struct confirmation_wait *wait, struct sharing *sha
         return false;
     }
     if (wait->heard_ms == 0 || strcmp(notice, wait->notice) != 0) {
-        /* A new session is itself a request, and unlike a write it starts no epoch. */
+        /* The sharer takes a new session as a request. A written request is then put off, because
+         * it would add a change and an epoch to the space for every clone. */
         const bool must_ask = wait->heard_ms == 0 && (wait->was_online || !is_direct);
         wait->ask_ms = must_ask ? now_ms : now_ms + CONFIRMATION_ASK_MS;
         wait->heard_ms = now_ms;
@@ -226,6 +229,7 @@ bool confirmation_is_awaited(struct confirmation_wait *wait, struct sharing *sha
 
 int confirmation_report(const struct confirmation_wait *wait, struct cli_context *ctx)
 {
+    MSY_ASSERT(wait->state == CONFIRMATION_ARRIVED || (!wait->fails && wait->problem[0] == '\0'));
     const char *name = meshsync_space_name(ctx->space);
     if (wait->fails) {
         return cli_fail(ctx, MESHSYNC_E_STATE,

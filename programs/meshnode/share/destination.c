@@ -30,7 +30,8 @@ int destination_choose(struct sharing *sharing)
         marker_read(known.directory, space_id, NULL)) {
         return sharing_locate(sharing, known.directory);
     }
-    /* The sharer chose the name, so it must not lead anywhere else. */
+    /* The sharer chose the name and is not trusted, so it must not be the node's directory, or a
+     * link to some other place. */
     if (strcmp(manifest->name, SHARING_NODE_NAME) == 0 ||
         (lstat(manifest->name, &about) == 0 &&
          !(is_folder ? S_ISDIR(about.st_mode) || marker_read(manifest->name, space_id, NULL)
@@ -96,6 +97,7 @@ static int destination_take_over(struct sharing *sharing, struct marker *marker)
 
 int destination_claim(struct sharing *sharing, bool *resumes)
 {
+    MSY_ASSERT(sharing->path[0] == '/' && sharing->manifest.ready);
     struct cli_context *ctx = sharing->ctx;
     const char *name = sharing->manifest.collection;
     const uint8_t *space_id = meshsync_space_id(ctx->space);

@@ -116,6 +116,11 @@ int sharing_locate(struct sharing *sharing, const char *path)
 
 int sharing_check(struct sharing *sharing, meshsync_status status)
 {
+    if (status == MESHSYNC_OK && msy_assert_failures() > 0) {
+        status = daemon_fail(&sharing->error, MESHSYNC_E_INTERNAL,
+                             "an internal check of meshnode has failed; report this bug, and "
+                             "repeat the command");
+    }
     if (status == MESHSYNC_OK) {
         return CLI_EXIT_DONE;
     }
@@ -296,7 +301,8 @@ static int host_attempt(struct host *host)
         (void)poll(NULL, 0, SHARING_POLL_MS);
     }
     progress_clear(&host->sharing->progress);
-    /* An owner that is starting or exiting refuses at once. A frozen one is not asked again. */
+    /* An owner that is starting or exiting refuses at once, and is worth retrying. One that makes
+     * the attempt wait is frozen, and each retry would wait as long. */
     const uint64_t begin_ms = monotonic_ms();
     const meshsync_status status = cli_try_owner(ctx, &host->sharing->error);
     if (status != MESHSYNC_OK && monotonic_ms() - begin_ms >= HOST_FROZEN_MS) {

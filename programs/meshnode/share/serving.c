@@ -104,6 +104,7 @@ static void serving_describe_ticket(meshsync_space *space, const char *ticket, c
 
 meshsync_status serving_record(struct sharing *sharing, const char *ticket)
 {
+    MSY_ASSERT(sharing->is_pushed || sharing->manifest.ready);
     struct cli_context *ctx = sharing->ctx;
     const meshsync_bytes key = {meshsync_space_id(ctx->space), MESHSYNC_SPACE_ID_BYTES};
     char record[SERVING_RECORD_BYTES] = "";
@@ -122,7 +123,8 @@ meshsync_status serving_record(struct sharing *sharing, const char *ticket)
             serving_append(record, use->option, use->text != NULL ? use->text : "");
         }
     }
-    /* A ticket must not replace the options themselves, which may have a wildcard. */
+    /* The addresses from a ticket go into a record of their own. They must not replace the recorded
+     * options, whose --listen may be a wildcard. */
     const meshsync_status status = local_record_write(sharing, SERVING_TICKET_RECORDS, key,
                                                       meshsync_bytes_of(ctx->beside ? record : ""));
     return status != MESHSYNC_OK || ctx->beside

@@ -56,6 +56,7 @@
 #include <jansson.h>
 #include <limits.h>
 
+#include "base/error.h"
 #include "base/internal_collections.h"
 #include "cli.h"
 #include "files/progress.h"
@@ -85,9 +86,9 @@ struct manifest {
 /* What this node remembers about a table's file, in its local space "_shares". */
 struct file_record {
     uint8_t space[MESHSYNC_SPACE_ID_BYTES];
-    uint8_t file[SHARING_HASH_BYTES];
-    /* For 'share', the table's digest after the import. For 'clone', the hash of the file that was
-     * about to be replaced. */
+    uint8_t file[SHARING_HASH_BYTES]; /* The hash of the file that was imported or written. */
+    /* For 'share', the table's digest after the import, which reveals later edits of the table. For
+     * 'clone', the hash of the file that was about to be replaced, which a crash may leave. */
     uint8_t other[SHARING_HASH_BYTES];
 };
 
@@ -118,7 +119,8 @@ struct sharing {
 int sharing_locate(struct sharing *sharing, const char *path);
 /* Runs the callbacks as a client of the running node, or else in a node that it starts. */
 int sharing_host(struct sharing *sharing);
-/* Turns the result of a library call that was given sharing->error into an exit code. */
+/* Turns the result of a library call that was given sharing->error into an exit code. It also fails
+ * once an MSY_ASSERT has, since that alone would not stop a client of another process. */
 int sharing_check(struct sharing *sharing, meshsync_status status);
 /* Shows progress, and fails if the command was interrupted. */
 int sharing_report(struct sharing *sharing, const char *action, meshsync_content_progress now);
