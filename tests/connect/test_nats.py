@@ -193,7 +193,8 @@ def odd_messages():
         {}, {"id": 1}, {"data": "é"}, {"data": ""}, {"data": [1.5]}, {"data_base64": "/w=="},
         {"subject": 5}, {"subject": None}, {"subject": "\ud800"}, {"data": "\ud800"},
         {"data_base64": "!"}, {"data_base64": 5}, {"source": SPACE}, {"type": "meshsync.put"},
-        {"data_base64": "e30=", "datacontenttype": "application/json"}, {"subject": "s"})]
+        {"data_base64": "e30=", "datacontenttype": "application/json"}, {"subject": "s"},
+        {"data_base64": "AAé"})]
     events += [event("e", **{"current": {"value": 1}} | data) for data in (
         {"collection": "meshsync.x"}, {"collection": "else"}, {"collection": 5}, {"key": 5},
         {"key": b64(b"\xff")}, {"key": {"b64": "!"}}, {"key": {"b64": {"b64": "QUE"}}},

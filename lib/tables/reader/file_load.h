@@ -56,7 +56,7 @@ struct file_load {
     /* Set by the load. */
     struct csv_notes notes;
     uint64_t bytes;
-    bool marked;       /* True if the encoding was detected from the input. */
+    bool marked;       /* True if the input has a byte order mark. */
     bool plain_values; /* True if `exported` is set and the file holds keys with values that are not
                           simply rows. The load then fails without writing. */
     bool wrapped;      /* True if `exported` is set and some row has an object as its value. */

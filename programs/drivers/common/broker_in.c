@@ -431,10 +431,8 @@ static const char *decode_base64(struct broker *broker, struct span json, struct
 {
     const struct span coded = decode_string(json, &broker->scratch);
     broker->body.len = 0;
-    if (coded.data == NULL ||
-        sodium_base642bin((unsigned char *)text_reserve(&broker->body, coded.len), coded.len,
-                          coded.data, coded.len, "\r\n=", &broker->body.len, NULL,
-                          sodium_base64_VARIANT_ORIGINAL_NO_PADDING) != 0) {
+    if (coded.data == NULL || !text_add_from_base64(&broker->body, coded, "\r\n=",
+                                                    sodium_base64_VARIANT_ORIGINAL_NO_PADDING)) {
         return "data_base64 is not base64";
     }
     *bytes = text_span(&broker->body);

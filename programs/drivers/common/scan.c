@@ -80,18 +80,14 @@ bool scan_bytes(struct span value, struct text *out)
 {
     struct span name;
     struct span coded;
-    size_t len = 0;
     if (!scan_next(&value, &name, &coded)) {
         return scan_string(value, out);
     }
-    if (!span_is(name, "\"b64\"") || coded.data[0] != '"' || scan_next(&value, &name, &coded) ||
-        sodium_base642bin((unsigned char *)text_reserve(out, coded.len), coded.len, coded.data + 1,
-                          coded.len - 2, NULL, &len, NULL,
-                          sodium_base64_VARIANT_URLSAFE_NO_PADDING) != 0) {
+    if (!span_is(name, "\"b64\"") || coded.data[0] != '"' || scan_next(&value, &name, &coded)) {
         return false;
     }
-    out->len += len;
-    return true;
+    return text_add_from_base64(out, (struct span){coded.data + 1, coded.len - 2}, NULL,
+                                sodium_base64_VARIANT_URLSAFE_NO_PADDING);
 }
 
 bool scan_int(struct span value, int64_t *number)

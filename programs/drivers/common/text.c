@@ -146,6 +146,23 @@ void text_add_base64url(struct text *text, struct span bytes)
     text->len += size - 1;
 }
 
+bool text_add_from_base64(struct text *text, struct span coded, const char *ignore, int variant)
+{
+    size_t len = 0;
+    /* libsodium 1.0.18 decodes bytes above 0x7f as valid digits. */
+    for (size_t i = 0; i < coded.len; i++) {
+        if ((uint8_t)coded.data[i] > 0x7f) {
+            return false;
+        }
+    }
+    if (sodium_base642bin((unsigned char *)text_reserve(text, coded.len), coded.len, coded.data,
+                          coded.len, ignore, &len, NULL, variant) != 0) {
+        return false;
+    }
+    text->len += len;
+    return true;
+}
+
 void text_add_b64(struct text *text, struct span bytes)
 {
     text_add_str(text, "{\"b64\":\"");

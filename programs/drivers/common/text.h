@@ -48,6 +48,9 @@ void text_add_bytes(struct text *text, struct span bytes);
 void text_add_b64(struct text *text, struct span bytes);
 /* Adds only the encoded bytes, without padding or quotes. */
 void text_add_base64url(struct text *text, struct span bytes);
+/* Adds the bytes that `coded` stands for. `ignore` and `variant` are those of sodium_base642bin().
+ * Returns false, and adds nothing, if the text is malformed. */
+bool text_add_from_base64(struct text *text, struct span coded, const char *ignore, int variant);
 /* Adds valid JSON, with spaces in place of its line breaks. */
 void text_add_json(struct text *text, struct span json);
 

@@ -26,10 +26,7 @@ static struct text *logical_bytes(struct span json)
     const int variant = strpbrk(text_str(&coded), "-_") != NULL
                             ? sodium_base64_VARIANT_URLSAFE_NO_PADDING
                             : sodium_base64_VARIANT_ORIGINAL_NO_PADDING;
-    return sodium_base642bin((unsigned char *)text_reserve(&bytes, coded.len), coded.len,
-                             coded.data, coded.len, "=", &bytes.len, NULL, variant) == 0
-               ? &bytes
-               : NULL;
+    return text_add_from_base64(&bytes, text_span(&coded), "=", variant) ? &bytes : NULL;
 }
 
 /* The bytes are a big-endian integer in two's complement. */

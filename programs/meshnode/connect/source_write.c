@@ -2,6 +2,7 @@
 /* Applies the operations of a source. Puts and deletes of whole keys, which are nearly all of them,
  * are read in place. The others go through the code of 'txn'. */
 #include "connect/source_write.h"
+#include "base/buf.h"
 #include "ml/rules.h"
 
 #include <sodium.h>
@@ -183,8 +184,10 @@ static bool key_agrees(struct source_writer *writer, size_t column, const meshsy
         json.at = decoded;
     }
     if (good && table->key[column].kind == MESHSYNC_KIND_BYTES) {
-        good = sodium_base642bin((uint8_t *)texts[0], TEXT_BYTES, json.at, json.len, "=", &json.len,
-                                 NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0;
+        while (json.len > 0 && json.at[json.len - 1] == '=') {
+            json.len--;
+        }
+        good = msy_base64url_decode(json.at, json.len, (uint8_t *)texts[0], TEXT_BYTES, &json.len);
         json.at = memcpy(decoded, texts[0], json.len);
     }
     good = good &&

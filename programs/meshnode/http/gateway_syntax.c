@@ -3,11 +3,11 @@
 #include "http/gateway_syntax.h"
 
 #include <inttypes.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
 #include "values/values.h"
 
 enum { CURSOR_BYTES = sizeof(struct gateway_cursor) + 32 };
@@ -128,8 +128,7 @@ bool gateway_cursor_parse(const char *text, struct gateway_cursor *cursor)
 {
     char plain[CURSOR_BYTES];
     size_t len = 0;
-    if (sodium_base642bin((uint8_t *)plain, sizeof plain - 1, text, strlen(text), NULL, &len, NULL,
-                          sodium_base64_VARIANT_URLSAFE_NO_PADDING) != 0) {
+    if (!msy_base64url_decode(text, strlen(text), (uint8_t *)plain, sizeof plain - 1, &len)) {
         return false;
     }
     plain[len] = '\0';

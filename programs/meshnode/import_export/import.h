@@ -34,7 +34,7 @@ struct import {
     uint64_t replaced;              /* Number of rows that replaced earlier ones under --replace. */
     bool list_unused;               /* True if --list had no effect, because the JSON input is a
                                        top-level array. */
-    bool marked;                    /* True if the encoding was detected from the input. */
+    bool marked;                    /* True if the input has a byte order mark. */
     bool untyped;                   /* True if the CSV file has no type column, so every field is
                                        text. */
     bool progress_open;             /* True if the terminal shows a progress line that still needs a
