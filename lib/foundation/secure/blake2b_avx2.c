@@ -8,6 +8,7 @@
  * slower. The hash is unkeyed: every keyed hash and key derivation uses libsodium. */
 #include <string.h>
 
+#include "secure/crypto.h"
 #include "secure/hash_kernels.h"
 
 #if defined(__x86_64__)

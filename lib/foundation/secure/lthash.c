@@ -3,6 +3,7 @@
  * clang vectorise them at -O2. */
 #include <string.h>
 
+#include "secure/crypto.h"
 #include "secure/hash_kernels.h"
 
 enum { LTHASH_SUMS = MSY_LTHASH_BYTES / 2 };
