@@ -27,7 +27,7 @@ manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl python3-venv
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     bindfs fuse3 e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin runsc
-    zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
+    zsh fish curl gpg nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # A toolchain from elsewhere, such as rustup, is used if it is complete and recent enough.
 toolchains=""
 rust_minor=$({ cargo fmt --version && cargo clippy --version; } 2>/dev/null |
