@@ -710,6 +710,22 @@ def bindings():
                 targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
 
 
+def released_examples(make):
+    """The examples in the manual of the last release."""
+    def job(part, python=None, **more):
+        return compat("released_examples", part, python=python or tested_python(), timeout_s=1800,
+                      env=cached_bytecode(), **more,
+                      targets=plain("lib", "ml", "meshnode", "drivers", "python"))
+
+    # Go and Rust reuse the dependencies that the language's own job has compiled.
+    own = {one.name: one for one in bindings()}
+    return [*map(job, ("blocks", "pages", "scripts", "c")),
+            *(job(part, needs=[own[f"bindings/test_{part}"]]) for part in ("go", "rust")),
+            *(job(part, os.path.abspath(f"{BUILD}/venv-{name}/bin/python"),
+                  needs=[with_wheel(make, name)])
+              for part, name in (("packages", "new"), ("torch", "old")))]
+
+
 # Rules and contracts.
 
 def source_rules(make):
@@ -885,7 +901,9 @@ def beyond_check(make):
             *bindings(), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
             *scripts("e2e", ["test_push_to"], label="bucket", arguments=["bucket"]),
             *stored_month("directory", 4),
-            cold_hub("Minio"), cold_guide(make),
+            cold_hub("Minio"), cold_guide(make), *released_examples(make),
+            script("s3/test_installed", "tests/s3/test_installed.py", *make.argv(), timeout_s=1800,
+                   targets=plain("all", "python-programs")),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(8, *["--all-pairs"] if seed() == SEED else []),
             lifecycle(2, "--storage", name="lifecycle storage"),
