@@ -8,7 +8,6 @@
  * slower. The hash is unkeyed: every keyed hash and key derivation uses libsodium. */
 #include <string.h>
 
-#include "secure/crypto.h"
 #include "secure/hash_kernels.h"
 
 #if defined(__x86_64__)
@@ -551,11 +550,6 @@ void msy_hash_four_with(enum msy_hash_kernel kernel, struct msy_short four[MSY_S
     }
 }
 
-void msy_hash_four(struct msy_short four[MSY_SHORTS])
-{
-    msy_hash_four_with(msy_hash_kernel_best(), four);
-}
-
 void msy_hash_many_with(enum msy_hash_kernel kernel, const meshsync_bytes *messages, size_t count,
                         uint8_t (*hashes)[MSY_HASH_BYTES])
 {
@@ -573,9 +567,4 @@ void msy_hash_many_with(enum msy_hash_kernel kernel, const meshsync_bytes *messa
     for (size_t i = 0; i < count; i++) {
         msy_hash(hashes[i], MSY_HASH_BYTES, &messages[i], 1);
     }
-}
-
-void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
-{
-    msy_hash_many_with(msy_hash_kernel_best(), messages, count, hashes);
 }

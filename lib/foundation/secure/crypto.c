@@ -5,6 +5,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "secure/hash_kernels.h"
 #include "wire/change.h"
 
 enum { HASH_STACK_BYTES = 256 };
@@ -75,6 +76,16 @@ void msy_hash_keyed(uint8_t *out, size_t out_len, meshsync_bytes key, const mesh
 void msy_hash(uint8_t *out, size_t out_len, const meshsync_bytes *parts, size_t parts_count)
 {
     msy_hash_keyed(out, out_len, (meshsync_bytes){NULL, 0}, parts, parts_count);
+}
+
+void msy_hash_four(struct msy_short four[MSY_SHORTS])
+{
+    msy_hash_four_with(msy_hash_kernel_best(), four);
+}
+
+void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
+{
+    msy_hash_many_with(msy_hash_kernel_best(), messages, count, hashes);
 }
 
 uint64_t msy_hash_short(const uint8_t key[16], meshsync_bytes bytes)

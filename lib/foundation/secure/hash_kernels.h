@@ -4,6 +4,8 @@
 #ifndef MSY_SECURE_HASH_KERNELS_H
 #define MSY_SECURE_HASH_KERNELS_H
 
+#include <string.h>
+
 #include "secure/crypto.h"
 
 /* A processor that runs one kernel also runs those listed before it. */
@@ -36,8 +38,29 @@ void msy_hash_many_with(enum msy_hash_kernel kernel, const meshsync_bytes *messa
 void msy_lthash_update_with(enum msy_hash_kernel kernel, struct msy_lthash *sum,
                             const struct msy_lthash_element *elements, size_t count,
                             int16_t factor);
-/* The vector part of the last one. Returns false, and changes nothing, for libsodium's kernel. */
-bool msy_lthash_avx2(enum msy_hash_kernel kernel, struct msy_lthash *sum,
-                     const struct msy_lthash_element *elements, size_t count, int16_t factor);
+
+/* LtHash's sums are little-endian. In this form, compilers vectorize the loops over them. */
+enum { LTHASH_SUMS = MSY_LTHASH_BYTES / 2 };
+
+static inline uint16_t lthash_load(const uint8_t *bytes)
+{
+#if defined(__BYTE_ORDER__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+    uint16_t value;
+    memcpy(&value, bytes, sizeof value);
+    return value;
+#else
+    return (uint16_t)(bytes[0] | bytes[1] << 8);
+#endif
+}
+
+static inline void lthash_store(uint8_t *bytes, uint16_t value)
+{
+#if defined(__BYTE_ORDER__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+    memcpy(bytes, &value, sizeof value);
+#else
+    bytes[0] = (uint8_t)value;
+    bytes[1] = (uint8_t)(value >> 8);
+#endif
+}
 
 #endif

@@ -211,16 +211,24 @@ __attribute__((target("avx2"))) static void chacha_sum(uint8_t *sums,
 }
 #endif
 
-bool msy_lthash_avx2(enum msy_hash_kernel kernel, struct msy_lthash *sum,
-                     const struct msy_lthash_element *elements, size_t count, int16_t factor)
+void msy_lthash_update_with(enum msy_hash_kernel kernel, struct msy_lthash *sum,
+                            const struct msy_lthash_element *elements, size_t count, int16_t factor)
 {
+    uint8_t stream[MSY_LTHASH_BYTES];
+    uint8_t *restrict sums = sum->sums;
 #if defined(__x86_64__)
-    if (kernel != MSY_KERNEL_LIBSODIUM) {
-        chacha_sum(sum->sums, elements, count, factor, kernel >= MSY_KERNEL_AVX512_NARROW);
-        return true;
+    if (count > 0 && kernel != MSY_KERNEL_LIBSODIUM) {
+        chacha_sum(sums, elements, count, factor, kernel >= MSY_KERNEL_AVX512_NARROW);
+        return;
     }
 #else
-    (void)kernel, (void)sum, (void)elements, (void)count, (void)factor;
+    (void)kernel;
 #endif
-    return false;
+    for (size_t k = 0; k < count; k++) {
+        msy_stream(stream, sizeof stream, elements[k].key, elements[k].nonce);
+        for (size_t i = 0; i < LTHASH_SUMS; i++) {
+            unsigned term = (unsigned)factor * lthash_load(stream + 2 * i);
+            lthash_store(sums + 2 * i, (uint16_t)(lthash_load(sums + 2 * i) + term));
+        }
+    }
 }
