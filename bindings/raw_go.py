@@ -16,6 +16,7 @@ SCALARS = {"char": "byte", "void": "byte", "size_t": "int", "double": "float64",
               for bits in (8, 16, 32, 64)}}
 # The C enum, its prefix, and the Go prefix of each public type's constants.
 ENUMS = {"Code": ("meshsync_status_code", "MESHSYNC_E_", "Err"),
+         "Reason": ("meshsync_reason", "MESHSYNC_REASON_", "Reason"),
          "EventKind": ("meshsync_event_type", "MESHSYNC_EVENT_", "Event"),
          "PeerState": ("meshsync_peer_state", "MESHSYNC_PEER_", "Peer"),
          "Phase": ("meshsync_workcopy_phase", "MESHSYNC_WORKCOPY_", "Phase"),

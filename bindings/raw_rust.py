@@ -18,6 +18,7 @@ KEYWORDS = set("""abstract as async await become box crate dyn final fn gen impl
 ENUMS = {
     "ErrorKind": ("meshsync_status_code", "MESHSYNC_E_", ("MESHSYNC_OK", "MESHSYNC_E_FORKED"),
                   "The cause of an error."),
+    "Reason": ("meshsync_reason", "MESHSYNC_REASON_", (), "Tells apart errors of one kind."),
     "EventKind": ("meshsync_event_type", "MESHSYNC_EVENT_", (), "The type of an event."),
     "PeerState": ("meshsync_peer_state", "MESHSYNC_PEER_", (), "The state of a connection."),
     "Phase": ("meshsync_workcopy_phase", "MESHSYNC_WORKCOPY_", (), "A step of a push or a pull."),

@@ -33,11 +33,21 @@ func (code Code) Error() string {
 	return "meshsync: " + c.Strerror(int32(code))
 }
 
+// A Reason tells apart errors with the same [Code]. Test for it with [errors.Is], and never search
+// a message, whose wording may change.
+type Reason int32
+
+func (reason Reason) Error() string {
+	var c raw.Call
+	return "meshsync: " + c.ReasonName(int32(reason))
+}
+
 // An Error describes a failure.
 type Error struct {
 	Code    Code
 	Errno   syscall.Errno // The system's error, or 0.
 	Message string
+	Reason  Reason // ReasonNone if the code is all that is known.
 }
 
 func (e *Error) Error() string {
@@ -47,12 +57,16 @@ func (e *Error) Error() string {
 	return "meshsync: " + e.Message
 }
 
-// Unwrap returns the code and the system's error.
+// Unwrap returns the code, the system's error and the reason.
 func (e *Error) Unwrap() []error {
+	causes := []error{e.Code}
 	if e.Errno != 0 {
-		return []error{e.Code, e.Errno}
+		causes = append(causes, e.Errno)
 	}
-	return []error{e.Code}
+	if e.Reason != ReasonNone {
+		causes = append(causes, e.Reason)
+	}
+	return causes
 }
 
 // A deadlineError is [context.DeadlineExceeded] with a reason. [os.IsTimeout] also accepts it.
@@ -87,7 +101,7 @@ func failure(c *raw.Call) error {
 	if c.OK() {
 		return nil
 	}
-	return &Error{Code(c.Status), syscall.Errno(c.Errno), remedies.Replace(c.Message)}
+	return &Error{Code(c.Status), syscall.Errno(c.Errno), remedies.Replace(c.Message), Reason(c.Reason)}
 }
 
 // within names the key, column or field in which fn fails.

@@ -42,6 +42,38 @@ const (
 	ErrInternal      Code = -900
 )
 
+// The C API reference describes these values under meshsync_reason.
+const (
+	ReasonNone              Reason = 0
+	ReasonStaleRead         Reason = 1
+	ReasonYielded           Reason = 2
+	ReasonRowChanged        Reason = 3
+	ReasonForeignContext    Reason = 4
+	ReasonTxnFull           Reason = 5
+	ReasonValueTooLarge     Reason = 6
+	ReasonDeleteGuard       Reason = 7
+	ReasonRulesBroken       Reason = 8
+	ReasonNoTable           Reason = 20
+	ReasonNoColumn          Reason = 21
+	ReasonNoKeyColumn       Reason = 22
+	ReasonOutOfRange        Reason = 23
+	ReasonNotANumber        Reason = 24
+	ReasonMisfit            Reason = 25
+	ReasonVectorLength      Reason = 26
+	ReasonStoreDamaged      Reason = 40
+	ReasonJournalDamaged    Reason = 41
+	ReasonJournalNewer      Reason = 42
+	ReasonKeyFileDamaged    Reason = 43
+	ReasonNoPeer            Reason = 60
+	ReasonConnectionRefused Reason = 61
+	ReasonProxy             Reason = 62
+	ReasonHandshake         Reason = 63
+	ReasonReadKeyUnlisted   Reason = 64
+	ReasonHeldOutdated      Reason = 80
+	ReasonHeldIgnored       Reason = 81
+	ReasonLinkOutside       Reason = 82
+)
+
 // The C API reference describes these values under meshsync_event_type.
 const (
 	EventPut       EventKind = 1

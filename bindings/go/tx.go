@@ -166,7 +166,9 @@ func (s *Space) Transact(ctx context.Context, fn func(*Tx) error) (Version, erro
 		if own != nil || !errors.Is(err, ErrConflict) {
 			return version, err
 		}
-		next := func(c *raw.Call) { attempt = uint64(c.TxnRetry(attempt, c.CString(err.Error()))) }
+		var reason Reason
+		errors.As(err, &reason)
+		next := func(c *raw.Call) { attempt = uint64(c.TxnRetryFor(attempt, int32(reason))) }
 		if unlocked(next) != nil || attempt == 0 {
 			return "", err
 		}

@@ -24,7 +24,9 @@ func TestClientLosesNoUpdate(t *testing.T) {
 		}
 		return nil
 	}
-	fails(t, errOf(space.Update(ctx, overtaken)), ErrConflict, "notes")
+	stale := errOf(space.Update(ctx, overtaken))
+	fails(t, stale, ErrConflict, "notes")
+	fails(t, stale, ReasonStaleRead)
 	must(space.Transact(ctx, overtaken))
 	equal(t, must(get(space, "n")), int64(5))
 	create := func(tx *Tx) error { return tx.Collection("notes").PutIf("n", 0, Absent()) }

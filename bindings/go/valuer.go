@@ -9,6 +9,7 @@ import (
 	"encoding"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -38,7 +39,7 @@ func plainForms(v reflect.Value) string {
 			text, _ := marshaler.MarshalText()
 			forms = append(forms, text...)
 		}
-		if err == nil || !strings.Contains(err.Error(), "cycle") { // Printing would not end.
+		if !isCycle(err) { // Printing would not end.
 			forms = fmt.Appendf(forms, "%v %#[1]v %[1]x %[1]f", v.Interface())
 		}
 		return nil
@@ -94,4 +95,11 @@ func (n *node) encode(fn func(*raw.Call)) error {
 			}
 		}
 	})
+}
+
+// isCycle reports whether json.Marshal has met a value that contains itself. The only other values
+// that it rejects in this way are NaN and the infinities.
+func isCycle(err error) bool {
+	var unsupported *json.UnsupportedValueError
+	return errors.As(err, &unsupported) && !unsupported.Value.CanFloat()
 }

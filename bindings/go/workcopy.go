@@ -128,7 +128,7 @@ func copyPathReport(r *raw.WorkcopyReport) PathReport {
 		return PathChange{raw.GoString(f.Path), ChangeKind(f.Change), f.BytesBefore, f.Bytes}
 	}
 	outcome := raw.Call{Status: r.Error.Status, Errno: r.Error.SystemErrno,
-		Message: sentence(&r.Error.Message[0])}
+		Reason: r.Error.Reason(), Message: sentence(&r.Error.Message[0])}
 	return PathReport{Path: raw.GoString(r.Path), Directory: raw.GoString(r.Directory),
 		Space: raw.GoString(r.Space), Version: raw.GoString(r.Version),
 		Pinned: raw.GoString(r.Pinned), Latest: raw.GoString(r.Latest),

@@ -222,8 +222,8 @@ typedef struct meshsync_load_options {
                                           row's position. It excludes `key` and a typed key. */
     uint64_t exact;                  /**< 1 to keep the Arrow types and metadata of new columns. In
                                           a new table, `key` then becomes a typed key. */
-    uint64_t
-        lines_are_rows; /**< 1 if errors should call the numbers of `line_column` rows, as for a spreadsheet. */
+    uint64_t lines_are_rows;         /**< 1 if errors should call the numbers of `line_column` rows,
+                                          as for a spreadsheet. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */

@@ -236,6 +236,7 @@ static meshsync_status case_words(struct api_world *world)
     assert_non_null(meshsync_build_info());
     assert_non_null(meshsync_strerror(MESHSYNC_E_IO));
     assert_non_null(meshsync_status_name(MESHSYNC_E_IO));
+    assert_non_null(meshsync_reason_name(meshsync_error_reason(NULL)));
     return MESHSYNC_OK;
 }
 
@@ -816,7 +817,7 @@ const struct api_case api_cases[] = {
     {"meshsync_node_stats meshsync_node_alarm", case_stats},
     {"meshsync_node_outlook meshsync_series_name", case_outlook},
     {"meshsync_version meshsync_version_number meshsync_build_info "
-     "meshsync_strerror meshsync_status_name",
+     "meshsync_strerror meshsync_status_name meshsync_reason_name meshsync_error_reason",
      case_words},
     {"meshsync_process_forked", case_words},
     {"meshsync_space_create meshsync_space_leave", case_space},
@@ -886,7 +887,8 @@ const struct api_case api_cases[] = {
     {"meshsync_collection_set_policy meshsync_collection_get_policy", api_case_policy},
     {"meshsync_txn_set_ttl meshsync_txn_set_due meshsync_entry_due meshsync_snapshot_ended",
      api_case_expiry},
-    {"meshsync_transact meshsync_txn_begin_checked meshsync_txn_retry", api_case_transact},
+    {"meshsync_transact meshsync_txn_begin_checked meshsync_txn_retry meshsync_txn_retry_for",
+     api_case_transact},
     {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
     {"meshsync_tag_create meshsync_tag_alias meshsync_tag_warn meshsync_tag_next "
      "meshsync_tag_check meshsync_tag_delete meshsync_tag_create_checked",

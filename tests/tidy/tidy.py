@@ -12,6 +12,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import bindings  # noqa: E402
+import messages  # noqa: E402
 import rules  # noqa: E402
 import terms  # noqa: E402
 from source import LAYERS, Source, find, include_name, load, module_of  # noqa: E402
@@ -416,6 +417,12 @@ def machine_paths(source, paths):
 
 
 @gate
+def message_searches(source, paths):
+    del paths
+    yield from messages.complaints(source.path, source.text)
+
+
+@gate
 def retired_terms(source, paths):
     del paths
     yield from terms.retired(source.path, source.text)
@@ -515,6 +522,16 @@ def retired_terms_elsewhere():
                 yield f"{path}:{number}: retired_terms: {complaint}"
 
 
+def message_searches_elsewhere():
+    """Checks the languages that the gates do not read."""
+    patterns = ("include/**/*.hpp", "bindings/go/**/*.go", "bindings/rust/src/*.rs",
+                "programs/**/*.js")
+    for path in sorted(path for pattern in patterns for path in glob.glob(pattern, recursive=True)):
+        with open(path, encoding="utf-8") as file:
+            for number, complaint in messages.complaints(path, file.read()):
+                yield f"{path}:{number}: message_searches: {complaint}"
+
+
 def paths_of_tree():
     paths = ["Makefile"]
     for root in ROOTS:
@@ -542,6 +559,7 @@ def check_tree():
     found += tests_listed(known)
     found += bindings.complaints()
     found += retired_terms_elsewhere()
+    found += message_searches_elsewhere()
     for line in found:
         print(line)
     print(f"tidy: {len(paths)} files, {len(GATES) + 1} gates, {len(found)} complaints")

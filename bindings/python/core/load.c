@@ -242,7 +242,7 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
     return !PyErr_Occurred();
 }
 
-static PyObject *load_raise(meshsync_status status, const meshsync_error *error,
+static PyObject *load_raise(meshsync_status status, const meshsync_error *error, int32_t reason,
                             const char *message)
 {
     char spelled[FILE_MESSAGE_BYTES + REMEDY_GROWTH_BYTES];
@@ -252,8 +252,8 @@ static PyObject *load_raise(meshsync_status status, const meshsync_error *error,
     (void)spell_remedies(message[0] != '\0' ? message : meshsync_strerror(status),
                          SPELLING_KEYWORDS, "load", spelled, sizeof spelled);
     PyObject *exception = PyObject_CallFunction(
-        core.raise, "isiN", (int)status, meshsync_status_name(status), (int)error->system_errno,
-        PyUnicode_DecodeUTF8(spelled, (Py_ssize_t)strlen(spelled), "replace"));
+        core.raise, "isiNi", (int)status, meshsync_status_name(status), (int)error->system_errno,
+        PyUnicode_DecodeUTF8(spelled, (Py_ssize_t)strlen(spelled), "replace"), (int)reason);
     if (exception != NULL) {
         PyErr_SetObject((PyObject *)Py_TYPE(exception), exception);
         Py_DECREF(exception);
@@ -310,7 +310,8 @@ static void load_file(struct load_call *call)
     meshsync_snapshot_close(own);
     core_acquire_gil(space->node, call->state);
     core_table_return(call->table, description);
-    (void)load_raise(status, &error, described ? call->file.message : error.message);
+    (void)load_raise(status, &error, described ? call->file.reason : meshsync_error_reason(&error),
+                     described ? call->file.message : error.message);
     csv_notes_warn(&call->file.notes, load_warn, call->warnings);
     for (int i = 0; i < FILE_WARNINGS; i++) {
         if (call->file.warnings[i][0] != '\0' && (i != FILE_WARNING_GAPS || call->take == NULL)) {
@@ -329,7 +330,7 @@ static void load_stream(struct load_call *call, struct ArrowArrayStream *stream)
     const meshsync_status status =
         meshsync_table_load(call->handle, stream, &call->options, &call->report, &error);
     core_acquire_gil(call->table->space->node, call->state);
-    (void)load_raise(status, &error, error.message);
+    (void)load_raise(status, &error, meshsync_error_reason(&error), error.message);
 }
 
 static void load_source(struct load_call *call, PyObject *source)

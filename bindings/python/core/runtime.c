@@ -34,10 +34,11 @@ PyObject *core_raise(meshsync_status status, const meshsync_error *error)
     }
     /* A message may contain a file name that is not UTF-8, or is cut within a character. */
     const char *message = detailed ? error->message : meshsync_strerror(status);
-    PyObject *exception = PyObject_CallFunction(
-        core.raise, "isiN", (int)status, meshsync_status_name(status),
-        detailed ? (int)error->system_errno : 0,
-        PyUnicode_DecodeUTF8(message, (Py_ssize_t)strlen(message), "replace"));
+    PyObject *exception =
+        PyObject_CallFunction(core.raise, "isiNi", (int)status, meshsync_status_name(status),
+                              detailed ? (int)error->system_errno : 0,
+                              PyUnicode_DecodeUTF8(message, (Py_ssize_t)strlen(message), "replace"),
+                              detailed ? (int)meshsync_error_reason(error) : 0);
     if (exception != NULL) {
         PyErr_SetObject((PyObject *)Py_TYPE(exception), exception);
         Py_DECREF(exception);

@@ -235,17 +235,17 @@ static PyObject *txn_abort(struct core_txn *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
-/* _retry(attempt, message): see meshsync_txn_retry(). */
+/* _retry(attempt, reason): see meshsync_txn_retry_for(). */
 static PyObject *txn_retry(PyObject *unused, PyObject *args)
 {
     unsigned long long attempt = 0;
-    const char *message = NULL;
+    int reason = 0;
     (void)unused;
-    if (!PyArg_ParseTuple(args, "Ks", &attempt, &message)) {
+    if (!PyArg_ParseTuple(args, "Ki", &attempt, &reason)) {
         return NULL;
     }
     PyThreadState *state = PyEval_SaveThread();
-    attempt = meshsync_txn_retry(attempt, message);
+    attempt = meshsync_txn_retry_for(attempt, reason);
     PyEval_RestoreThread(state);
     return PyLong_FromUnsignedLongLong(attempt);
 }

@@ -74,8 +74,9 @@ static PyObject *workcopy_error(meshsync_status status, const meshsync_error *er
     return status == MESHSYNC_OK
                ? Py_NewRef(Py_None)
                : Py_BuildValue(
-                     "(isiy)", (int)status, meshsync_status_name(status), (int)error->system_errno,
-                     error->message[0] != '\0' ? error->message : meshsync_strerror(status));
+                     "(isiyi)", (int)status, meshsync_status_name(status), (int)error->system_errno,
+                     error->message[0] != '\0' ? error->message : meshsync_strerror(status),
+                     (int)meshsync_error_reason(error));
 }
 
 static PyObject *workcopy_reports(const meshsync_workcopy_report *one)

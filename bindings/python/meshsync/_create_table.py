@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Generic, Literal, TypeVar, Unpack, cast
 
 from . import _arguments, _schema
-from ._errors import Exists, NotFound, WrongState
+from ._errors import Exists, NotFound, Reason, WrongState
 from ._policy import Span
 from ._table import ByColumnBase, TableBase
 from ._table_load import LoadArgs, Progress
@@ -72,7 +72,7 @@ class CreateTableMixin(Generic[_Table]):
                         add_columns=True, progress=progress, ttl=ttl, generate_keys=generate_keys,
                         creates=True)
         except NotFound as error:
-            if not space._in_txn() or "there is no table" not in str(error):
+            if not space._in_txn() or error.reason != Reason.NO_TABLE:
                 raise
             raise WrongState("create_table() commits by itself for a new name: call it outside "
                              "`with space.txn()`") from None

@@ -6,11 +6,45 @@ Most classes also derive from the matching built-in exception. For example, NotF
 
 from __future__ import annotations
 
+import enum
 import threading
 from typing import Any
 
 from ._core import for_python
 from ._escape import escaped
+
+
+class Reason(enum.IntEnum):
+    """Tells apart errors of one class. The C API describes each value under meshsync_reason."""
+
+    NONE = 0
+    STALE_READ = 1
+    YIELDED = 2
+    ROW_CHANGED = 3
+    FOREIGN_CONTEXT = 4
+    TXN_FULL = 5
+    VALUE_TOO_LARGE = 6
+    DELETE_GUARD = 7
+    RULES_BROKEN = 8
+    NO_TABLE = 20
+    NO_COLUMN = 21
+    NO_KEY_COLUMN = 22
+    OUT_OF_RANGE = 23
+    NOT_A_NUMBER = 24
+    MISFIT = 25
+    VECTOR_LENGTH = 26
+    STORE_DAMAGED = 40
+    JOURNAL_DAMAGED = 41
+    JOURNAL_NEWER = 42
+    KEY_FILE_DAMAGED = 43
+    NO_PEER = 60
+    CONNECTION_REFUSED = 61
+    PROXY = 62
+    HANDSHAKE = 63
+    READ_KEY_UNLISTED = 64
+    HELD_OUTDATED = 80
+    HELD_IGNORED = 81
+    LINK_OUTSIDE = 82
 
 
 class Error(Exception):
@@ -20,6 +54,8 @@ class Error(Exception):
     """The library's negative status code, or 0 if the package itself raised the error."""
     name: str = ""
     """The name of the status, such as "MESHSYNC_E_LIMIT"."""
+    reason: Reason = Reason.NONE
+    """The cause in more detail. Test this, and not the message, whose wording may change."""
     errno: int | None = None
     """The underlying operating system error number, or None."""
     reports: tuple[Any, ...] = ()
@@ -142,11 +178,15 @@ _CLASSES: dict[str, type[Error]] = {
 }
 SALVAGE = "call meshsync.salvage() to keep the commits before the damage"
 REPAIR = "run `meshnode repair` to rebuild the store from peers, or restore a backup"
-# Remedies in Python terms, appended to the library's message.
-_REMEDIES = {
+# Remedies in Python terms, appended to the library's message. The key is a reason or a status.
+_REMEDIES: dict[Reason | str, str] = {
     "STORE_LOCKED": "open it with read_only=True, or close it in the other process. To write "
                     'through that process, pass client=True or client="auto"',
     "EXPIRED": "take another snapshot, or raise snapshot_ms_max in meshsync.open()",
+    Reason.VALUE_TOO_LARGE: "store it as a file, with space.files()",
+    Reason.STORE_DAMAGED: REPAIR,
+    Reason.JOURNAL_DAMAGED: SALVAGE,
+    Reason.JOURNAL_NEWER: SALVAGE,
 }
 
 
@@ -162,18 +202,18 @@ def mark_exiting() -> None:
     _exiting = True
 
 
-def of_status(code: int, name: str, errno: int, message: str) -> BaseException:
+def of_status(code: int, name: str, errno: int, message: str, reason: int = 0) -> BaseException:
     """Create the exception for a library status."""
     short = name.removeprefix("MESHSYNC_E_")
     if _exiting and short == "CANCELLED" and threading.current_thread().daemon:
         return SystemExit()
     message = for_python(message)
-    remedy = None if "snapshot_ms_max" in message else _REMEDIES.get(short)  # Do not repeat it.
-    if short == "LIMIT" and message.startswith("a value of "):
-        remedy = "store it as a file, with space.files()"
-    if short == "STORE_CORRUPT" and message.startswith("store "):
-        remedy = SALVAGE if "the journal" in message else REPAIR
-    error = _CLASSES.get(short, Error)(f"{message}: {remedy}" if remedy else message)
+    cause = Reason(reason) if reason in Reason.__members__.values() else Reason.NONE
+    remedy = _REMEDIES.get(cause or short)
+    if remedy and remedy not in message:  # Do not repeat it.
+        message = f"{message}: {remedy}"
+    error = _CLASSES.get(short, Error)(message)
+    error.reason = cause
     error.code = code
     error.name = name
     error.errno = errno or None

@@ -89,8 +89,8 @@ def _in_python(message: bytes) -> str:
                        + (f'="{found[2]}"' if found[2] else "="), text)
 
 
-def error_of(code: int, name: str, errno: int, message: bytes) -> BaseException:
-    return of_status(code, name, errno, _in_python(message))
+def error_of(code: int, name: str, errno: int, message: bytes, reason: int) -> BaseException:
+    return of_status(code, name, errno, _in_python(message), reason)
 
 
 def _version_of(row: tuple[Any, ...]) -> PathVersion:

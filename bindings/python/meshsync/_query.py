@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple, overload
 
 from . import _arguments, _core
-from ._errors import Invalid, Limit
+from ._errors import Invalid, Reason
 from ._history import converter, stored_prefix
 from ._table import Key, TableBase
 
@@ -190,7 +190,7 @@ class QueryMixin(TableBase):
         try:
             self._view().find(self, (("limit", _EQUALS, ()),), 1)
         except Invalid as error:
-            if 'has no column "limit"' not in error.args[0]:
+            if error.reason != Reason.NO_COLUMN:
                 raise
             return False
         return True
@@ -203,12 +203,7 @@ class QueryMixin(TableBase):
         Raises:
             Limit: The index does not fit in the memory that limit_view() allows.
         """
-        try:
-            self._view().index(self, _arguments.text("column", column))
-        except Limit as error:
-            if error.args[0].endswith("raise the limit"):
-                error.args = (f"{error.args[0]} with table.limit_view()",)
-            raise
+        self._view().index(self, _arguments.text("column", column))
 
     @overload
     def nearest(self, column: str, vector: Iterable[Any], k: int = 10, *,
@@ -254,7 +249,7 @@ class QueryMixin(TableBase):
                 self, _filters(where), stored_prefix(self, prefix),
                 _arguments.text("column", column), elements, count, *search) if count else []
         except Invalid as error:
-            if getattr(vector, "ndim", 1) > 1 and "the vector has the length" in error.args[0]:
+            if getattr(vector, "ndim", 1) > 1 and error.reason == Reason.VECTOR_LENGTH:
                 error.args = (f"{error.args[0]}, or pass a batch as vectors=",)
             raise
         neighbors = [list(map(Neighbor._make, one.items())) for one in found]

@@ -11,7 +11,7 @@ from typing import Any, Literal, Self, Unpack, cast
 
 from . import _arguments, _core
 from ._arguments import flag
-from ._errors import Error, Invalid, ReadOnly, WrongType
+from ._errors import Error, Invalid, ReadOnly, Reason, WrongType
 from ._hugging_face import check_classes, hugging_face_rows, is_hugging_face
 from ._load import FileColumn, KeyFunction, Source, Target, from_columns, from_pandas, from_rows
 from ._load_arrow import from_arrow, from_batches, from_polars
@@ -139,11 +139,11 @@ def _explain(error: Error, frame: Any) -> None:
     """Name the file in a library error, and make a number that is too large an OverflowError."""
     if _is_file(frame) and name_of(frame) and error.args:
         error.args = (f"{name_of(frame)}: {error.args[0]}",)
-    if 'no column "key"' in str(error):
+    if error.reason == Reason.NO_KEY_COLUMN:
         error.add_note("name the key column with key=..., or pass generate_keys=True")
-    if "NaN is not finite" in str(error) and _hides_nan(frame):
+    if error.reason == Reason.NOT_A_NUMBER and _hides_nan(frame):
         error.add_note('to load a column\'s NaN as empty cells, convert it with astype("Float64")')
-    if type(error) in (WrongType, Invalid) and "out of range" in str(error):
+    if type(error) in (WrongType, Invalid) and error.reason == Reason.OUT_OF_RANGE:
         error.__class__ = Overflow
 
 

@@ -354,7 +354,7 @@ class TxnMixin(WaitMixin):
                     returned = True
                 return result
             except Conflict as error:
-                if not returned or not (attempt := _core.Txn._retry(attempt, str(error))):
+                if not returned or not (attempt := _core.Txn._retry(attempt, error.reason)):
                     raise
 
     def _bulk(self, write: Callable[[Any], object], items: Iterable[Any]) -> None:

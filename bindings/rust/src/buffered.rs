@@ -281,6 +281,6 @@ fn unless_lost<T: Serialize>(value: T, read: impl Fn() -> Result<T>) -> Result<T
     let Some(position) = find_lost(&value, &read)? else { return Ok(value) };
     // A read that fails at the number gives an error with its column.
     let refusal = Pass { chosen: vec![position], action: Action::Refuse, ..Pass::default() };
-    let located = refusal.run(&read).0.err().filter(|error| error.to_string().contains(LOST));
+    let located = refusal.run(&read).0.err().map(|error| error.into_mismatch(LOST));
     Err(located.unwrap_or_else(|| Error::mismatch(LOST)))
 }

@@ -214,7 +214,7 @@ impl Cell {
                 });
                 padding::visit_map(to, MapDeserializer::new(cells)).map_err(|error: Error| {
                     match column {
-                        Some(Self::Str(name)) => error.within(format_args!("column {name:?}")),
+                        Some(Self::Str(name)) => error.in_column(name),
                         _ => error,
                     }
                 })

@@ -49,6 +49,15 @@ macro_rules! c_enum {
                 }
             }
         }
+
+        impl From<$name> for i32 {
+            fn from(value: $name) -> Self {
+                match value {
+                    $($name::$variant => sys::$constant,)*
+                    $name::Unknown(number) => number,
+                }
+            }
+        }
     };
 }
 

@@ -100,10 +100,9 @@ fn digits(time: &str) -> String {
 }
 
 fn truncation(column: Option<&str>) -> Error {
-    let place = column.map(|name| format!("column {name:?}: ")).unwrap_or_default();
-    Error::mismatch(format!(
-        "{place}the type holds only part of the time; use one with a date and a time"
-    ))
+    let error =
+        Error::mismatch("the type holds only part of the time; use one with a date and a time");
+    column.into_iter().fold(error, Error::in_column)
 }
 
 /// Some parsers of dates or of times of day accept a whole time, and discard the other part.

@@ -55,9 +55,13 @@ impl Walk {
         } else {
             self.unseen.iter().position(|one| one.0 == name).map(|at| self.unseen.remove(at).1)
         };
-        let noun = if has_members(&self.type_) { "field" } else { "column" };
-        visit(type_.unwrap_or_default(), value)
-            .map_err(|error| error.within(format_args!("{noun} {name:?}")))
+        visit(type_.unwrap_or_default(), value).map_err(|error| {
+            if has_members(&self.type_) {
+                error.within(format_args!("field {name:?}"))
+            } else {
+                error.in_column(name)
+            }
+        })
     }
 
     fn entry<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {

@@ -5,6 +5,7 @@ use std::any::type_name;
 
 use serde::ser::{self, Serialize, Serializer};
 
+use crate::error::Location;
 use crate::{Error, Result};
 
 const NESTED: &str = "Some(None) or Some(null) would read back as None; write None, or use an enum";
@@ -45,12 +46,11 @@ impl Place {
     }
 
     fn locate(self, name: impl std::fmt::Display, error: Error) -> Error {
-        let noun = if matches!(self, Self::Row | Self::FlatRow | Self::Patch) {
-            "column"
+        if matches!(self, Self::Row | Self::FlatRow | Self::Patch) {
+            error.at(Location::Column(name.to_string()))
         } else {
-            "field"
-        };
-        error.within(format_args!("{noun} {name}"))
+            error.within(format_args!("field {name}"))
+        }
     }
 
     fn field<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result<()> {

@@ -10,6 +10,7 @@ use serde::de::{DeserializeOwned, Expected, Unexpected};
 
 use crate::buffered::with_refusals;
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
+use crate::error::Location;
 use crate::extension::{TIMESTAMP, TIMESTAMP_EXPECTED};
 use crate::omitted::restoring;
 use crate::{Error, Result, forms};
@@ -119,22 +120,21 @@ fn superseded(read: Read, cells: &[(Cell, Cell)], field: &str, error: &Error) ->
     unset.filter(|_| cleared.map_or(true, has_value))
 }
 
-/// Omits the missing values at the path with which a message starts, in all items of lists.
-fn omit_named(cells: &mut Vec<(Cell, Cell)>, message: &str) -> bool {
-    fn within(cell: &mut Cell, message: &str) -> bool {
+/// Omits the missing values at the path that an error names, in all items of lists.
+fn omit_named(cells: &mut Vec<(Cell, Cell)>, path: &[Location]) -> bool {
+    fn within(cell: &mut Cell, path: &[Location]) -> bool {
         match cell {
-            Cell::List(items) => {
-                items.iter_mut().fold(false, |any, item| any | within(item, message))
-            }
-            Cell::Map(cells) => omit_named(cells, message),
+            Cell::List(items) => items.iter_mut().fold(false, |any, item| any | within(item, path)),
+            Cell::Map(cells) => omit_named(cells, path),
             _ => false,
         }
     }
     let mut any = false;
     cells.retain_mut(|(name, cell)| {
-        let place = name.as_name().map(|name| format!("column {name:?}: ")).unwrap_or_default();
-        let Some(rest) = message.strip_prefix(&place) else { return true };
-        let is_omitted = *cell == Cell::Null && !place.is_empty() && !rest.starts_with("column \"");
+        let place = name.as_name().map(Location::column);
+        let Some(rest) = path.strip_prefix(place.as_slice()) else { return true };
+        let is_omitted =
+            *cell == Cell::Null && place.is_some() && !matches!(rest, [Location::Column(_), ..]);
         any |= is_omitted || within(cell, rest);
         !is_omitted
     });
@@ -148,7 +148,7 @@ fn adapt(read: Read, cells: &mut Vec<(Cell, Cell)>, last: &Attempt) -> bool {
     if let (Err(error), Some(Refusal::Duplicate(field))) = (result, refusals.last()) {
         return superseded(read, cells, field, error).map(|at| cells.remove(at)).is_some();
     }
-    if result.as_ref().is_err_and(|error| omit_named(cells, &error.to_string())) {
+    if result.as_ref().is_err_and(|error| omit_named(cells, error.places())) {
         return true;
     } else if refusals.is_empty() {
         return false;

@@ -122,9 +122,8 @@ impl Space {
             if error.kind() != ErrorKind::Conflict {
                 return Err(error.into());
             }
-            let message = c_string(error.to_string())?;
-            // SAFETY: the text outlives the call.
-            attempt = unsafe { sys::meshsync_txn_retry(attempt, message.as_ptr()) };
+            // SAFETY: the arguments are plain numbers.
+            attempt = unsafe { sys::meshsync_txn_retry_for(attempt, error.reason().into()) };
             if attempt == 0 {
                 return Err(error.into());
             }

@@ -36,7 +36,7 @@ pub fn compare(written: &Cell, read: &Cell) -> Result<()> {
     let (Cell::Map(a), Cell::Map(b)) = (written, read) else { return Err(error) };
     let mut names = a.iter().chain(b).filter_map(|(name, _)| name.as_name());
     Err(match names.find(|name| written.field(name).map(digest) != read.field(name).map(digest)) {
-        Some(name) => error.within(format_args!("column {name:?}")),
+        Some(name) => error.in_column(name),
         None => error,
     })
 }

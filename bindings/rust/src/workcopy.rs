@@ -240,6 +240,7 @@ unsafe fn copy_report(raw: &sys::meshsync_workcopy_report) -> Report {
             bytes: raw.bytes,
         };
         let message = in_rust(remedies::in_rust(text(&raw.error.message)));
+        let reason = sys::meshsync_error_reason(&raw.error).into();
         Report {
             path: path_at(raw.path),
             directory: path_at(raw.directory),
@@ -262,7 +263,7 @@ unsafe fn copy_report(raw: &sys::meshsync_workcopy_report) -> Report {
             created: raw.created != 0,
             interrupted: raw.interrupted != 0,
             error: (raw.error.status != sys::MESHSYNC_OK)
-                .then(|| Error::new(raw.error.status.into(), message)),
+                .then(|| Error::new(raw.error.status.into(), message).because(reason)),
         }
     }
 }
@@ -364,7 +365,7 @@ impl Options<'_> {
             (Some(panic), _) => resume_unwind(panic),
             (None, Ok(())) => Ok(reports),
             (None, Err(error)) => Err(Failure {
-                error: Error::new(error.kind(), in_rust(error.to_string())),
+                error: Error::new(error.kind(), in_rust(error.to_string())).because(error.reason()),
                 reports,
             }),
         }

@@ -235,7 +235,7 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     /* `number` has the failures from before the wait, so the attempt was a fresh one. */
     if (!uploads && !state->is_done && cold.error.status != MESHSYNC_OK &&
         cold.failures > request->number) {
-        return msy_fail(error, cold.error.status, "%s", cold.error.message);
+        return msy_fail_from(error, cold.error.status, &cold.error, "%s", cold.error.message);
     }
     return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
@@ -264,8 +264,9 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
     state->left_bytes = totals.cold.object_bytes;
     if (request->number == 0 && cold.is_scanning) {
         (void)msy_progress_sleep(&own->files->node->progress, MSY_FILES_SLICE_MS / 10);
-        return cold.has_scan_failed ? msy_fail(error, cold.error.status, "%s", cold.error.message)
-                                    : MESHSYNC_OK;
+        return cold.has_scan_failed
+                   ? msy_fail_from(error, cold.error.status, &cold.error, "%s", cold.error.message)
+                   : MESHSYNC_OK;
     }
     status = msy_cstore_object_next(own->store, false, &state->resume, &object);
     status =
@@ -318,8 +319,8 @@ meshsync_status msy_cold_link_leaving(meshsync_space *space, meshsync_error *err
         return status;
     }
     if (state.has_scan_failed) {
-        return msy_fail(error, state.error.status, "the space was not erased: %s",
-                        state.error.message);
+        return msy_fail_from(error, state.error.status, &state.error,
+                             "the space was not erased: %s", state.error.message);
     }
     return msy_fail(error, MESHSYNC_E_STATE, "the space was not erased, because %s",
                     is_attached ? "the names of its objects in the cold tier cannot be saved: "

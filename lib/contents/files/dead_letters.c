@@ -104,8 +104,8 @@ static meshsync_status dead_sweep(meshsync_space *space, bool has_left, meshsync
         (status != MESHSYNC_OK && dead_is_replaced(local))) {
         status = MESHSYNC_OK;
     } else if (status != MESHSYNC_OK) {
-        (void)msy_fail(error, status, "dead letters may still hold erased values: %.200s",
-                       at->error.message);
+        (void)msy_fail_from(error, status, &at->error,
+                            "dead letters may still hold erased values: %.200s", at->error.message);
     }
     msy_free(&space->node->alloc, at, sizeof *at);
     return status;

@@ -214,7 +214,8 @@ static meshsync_status files_resume_all(meshsync_node *node, meshsync_error *err
     for (uint32_t i = 0; (status = msy_spaces_at(node, i, &space, &inner)) == MESHSYNC_OK; i++) {
         files_resume(space);
     }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : msy_fail(error, status, "%s", inner.message);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK
+                                    : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 static meshsync_status files_open(meshsync_node *node, meshsync_error *error)

@@ -109,7 +109,7 @@ static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error
     meshsync_error cause = {.status = MESHSYNC_OK};
     meshsync_status status = msy_settings_open(own, &cause);
     if (cause.status != MESHSYNC_OK) {
-        return msy_fail(error, cause.status, "%s", cause.message);
+        return msy_fail_from(error, cause.status, &cause, "%s", cause.message);
     }
     for (size_t i = 0; i < sizeof parts / sizeof *parts && status == MESHSYNC_OK; i++) {
         status = parts[i](own);

@@ -211,8 +211,9 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
         meshsync_status status = commit_use_collection(at, intent.collection, control);
         if (status == MESHSYNC_E_NOT_FOUND ||
             (status == MESHSYNC_OK && !control && at->collection->type == 0)) {
-            return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%.*s\"",
-                            (int)intent.collection.len, (const char *)intent.collection.data);
+            return msy_fail_because(error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_NO_TABLE,
+                                    "there is no collection \"%.*s\"", (int)intent.collection.len,
+                                    (const char *)intent.collection.data);
         }
         if (status == MESHSYNC_OK) {
             lowest = at->collection->number < lowest ? at->collection->number : lowest;

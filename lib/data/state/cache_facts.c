@@ -43,7 +43,7 @@ static meshsync_status cache_schema(struct msy_view *view, const char *collectio
     *schema = status == MESHSYNC_OK ? view->schema : (struct msy_schema){.collection = 0};
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
-               : msy_fail(error, status, "%s", inner.message);
+               : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 static meshsync_status cache_fail(meshsync_status status, const char *collection,

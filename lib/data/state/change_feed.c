@@ -173,7 +173,8 @@ meshsync_status msy_feed_init(struct msy_feed_reader *feed, struct msy_alloc *al
             msy_schema_find(txn, space, msy_key_name(feed->collection), &schema);
         if (found != MESHSYNC_OK) {
             return found == MESHSYNC_E_NOT_FOUND
-                       ? msy_fail(error, found, "there is no collection \"%s\"", feed->collection)
+                       ? msy_fail_because(error, found, MESHSYNC_REASON_NO_TABLE,
+                                          "there is no collection \"%s\"", feed->collection)
                        : msy_fail(error, found, "the collection's schema cannot be read");
         }
     }

@@ -150,8 +150,9 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
             : msy_schema_find(of->txn, of->space, of->collection, &schema);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
-                   ? msy_fail(error, status, "there is no collection \"%.*s\"",
-                              (int)of->collection.len, (const char *)of->collection.data)
+                   ? msy_fail_because(error, status, MESHSYNC_REASON_NO_TABLE,
+                                      "there is no collection \"%.*s\"", (int)of->collection.len,
+                                      (const char *)of->collection.data)
                    : msy_fail(error, status, "the collection's schema cannot be read");
     }
     memcpy(keylog->collection, schema.name, sizeof keylog->collection);

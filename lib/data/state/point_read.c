@@ -204,8 +204,9 @@ view_load_schema(struct msy_view *view, meshsync_bytes collection, meshsync_erro
         return status;
     }
     return status == MESHSYNC_E_NOT_FOUND
-               ? msy_fail(error, status, "there is no collection \"%.*s\"", (int)collection.len,
-                          (const char *)collection.data)
+               ? msy_fail_because(error, status, MESHSYNC_REASON_NO_TABLE,
+                                  "there is no collection \"%.*s\"", (int)collection.len,
+                                  (const char *)collection.data)
                : msy_fail(error, status, "the collection's schema cannot be read");
 }
 

@@ -570,9 +570,10 @@ static meshsync_status select_run(struct selector *at, meshsync_error *error)
             msy_schema_find(at->txn, at->undo->space, choice->collection, &schema);
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_NOT_FOUND
-                       ? msy_fail(error, status, "there is no collection \"%.*s\"",
-                                  (int)choice->collection.len,
-                                  (const char *)choice->collection.data)
+                       ? msy_fail_because(error, status, MESHSYNC_REASON_NO_TABLE,
+                                          "there is no collection \"%.*s\"",
+                                          (int)choice->collection.len,
+                                          (const char *)choice->collection.data)
                        : status;
         }
     }

@@ -20,7 +20,7 @@ static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
         msy_log_write(&node->log, MSY_LOG_ERROR, "folder", "%s", failure.message);
     }
     if (failure.status == MESHSYNC_E_NO_MEMORY || failure.status == MESHSYNC_E_RESOURCE) {
-        return msy_fail(error, failure.status, "%s", failure.message);
+        return msy_fail_from(error, failure.status, &failure, "%s", failure.message);
     }
     return status;
 }
@@ -60,7 +60,8 @@ static meshsync_status hooks_erase_job(struct msy_folders *folders, void *user,
     meshsync_error failure = {0};
     meshsync_status status = msy_folders_load(folders, NULL, &failure);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "erased, except in the folders: %s", failure.message);
+        return msy_fail_from(error, status, &failure, "erased, except in the folders: %s",
+                             failure.message);
     }
     for (uint32_t i = 0; i < folders->count; i++) {
         struct msy_folder *folder = folders->slots[i]->folder;
@@ -69,9 +70,9 @@ static meshsync_status hooks_erase_job(struct msy_folders *folders, void *user,
         }
         if (msy_folder_drain(folder, &folders->entry) != MESHSYNC_OK &&
             (folder->saved.totals.copies > 0 || folder->saved.totals.old_bytes > 0)) {
-            status =
-                msy_fail(error, folder->reason.status, "erased, except in the folder \"%s\": %s",
-                         folder->collection, folder->reason.message);
+            status = msy_fail_from(error, folder->reason.status, &folder->reason,
+                                   "erased, except in the folder \"%s\": %s", folder->collection,
+                                   folder->reason.message);
         }
         folders->slots[i]->due_ms = 0;
         msy_folders_publish(folders, folders->slots[i]);
@@ -107,8 +108,9 @@ static meshsync_status hooks_clean_job(struct msy_folders *folders, void *user,
             msy_folder_old_clean(folder, clean->report);
         }
         if (msy_folder_end(folder) != MESHSYNC_OK && folder->saved.totals.old_bytes > 0) {
-            status = msy_fail(error, folder->reason.status, "cannot clean the folder \"%s\": %s",
-                              folder->collection, folder->reason.message);
+            status = msy_fail_from(error, folder->reason.status, &folder->reason,
+                                   "cannot clean the folder \"%s\": %s", folder->collection,
+                                   folder->reason.message);
         }
         folders->slots[i]->due_ms = msy_folder_step(folder, &folders->entry);
         msy_folders_publish(folders, folders->slots[i]);
@@ -147,8 +149,9 @@ static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
                 : msy_folder_drain(folder, &folders->entry);
         if (drained != MESHSYNC_OK && folder->state == MESHSYNC_FOLDER_FAILED &&
             !folder->receive_only) {
-            status = msy_fail(error, folder->reason.status, "cannot sync the folder \"%s\": %s",
-                              folder->collection, folder->reason.message);
+            status = msy_fail_from(error, folder->reason.status, &folder->reason,
+                                   "cannot sync the folder \"%s\": %s", folder->collection,
+                                   folder->reason.message);
         }
         folders->slots[i]->due_ms = 0;
         msy_folders_publish(folders, folders->slots[i]);

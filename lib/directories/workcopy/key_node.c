@@ -330,7 +330,7 @@ static meshsync_status key_sync(const struct msy_key_request *request, struct ms
     }
     return status != MESHSYNC_OK && status != MESHSYNC_E_REFUSED &&
                    status != MESHSYNC_E_CANCELLED && problem->status != MESHSYNC_OK
-               ? msy_fail(error, problem->status, "%s", problem->message)
+               ? msy_fail_from(error, problem->status, problem, "%s", problem->message)
                : status;
 }
 

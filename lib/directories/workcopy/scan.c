@@ -111,8 +111,8 @@ static meshsync_status scan_read(struct msy_wc_call *call, int file, enum msy_wc
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_BUSY && sink != MSY_WC_INTO_STORAGE
                    ? scan_changed(call, entry->path)
-                   : msy_fail(call->error, status, "%s: %s", msy_wc_show(entry->path, shown),
-                              cause.message);
+                   : msy_fail_from(call->error, status, &cause, "%s: %s",
+                                   msy_wc_show(entry->path, shown), cause.message);
     }
     entry->root = added.root;
     if (added.root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {

@@ -31,7 +31,11 @@ enum { MSY_ERROR_REASON_AT = MESHSYNC_ERROR_MESSAGE_BYTES_MAX - 1 };
 
 static inline int32_t msy_error_reason(const meshsync_error *error)
 {
-    return error != NULL ? (uint8_t)error->message[MSY_ERROR_REASON_AT] : MESHSYNC_REASON_NONE;
+    /* Many callers initialize only the first byte, and a call may fail without a message. */
+    if (error == NULL || error->message[0] == '\0') {
+        return MESHSYNC_REASON_NONE;
+    }
+    return (uint8_t)error->message[MSY_ERROR_REASON_AT];
 }
 
 /*

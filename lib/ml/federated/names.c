@@ -201,7 +201,8 @@ meshsync_status msy_fed_name_result(const struct msy_fed_view *view,
     }
     if (status == MESHSYNC_E_INVALID) {
         const meshsync_error why = *view->error;
-        status = msy_fail(view->error, status, "round %u failed: %s", view->round, why.message);
+        status = msy_fail_from(view->error, status, &why, "round %u failed: %s", view->round,
+                               why.message);
     }
     status = status == MESHSYNC_OK ? names_choose(view, &all, places) : status;
     msy_fed_layout_fini(&all.layout);

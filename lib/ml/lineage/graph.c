@@ -355,8 +355,9 @@ static meshsync_status graph_input_version(struct msy_graph *graph, const char *
     const meshsync_status status = msy_graph_locate(graph, text, version, &inner);
     const bool unknown = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID ||
                          status == MESHSYNC_E_CONFLICT || status == MESHSYNC_E_STATE;
-    return status == MESHSYNC_OK || unknown ? MESHSYNC_OK
-                                            : msy_fail(error, status, "%s", inner.message);
+    return status == MESHSYNC_OK || unknown
+               ? MESHSYNC_OK
+               : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 /* Returns the text after "space/", or NULL if it has no such start. */

@@ -96,7 +96,7 @@ static meshsync_status take_decode(struct take *take, const meshsync_value *valu
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_TYPE
                ? MESHSYNC_OK
-               : msy_fail(error, status, "%s", inner.message);
+               : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 static meshsync_status take_cell(struct take *take, const meshsync_value *value,

@@ -464,7 +464,9 @@ static meshsync_status query_end(struct msy_query_call *call, meshsync_status st
     if (view != NULL) {
         atomic_store(&view->busy, false);
     }
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", call->failure.message);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail_from(error, status, &call->failure, "%s", call->failure.message);
 }
 
 /* Leaves the final matches in the view. */
@@ -578,7 +580,8 @@ static meshsync_status query_search(struct msy_query_call *call, const meshsync_
         status = msy_probe_init(&searcher->probe, &searcher->search, false, call->error);
         if (status != MESHSYNC_OK && count > 1) {
             const meshsync_error cause = *call->error;
-            (void)msy_fail(call->error, status, "at index %zu of the batch, %s", i, cause.message);
+            (void)msy_fail_from(call->error, status, &cause, "at index %zu of the batch, %s", i,
+                                cause.message);
         }
     }
     return status;

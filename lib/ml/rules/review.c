@@ -350,7 +350,7 @@ meshsync_status meshsync_rules_review(meshsync_space *space, const char *collect
     review_close(&at);
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
-               : msy_fail(error, status, "%s", inner.message);
+               : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 /* ---- Counting ---- */
@@ -431,5 +431,6 @@ meshsync_status meshsync_rules_get_status(meshsync_space *space, const char *col
         status = review_count(&at, result, &inner);
     }
     review_close(&at);
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", inner.message);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail_from(error, status, &inner, "%s", inner.message);
 }

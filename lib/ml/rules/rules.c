@@ -84,7 +84,7 @@ static meshsync_status rules_try(meshsync_space *space, const char *collection, 
     }
     meshsync_snapshot_close(snapshot);
     if (status != MESHSYNC_E_END) {
-        return msy_fail(error, status, "%s", inner.message);
+        return msy_fail_from(error, status, &inner, "%s", inner.message);
     }
     return count == 0
                ? MESHSYNC_OK
@@ -108,7 +108,7 @@ static meshsync_status rules_retain(meshsync_space *space, const char *collectio
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_REFUSED
                ? MESHSYNC_OK
-               : msy_fail(error, status, "%s", inner.message);
+               : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 static meshsync_status rules_store(meshsync_space *space, const char *collection, const char *json,
@@ -183,7 +183,7 @@ static meshsync_status rules_keep_dialect(meshsync_space *space, const char *col
     meshsync_snapshot_close(snapshot);
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
-               : msy_fail(error, status, "%s", inner.message);
+               : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
 /* Changes *mode to its legacy form if the text repeats stored rules of dialect 1, so that a program
@@ -218,7 +218,7 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
     meshsync_status status = meshsync_collection_find(space, collection, &info, &inner);
     const bool exists = status == MESHSYNC_OK;
     if (!exists && status != MESHSYNC_E_NOT_FOUND) {
-        return msy_fail(error, status, "%s", inner.message);
+        return msy_fail_from(error, status, &inner, "%s", inner.message);
     }
     const bool may_keep_dialect = (force & MESHSYNC_RULES_NEW_DIALECT) == 0;
     force &= ~MESHSYNC_RULES_NEW_DIALECT;

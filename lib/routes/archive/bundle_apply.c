@@ -120,8 +120,9 @@ meshsync_status msy_bundle_submit(struct msy_bundle *bundle, const meshsync_spac
          * end. */
         return MESHSYNC_OK;
     }
-    return status == MESHSYNC_OK ? MESHSYNC_OK
-                                 : msy_fail(bundle->error, status, "%s", answer.error.message);
+    return status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail_from(bundle->error, status, &answer.error, "%s", answer.error.message);
 }
 
 /* A malformed change counts as whole. The replica rejects it later. */

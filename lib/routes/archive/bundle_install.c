@@ -84,7 +84,9 @@ static meshsync_status install_call(const meshsync_space *space, enum msy_replic
     if (status == MESHSYNC_OK && type != MSY_REPLICA_CHANGES && *result == 0) {
         return msy_fail(error, MESHSYNC_E_STATE, "this node has left space \"%s\"", space->name);
     }
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail_from(error, status, &answer.error, "%s", answer.error.message);
 }
 
 /* A simulated writer runs only during a call, and a call also reveals a writer that has stopped, so

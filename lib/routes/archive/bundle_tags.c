@@ -261,8 +261,9 @@ static meshsync_status tags_submit(const struct msy_bundle *bundle, const meshsy
     work->event.space = space->number;
     work->event.bytes = msy_buf_bytes(&work->bytes);
     const meshsync_status status = msy_writer_call(&space->node->writer, work, &answer);
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(bundle->error, status, "%s", answer.error.message);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail_from(bundle->error, status, &answer.error, "%s", answer.error.message);
 }
 
 meshsync_status msy_bundle_apply_tag(struct msy_bundle *bundle, const meshsync_space *space,

@@ -88,8 +88,8 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
                        status != MESHSYNC_E_RESOURCE && status != MESHSYNC_E_CANCELLED;
     if (skips) {
         meshsync_error warning;
-        (void)msy_fail(&warning, status, "the rules and pins for files are left out: %.200s",
-                       error->message);
+        (void)msy_fail_from(&warning, status, error,
+                            "the rules and pins for files are left out: %.200s", error->message);
         msy_files_notice(space->node, space->number, status, warning.message);
     }
     if (skips || status == MESHSYNC_E_NOT_FOUND) {

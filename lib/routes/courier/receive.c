@@ -52,7 +52,8 @@ static meshsync_status reader_commit(struct reader *reader)
         msy_wakeup_wait(&courier->node->writer.wakeups[applied->wakeup], &applied->done);
         if (applied->status != MESHSYNC_OK && applied->status != MESHSYNC_E_PROTOCOL) {
             msy_buf_reset(&reader->receipts);
-            return msy_fail(reader->error, applied->status, "%s", applied->error.message);
+            return msy_fail_from(reader->error, applied->status, &applied->error, "%s",
+                                 applied->error.message);
         }
     }
     meshsync_status status =

@@ -521,7 +521,8 @@ meshsync_status msy_courier_step(struct msy_courier *courier, const struct msy_c
     if (status != MESHSYNC_OK && error->status == status && courier->view.admin && at->cursor > 0 &&
         courier->revoked.len > 0) {
         const meshsync_error cause = *error;
-        return msy_fail(error, status, "a revocation is undelivered: %s", cause.message);
+        return msy_fail_from(error, status, &cause, "a revocation is undelivered: %s",
+                             cause.message);
     }
     return status == MESHSYNC_OK || error->status == status
                ? status

@@ -316,7 +316,9 @@ meshsync_status msy_relay_submit(meshsync_space *space, enum msy_replica_event_t
     work->event.space = space->number;
     work->event.bytes = msy_buf_bytes(&work->bytes);
     const meshsync_status status = msy_writer_call(&space->node->writer, work, &answer);
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail_from(error, status, &answer.error, "%s", answer.error.message);
 }
 
 meshsync_status msy_relay_hurry(const struct msy_relay_view *view, bool signs,

@@ -308,15 +308,17 @@ static meshsync_status visitors_await(meshsync_node *node, uint64_t timeout_ms,
         meshsync_error why = {.status = MESHSYNC_OK};
         meshsync_status status = msy_spaces_at(node, i, &space, &why);
         if (status != MESHSYNC_OK) {
-            result = status == MESHSYNC_E_END ? result : msy_fail(error, status, "%s", why.message);
+            result = status == MESHSYNC_E_END
+                         ? result
+                         : msy_fail_from(error, status, &why, "%s", why.message);
             break;
         }
         status = visitors_await_space(space, until_ms, &why);
         if (status != MESHSYNC_OK) {
-            result =
-                msy_fail(error, status,
-                         "the storage of \"%s\" lacks changes until this node syncs with it: %s",
-                         space->name, why.message);
+            result = msy_fail_from(
+                error, status, &why,
+                "the storage of \"%s\" lacks changes until this node syncs with it: %s",
+                space->name, why.message);
         }
     }
     atomic_store(&node->storages->is_abandoned,
@@ -422,8 +424,9 @@ static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_erra
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
-               : msy_fail(out, status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_E_UNREACHABLE,
-                          "%s: %s", effects[errand], error.message);
+               : msy_fail_from(out,
+                               status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_E_UNREACHABLE,
+                               &error, "%s: %s", effects[errand], error.message);
 }
 
 static bool visitors_has_all(meshsync_space *space)

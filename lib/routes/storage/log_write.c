@@ -219,7 +219,7 @@ static meshsync_status post_may_compact(const struct msy_storage *storage, meshs
     const meshsync_status unusable = state->unusable.status;
     if (unusable != MESHSYNC_OK && (unusable == MESHSYNC_E_REFUSED ||
                                     !msy_storage_has_flag(storage, MESHSYNC_STORAGE_REPAIR))) {
-        return msy_fail(error, unusable, "%s", state->unusable.message);
+        return msy_fail_from(error, unusable, &state->unusable, "%s", state->unusable.message);
     }
     if (!storage->may_delete || !msy_keys_trusts(state, storage->space->node->id)) {
         return msy_fail(

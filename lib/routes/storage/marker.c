@@ -90,7 +90,7 @@ static meshsync_status marker_get_mounted(const struct msy_storage *storage, boo
     *exists = status == MESHSYNC_OK;
     return *exists || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
-               : msy_fail(error, status, "%s", failure.message);
+               : msy_fail_from(error, status, &failure, "%s", failure.message);
 }
 
 meshsync_status msy_storage_announce_mount(struct msy_storage *storage, meshsync_error *error)

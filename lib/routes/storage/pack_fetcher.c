@@ -597,7 +597,8 @@ static meshsync_status fetcher_wait(struct msy_pack_fetcher *fetcher, struct msy
     status = fetcher->problem.status;
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
-               : msy_fail(packs->error, status, "%s", fetcher->problem.message);
+               : msy_fail_from(packs->error, status, &fetcher->problem, "%s",
+                               fetcher->problem.message);
 }
 
 meshsync_status msy_packs_receive(struct msy_packs *packs, bool waits)

@@ -46,7 +46,8 @@ meshsync_status msy_packs_tick(void *user)
     packs->call.progress.done_bytes = packs->reported_bytes;
     status = msy_content_call_tick_at(&packs->call, msy_clock_mono_ms());
     return status == MESHSYNC_OK ? status
-                                 : msy_fail(packs->error, status, "%s", packs->call.error.message);
+                                 : msy_fail_from(packs->error, status, &packs->call.error, "%s",
+                                                 packs->call.error.message);
 }
 
 meshsync_status msy_packs_new(struct msy_storage *storage, struct msy_packs **packs,
@@ -216,7 +217,7 @@ meshsync_status msy_packs_explain(const struct msy_packs *packs, const struct ms
                         packs->storage->url);
     }
     if (job->status != MESHSYNC_OK && job->error.message[0] != '\0') {
-        return msy_fail(error, job->status, "%s", job->error.message);
+        return msy_fail_from(error, job->status, &job->error, "%s", job->error.message);
     }
     return job->status == MESHSYNC_OK
                ? MESHSYNC_OK

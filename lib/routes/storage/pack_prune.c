@@ -326,7 +326,7 @@ meshsync_status msy_packs_erase(struct msy_packs *packs, bool is_acknowledged,
             return msy_packs_mark_put(packs, MSY_PACKS_ERASED, ~(examined + listed));
         }
         if (pruner.lacks_tag) { /* Its data comes only when another member has synced. */
-            (void)msy_fail(delay, status, "%s", packs->error->message);
+            (void)msy_fail_from(delay, status, packs->error, "%s", packs->error->message);
             msy_error_clear(packs->error);
             return MESHSYNC_OK;
         }

@@ -289,7 +289,7 @@ static meshsync_status pack_relist(struct pack_reader *reader)
     const meshsync_error *cause =
         reader->failure.status != MESHSYNC_OK ? &reader->failure : &packs->unreadable;
     if (cause->status != MESHSYNC_OK) {
-        return msy_fail(packs->error, cause->status, "%s", cause->message);
+        return msy_fail_from(packs->error, cause->status, cause, "%s", cause->message);
     }
     return msy_fail(packs->error, MESHSYNC_E_NOT_FOUND,
                     pack_lacks_key(packs)

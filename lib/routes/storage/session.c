@@ -82,8 +82,9 @@ static meshsync_status session_run(struct msy_storage *storage, msy_storage_step
     meshsync_error result = {.status = MESHSYNC_OK};
     result.status = msy_storage_step(storage, step, NULL, &result);
     msy_storage_set_outcome(storage, &result);
-    return result.status == MESHSYNC_OK ? MESHSYNC_OK
-                                        : msy_fail(error, result.status, "%s", result.message);
+    return result.status == MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_fail_from(error, result.status, &result, "%s", result.message);
 }
 
 /* ---- Reading ---- */
@@ -139,7 +140,8 @@ static meshsync_status session_read(struct msy_storage *storage, const void *unu
     if (status != MESHSYNC_OK || state->unusable.status != MESHSYNC_OK) {
         return status != MESHSYNC_OK
                    ? status
-                   : msy_fail(error, state->unusable.status, "%s", state->unusable.message);
+                   : msy_fail_from(error, state->unusable.status, &state->unusable, "%s",
+                                   state->unusable.message);
     }
     return state->view.member ? session_caught_up(storage, error) : session_refuse(storage, error);
 }
@@ -182,9 +184,9 @@ static meshsync_status session_check_full(const struct msy_storage *storage, mes
     }
     return status != MESHSYNC_OK || has
                ? status
-               : msy_fail(error, state->unusable.status,
-                          "nothing was uploaded, because the members have changed, and %s",
-                          state->unusable.message);
+               : msy_fail_from(error, state->unusable.status, &state->unusable,
+                               "nothing was uploaded, because the members have changed, and %s",
+                               state->unusable.message);
 }
 
 static meshsync_status session_prepare(struct msy_storage *storage, const void *unused,
@@ -241,7 +243,8 @@ static meshsync_status session_write(struct msy_storage *storage, const void *un
         msy_relay_view_close(&state->view);
     }
     if (status == MESHSYNC_OK && state->unusable.status != MESHSYNC_OK) {
-        return msy_fail(error, state->unusable.status, "%s", state->unusable.message);
+        return msy_fail_from(error, state->unusable.status, &state->unusable, "%s",
+                             state->unusable.message);
     }
     return status == MESHSYNC_OK ? msy_storage_unless_full(session_drop_ticket(storage, error))
                                  : status;

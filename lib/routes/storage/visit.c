@@ -173,5 +173,6 @@ meshsync_status msy_storage_visit(struct msy_storage *storage, meshsync_error *e
     result.status = status;
     storage->state->defers_outcome = false;
     msy_storage_set_outcome(storage, &result);
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", result.message);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail_from(error, status, &result, "%s", result.message);
 }

@@ -235,6 +235,7 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
         return msy_check_write_sized(info, &full, sizeof full, "info", error);
     }
     return status == MESHSYNC_E_NOT_FOUND
-               ? msy_fail(error, status, "there is no collection \"%s\"", collection)
+               ? msy_fail_because(error, status, MESHSYNC_REASON_NO_TABLE,
+                                  "there is no collection \"%s\"", collection)
                : msy_fail(error, status, "the schema of \"%s\" cannot be read", collection);
 }

@@ -97,8 +97,9 @@ static meshsync_status diff_collection(struct msy_store_txn *txn, uint32_t space
         name.len > 0 ? msy_schema_find(txn, space, name, &schema) : MESHSYNC_OK;
     *collection = schema.collection != 0 ? schema.collection : MSY_WATERMARKS_LOWEST;
     return status == MESHSYNC_E_NOT_FOUND
-               ? msy_fail(error, status, "there is no collection \"%.*s\"", (int)name.len,
-                          (const char *)name.data)
+               ? msy_fail_because(error, status, MESHSYNC_REASON_NO_TABLE,
+                                  "there is no collection \"%.*s\"", (int)name.len,
+                                  (const char *)name.data)
                : status;
 }
 

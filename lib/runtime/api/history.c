@@ -56,7 +56,7 @@ static meshsync_status version_open(meshsync_space *space, const char *version, 
         }
         msy_snapshot_free(*made);
         if (status != MESHSYNC_E_FORGOTTEN || attempt == ATTEMPTS_MAX) {
-            return msy_fail(error, status, "%s", rewind_error.message);
+            return msy_fail_from(error, status, &rewind_error, "%s", rewind_error.message);
         }
         /* Reconciliation ran between the two steps. The version may still be readable. */
         msy_cut_fini(cut);

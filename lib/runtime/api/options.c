@@ -230,7 +230,8 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
     if (strstr(key, "_ms") != NULL) {
         meshsync_error inner;
         if (meshsync_duration_parse(value, 1, &number, &inner) != MESHSYNC_OK) {
-            return msy_fail(error, inner.status, "option %s: %.200s", key, inner.message);
+            return msy_fail_from(error, inner.status, &inner, "option %s: %.200s", key,
+                                 inner.message);
         }
     } else if (option->kind == MSY_OPTION_BYTES) {
         if (!msy_byte_size_parse(value, &number)) {

@@ -520,7 +520,7 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
         meshsync_error inner;
         status = msy_wait_for(space, &wait, &inner);
         if (status != MESHSYNC_OK) {
-            (void)msy_fail(error, status, "committed, but %.232s", inner.message);
+            (void)msy_fail_from(error, status, &inner, "committed, but %.232s", inner.message);
         }
     }
     return status;

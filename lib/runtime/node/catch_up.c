@@ -111,7 +111,9 @@ static meshsync_status catch_up_store(meshsync_space *space, meshsync_bytes repo
     work->event = (struct msy_replica_event){
         .type = MSY_REPLICA_CAUGHT_UP, .space = space->number, .bytes = report};
     const meshsync_status status = msy_writer_call(&space->node->writer, work, &answer);
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", answer.error.message);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail_from(error, status, &answer.error, "%s", answer.error.message);
 }
 
 meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_report *report,

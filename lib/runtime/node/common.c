@@ -154,10 +154,12 @@ void msy_node_end_read(struct msy_store_txn *txn)
 meshsync_status msy_node_collection_failed(meshsync_status status, const char *name,
                                            meshsync_error *error)
 {
-    return msy_fail(error, status,
-                    status == MESHSYNC_E_NOT_FOUND ? "there is no collection \"%s\""
-                                                   : "collection \"%s\" cannot be read",
-                    name);
+    return msy_fail_because(error, status,
+                            status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_REASON_NO_TABLE
+                                                           : MESHSYNC_REASON_NONE,
+                            status == MESHSYNC_E_NOT_FOUND ? "there is no collection \"%s\""
+                                                           : "collection \"%s\" cannot be read",
+                            name);
 }
 
 /* ---- Merge functions ---- */

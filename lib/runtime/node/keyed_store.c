@@ -62,8 +62,8 @@ meshsync_status msy_keyed_try_save(struct msy_keyring *ring, const char *folder,
 
 static meshsync_status keyed_missing(meshsync_error *error)
 {
-    return msy_fail(
-        error, MESHSYNC_E_STORE_CORRUPT,
+    return msy_fail_because(
+        error, MESHSYNC_E_STORE_CORRUPT, MESHSYNC_REASON_KEY_FILE_DAMAGED,
         "the store has data but identity.key is missing: restore that file from a backup");
 }
 

@@ -200,7 +200,7 @@ static meshsync_status recovery_submit(const struct msy_recovery_change *foreign
     work->event.bytes = msy_buf_bytes(&work->bytes);
     status = msy_writer_call(&node->writer, work, &answer);
     if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "%s", answer.error.message);
+        return msy_fail_from(error, status, &answer.error, "%s", answer.error.message);
     }
     return answer.received.accepted == 1
                ? MESHSYNC_OK

@@ -243,8 +243,9 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     msy_node_end_read(read);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
-                   ? msy_fail(error, status, "there is no collection \"%.*s\"", (int)collection.len,
-                              (const char *)collection.data)
+                   ? msy_fail_because(error, status, MESHSYNC_REASON_NO_TABLE,
+                                      "there is no collection \"%.*s\"", (int)collection.len,
+                                      (const char *)collection.data)
                    : msy_fail(error, status, "the schema of \"%.*s\" cannot be read",
                               (int)collection.len, (const char *)collection.data);
     }

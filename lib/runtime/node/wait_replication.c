@@ -648,7 +648,7 @@ static meshsync_status wait_proven(meshsync_space *space, uint64_t deadline_ms,
     if (waited == MESHSYNC_E_CANCELLED) {
         return msy_fail(error, waited, "the node is closing");
     }
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", why.message);
+    return status == MESHSYNC_OK ? status : msy_fail_from(error, status, &why, "%s", why.message);
 }
 
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error)

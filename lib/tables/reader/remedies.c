@@ -90,6 +90,7 @@ static const struct remedy {
      "pass the result of snapshot.freeze() instead of the table"},
     {NULL, "question: a path needs a collection", REMEDY_UNREACHED,
      "key was given without a table: pass table as well"},
+    {NULL, "bytes: raise the limit", REMEDY_UNREACHED, "bytes: raise it with table.limit_view()"},
     {NULL, "set that member", REMEDY_UNREACHED, "pass it as a keyword argument instead"},
     {NULL, "expires_ms is in the past", REMEDY_UNREACHED, "expires is in the past"},
     {NULL, ": it is a Unix time in milliseconds, not a duration", REMEDY_UNREACHED, ""},

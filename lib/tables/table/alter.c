@@ -124,7 +124,8 @@ static meshsync_status alter_commit(meshsync_table *table, const struct alter *a
     catalog->naming = MESHSYNC_NAMING_CURRENT;
     meshsync_status status = msy_table_learn(table, error);
     if (status == MESHSYNC_OK && !catalog->exists) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", table->name);
+        return msy_fail_because(error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_NO_TABLE,
+                                "there is no collection \"%s\"", table->name);
     }
     status = status == MESHSYNC_OK ? msy_table_check_type(table, catalog->type, error) : status;
     status = status == MESHSYNC_OK ? msy_node_may_write(table->space->node, error) : status;

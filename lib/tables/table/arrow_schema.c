@@ -600,9 +600,10 @@ meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_are
         if (status != MESHSYNC_OK) {
             char shown[48];
             msy_text_escape(name, shown, sizeof shown);
-            return msy_fail(error, status, "column \"%s\": %s", shown, inner.message);
+            return msy_fail_from(error, status, &inner, "column \"%s\": %s", shown, inner.message);
         }
     }
     status = status == MESHSYNC_OK ? schema_names(&parser, root) : status;
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "input: %s", inner.message);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail_from(error, status, &inner, "input: %s", inner.message);
 }

@@ -61,7 +61,8 @@ static meshsync_status copy_commit(const struct msy_catalog *from, meshsync_tabl
     meshsync_txn *txn = NULL;
     meshsync_status status = msy_table_learn(target, error);
     if (status == MESHSYNC_OK && !target->catalog.exists) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", target->name);
+        return msy_fail_because(error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_NO_TABLE,
+                                "there is no collection \"%s\"", target->name);
     }
     status =
         status == MESHSYNC_OK ? msy_table_check_type(target, target->catalog.type, error) : status;

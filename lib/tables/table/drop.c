@@ -147,8 +147,8 @@ static meshsync_status drop_fill(struct drop *drop, meshsync_txn *txn, struct ms
     meshsync_status status =
         msy_catalog_refresh(&drop->table->catalog, (struct msy_table_view){view, NULL}, error);
     if (status == MESHSYNC_OK && !drop->started && !catalog->exists) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"",
-                        catalog->name);
+        return msy_fail_because(error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_NO_TABLE,
+                                "there is no collection \"%s\"", catalog->name);
     }
     status = status == MESHSYNC_OK ? drop_add_keys(drop, txn, view, error) : status;
     if (status != MESHSYNC_OK) {

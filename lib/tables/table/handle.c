@@ -301,7 +301,8 @@ static meshsync_status open_check(meshsync_table *table, meshsync_error *error)
         status = msy_table_check_type(table, catalog->type, error);
     }
     if (status == MESHSYNC_OK && catalog->mismatch.status != MESHSYNC_OK) {
-        return msy_fail(error, catalog->mismatch.status, "%s", catalog->mismatch.message);
+        return msy_fail_from(error, catalog->mismatch.status, &catalog->mismatch, "%s",
+                             catalog->mismatch.message);
     }
     if (status == MESHSYNC_OK && has_rows && catalog->keys_count == 0) {
         return msy_fail(
@@ -365,7 +366,8 @@ static meshsync_status open_table(meshsync_table *table, const meshsync_table_op
     }
     table->known_generation = catalog->generation;
     if (!catalog->exists && table->declared == NULL && options->missing_ok == 0) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no collection \"%s\"", table->name);
+        return msy_fail_because(error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_NO_TABLE,
+                                "there is no collection \"%s\"", table->name);
     }
     const bool adds = catalog->has_retyping ||
                       catalog->slots_count > catalog->recorded_count + catalog->untyped_count ||

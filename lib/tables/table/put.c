@@ -399,7 +399,8 @@ static meshsync_status put_prepare(struct msy_row_write *write, const meshsync_t
         status = msy_catalog_refresh(&table->catalog, at, error);
     }
     if (status == MESHSYNC_OK && catalog->mismatch.status != MESHSYNC_OK) {
-        return msy_fail(error, catalog->mismatch.status, "%s", catalog->mismatch.message);
+        return msy_fail_from(error, catalog->mismatch.status, &catalog->mismatch, "%s",
+                             catalog->mismatch.message);
     }
     status = status == MESHSYNC_OK ? msy_table_update_known(table, false, error) : status;
     return status == MESHSYNC_OK && !put_typed_cells(write) ? put_cells(write, row, error) : status;

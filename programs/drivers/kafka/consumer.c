@@ -197,10 +197,10 @@ static void consumer_error(struct consumer *consumer, rd_kafka_event_t *event)
     } else if (where != NULL || rd_kafka_event_error_is_fatal(event)) {
         /* The library may skip a batch after an error. The next start checks the offsets. */
         kafka_fail(consumer->kafka, "read", rd_kafka_event_error_string(event));
-    } else if (strstr(rd_kafka_event_error_string(event), "receive.message.max.bytes") != NULL) {
-        /* The library would fetch the same batch forever. */
+    } else if (error == RD_KAFKA_RESP_ERR__BAD_MSG) {
+        /* This is its code for an oversized response, which it would fetch again forever. */
         kafka_fail(consumer->kafka, "read",
-                   "a batch is too large; raise kafka.receive.message.max.bytes");
+                   "a batch is too large or malformed; raise kafka.receive.message.max.bytes");
     } else if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
         consumer->reassign = true;
     } else if (error != RD_KAFKA_RESP_ERR__TRANSPORT) {

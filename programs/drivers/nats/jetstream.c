@@ -217,6 +217,26 @@ natsConnection *jetstream_connect(struct driver *driver)
     return connection;
 }
 
+enum line_outcome { LINE_ACCEPTED, LINE_ENDED, LINE_UNKNOWN };
+
+static enum line_outcome jetstream_try_line(const char *subject)
+{
+    natsConnection *second = NULL;
+    natsSubscription *subscription = NULL;
+    if (natsConnection_Connect(&second, client_options) != NATS_OK) {
+        return LINE_UNKNOWN;
+    }
+    (void)natsConnection_SubscribeSync(&subscription, second, subject);
+    const natsStatus status = natsConnection_Flush(second);
+    /* NATS_ERR means that the server has sent an error, which a flush may not see in time. */
+    const char *text = NULL;
+    const bool ended = natsConnection_GetLastError(second, &text) == NATS_ERR ||
+                       (status != NATS_OK && status != NATS_TIMEOUT);
+    natsSubscription_Destroy(subscription);
+    natsConnection_Destroy(second);
+    return ended ? LINE_ENDED : status == NATS_OK ? LINE_ACCEPTED : LINE_UNKNOWN;
+}
+
 bool jetstream_refuses_line(const char *inbox, size_t len)
 {
     static size_t accepted = LINE_BYTES_SAFE;
@@ -232,25 +252,13 @@ bool jetstream_refuses_line(const char *inbox, size_t len)
     (void)natsOptions_SetClosedCB(client_options, NULL, NULL);
     (void)natsOptions_SetErrorHandler(client_options, NULL, NULL);
     (void)natsOptions_SetSendAsap(client_options, false); /* Or a flush may overtake the command. */
-    bool refused = false;
-    int resets = 0; /* A reset may overtake the server's error message, which is NATS_ERR. */
-    natsStatus status = NATS_ERR;
-    for (int i = 0; i < LINE_TRIES && status != NATS_OK && !refused; i++) {
-        natsConnection *second = NULL;
-        natsSubscription *subscription = NULL;
-        const char *text = NULL;
-        if (natsConnection_Connect(&second, client_options) != NATS_OK) {
-            break;
-        }
-        (void)natsConnection_SubscribeSync(&subscription, second, text_str(&subject));
-        status = natsConnection_Flush(second);
-        resets += natsConnection_GetLastError(second, &text) != NATS_ERR && status != NATS_OK &&
-                  status != NATS_TIMEOUT;
-        refused =
-            resets == LINE_TRIES || (text != NULL && strcasestr(text, "control line") != NULL);
-        natsSubscription_Destroy(subscription);
-        natsConnection_Destroy(second);
+    /* The server's error has no code, and a reset may overtake it. So the length is the cause if
+     * the server ends each connection that sends this line, and keeps one with a short line. */
+    int ended = 0;
+    while (ended < LINE_TRIES && jetstream_try_line(text_str(&subject)) == LINE_ENDED) {
+        ended++;
     }
+    const bool refused = ended == LINE_TRIES && jetstream_try_line(inbox) == LINE_ACCEPTED;
     text_fini(&subject);
     accepted = refused ? accepted : len;
     return refused;

@@ -197,8 +197,10 @@ static PGresult *catalog_read(struct pg_source *source)
     text_add_str(&text, columns_sql);
     PGresult *result = PQexecParams(source->sql, text_str(&text), 2, NULL, values, NULL, NULL, 0);
     text_fini(&text);
-    if (pg_state_is(result, "55P03") ||
-        (pg_state_is(result, "XX000") && strstr(pg_error(source->sql, result), "OID") != NULL)) {
+    /* A table that is dropped during the query causes an internal error where it is opened. */
+    const char *function = PQresultErrorField(result, PG_DIAG_SOURCE_FUNCTION);
+    if (pg_state_is(result, "55P03") || (pg_state_is(result, "XX000") && function != NULL &&
+                                         strcmp(function, "relation_open") == 0)) {
         PQclear(result);
         return NULL;
     }

@@ -238,6 +238,14 @@ static uint64_t slot_advance(struct pg_source *source)
     return lsn;
 }
 
+static bool slot_can_decode(struct pg_source *source)
+{
+    PGresult *result = pg_query(source->sql, "SHOW wal_level", NULL, NULL);
+    const bool logical = strcmp(PQgetvalue(result, 0, 0), "logical") == 0;
+    PQclear(result);
+    return logical;
+}
+
 /* Returns the LSN at which a stream without a position begins. */
 static uint64_t slot_reset(struct pg_source *source)
 {
@@ -250,7 +258,7 @@ static uint64_t slot_reset(struct pg_source *source)
                      "FROM pg_replication_slots WHERE slot_name = $1",
                      source->slot, NULL));
     PGresult *slot = slot_create(source);
-    if (pg_state_is(slot, "55000") && strstr(pg_error(source->stream, slot), "wal_level") != NULL) {
+    if (pg_state_is(slot, "55000") && !slot_can_decode(source)) {
         driver_fail(DRIVER_RETRY, "the server lacks logical decoding; run ALTER SYSTEM SET "
                                   "wal_level = logical, and restart it");
     }

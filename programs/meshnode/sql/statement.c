@@ -107,10 +107,37 @@ static void statement_close(struct sql_query *query)
     query->tables_count = 0;
 }
 
-static const char *statement_error_after(const struct sql_query *query, const char *prefix)
+/* Returns the table that the last compilation has missed, or NULL. SQLite has no code, offset or
+ * callback for this. So it is asked for a table that cannot exist, and shows how it words that. */
+static const char *statement_missing_table(const struct sql_query *query)
 {
+    sqlite3_stmt *none = NULL;
+    (void)sqlite3_prepare_v2(query->plain, "SELECT * FROM \"\1\"", -1, &none, NULL);
+    const char *sample = sqlite3_errmsg(query->plain);
     const char *message = sqlite3_errmsg(query->db);
-    return strncmp(message, prefix, strlen(prefix)) == 0 ? message + strlen(prefix) : NULL;
+    const size_t len = strcspn(sample, "\1");
+    return sample[len] != '\0' && strncmp(message, sample, len) == 0 ? message + len : NULL;
+}
+
+/* SQLite rejects a write to a virtual table before it asks the authorizer. These words are
+ * reserved, so only a write has them, unless one is misplaced, which gives an offset. */
+static bool statement_is_write(const struct sql_query *query)
+{
+    struct sql_token token = sql_token(query->text);
+    while (token.kind != SQL_TOKEN_END && !sql_token_is(token, "into update delete drop")) {
+        token = sql_token(token.end);
+    }
+    return token.kind != SQL_TOKEN_END && sqlite3_error_offset(query->db) < 0;
+}
+
+/* True if the last compilation may have failed for lack of a column. */
+static bool statement_may_lack_column(const struct sql_query *query)
+{
+    const int offset = sqlite3_error_offset(query->db);
+    const bool is_call =
+        offset >= 0 && sql_token_is(sql_token(sql_token(query->text + offset).end), "(");
+    return query->status == MESHSYNC_OK && query->tables_count > 0 && !is_call &&
+           !statement_is_write(query);
 }
 
 static bool statement_fail(struct sql_query *query)
@@ -119,7 +146,7 @@ static bool statement_fail(struct sql_query *query)
     if (query->again) {
         return false;
     }
-    if (strstr(message, "may not be modified") != NULL) {
+    if (statement_is_write(query)) {
         return statement_refuse(query);
     }
     if (sqlite3_errcode(query->db) == SQLITE_FULL) {
@@ -177,9 +204,9 @@ static bool statement_prepare(struct sql_query *query, sqlite3_stmt **statement)
         if (statement_compile(query, query->text, statement, &rest)) {
             break;
         }
-        const char *name = statement_error_after(query, "no such table: ");
+        const char *name = statement_missing_table(query);
         if (name == NULL) { /* Rows that were not sampled may have further columns. */
-            query->again = !query->thorough && strstr(sqlite3_errmsg(query->db), "column") != NULL;
+            query->again = !query->thorough && statement_may_lack_column(query);
             query->thorough = true;
             return statement_fail(query);
         }

@@ -210,6 +210,7 @@ static void test_writes(meshsync::space &home)
     CHECK(home.set_add("tags", "b", "red") && home.set_add("tags", "b", "blue"));
     CHECK(meshsync_collection_set_policy(home.raw(), "tags", &policy, nullptr) == MESHSYNC_OK);
     CHECK(home.begin()->erase("tags", "b").commit().status() == MESHSYNC_E_REFUSED);
+    CHECK(home.begin()->erase("tags", "b").commit().reason() == MESHSYNC_REASON_DELETE_GUARD);
     CHECK(home.begin()->erase("tags", "b").mass().commit());
 
     std::uint64_t due_ms = 0;

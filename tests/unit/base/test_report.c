@@ -37,6 +37,30 @@ static void an_error_carries_status_and_words(void **state)
     msy_error_clear(NULL);
 }
 
+static void a_reason_survives_long_messages_and_wrapping(void **state)
+{
+    (void)state;
+    meshsync_error cause;
+    meshsync_error error;
+    assert_int_equal(sizeof error, 256); /* Programs built against release 0.5 allocate this. */
+    (void)msy_fail_because(&cause, MESHSYNC_E_LIMIT, MESHSYNC_REASON_TXN_FULL, "%400s", "x");
+    assert_int_equal(strlen(cause.message), sizeof cause.message - 2);
+    (void)msy_fail_from(&error, cause.status, &cause, "row 1: %s", cause.message);
+    (void)msy_fail_from(&error, error.status, &error, "load: %s", error.message);
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_TXN_FULL);
+    assert_memory_equal(error.message, "load: row 1: ", 13);
+
+    (void)msy_fail(&error, MESHSYNC_E_IO, "short");
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_NONE);
+    (void)msy_fail(&cause, MESHSYNC_E_IO, "%400s", "x");
+    assert_int_equal(strlen(cause.message), sizeof cause.message - 1);
+    assert_int_equal(meshsync_error_reason(&cause), MESHSYNC_REASON_NONE);
+    (void)msy_fail_errno(&error, MESHSYNC_E_UNREACHABLE, ECONNREFUSED, "connect");
+    assert_string_equal(meshsync_reason_name(meshsync_error_reason(&error)),
+                        "MESHSYNC_REASON_CONNECTION_REFUSED");
+    assert_string_equal(meshsync_reason_name(255), "MESHSYNC_REASON_UNKNOWN");
+}
+
 static void a_long_message_is_cut_between_characters(void **state)
 {
     (void)state;
@@ -161,6 +185,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_error_carries_status_and_words),
+        cmocka_unit_test(a_reason_survives_long_messages_and_wrapping),
         cmocka_unit_test(a_long_message_is_cut_between_characters),
         cmocka_unit_test(every_status_has_a_name_and_words),
         cmocka_unit_test(the_log_is_silent_unless_asked),

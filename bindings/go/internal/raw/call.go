@@ -64,9 +64,9 @@ const blockBytes = 4096
 // A Call is a sequence of C calls. After a failure, it skips the functions that return a status.
 // It copies arguments to C memory, because the structs that C receives may not point to Go memory.
 type Call struct {
-	Status, Errno int32
-	Message       string
-	Warnings      []string
+	Status, Errno, Reason int32
+	Message               string
+	Warnings              []string
 
 	failure Error
 	blocks  []unsafe.Pointer
@@ -76,9 +76,15 @@ type Call struct {
 // OK reports whether nothing has failed.
 func (c *Call) OK() bool { return c.Status == 0 }
 
+// Reason returns the enum meshsync_reason of the error.
+func (e *Error) Reason() int32 {
+	return int32(C.meshsync_error_reason((*C.meshsync_error)(unsafe.Pointer(e))))
+}
+
 func (c *Call) check(status int32) bool {
 	if status != 0 {
 		c.Status, c.Errno = status, c.failure.SystemErrno
+		c.Reason = c.failure.Reason()
 		c.Message = GoString(&c.failure.Message[0])
 		c.failure = Error{}
 	}
@@ -88,7 +94,7 @@ func (c *Call) check(status int32) bool {
 // Failf records a failure, unless there is one already.
 func (c *Call) Failf(status int32, format string, args ...any) {
 	if c.OK() {
-		c.Status, c.Errno, c.Message = status, 0, fmt.Sprintf(format, args...)
+		c.Status, c.Errno, c.Reason, c.Message = status, 0, 0, fmt.Sprintf(format, args...)
 	}
 }
 

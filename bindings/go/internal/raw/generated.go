@@ -10,6 +10,8 @@ package raw
 #include <meshsync/workcopy.h>
 static const char * go_meshsync_strerror(meshsync_status status_)
 { return meshsync_strerror(status_); }
+static const char * go_meshsync_reason_name(int32_t reason_)
+{ return meshsync_reason_name(reason_); }
 static meshsync_status go_meshsync_hex_parse(char * text_, char * data_, size_t len_, char * error_)
 { return meshsync_hex_parse((const char *)text_, (uint8_t *)data_, len_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_space_create(uintptr_t node_, char * name_, char * space_, char * error_)
@@ -30,8 +32,8 @@ static meshsync_status go_meshsync_txn_begin(uintptr_t space_, char * txn_, char
 { return meshsync_txn_begin((meshsync_space *)space_, (meshsync_txn **)txn_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_txn_begin_checked(uintptr_t space_, uint64_t attempt_, char * txn_, char * error_)
 { return meshsync_txn_begin_checked((meshsync_space *)space_, attempt_, (meshsync_txn **)txn_, (meshsync_error *)error_); }
-static uint64_t go_meshsync_txn_retry(uint64_t attempt_, char * message_)
-{ return meshsync_txn_retry(attempt_, (const char *)message_); }
+static uint64_t go_meshsync_txn_retry_for(uint64_t attempt_, int32_t reason_)
+{ return meshsync_txn_retry_for(attempt_, reason_); }
 static meshsync_status go_meshsync_txn_put(uintptr_t txn_, char * collection_, void * path_, void * value_, void * condition_, char * error_)
 { return meshsync_txn_put((meshsync_txn *)txn_, (const char *)collection_, (const meshsync_path *)path_, (const meshsync_value *)value_, (const meshsync_condition *)condition_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_txn_delete(uintptr_t txn_, char * collection_, void * path_, void * condition_, char * error_)
@@ -1204,6 +1206,10 @@ func (c *Call) Strerror(status_ int32) string {
 	return C.GoString(C.go_meshsync_strerror(C.meshsync_status(status_)))
 }
 
+func (c *Call) ReasonName(reason_ int32) string {
+	return C.GoString(C.go_meshsync_reason_name(C.int32_t(reason_)))
+}
+
 func (c *Call) HexParse(text_ *byte, data_ *uint8, len_ int) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_hex_parse((*C.char)(unsafe.Pointer(text_)), (*C.char)(unsafe.Pointer(data_)), C.size_t(len_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
@@ -1247,8 +1253,8 @@ func (c *Call) TxnBeginChecked(space_ Space, attempt_ uint64, txn_ *Txn) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_txn_begin_checked(C.uintptr_t(space_), C.uint64_t(attempt_), (*C.char)(unsafe.Pointer(txn_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
-func (c *Call) TxnRetry(attempt_ uint64, message_ *byte) int {
-	return int(C.go_meshsync_txn_retry(C.uint64_t(attempt_), (*C.char)(unsafe.Pointer(message_))))
+func (c *Call) TxnRetryFor(attempt_ uint64, reason_ int32) int {
+	return int(C.go_meshsync_txn_retry_for(C.uint64_t(attempt_), C.int32_t(reason_)))
 }
 
 func (c *Call) TxnPut(txn_ Txn, collection_ *byte, path_ *Path, value_ *Value, condition_ *Condition) bool {

@@ -221,6 +221,7 @@ fn a_table_can_be_widened_and_dropped() -> Outcome {
     space.node().share()?;
     meshnode(&folder, "collection lab t --guard 1")?;
     fails(space.drop_table("t"), ErrorKind::Refused, "Space::drop_table_unguarded");
+    assert_eq!(space.drop_table("t").unwrap_err().reason(), meshsync::Reason::DeleteGuard);
     space.drop_table_unguarded("t")?;
     write(text, "a", json!([true]))?;
     assert_eq!(space.begin_read()?.open_table(text)?.len()?, 1);
