@@ -584,8 +584,8 @@ typedef struct meshsync_sim_protocol {
     uint64_t features;    /**< Feature bits that the node offers in addition to its real ones. */
     uint64_t unknown;     /**< 1 to send message types and elements that only later releases
                                know. */
-    uint64_t lacks;       /**< Feature bits that the node pretends not to know, like an earlier
-                               release. */
+    uint64_t lacks;       /**< Feature bits that the node does not offer. Its peers refuse it if
+                               one is required, as they do a release before 0.5. */
 } meshsync_sim_protocol;
 
 /** Set the protocol that a node offers from its next start. @threads Exclusive. @since 0.1 */

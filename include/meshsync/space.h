@@ -60,9 +60,9 @@ typedef struct meshsync_space_info {
     uint64_t install_total_bytes;            /**< Its approximate size. Since 0.3. */
     uint64_t install_missing_bytes;          /**< Disk space that the last attempt lacked, or 0.
                                                   Since 0.3. */
-    uint64_t outdated_peers;                 /**< Number of peers that need an update, because their
-                                                  release cannot exchange compacted history with
-                                                  this node. Only the process that runs the node
+    uint64_t outdated_peers;                 /**< Number of members that were refused in the last
+                                                  10 minutes, because their release is older than
+                                                  0.5. Only the process that runs the node
                                                   knows them. Since 0.3. */
     uint8_t outdated_peer[MESHSYNC_NODE_ID_BYTES]; /**< One of those peers. Since 0.3. */
     uint64_t previous_copy; /**< 1 if this node has the version MESHSYNC_PREVIOUS_COPY (version.h),

@@ -180,8 +180,9 @@ typedef struct meshsync_peer_info {
                                    large transfers, or 0 if unknown. */
     uint64_t out_bytes_per_s;  /**< Throughput to the peer in bytes per second, or 0 if unknown. */
     uint64_t space_version;    /**< The highest space version that both nodes support, or 0 if there
-                                   is no session. */
-    uint64_t refusals;         /**< Number of refusals in this session. Since 0.3. */
+                                   is no session. It is 1 for a peer that was refused because its
+                                   release is older than 0.5. */
+    uint64_t refusals;         /**< Number of refusals in this session. */
 } meshsync_peer_info;
 
 /**
@@ -256,8 +257,7 @@ typedef enum meshsync_refusal_reason {
     MESHSYNC_REFUSAL_NONE = 0,           /**< The device is admitted. */
     MESHSYNC_REFUSAL_NOT_SYNCED = 1,     /**< The device has joined but has not yet synced with a
                                               member. */
-    MESHSYNC_REFUSAL_UNSPECIFIED = 2,    /**< The peer gave no reason. Releases before 0.3 never
-                                              give one. */
+    MESHSYNC_REFUSAL_UNSPECIFIED = 2,    /**< The peer gave no reason. */
     MESHSYNC_REFUSAL_STILL_JOINING = 3,  /**< The refusing node is itself still joining and does not
                                               know the members yet. */
     MESHSYNC_REFUSAL_UNKNOWN_DEVICE = 4, /**< The refusing node has no record of the device's

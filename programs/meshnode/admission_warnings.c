@@ -58,6 +58,15 @@ void warn_if_write_stays_local(struct cli_context *ctx)
 const char *explain_timeout(meshsync_space *space, const char *text,
                             char message[TIMEOUT_MESSAGE_BYTES])
 {
+    meshsync_space_info info = {.size = sizeof info};
+    if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.outdated_peers > 0) {
+        const uint8_t *id = info.outdated_peer;
+        (void)snprintf(message, TIMEOUT_MESSAGE_BYTES,
+                       "%s; the release of peer %02x%02x%02x%02x is older than 0.5: upgrade "
+                       "meshsync there",
+                       text, id[0], id[1], id[2], id[3]);
+        return message;
+    }
     meshsync_refusal refusal = {.size = sizeof refusal};
     const bool known = meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
                        refusal.reason != MESHSYNC_REFUSAL_NONE;

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that the current meshnode and a released one, built from its commit, can share a space with
-tags, policies and TTL while the current node compacts and erases. The released node must report the
-data that it cannot read, and the current binary must be able to take over its data directory.
+tags, policies and TTL while they compact and erase, and that the current binary can take over the
+released node's data directory.
 usage: mixed_mesh.py RELEASE"""
 
 import json
@@ -13,7 +13,7 @@ import sys
 import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
-from diagnosis import Scene, do, id_of  # noqa: E402
+from diagnosis import do  # noqa: E402
 from support import MESHNODE, Checks, Node, Place, converged, digests, main, until  # noqa: E402
 
 KEYS = 200
@@ -97,14 +97,8 @@ def forget(checks, old, new, late):
     for word, first in (("second", 0), ("third", 0), ("fourth", KEYS // 10)):
         writes(checks, new, word, first)
     new.run("wait", "home", "--peers", "1")
-    told = new.json("space", "compact", "home").one()
-    if sys.argv[1] == "0.1":
-        checks.that(told.get("changes") and told.get("trimmed"), "the newer compacts", told)
-    elif sys.argv[1] == "0.2":  # The only administrator cannot sign a snapshot.
-        checks.equal(told.get("held_by"), "old_release", "the newer waits for an update")
-    else:
-        told = old.json("space", "compact", "home").one()
-        checks.that(told.get("changes"), "the older signs a snapshot", told)
+    told = old.json("space", "compact", "home").one()
+    checks.that(told.get("changes"), "the older signs a snapshot", told)
     checks.that(new.json("erase", "home", "notes", "k0").one().get("values"), "and erases")
     together(checks, (old, new), "the older stays equal")
     checks.that("k0" not in content(old), "and deletes what was erased")
@@ -114,27 +108,7 @@ def forget(checks, old, new, late):
     together(checks, (old, new, late), "and writes")
 
 
-def after_0_1(checks, old, new, late):
-    new.run("space", "create", "first", "--version", "1")
-    old.run("space", "join", "-", data=new.run("space", "invite", "first").out)
-    checks.that(converged((old, new), "first", 60), "the older joins a new space of version 1")
-    new.run("space", "create", "ruled", "--version", "2")
-    answer = old.run("space", "join", "-", data=new.run("space", "invite", "ruled").out)
-    checks.that(answer.code != 0 and "mst2" in answer.err, "no space of version 2", answer)
-    for node in (old, new, late):
-        checks.equal(node.run("verify", "home").code, 0, "its log is sound")
-        checks.equal(node.stop(), 0, "it ends")
-    before = content(new)
-    new.program, current = old.program, new.program
-    answer = new.run("scan", "home", "notes")
-    checks.that(answer.code != 0 and "format" in answer.err, "no store that has forgotten", answer)
-    new.program = old.program = current
-    checks.that(content(new) == content(old) == before, "the newer reads both folders")
-    checks.equal(old.run("space", "upgrade", "home").code, 0, "and upgrades the older's space")
-    checks.equal(old.run("verify", "home").code, 0, "which stays sound")
-
-
-def after_0_2(checks, old, new, late):
+def access_and_takeover(checks, old, new, late):
     new.run("space", "create", "ruled", "--version", "2", "--compactable")
     new.run("collection", "ruled", "notes", "--type", "register")
     ticket = new.run("space", "invite", "ruled", "--uses", "1").out
@@ -147,12 +121,13 @@ def after_0_2(checks, old, new, late):
         checks.equal(node.run("verify", "home").code, 0, "its log is sound")
         checks.equal(node.stop(), 0, "it ends")
     before = content(new)
-    old.program, new.program = new.program, old.program
-    checks.that(content(new) == content(old) == before, "each reads the other's directory")
+    old.program = new.program
+    checks.that(content(old) == before, "the newer reads the older's directory")
 
 
 def snapshots_and_archives(checks: Checks, place: Place, maker: Node, taker: Node) -> None:
-    """`taker` installs a snapshot, applies a bundle and restores a backup that `maker` wrote."""
+    """`taker` installs a snapshot, and applies a bundle that `maker` wrote. The current release
+    restores the backup."""
     do(maker, "space", "create", "home")
     do(maker, "collection", "home", "notes", "--type", "register")
     assert maker.start()
@@ -169,7 +144,6 @@ def snapshots_and_archives(checks: Checks, place: Place, maker: Node, taker: Nod
     do(maker, "bundle", "create", "home", place.path("bundle"), "--content", "--encrypt")
     do(maker, "backup", place.path("backup"), "--content")
     restored = place.node("restored")
-    restored.program = taker.program
     do(taker, "bundle", "apply", place.path("bundle"))
     do(restored, "restore", place.path("backup"))
     for node in (taker, restored):
@@ -177,32 +151,15 @@ def snapshots_and_archives(checks: Checks, place: Place, maker: Node, taker: Nod
         do(node, "verify", "home")
 
 
-def diagnosis(scene, checks, program):
-    new, old = scene.founder("--version", "1"), scene.place.node("silent")
-    old.program = program
-    checks.that(new.start() and joins(checks, new, old, "s").code == 0, "the older joins")
-    checks.that(converged((old, new), "s", 60), "and syncs")
-    row = scene.rows(new, "--timeout", "0")[id_of(old)]
-    checks.equal((row["answer"], row["seen_by"]), ("none", [id_of(new)]), "it is listed as silent")
-    checks.that(converged((old, new), "s", 60), "it stores the survey's records")
-    scene.healthy(new)
-    do(new, "space", "upgrade", "s", "--version", "3", "--anyway")
-    checks.equal(scene.finds(new, "peer-too-old")["peer"], id_of(old), "doctor names it")
-
-
 def test(checks):
-    release = sys.argv[1]
-    program = releases.meshnode(release)
+    program = releases.meshnode(sys.argv[1])
     with Place("released") as place:
         old, new, late = (place.node(name) for name in ("old", "new", "late"))
         old.program = late.program = program
         share(checks, old, new)
         bulk(checks, old, new)
         forget(checks, old, new, late)
-        (after_0_1 if release == "0.1" else after_0_2)(checks, old, new, late)
-        if release in ("0.1", "0.2"):
-            diagnosis(Scene(checks, place), checks, program)
-            return
+        access_and_takeover(checks, old, new, late)
     for programs in ((program, MESHNODE), (MESHNODE, program)):
         with Place("released") as place:
             maker, taker = place.node("maker"), place.node("taker")

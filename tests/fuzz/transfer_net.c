@@ -191,7 +191,6 @@ static void node_event(unsigned index, unsigned peer, struct msy_content_link ev
 {
     struct tnet_node *node = &tnet.nodes[index];
     event.link = peer;
-    event.pipelines = !node->is_old && !tnet.nodes[peer].is_old;
     event.space = TNET_SPACE;
     event.rtt_us = 2000 * tnet.latency_ms;
     event.device[0] = tnet.nodes[peer].device;

@@ -392,10 +392,8 @@ static void trouble_protocol(struct swarm *swarm, uint32_t node)
         protocol.version_max = 1 + world_draw(world, 6);
         protocol.features = world_draw(world, UINT32_MAX);
         protocol.unknown = world_draw(world, 2);
-        /* An earlier one, which still gets the data. */
-        const uint64_t needs =
-            world->sim->space_version == 2 ? MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS : 0;
-        protocol.lacks = (protocol.features >> 31) != 0 ? ~needs : 0;
+        /* One that offers no optional feature. */
+        protocol.lacks = (protocol.features >> 31) != 0 ? ~(uint64_t)MSY_FEATURES_REQUIRED : 0;
     } else if (world_chance(world, 80)) {
         protocol.version_min = 2;
         protocol.version_max = 2 + world_draw(world, 3);
@@ -519,17 +517,6 @@ void trouble_make(struct swarm *swarm, const struct step *step)
     }
 }
 
-/* Who knows no names of forgotten changes cannot get what came behind them. */
-static void trouble_update(struct swarm *swarm, uint32_t node)
-{
-    struct world *world = trouble_world(swarm);
-    const meshsync_sim_protocol ours = {.size = sizeof ours};
-    if (world->counts.forgets > 0 &&
-        (world->sim->nodes[node]->protocol.lacks & MSY_FEATURE_SNAPSHOTS) != 0) {
-        trouble_speaks(world, node, &ours);
-    }
-}
-
 void trouble_end(struct swarm *swarm)
 {
     struct world *world = trouble_world(swarm);
@@ -539,7 +526,6 @@ void trouble_end(struct swarm *swarm)
             continue;
         }
         trouble_mend(swarm, i);
-        trouble_update(swarm, i);
         if (meshsync_sim_node_is_up(world->sim, i) != 0) {
             world_must(world, meshsync_sim_crash_at(world->sim, i, 0), "no crash");
         }

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that a mesh converges while its nodes compact independently. Clients write, overwrite and
- * delete, and nodes go offline for long periods or lose power. One node runs an older release
- * without snapshots until the end, one joins after most history is compacted, and one has a corrupt
- * state. In every second run, the founder upgrades the space midway, after which nodes compact only
- * the changes that it has acknowledged.
+ * delete, and nodes go offline for long periods or lose power. One node joins after most history
+ * is compacted, and one has a corrupt state. In every second run, the founder upgrades the space
+ * midway, after which nodes compact only the changes that it has acknowledged.
  *
  * All nodes must end with equal digests and with the live values of the model. MESHSYNC_FORGOTTEN
  * sets the number of runs, and MESHSYNC_SEED the first seed.
@@ -36,7 +35,7 @@ enum {
 };
 
 static struct world world;
-static uint64_t damaged, old_ones;
+static uint64_t damaged;
 
 static uint32_t draw(uint32_t bound)
 {
@@ -57,15 +56,6 @@ static void halt(uint32_t node)
     if (meshsync_sim_node_is_up(world.sim, node) != 0) {
         world_must(&world, meshsync_sim_crash(world.sim, node, kind), "a crash");
     }
-}
-
-/* A node's program is replaced by one without some features, or by this one. */
-static void install(uint32_t node, uint64_t lacks)
-{
-    const meshsync_sim_protocol protocol = {.size = sizeof protocol, .lacks = lacks};
-    world_must(&world, meshsync_sim_protocol_set(world.sim, node, &protocol), "a program");
-    halt(node);
-    restart(node);
 }
 
 /* Takes away a leaf of a collection and changes the collection's digest, below all checksums. */
@@ -159,14 +149,9 @@ static void play(uint64_t seed)
                                       .program = "build/tests/sim/test_compaction"};
     world_open(&world, &setup);
     const uint32_t absent = draw(world.sim->nodes_count);
-    const uint32_t old = draw(3) == 0 ? draw(world.sim->nodes_count) : UINT32_MAX;
     const uint32_t gone_at = draw(STEPS / 2);
     const uint32_t back_at = gone_at + draw(STEPS / 2);
     const uint32_t upgrade_at = seed % 2 == 0 ? STEPS / 2 + draw(STEPS / 2) : STEPS;
-    if (old != UINT32_MAX) {
-        install(old, MSY_FEATURE_SNAPSHOTS);
-        old_ones += 1;
-    }
     for (uint32_t i = 0; i < STEPS; i++) {
         if (i == gone_at) {
             halt(absent);
@@ -181,9 +166,6 @@ static void play(uint64_t seed)
     (void)newcomer();
     for (uint32_t i = draw(STEPS / 4); i > 0; i--) {
         step(UINT32_MAX);
-    }
-    if (old != UINT32_MAX) {
-        install(old, 0);
     }
     for (uint32_t i = 0; i < world.sim->nodes_count; i++) {
         restart(i);
@@ -219,11 +201,10 @@ static void test_all_show_what_lives(void **state)
         world_close(&world);
     }
     print_message("%llu courses from seed %llu: nodes forgot %llu times, %llu installs, %llu "
-                  "damaged states, %llu earlier programs\n",
+                  "damaged states\n",
                   (unsigned long long)count, (unsigned long long)base, (unsigned long long)forgets,
-                  (unsigned long long)installs, (unsigned long long)damaged,
-                  (unsigned long long)old_ones);
-    assert_true(count < COURSES_DEFAULT || (installs > 0 && damaged > 0 && old_ones > 0));
+                  (unsigned long long)installs, (unsigned long long)damaged);
+    assert_true(count < COURSES_DEFAULT || (installs > 0 && damaged > 0));
 }
 
 int main(void)

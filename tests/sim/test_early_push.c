@@ -30,21 +30,15 @@ static void run(uint64_t ms)
     assert_int_equal(meshsync_sim_run_for(sim, ms), MESHSYNC_OK);
 }
 
-/* Each node reaches the one before it and the one after it. lacks: feature bits. */
-static void begin_chain(uint32_t nodes, uint64_t lacks)
+/* Each node reaches the one before it and the one after it. */
+static void begin_chain(uint32_t nodes)
 {
-    const meshsync_sim_protocol protocol = {.size = sizeof protocol, .lacks = lacks};
     meshsync_sim_options options;
     meshsync_error error = {0};
     meshsync_sim_options_init(&options, sizeof options);
     options.seed = 5;
     options.nodes_count = nodes;
     assert_int_equal(meshsync_sim_new(&options, &sim, &error), MESHSYNC_OK);
-    for (uint32_t i = 0; i < nodes; i++) {
-        assert_int_equal(meshsync_sim_crash(sim, i, MESHSYNC_SIM_KILL), MESHSYNC_OK);
-        assert_int_equal(meshsync_sim_protocol_set(sim, i, &protocol), MESHSYNC_OK);
-        assert_int_equal(meshsync_sim_restart(sim, i, &error), MESHSYNC_OK);
-    }
     assert_int_equal(meshsync_sim_begin(sim, &collection, 1, &error), MESHSYNC_OK);
     for (uint32_t i = 0; i < nodes; i++) {
         for (uint32_t k = 0; k + 1 < i; k++) {
@@ -107,13 +101,13 @@ struct chain_run {
 };
 
 /* Changes go from one end to the other, and only the ends' disks are fast. */
-static struct chain_run run_chain(uint64_t lacks)
+static struct chain_run run_chain(void)
 {
     enum { CHANGES = 5 };
     struct chain_run result = {0};
     meshsync_sim_stats before = {.size = sizeof before};
     meshsync_sim_stats after = {.size = sizeof after};
-    begin_chain(CHAIN, lacks);
+    begin_chain(CHAIN);
     put("warm");
     run(5000);
     assert_int_equal(meshsync_sim_get_stats(sim, &before), MESHSYNC_OK);
@@ -137,15 +131,11 @@ static struct chain_run run_chain(uint64_t lacks)
 static void a_chain_takes_the_time_of_its_links(void **state)
 {
     (void)state;
-    struct chain_run early = run_chain(0);
-    struct chain_run late = run_chain(MSY_FEATURE_EARLY);
-    (void)printf("a chain of %d nodes, syncs of up to %d ms: %llu ms and %llu duplicates; where "
-                 "nobody takes changes early %llu ms and %llu\n",
-                 CHAIN, SYNC_US_MAX / 1000, (unsigned long long)early.ms,
-                 (unsigned long long)early.duplicates, (unsigned long long)late.ms,
-                 (unsigned long long)late.duplicates);
+    struct chain_run early = run_chain();
+    (void)printf("a chain of %d nodes, syncs of up to %d ms: %llu ms and %llu duplicates\n", CHAIN,
+                 SYNC_US_MAX / 1000, (unsigned long long)early.ms,
+                 (unsigned long long)early.duplicates);
     assert_true(early.ms < EARLY_MS_MAX);
-    assert_true(late.ms > 5 * EARLY_MS_MAX);
     assert_int_equal(early.duplicates, 0);
 }
 
@@ -155,7 +145,7 @@ static void pass_on(struct msy_tip *tip)
 {
     static struct forged change;
     const meshsync_sim_pair pair = {0, 1};
-    begin_chain(3, 0);
+    begin_chain(3);
     put("warm");
     run(5000);
     slow(1, SYNC_US_MAX * UINT64_C(1000));
@@ -195,7 +185,7 @@ static void a_relay_crashes_after_it_passed_on(void **state)
 static void a_disk_fails_after_it_was_passed_on(void **state)
 {
     (void)state;
-    begin_chain(3, 0);
+    begin_chain(3);
     put("warm");
     run(5000);
     slow(1, SYNC_US_MAX); /* A process that ends takes back what is still on its way. */
@@ -215,7 +205,7 @@ static void the_word_of_it_may_wait(void **state)
     enum { SOON_MS = 60 };
     static struct forged change;
     (void)state;
-    begin_chain(3, 0);
+    begin_chain(3);
     put("warm");
     run(5000);
     put("k");

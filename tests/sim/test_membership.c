@@ -340,17 +340,17 @@ static void test_members_of_other_spaces_stay_unknown(void **state)
     meshsync_sim_free(sim);
 }
 
-/* One of an earlier version says nothing of itself: its peers tell what they see, and nobody else
- * hears of it. */
-static void test_an_earlier_version_is_watched(void **state)
+/* A node that does not gossip, as with a read key, is watched by its direct peers. */
+static void test_a_node_without_gossip_is_watched(void **state)
 {
     (void)state;
     static const meshsync_sim_collection collections[] = {
         {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW}};
-    const meshsync_sim_protocol old = {.size = sizeof old, .lacks = UINT64_MAX};
+    const meshsync_sim_protocol silent = {.size = sizeof silent,
+                                          .lacks = ~(uint64_t)MSY_FEATURES_REQUIRED};
     meshsync_error error = {0};
     make_nodes(4);
-    assert_int_equal(meshsync_sim_protocol_set(sim, 2, &old), MESHSYNC_OK);
+    assert_int_equal(meshsync_sim_protocol_set(sim, 2, &silent), MESHSYNC_OK);
     assert_int_equal(meshsync_sim_crash(sim, 2, MESHSYNC_SIM_KILL), MESHSYNC_OK);
     must(meshsync_sim_restart(sim, 2, &error), &error);
     must(meshsync_sim_begin(sim, collections, 1, &error), &error);
@@ -372,7 +372,7 @@ int main(void)
         cmocka_unit_test(test_starved_nodes_are_not_accused),
         cmocka_unit_test(test_whole_nodes_know_who_is_alive),
         cmocka_unit_test(test_members_of_other_spaces_stay_unknown),
-        cmocka_unit_test(test_an_earlier_version_is_watched),
+        cmocka_unit_test(test_a_node_without_gossip_is_watched),
     };
     const char *text = getenv("MESHSYNC_MEMBERS_NODES");
     nodes_count = text != NULL ? (uint32_t)strtoul(text, NULL, 10) : nodes_count;

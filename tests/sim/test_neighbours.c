@@ -747,8 +747,8 @@ static void metered_nodes_do_not_look_for_links(void **state)
     nodes_count = all;
 }
 
-/* Runs with a node that acts like release 0.3: it never looks for a bridge or recognizes one. */
-static void run_with_old(uint32_t node, uint64_t ms)
+/* Runs with a node that never looks for a bridge or recognizes one. */
+static void run_with_blind(uint32_t node, uint64_t ms)
 {
     enum { STEP_MS = 250 };
     struct msy_mesh *mesh = sim->nodes[node]->mesh;
@@ -766,7 +766,7 @@ static void run_with_old(uint32_t node, uint64_t ms)
     }
 }
 
-static void a_bridge_that_an_old_release_dials_is_kept(void **state)
+static void a_bridge_that_its_dialler_misses_is_kept(void **state)
 {
     enum { OLD = 11, NEW = 10, CLOSED_MS = 30000, SPREAD_MS_MAX = 2000 };
     const uint32_t all = nodes_count;
@@ -783,10 +783,10 @@ static void a_bridge_that_an_old_release_dials_is_kept(void **state)
     run(CALM_MS);
     dial(OLD, NEW);
     for (uint32_t round = 0; round < 6; round++) {
-        run_with_old(OLD, CLOSED_MS);
+        run_with_blind(OLD, CLOSED_MS);
         put(2);
         put(3);
-        run_with_old(OLD, SPREAD_MS_MAX);
+        run_with_blind(OLD, SPREAD_MS_MAX);
         must(meshsync_sim_converged(sim, &error), &error);
     }
     meshsync_sim_free(sim);
@@ -842,7 +842,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_link_that_works_later_is_found),
         cmocka_unit_test(a_link_that_works_later_is_found_in_a_small_mesh),
         cmocka_unit_test(metered_nodes_do_not_look_for_links),
-        cmocka_unit_test(a_bridge_that_an_old_release_dials_is_kept),
+        cmocka_unit_test(a_bridge_that_its_dialler_misses_is_kept),
         cmocka_unit_test(a_space_that_few_hold_is_served),
     };
     const char *text = getenv("MESHSYNC_NODES");

@@ -386,22 +386,18 @@ static void erasing_deletes_the_received_part(void **state)
     finish(1, 0, 0);
 }
 
-static void a_large_change_is_compressed_unless_the_peer_is_old(void **state)
+static void a_large_change_is_compressed(void **state)
 {
     static const uint8_t zeros[3 * LARGE];
     const meshsync_value value = {.type = MESHSYNC_VALUE_BYTES, .bytes = {zeros, sizeof zeros}};
     (void)state;
-    for (uint64_t lacks = 0; lacks <= MSY_FEATURE_FRAGMENTS; lacks += MSY_FEATURE_FRAGMENTS) {
-        const meshsync_sim_protocol protocol = {.size = sizeof protocol, .lacks = lacks};
-        begin(2);
-        stop(1);
-        OK(meshsync_sim_protocol_set(sim, 1, &protocol));
-        OK(meshsync_sim_put(sim, 0, "reg", "zeros", &value));
-        start(1);
-        (void)traffic();
-        settle();
-        finish(1, lacks != 0 ? sizeof zeros : 1000, lacks != 0 ? 101 : 2000);
-    }
+    begin(2);
+    stop(1);
+    OK(meshsync_sim_put(sim, 0, "reg", "zeros", &value));
+    start(1);
+    (void)traffic();
+    settle();
+    finish(1, 1000, 2000);
 }
 
 static void a_critical_change_of_another_space_interrupts(void **state)
@@ -462,7 +458,7 @@ int main(void)
         cmocka_unit_test(each_round_advances_by_its_budget),
         cmocka_unit_test(wrong_stored_bytes_are_replaced),
         cmocka_unit_test(erasing_deletes_the_received_part),
-        cmocka_unit_test(a_large_change_is_compressed_unless_the_peer_is_old),
+        cmocka_unit_test(a_large_change_is_compressed),
         cmocka_unit_test(a_critical_change_of_another_space_interrupts),
         cmocka_unit_test(the_oldest_parts_give_way),
     };

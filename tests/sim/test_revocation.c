@@ -468,57 +468,6 @@ static void test_a_removed_inviter(void **state)
     meshsync_sim_free(club);
 }
 
-/* The last node is of an earlier version. It is in a space of version 1 with the others, and has a
- * ticket of one of version 2, of which it hears nothing. */
-static void old_peer_hears_nothing(uint64_t lacks)
-{
-    enum { OLD_NODES = 3, OLD = 2 };
-    const meshsync_sim_protocol old = {.size = sizeof old, .lacks = lacks};
-    meshsync_sim_options options;
-    meshsync_error error = {0};
-    meshsync_sim_options_init(&options, sizeof options);
-    options.nodes_count = OLD_NODES;
-    assert_int_equal(meshsync_sim_new(&options, &club, &error), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_crash(club, OLD, MESHSYNC_SIM_KILL), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_protocol_set(club, OLD, &old), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_restart(club, OLD, &error), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_begin(club, &club_collection, 1, &error), MESHSYNC_OK);
-    club_put(0, "first");
-    assert_int_equal(meshsync_sim_settle(club, 60000, &error), MESHSYNC_OK);
-    assert_true(club_has(OLD, "first"));
-    assert_int_equal(meshsync_sim_space_select(club, 1), MESHSYNC_OK);
-    club->space_version = 2;
-    club->space_terms.totals = true;
-    assert_int_equal(meshsync_sim_space_create(club, 0, &error), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_collection_create(club, 0, &club_collection, &error),
-                     MESHSYNC_OK);
-    club_put(0, "second");
-    for (uint32_t i = 1; i < OLD_NODES; i++) {
-        assert_int_equal(meshsync_sim_space_join(club, i, &error), MESHSYNC_OK);
-    }
-    club_run(60000);
-    assert_true(club_has(1, "second"));
-    assert_false(club_has(OLD, "second"));
-    club_put(1, "third");
-    club_run(60000);
-    assert_true(club_has(0, "third"));
-    assert_false(club_has(OLD, "third"));
-    assert_int_equal(meshsync_sim_crash(club, OLD, MESHSYNC_SIM_KILL), MESHSYNC_OK);
-    const meshsync_sim_protocol today = {.size = sizeof today};
-    assert_int_equal(meshsync_sim_protocol_set(club, OLD, &today), MESHSYNC_OK);
-    assert_int_equal(meshsync_sim_restart(club, OLD, &error), MESHSYNC_OK); /* It was updated. */
-    club_run(60000);
-    assert_true(club_has(OLD, "third"));
-    meshsync_sim_free(club);
-}
-
-static void test_old_peers_hear_nothing(void **state)
-{
-    (void)state;
-    old_peer_hears_nothing(MSY_FEATURE_SPACE_V2);
-    old_peer_hears_nothing(MSY_FEATURE_TOTALS); /* It would have other digests. */
-}
-
 /* ---- Drawn meshes ---- */
 
 enum { MESHES_DEFAULT = 20, MESHES_SEED = 500, MESH_STEPS = 80, MESH_QUIET_MINUTES = 15 };
@@ -550,7 +499,6 @@ static void test_drawn_meshes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_old_peers_hear_nothing),
         cmocka_unit_test(test_removed_while_others_slept),
         cmocka_unit_test(test_removed_while_away),
         cmocka_unit_test(test_taken_back),

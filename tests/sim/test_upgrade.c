@@ -155,13 +155,13 @@ static void test_members_keep_the_right_to_policies(void **state)
     meshsync_sim_free(club);
 }
 
-/* D runs an earlier program. It is told nothing from the upgrade on, in the session that it has or
- * in a later one, and what it writes comes in. */
-static void test_an_old_member_is_heard(void **state)
+/* D runs a release that is refused. It keeps the upgrade from being the default, and loses neither
+ * its writes nor its access. */
+static void test_an_old_member_is_heard_once_upgraded(void **state)
 {
     (void)state;
     begin();
-    install(D, MSY_FEATURE_SPACE_V2);
+    install(D, MSY_FEATURES_REQUIRED);
     club_run(MINUTE_MS);
     assert_int_equal(meshsync_space_upgrade(club_space(F), MESHSYNC_UPGRADE_IF_READY, &error),
                      MESHSYNC_E_STATE);
@@ -173,39 +173,15 @@ static void test_an_old_member_is_heard(void **state)
     club_put(A, "newer");
     club_put(D, "old");
     club_run(MINUTE_MS);
-    club_all_show(BIT_ALL, "old", true);
-    install(D, MSY_FEATURE_SPACE_V2);
-    club_put(D, "older");
-    club_run(5 * MINUTE_MS);
-    club_all_show(BIT_ALL, "older", true);
+    assert_false(club_has(A, "old"));
     assert_int_equal(club_version_at(D), 1);
     assert_false(club_has(D, "newer"));
     install(D, 0);
     club_run(5 * MINUTE_MS);
     club_all_show(BIT_ALL, "newer", true);
+    club_all_show(BIT_ALL, "old", true);
     club_all_same(BIT_ALL);
     assert_int_equal(told_lost | told_removed | told_else, 0);
-    meshsync_sim_free(club);
-}
-
-/* It showed a ticket in this session, and is no stranger for being shut out. */
-static void test_an_old_newcomer_is_heard(void **state)
-{
-    uint32_t made = 0;
-    (void)state;
-    begin();
-    assert_int_equal(meshsync_sim_node_add(club, &made, &error), MESHSYNC_OK);
-    install(made, MSY_FEATURE_SPACE_V2);
-    assert_int_equal(meshsync_sim_space_join(club, made, &error), MESHSYNC_OK);
-    for (uint32_t i = 0; i < made; i++) {
-        assert_int_equal(meshsync_sim_dial(club, (meshsync_sim_pair){made, i}), MESHSYNC_OK);
-    }
-    club_run(MINUTE_MS);
-    assert_int_equal(upgrade(F), MESHSYNC_OK);
-    club_run(MINUTE_MS);
-    club_put(made, "old");
-    club_run(MINUTE_MS);
-    club_all_show(BIT_ALL, "old", true);
     meshsync_sim_free(club);
 }
 
@@ -390,8 +366,7 @@ int main(void)
         cmocka_unit_test(test_devices_can_be_removed_afterwards),
         cmocka_unit_test(test_what_was_deleted_in_version_1_stays_deleted),
         cmocka_unit_test(test_members_keep_the_right_to_policies),
-        cmocka_unit_test(test_an_old_member_is_heard),
-        cmocka_unit_test(test_an_old_newcomer_is_heard),
+        cmocka_unit_test(test_an_old_member_is_heard_once_upgraded),
         cmocka_unit_test(test_only_the_founder_upgrades),
         cmocka_unit_test(test_version_1_takes_no_other_change_of_version_2),
         cmocka_unit_test(test_compacted_before),

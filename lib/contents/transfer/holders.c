@@ -18,7 +18,8 @@ enum {
     HOLDERS_PACE_US = 10000,
     HOLDERS_BURST_US = 512 * HOLDERS_PACE_US,
     HOLDERS_SAMPLE_BITS = 5,
-    HOLDERS_NOT_KEPT = 1 /* The value of ALL. Release 0.3 sends 0, also for a folder's file. */
+    HOLDERS_NOT_KEPT =
+        1 /* The value of ALL. Release 0.5 may count a copy with any other as kept. */
 };
 
 struct xfer_holder {
@@ -58,7 +59,7 @@ static bool holders_same(const uint8_t *device, const uint8_t *other)
     return memcmp(device, other, MESHSYNC_NODE_ID_BYTES) == 0;
 }
 
-/* The fields that release 0.3 decodes and ignores carry what hubs need. */
+/* The priority, base and shift of the request carry what hubs need. */
 static void holders_ask(struct xfer_query *query, struct xfer_peer *peer,
                         enum msy_transfer_question question)
 {
@@ -138,14 +139,6 @@ void msy_xfer_on_holder(const struct xfer_request *request, const struct msy_hav
         holders_on_beyond(query, peer);
         return;
     }
-    /* Only its summary or a promise shows that a peer of release 0.3 keeps a folder's file. */
-    if (have->state == MSY_HAVE_ALL && have->value != HOLDERS_NOT_KEPT &&
-        query->asked.question == MSY_TRANSFER_KEEPS && request->kind == MSY_GET_HOLDS) {
-        holder.is_kept = peer->info.summary.wants_all;
-        if (!holder.is_kept && peer->info.has_summary && query->asked.wanted > 0) {
-            holders_ask(query, peer, MSY_TRANSFER_TAKES_OVER);
-        }
-    }
     peer->paced_us = holder.is_kept ? 0 : peer->paced_us;
     memcpy(holder.device, is_named ? have->device : peer->info.device, sizeof holder.device);
     if (holders_same(holder.device, query->asker) ||
@@ -164,9 +157,8 @@ static enum msy_have_state holders_own_state(struct xfer_space *space,
                                              const struct msy_get_record *get)
 {
     const struct msy_transfer_port *port = &space->transfer->port;
-    const unsigned question = get->kind == MSY_GET_TAKE_OVER ? MSY_TRANSFER_TAKES_OVER
-                              : get->has_base                ? get->base.levels
-                                                             : MSY_TRANSFER_RETAINS;
+    const unsigned question =
+        get->kind == MSY_GET_TAKE_OVER ? MSY_TRANSFER_TAKES_OVER : get->base.levels;
     struct msy_cstore_info info;
     if (question == MSY_TRANSFER_HAS_CHANGE) {
         return port->policy(port->user, space->number, &get->root, MSY_TRANSFER_HAS_CHANGE)
@@ -247,7 +239,7 @@ void msy_xfer_serve_query(struct xfer_job *job)
     struct xfer_space *space = job->peer->space;
     const struct msy_get_record *get = &job->get;
     const struct msy_transfer_port *port = &space->transfer->port;
-    const bool is_last = get->kind == MSY_GET_TAKE_OVER && (!get->has_base || get->base.size <= 1);
+    const bool is_last = get->kind == MSY_GET_TAKE_OVER && get->base.size <= 1;
     const meshsync_status vouched = is_last && port->vouch != NULL
                                         ? port->vouch(port->user, space->number, get->root.id)
                                         : MESHSYNC_OK;
@@ -255,7 +247,7 @@ void msy_xfer_serve_query(struct xfer_job *job)
         msy_xfer_append(&job->peer->parked, &job->in_peer, job);
         return;
     }
-    const unsigned before = get->has_base ? holders_visit(space->transfer, get) : 0;
+    const unsigned before = holders_visit(space->transfer, get);
     const enum msy_have_state state =
         vouched == MESHSYNC_OK &&
                 (before == 0 || holders_same(job->peer->info.device, get->base.id))
@@ -265,9 +257,9 @@ void msy_xfer_serve_query(struct xfer_job *job)
     while (other != NULL && !holders_is_beyond(job, other)) {
         other = msy_xfer_next(&other->in_space);
     }
-    const bool leads_on = get->has_base && other != NULL && before <= get->priority &&
-                          space->transfer->serve_bytes > 0;
-    job->peer->awaits_news |= get->has_base;
+    const bool leads_on =
+        other != NULL && before <= get->priority && space->transfer->serve_bytes > 0;
+    job->peer->awaits_news = true;
     if (leads_on && get->priority == 0) {
         msy_xfer_have(job->peer, get->number, MSY_HAVE_BEYOND, 0);
     } else if (leads_on && holders_pass_on(job)) {

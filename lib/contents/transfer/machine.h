@@ -223,7 +223,7 @@ struct xfer_peer {
     struct xfer_output control, paced;
     uint64_t rtt_us, heard_us, summary_us, serial;
     uint32_t link;
-    bool has_failed, is_busy, needs_summary, pipelines, read_key;
+    bool has_failed, is_busy, needs_summary, read_key;
 
     /* Fetching from the peer. */
     struct xfer_slots requests;

@@ -25,8 +25,8 @@ static bool pipeline_has_other_offer(const struct xfer_source *hub)
 static bool pipeline_applies(const struct xfer_source *source, const struct xfer_want *want)
 {
     const struct xfer_fetch *fetch = source->fetch;
-    return source->peer->pipelines && !source->peer->is_silent && !fetch->is_delegated &&
-           source->offer != XFER_COMPLETE && source->offer < XFER_PAUSED &&
+    return !source->peer->is_silent && !fetch->is_delegated && source->offer != XFER_COMPLETE &&
+           source->offer < XFER_PAUSED &&
            (want->priority <= MSY_TRANSFER_CRITICAL || xfer_has_one_route(fetch, want)) &&
            !pipeline_has_other_offer(source);
 }
@@ -74,7 +74,7 @@ bool msy_xfer_part_is_detour(const struct xfer_request *part)
 bool msy_xfer_job_hold(struct xfer_job *job)
 {
     struct xfer_fetch *fetch = msy_xfer_fetch_find(job->peer->space, &job->get.root);
-    if (!job->peer->pipelines || fetch == NULL || !msy_xfer_forwards_for(fetch, job->peer)) {
+    if (fetch == NULL || !msy_xfer_forwards_for(fetch, job->peer)) {
         return false;
     }
     msy_xfer_append(&fetch->held, &job->in_peer, job);

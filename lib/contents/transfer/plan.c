@@ -28,7 +28,7 @@ struct plan {
 /* True if a peer's held requests wait for the bytes of a want in their order. */
 static bool plan_is_relayed(const struct xfer_want *want)
 {
-    return want != NULL && want->job != NULL && want->job->peer->pipelines;
+    return want != NULL && want->job != NULL;
 }
 
 /* True if other peers may be fetching the same content, so that little should be requested far
@@ -250,8 +250,7 @@ static uint64_t plan_descent_bytes(const struct plan *plan)
     const struct xfer_fetch *fetch = plan->source->fetch;
     const struct xfer_want *want = plan->want;
     const bool is_range = xfer_length(want->range) < fetch->root.size;
-    if (!plan->source->peer->pipelines || fetch->base.size > 0 || fetch->remnant != NULL ||
-        xfer_is_metered(fetch, want) ||
+    if (fetch->base.size > 0 || fetch->remnant != NULL || xfer_is_metered(fetch, want) ||
         plan->range.first >= want->range.first + MSY_CONTENT_DESCENT_BYTES_MAX ||
         !(is_range || want->priority == MSY_TRANSFER_WAITED || xfer_has_one_route(fetch, want))) {
         return 0;

@@ -494,7 +494,7 @@ static void search_report(struct xfer_fetch *fetch, struct xfer_job *job, unsign
         msy_xfer_have(job->peer, job->get.number, MSY_HAVE_FETCHING, job->distance);
     }
     if (outcome < SEARCH_DISTANCE_MAX || outcome == SEARCH_PENDING) {
-        if (job->peer->pipelines && fetch->moved_us > job->peer->served_us + SEARCH_MOVING_US) {
+        if (fetch->moved_us > job->peer->served_us + SEARCH_MOVING_US) {
             job->peer->served_us = fetch->moved_us;
             msy_xfer_have(job->peer, 0, MSY_HAVE_MOVING, 0);
         }

@@ -112,6 +112,9 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
     if (!msy_get_record_decode(in, &peer->received_roots, &get)) {
         return false;
     }
+    if (get.kind >= MSY_GET_HOLDS && !get.has_base) {
+        return false; /* The base of a query names its asker. */
+    }
     struct xfer_job *job = msy_xfer_slot(&peer->jobs, get.number);
     if (get.kind == MSY_GET_RAISE) {
         if (job != NULL && job->get.kind <= MSY_GET_FINE) {

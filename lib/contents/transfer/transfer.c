@@ -56,7 +56,6 @@ static void transfer_peer_up(struct xfer_space *space, const struct msy_content_
     peer->space = space;
     peer->link = event->link;
     peer->read_key = event->read_key;
-    peer->pipelines = event->pipelines;
     XFER_EACH (xfer_peer, other, &space->peers, in_space) {
         other->has_forwarded = false; /* The new peer may be a shorter route. */
     }

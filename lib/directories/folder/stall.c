@@ -17,7 +17,7 @@ enum stall_state { STALL_NONE = 0, STALL_PAUSED = 1, STALL_HOLDING = 2 }; /* The
 #define STALL_REPORT "folder"
 #define STALL_ANSWER "name" /* The only kind of record that every release lets a reader write. */
 
-/* The row of a peer is empty for a release before 0.5. */
+/* Release 0.5 stored an empty row for an older peer, which keeps no deleted files. */
 #define STALL_CURRENT "1"
 #define STALL_KEEPER "2"
 
@@ -255,11 +255,10 @@ void msy_stall_note_peers(struct msy_folder *folder)
     const meshsync_bytes key = msy_bytes(bytes, sizeof bytes);
     for (uint32_t i = 0;
          msy_node_space_peer_at(space->node, space->number, i, &peer) == MESHSYNC_OK; i++) {
-        const meshsync_bytes retains = msy_key_name(peer.reserved != 0 ? STALL_CURRENT : "");
         meshsync_bytes known;
         memcpy(bytes + 1, peer.id, sizeof peer.id);
-        if (!msy_rows_get(&folder->rows, MSY_ROW_GUARD, key, &known) || known.len != retains.len) {
-            msy_rows_put(&folder->rows, MSY_ROW_GUARD, key, retains);
+        if (!msy_rows_get(&folder->rows, MSY_ROW_GUARD, key, &known) || known.len == 0) {
+            msy_rows_put(&folder->rows, MSY_ROW_GUARD, key, msy_key_name(STALL_CURRENT));
         }
         folder->stall.peers_ms = msy_clock_mono_ms() + STALL_CHECK_MS;
     }

@@ -26,7 +26,7 @@ enum {
 
 enum msy_content_link_type {
     /* From the mesh. A peer is a pair of `link` and `space`. */
-    MSY_CONTENT_PEER_UP = 1,   /* `device` is a current member, and supports contents. */
+    MSY_CONTENT_PEER_UP = 1,   /* `device` is a current member. */
     MSY_CONTENT_PEER_DOWN = 2, /* Its queued output is dropped without MSY_CONTENT_SENT. */
     MSY_CONTENT_RECEIVED = 3,  /* `message` has the body `bytes`. An empty PIECE is progress. */
     /* PIECE and HAVE bodies of `count` bytes have left the queue. If the buffer of the last one was
@@ -51,7 +51,6 @@ struct msy_content_link {
     uint32_t space; /* The first number of the space. */
     uint8_t message;
     bool paused;
-    bool pipelines;  /* In PEER_UP: the peer supports held requests, descents and MOVING. */
     bool read_key;   /* In PEER_UP: the peer is a temporary node, which holds no copy. */
     bool has_writes; /* In SENT: new changes share the link, so its queues should stay short. */
     bool is_limited; /* In SENT: metering, a quota or a rate limit applies. */

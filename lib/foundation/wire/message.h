@@ -11,7 +11,7 @@
 #include "wire/certificate.h"
 
 enum msy_message_type {
-    MSY_MESSAGE_HELLO = 1,
+    /* Type 1 is reserved. */
     MSY_MESSAGE_SPACES = 2,
     MSY_MESSAGE_OPEN = 3,
     MSY_MESSAGE_SHUT = 4,
@@ -62,36 +62,24 @@ enum msy_message_type {
 /* Feature bits that a node announces in the handshake. A session may use the features that both
  * sides announce. Names in capitals are the message types that a feature adds. */
 enum msy_feature {
-    MSY_FEATURE_CLOCK = 1,    /* CLOCK and ASK. */
-    MSY_FEATURE_PACKED = 2,   /* PACKED. */
-    MSY_FEATURE_NEAR = 4,     /* NEAR and LEAN. */
-    MSY_FEATURE_MEMBERS = 8,  /* MEMBERS, SIGHT and TALLY. */
-    MSY_FEATURE_SKETCH = 16,  /* SEEK, SKETCH and SWAP. */
-    MSY_FEATURE_SINCE = 32,   /* SINCE, an ASK that requests SINCE, and WANT entries without a
-                                 hash. */
-    MSY_FEATURE_MEND = 128,   /* MEND and MENDED. */
-    MSY_FEATURE_TERMS = 256,  /* TERMS. */
-    MSY_FEATURE_EARLY = 512,  /* CHANGES messages may carry changes that are not yet durable at the
-                                 sender. */
-    MSY_FEATURE_BRIEF = 1024, /* The session omits HELLO. */
-    MSY_FEATURE_ALONE = 2048, /* The sender has no other session at the time of the handshake. */
-    MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
-    MSY_FEATURE_SHORT = 8192, /* A shorter handshake payload, and pushed changes that omit the space
-                                 id. */
-    MSY_FEATURE_FRAGMENTS = 16777216, /* FRAGMENT and RESUME. */
-    MSY_FEATURE_SPACE_V2 = 16384,     /* Spaces of version 2. */
-    MSY_FEATURE_CONTENTS = 32768,     /* The messages of wire/content_link.h. */
-    MSY_FEATURE_TOTALS = 65536,    /* Spaces whose state digest hashes the total of each counter. */
-    MSY_FEATURE_TRIMMED = 262144,  /* Redacted changes, and trimmed ones in MENDED. */
-    MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */
-    MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
-    MSY_FEATURE_LABELS = 2097152,   /* Spaces that require a label. */
-    MSY_FEATURE_FRAMES = 33554432,  /* PACKED without a lasting stream. */
-    MSY_FEATURE_SITE = 134217728,   /* CLAIM and UPLINK. */
-    MSY_FEATURE_MANY =
-        8388608, /* The sender has many spaces, and wants to list only shared ones. */
-    MSY_FEATURE_REASONS = 4194304 /* An OPEN message that refuses a space carries the current
-                                     reason. */
+    /* The bits that every node announces since release 0.5 (docs/internals/protocol.md, section 3).
+     * A peer that lacks one is refused. Release 0.5 still tests each, so all must be announced. */
+    MSY_FEATURES_REQUIRED = 0x016DF791,
+
+    /* The `compression` option and the limit on compression streams switch these off. */
+    MSY_FEATURE_PACKED = 1 << 1,  /* PACKED. */
+    MSY_FEATURE_FRAMES = 1 << 25, /* PACKED without a lasting stream. */
+
+    /* A node that runs with a read key switches these off. */
+    MSY_FEATURE_NEAR = 1 << 2,    /* NEAR and LEAN. */
+    MSY_FEATURE_MEMBERS = 1 << 3, /* MEMBERS, SIGHT and TALLY. */
+    MSY_FEATURE_SINCE = 1 << 5,   /* SINCE, an ASK for it, and WANT entries without a hash. */
+    MSY_FEATURE_SITE = 1 << 27,   /* CLAIM and UPLINK. */
+
+    /* These describe the sender's situation. */
+    MSY_FEATURE_ALONE = 1 << 11,   /* It has no other session at the time of the handshake. */
+    MSY_FEATURE_MAILBOX = 1 << 20, /* A responder serves mailboxes; an initiator wants one. */
+    MSY_FEATURE_MANY = 1 << 23     /* It has many spaces, and wants to list only shared ones. */
 };
 
 /* The reply that an ASK message requests: a full version vector (VECTOR) or a delta (SINCE). */
@@ -130,7 +118,7 @@ enum msy_changes_flag {
     MSY_CHANGES_IMAGE = 128 /* Marks the content of an IMAGE message, which PACKED may carry. */
 };
 
-/* Optional last elements, which are sent only with MSY_FEATURE_SNAPSHOTS. */
+/* Optional last elements of WANT and END. */
 enum {
     MSY_WANT_LACKS_CUT = 1, /* The sender may lack changes that the receiver's snapshots cover. */
     MSY_END_GAP = 1         /* The stream left out changes that its sender cannot send. */

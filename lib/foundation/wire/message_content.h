@@ -67,7 +67,7 @@ enum msy_have_state {
     MSY_HAVE_SPANS = 5,
     MSY_HAVE_FETCHING = 6, /* `value` is the distance to a source. */
     MSY_HAVE_RETRY = 7,    /* Belongs to no request. `value` hubs may pass it on. */
-    /* These answer only a HOLDS or TAKE_OVER with a base, which release 0.3 does not send. */
+    /* These answer only a HOLDS or TAKE_OVER. */
     MSY_HAVE_HOLDER = 8, /* `device` has the content. `value` is 1 for RETAINED, or 0 for ALL. */
     MSY_HAVE_BEYOND = 9, /* One more hop would reach further devices. */
     MSY_HAVE_MOVING = 10 /* Belongs to no request. The hub is receiving bytes for a FORWARD. */

@@ -21,13 +21,9 @@
 enum {
     HANDSHAKE_VERSION_MIN = 1,
     HANDSHAKE_VERSION_MAX = 1,
-    HANDSHAKE_FEATURES =
-        MSY_FEATURE_CLOCK | MSY_FEATURE_PACKED | MSY_FEATURE_NEAR | MSY_FEATURE_MEMBERS |
-        MSY_FEATURE_SKETCH | MSY_FEATURE_SINCE | MSY_FEATURE_MEND | MSY_FEATURE_TERMS |
-        MSY_FEATURE_EARLY | MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
-        MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS | MSY_FEATURE_TRIMMED | MSY_FEATURE_SNAPSHOTS |
-        MSY_FEATURE_REASONS | MSY_FEATURE_CONTENTS | MSY_FEATURE_LABELS | MSY_FEATURE_SITE |
-        MSY_FEATURE_FRAGMENTS | MSY_FEATURE_FRAMES
+    HANDSHAKE_FEATURES = MSY_FEATURES_REQUIRED | MSY_FEATURE_PACKED | MSY_FEATURE_FRAMES |
+                         MSY_FEATURE_NEAR | MSY_FEATURE_MEMBERS | MSY_FEATURE_SINCE |
+                         MSY_FEATURE_SITE
 };
 
 /* Returns MSY_FEATURE_ALONE if we have no session. The flag asks our first peer to push the changes
@@ -45,16 +41,14 @@ static uint64_t handshake_alone(const struct msy_mesh *mesh)
 static uint64_t handshake_many(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     const bool many = link->accepted ? mesh->spaces_count > MSY_SPACES_LIST_MIN : link->may_answer;
-    return many ? MSY_FEATURE_MANY & ~mesh->offer.lacks : 0;
+    return many ? MSY_FEATURE_MANY : 0;
 }
 
-/* Returns true if the peer accepts a short greeting. An initiator signals this in its ephemeral
- * key, and a responder in its greeting. */
+/* Returns true if the peer accepts a short greeting. A node that dials marks its ephemeral key to
+ * say so, whereas the client of a mailbox needs the long form. */
 static bool handshake_brief(const struct msy_mesh_link *link)
 {
-    return link->accepted
-               ? (link->offered & MSY_FEATURE_SHORT) != 0 && msy_noise_marked(&link->noise)
-               : (link->features & MSY_FEATURE_SHORT) != 0;
+    return !link->accepted || msy_noise_marked(&link->noise);
 }
 
 /* Writes our next handshake message. If `greet` is true, the message includes our greeting. `greet`
@@ -130,9 +124,7 @@ void msy_handshake_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
                    msy_key_name(MSY_LINK_PROLOGUE), mesh->entropy);
     msy_wipe(secret, sizeof secret);
     if (!link->accepted) {
-        if ((link->offered & MSY_FEATURE_SHORT) != 0) {
-            msy_noise_mark(&link->noise);
-        }
+        msy_noise_mark(&link->noise);
         meshsync_status status = handshake_write(mesh, link, false);
         if (status != MESHSYNC_OK) {
             msy_mesh_link_close(mesh, link, status, "cannot write handshake");
@@ -188,8 +180,9 @@ static bool handshake_greeting(struct msy_mesh *mesh, struct msy_mesh_link *link
     memcpy(link->device, greeting.device, sizeof link->device);
     memcpy(link->instance, greeting.instance, sizeof link->instance);
     link->version = msy_min_u64(greeting.version_max, mesh->offer.version_max);
-    link->may_answer = ((greeting.features | mesh->offer.lacks) & MSY_FEATURE_MANY) == 0 &&
+    link->may_answer = (greeting.features & MSY_FEATURE_MANY) == 0 &&
                        (link->accepted || mesh->spaces_count > MSY_SPACES_LIST_MIN);
+    link->outdated = (greeting.features & MSY_FEATURES_REQUIRED) != MSY_FEATURES_REQUIRED;
     link->alone = (greeting.features & MSY_FEATURE_ALONE) != 0;
     link->features = greeting.features & link->offered & (HANDSHAKE_FEATURES | MSY_FEATURE_MAILBOX);
     return true;

@@ -125,7 +125,7 @@ meshsync_status msy_session_on_pong(struct msy_mesh *mesh, struct msy_mesh_link 
         msy_pace_metered_answered(link);
         if (msy_message_get_numbers(content, answer, 2)) {
             msy_peer_time_on_pong(mesh, link, answer[1]);
-            if (link->rtt_us == 0 && (link->features & MSY_FEATURE_BRIEF) != 0) {
+            if (link->rtt_us == 0) {
                 msy_heartbeat_check_clock(mesh, link, answer[1]);
             }
         }

@@ -252,7 +252,6 @@ const struct msy_subsystem msy_mesh_subsystem = {
         },
     .message =
         {
-            [MSY_MESSAGE_HELLO] = msy_session_on_hello,
             [MSY_MESSAGE_SPACES] = msy_spaces_on_list,
             [MSY_MESSAGE_OPEN] = msy_spaces_on_open,
             [MSY_MESSAGE_SHUT] = msy_spaces_on_shut,

@@ -36,7 +36,7 @@ void msy_mesh_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
 /* Sets *lacking if the connected peers that lack the tip outnumber those that have it. */
 meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,
                                  bool *lacking);
-/* Gets the peers that need an update, including those that have disconnected. */
+/* Gets the peers of a space that were refused because their release is too old. */
 void msy_mesh_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated);
 /* Gets information about the peer at `index`. Returns E_END after the last peer. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);

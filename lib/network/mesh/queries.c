@@ -7,6 +7,9 @@
 #include "presence/presence.h"
 #include "sync/sync.h"
 
+/* The highest space version that the required features cover. */
+enum { QUERY_SPACE_VERSION = 3 };
+
 static int32_t query_state(const struct msy_mesh_link *link)
 {
     switch (link->state) {
@@ -60,11 +63,7 @@ static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
-        const uint64_t second = MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS; /* Version 2 needs
-                                                                              both. */
-        info->space_version = (link->features & second) != second             ? 1
-                              : (link->features & MSY_FEATURE_SNAPSHOTS) == 0 ? 2
-                                                                              : 3;
+        info->space_version = QUERY_SPACE_VERSION;
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {
@@ -105,8 +104,6 @@ meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, ui
             index-- == 0) {
             memcpy(peer->id, link->device, sizeof peer->id);
             peer->has_clock = msy_peer_time_offset(link, &peer->clock_offset_ms) ? 1 : 0;
-            /* For folder/stall.c: a release with this feature also keeps deleted files. */
-            peer->reserved = (link->features & MSY_FEATURE_SITE) != 0;
             peer->metered = msy_link_is_metered(mesh, link) ? 1 : 0;
             return msy_sync_progress(mesh, own, channel, peer);
         }
@@ -188,7 +185,7 @@ meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const st
 
 void msy_mesh_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated)
 {
-    msy_acks_count_outdated(mesh, msy_space_current(mesh, space), outdated);
+    msy_outdated_count(mesh, msy_space_current(mesh, space), outdated);
 }
 
 void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *at_peers)

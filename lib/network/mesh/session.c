@@ -20,9 +20,6 @@
 /* When two known peers reconnect, messages that only a long-lived session needs are delayed by this
  * time. */
 #define MSY_DEFERRED_MS 250u
-/* Maximum size of a message in bytes, if the peer does not support trimmed changes (changes with
- * ops removed by compaction or erasure). */
-#define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
 /* Minimum interval between warnings that the node turns peers away, in ms. */
 #define MSY_FULL_WARNING_MS 600000u
 
@@ -98,6 +95,22 @@ static void session_send_deferred(struct msy_mesh *mesh, struct msy_mesh_link *l
     }
 }
 
+/* Closes the link, and returns true, if the peer lacks a required feature. No space is mentioned to
+ * the peer, so it cannot mistake this for a decision about its access. */
+static bool session_refuse_outdated(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    if (!link->outdated) {
+        msy_outdated_remove(mesh, link->device);
+        return false;
+    }
+    msy_outdated_add(mesh, link);
+    msy_mesh_address_connected(mesh, link);
+    link->end_code = MESHSYNC_REASON_PEER_TOO_OLD;
+    msy_mesh_link_close(mesh, link, MESHSYNC_E_UNSUPPORTED, MSY_OUTDATED_MESSAGE);
+    link->was_live = false; /* No subsystem has seen the session. */
+    return true;
+}
+
 /* Closes an incoming link, and returns true, if the node is full. One further link may come from a
  * connected device, whose older session may be dead. */
 static bool session_turn_away(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -120,14 +133,13 @@ static bool session_turn_away(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
-    const uint64_t hello[3] = {mesh->unix_ms, MSY_MESSAGE_FULL_BYTES_MAX, 0};
     link->live_ms = mesh->now_ms;
     if (msy_presence_open_link(mesh, link) != MESHSYNC_OK ||
         msy_sync_open_link(mesh, link) != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
         return;
     }
-    if (session_turn_away(mesh, link)) {
+    if (session_refuse_outdated(mesh, link) || session_turn_away(mesh, link)) {
         return;
     }
     msy_peer_time_start(mesh, link);
@@ -152,10 +164,6 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
                                mesh->now_ms + MSY_DUPLICATE_SESSION_MS);
         }
     }
-    link->hello = (link->features & MSY_FEATURE_BRIEF) != 0;
-    if (!link->hello) {
-        msy_session_numbers(mesh, link, MSY_MESSAGE_HELLO, hello, mesh->offer.unknown ? 3 : 2);
-    }
     if (link->state == MSY_LINK_LIVE) {
         msy_rotated_send(mesh, link);
     }
@@ -164,7 +172,6 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     if (link->state == MSY_LINK_LIVE) {
         msy_pace_metered_start(mesh, link);
-        msy_acks_updated(mesh, link);
         uint64_t wait_ms = msy_spaces_reopen(mesh, link) ? MSY_DEFERRED_MS : 0;
         msy_mesh_link_wake(mesh, link, &link->deferred_at_ms, mesh->now_ms + wait_ms);
         if (wait_ms == 0) {
@@ -258,21 +265,6 @@ void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 /* --- messages -------------------------------------------------------------------------------- */
 
-meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                     meshsync_bytes content)
-{
-    uint64_t numbers[2];
-    if (link->hello || !msy_message_get_numbers(content, numbers, 2)) {
-        return MESHSYNC_E_PROTOCOL;
-    }
-    link->hello = true;
-    if (numbers[1] < MSY_MESSAGE_FULL_BYTES_MAX) {
-        return MESHSYNC_E_UNSUPPORTED; /* The peer could not receive the largest changes. */
-    }
-    msy_heartbeat_check_clock(mesh, link, numbers[0]);
-    return MESHSYNC_OK;
-}
-
 meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                    meshsync_bytes content)
 {
@@ -294,9 +286,6 @@ meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *
 static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                        uint8_t type, meshsync_bytes content)
 {
-    if (!link->hello && type != MSY_MESSAGE_HELLO && type != MSY_MESSAGE_BYE) {
-        return MESHSYNC_E_PROTOCOL;
-    }
     if (type == MSY_MESSAGE_CHANGES || type == MSY_MESSAGE_PACKED || type == MSY_MESSAGE_IMAGE ||
         type == MSY_MESSAGE_FRAGMENT) {
         msy_pace_metered_got(link, content.len);
@@ -305,8 +294,7 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         session_send_deferred(mesh, link); /* The peer is gossiping about members, so the session is
                                               long-lived. */
     }
-    if (type >= MSY_CONTENT_GET && type <= MSY_CONTENT_READY &&
-        (link->features & MSY_FEATURE_CONTENTS) != 0) {
+    if (type >= MSY_CONTENT_GET && type <= MSY_CONTENT_READY) {
         return msy_content_on_message(mesh, link, type, content);
     }
     if (type == MSY_MESSAGE_SUCCESSION) {

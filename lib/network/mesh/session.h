@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Start, end, timers and control messages (HELLO and BYE) of a session. */
+/* Start, end, timers and the BYE message of a session. */
 #ifndef MSY_MESH_SESSION_H
 #define MSY_MESH_SESSION_H
 
@@ -16,8 +16,6 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link);
 void msy_session_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_bytes record);
 /* Runs the expired timers of a link. */
 void msy_session_due(struct msy_mesh *mesh, struct msy_mesh_link *link);
-meshsync_status msy_session_on_hello(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                                     meshsync_bytes content);
 meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                    meshsync_bytes content);
 

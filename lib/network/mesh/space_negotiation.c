@@ -159,12 +159,9 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         const bool ticket =
             space->joining != row.joining ||
             memcmp(space->invite_seed, row.invite_seed, sizeof row.invite_seed) != 0;
-        const uint32_t needs = (row.version >= 2 ? MSY_FEATURE_SPACE_V2 : 0U) |
-                               (row.totals ? MSY_FEATURE_TOTALS : 0U) |
-                               (row.label[0] != 0 ? MSY_FEATURE_LABELS : 0U) |
-                               (row.version >= 3 ? MSY_FEATURE_SNAPSHOTS : 0U);
+        const bool rules = space->version != row.version || space->labelled != (row.label[0] != 0);
         space->ticket += ticket ? 1 : 0;
-        if (ticket || (space->version != 0 && space->needs != needs)) {
+        if (ticket || (space->version != 0 && rules)) {
             msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms);
         }
         space->seen = true;
@@ -172,7 +169,6 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         space->labelled = row.label[0] != 0;
         space->newcomer = space->newcomer || row.joining;
         space->version = row.version;
-        space->needs = needs;
         memcpy(space->id, row.id, sizeof space->id);
         if (space->serial == 0 ||
             memcmp(space->discovery, row.discovery, sizeof row.discovery) != 0) {
@@ -209,13 +205,6 @@ static void spaces_blind(const struct msy_mesh_link *link, const struct msy_mesh
 static int spaces_compare_ids(const void *a, const void *b)
 {
     return memcmp(a, b, MSY_BLIND_BYTES); /* struct msy_expected also starts with the id. */
-}
-
-/* Returns true if the peer supports the features that the space requires. If it does not, we send
- * the peer no data of the space, but still accept its changes. */
-static bool spaces_supported(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
-{
-    return (link->features & space->needs) == space->needs;
 }
 
 /* Computes the blinded id that the peer must present for each of our spaces. */
@@ -358,7 +347,7 @@ static meshsync_status spaces_put_open(struct msy_mesh *mesh, struct msy_mesh_li
     uint8_t proof[MSY_SIGN_BYTES];
     open.channel = channel->ours;
     open.id = id;
-    open.reason = (link->features & MSY_FEATURE_REASONS) != 0 ? channel->refuses : 0;
+    open.reason = channel->refuses;
     channel->ticket = space->ticket;
     spaces_blind(link, space, !link->accepted, id);
     if (space->joining) {
@@ -449,7 +438,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     }
     meshsync_status status = spaces_put_open(mesh, link, channel, space,
                                              (struct msy_open){.grant = may, .disputes = objects});
-    if (status == MESHSYNC_OK && removal != 0 && spaces_supported(link, space)) {
+    if (status == MESHSYNC_OK && removal != 0) {
         status = msy_introduce_revocation(mesh, txn, link, channel, removal);
     }
     if (status != MESHSYNC_OK || may == was) {
@@ -487,15 +476,6 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
     if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE) {
         return status;
     }
-    if (reason == MESHSYNC_REFUSAL_NONE && !spaces_supported(link, space)) {
-        reason = MESHSYNC_REFUSAL_OUTDATED;
-        if (channel->refuses != reason) {
-            msy_mesh_log(
-                mesh, MSY_LOG_WARN, link, space->number,
-                "link %u: the peer gets no data of space %u (version %u): update meshsync there",
-                link->number, space->first, space->version);
-        }
-    }
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
     msy_introduce_granted(channel, may, channel->grants);
     const bool objects = may && msy_introduce_disputes(mesh, txn, channel, space);
@@ -506,17 +486,6 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
             channel->ticket != space->ticket;
     channel->refuses = (uint8_t)reason;
     return again ? spaces_announce(mesh, txn, link, channel, space, objects) : MESHSYNC_OK;
-}
-
-/* Returns true if our record of the peer's ticket may be out of date. This happens with peers older
- * than release 0.3, which do not report when they finish joining. The caller then reopens the
- * channel, so that the peer sends a new OPEN message. */
-static bool spaces_is_stale(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                            const struct msy_channel *channel)
-{
-    return (link->features & MSY_FEATURE_REASONS) == 0 && channel->has_invite && channel->ignored &&
-           channel->grants && channel->refuses != MESHSYNC_REFUSAL_REMOVED &&
-           mesh->now_ms - channel->opened_ms >= MSY_RECONSIDER_MS;
 }
 
 bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -532,8 +501,7 @@ bool msy_spaces_reopen(struct msy_mesh *mesh, struct msy_mesh_link *link)
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && link->state == MSY_LINK_LIVE; i++) {
         struct msy_mesh_space *space = mesh->spaces[i];
         joins = joins || space->joining;
-        if (space->joining || !spaces_supported(link, space) ||
-            !msy_since_met(mesh, txn, link, space->number)) {
+        if (space->joining || !msy_since_met(mesh, txn, link, space->number)) {
             continue;
         }
         struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
@@ -569,10 +537,6 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
             if (status == MESHSYNC_OK) {
                 msy_session_wrote(mesh, link, msy_introduce_send(mesh, txn, link, channel, space));
             }
-        }
-        if (link->state == MSY_LINK_LIVE && spaces_is_stale(mesh, link, channel)) {
-            spaces_shut(mesh, link, channel);
-            msy_spaces_offer(mesh, link);
         }
     }
     if (status == MESHSYNC_OK) {

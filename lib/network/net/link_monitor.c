@@ -165,8 +165,8 @@ enum msy_link_health msy_link_monitor_look(struct msy_link *link, uint64_t now_m
         !msy_tcp_info_get(link->fd, &info)) {
         return health;
     }
-    /* Peers of release 0.4 report no progress, but their kernel does. It also acknowledges the
-     * heartbeats to a frozen peer, so only a backlog counts. */
+    /* The peer's kernel also acknowledges the heartbeats to a frozen peer, so only a backlog counts
+     * as progress. */
     monitor->draining_bytes = info.acked_bytes != monitor->acked_bytes ? info.unsent_bytes : 0;
     if (info.silent_ms >= MONITOR_LOOK_MS / 2 && msy_link_address_is_gone(link->fd)) {
         health = MSY_LINK_ADDRESS_GONE;

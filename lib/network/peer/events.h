@@ -84,8 +84,8 @@ struct msy_mesh_ports {
     void *user;
 };
 
-/* Overrides that let the simulator imitate a node of another release, to test mixed meshes. A field
- * that is 0 selects the behaviour of this release. */
+/* What a node offers in the handshake. The host adds and removes optional features, and the
+ * simulator imitates other releases. A field that is 0 selects the default. */
 struct msy_mesh_offer {
     uint64_t version_min, version_max;
     uint64_t features;        /* Additional feature bits to offer. */
@@ -301,10 +301,14 @@ struct msy_mesh_stats {
     uint64_t parts_in;          /* Parts announced to this node in parallel fetches. */
 };
 
-/* The peers of a space whose release is too old to exchange compacted history with this node. */
+/* Why a peer that lacks a required feature is refused, and the remedy. */
+#define MSY_OUTDATED_MESSAGE "the peer's release is older than 0.5: upgrade meshsync there"
+
+/* The peers of a space that were recently refused for that reason. */
 struct msy_outdated {
     uint32_t count;
     uint8_t device[32]; /* One of them. */
+    char address[MSY_ADDRESS_BYTES_MAX];
 };
 
 /* The result of comparing content digests with the connected peers. */

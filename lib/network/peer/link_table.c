@@ -69,7 +69,6 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->deferred_at_ms = MSY_NEVER;
     link->heard_ms = mesh->now_ms;
     link->sent_ms = mesh->now_ms;
-    link->message_bytes_max = MSY_MESSAGE_BYTES_MAX;
     msy_buf_init(&link->in, mesh->alloc, MSY_LINK_LENGTH_BYTES + MSY_NOISE_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->peer_ids, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->former, mesh->alloc, MSY_MESSAGE_BYTES_MAX);

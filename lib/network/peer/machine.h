@@ -113,11 +113,11 @@ struct msy_mesh_link {
     bool accepted;
     bool lost;        /* True if the connection is already gone, so no CLOSE is needed. */
     bool greeted;     /* True if the peer's preamble has arrived. */
-    bool hello;       /* True if the peer's HELLO has arrived, or the session needs none. */
     bool bye;         /* True if the peer's BYE has arrived, so we need not send one. */
     bool opened;      /* True if the peer has proved that it knows one of our spaces. */
     bool missed_open; /* The peer has granted a space that we did not have at the time. */
     bool listed;      /* True if the peer's SPACES message has arrived. */
+    bool outdated;    /* True if the peer lacks a required feature. */
     bool alone;       /* True if the peer had no other session at the handshake. */
     bool may_answer;  /* True if the peer lists all of its spaces, so that we need not. */
     struct msy_mesh_link *bucket_next; /* Next in its list of mesh->buckets. */
@@ -159,9 +159,8 @@ struct msy_mesh_link {
     uint64_t out_bytes; /* Bytes that the host has not yet reported as sent. */
     uint64_t bytes_in;
     uint64_t bytes_out;
-    struct msy_flow flow_in;    /* Measured while the peer streams to us. */
-    struct msy_flow flow_out;   /* Measured while output is waiting to be sent. */
-    uint64_t message_bytes_max; /* The largest message that the peer accepts. */
+    struct msy_flow flow_in;  /* Measured while the peer streams to us. */
+    struct msy_flow flow_out; /* Measured while output is waiting to be sent. */
     uint64_t ping_number;
     uint64_t pong_number; /* Number of the latest PING that the peer answered. */
     uint64_t ping_ms;
@@ -209,7 +208,6 @@ struct msy_mesh_space {
     uint64_t swap_lsn;   /* The copy's records up to this LSN are not new. */
     struct msy_buf held; /* Sorted certificate ids of the held snapshots. */
     uint32_t version;
-    uint32_t needs;  /* Feature bits that a peer must have before we send it data. */
     uint32_t ticket; /* Incremented whenever the ticket that we present changes. */
     bool joining;
     bool labelled;   /* True if the space requires a label. */

@@ -342,7 +342,7 @@ void msy_mesh_address_due(struct msy_mesh *mesh)
     uint32_t busy = address_busy(mesh);
     struct msy_mesh_address *silent =
         NULL; /* The most recent of the silent devices that are due. */
-    uint64_t next_ms = MSY_NEVER;
+    uint64_t next_ms = msy_outdated_expiry_ms(mesh);
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         uint64_t at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
@@ -445,7 +445,8 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
         address->last_reason = link->end_code;
         (void)snprintf(address->last_message, sizeof address->last_message, "%s", message);
     }
-    if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH) {
+    if (status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_AUTH ||
+        status == MESHSYNC_E_UNSUPPORTED) {
         address->failures += 3; /* These errors rarely clear up soon, so back off further. */
     }
     address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));

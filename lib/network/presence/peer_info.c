@@ -13,6 +13,15 @@
 
 /* --- Addresses --- */
 
+/* The only space version that every release supports. A space is thus not upgraded by default while
+ * a member is too old, which may still sync it through a node of release 0.5. */
+enum { SHOW_OUTDATED_SPACE_VERSION = 1 };
+
+static bool show_is_outdated(const struct msy_mesh_address *address)
+{
+    return address->last_reason == MESHSYNC_REASON_PEER_TOO_OLD;
+}
+
 static void show_address(const struct msy_mesh_address *address, meshsync_peer_info *info)
 {
     info->state = MESHSYNC_PEER_IDLE;
@@ -23,9 +32,46 @@ static void show_address(const struct msy_mesh_address *address, meshsync_peer_i
     info->last_error = address->last_error;
     info->last_error_reason = address->last_reason;
     info->has_id = address->has_device ? 1 : 0;
+    info->space_version = show_is_outdated(address) ? SHOW_OUTDATED_SPACE_VERSION : 0;
     memcpy(info->id, address->device, sizeof info->id);
     memcpy(info->address, address->text, sizeof info->address);
     memcpy(info->last_error_text, address->last_message, sizeof address->last_message);
+}
+
+/* An address is not listed if its device has a session, because the session is listed instead. */
+static bool show_is_listed(struct msy_mesh *mesh, const struct msy_mesh_address *address)
+{
+    return address->link == 0 && !address->self && !address->abandoned &&
+           (address->seed || address->sought || !msy_neighbour_large_mesh(mesh)) &&
+           (!address->has_device || msy_session_with(mesh, address->device, NULL) == NULL);
+}
+
+/* True if the entry of an address, or of its dial, already reports the device as too old. */
+static bool show_has_refusal(struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (msy_mesh_address_is_of(address, device) && show_is_outdated(address) &&
+            (address->link != 0 || show_is_listed(mesh, address))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void show_outdated(const struct msy_outdated_peer *peer, meshsync_peer_info *info)
+{
+    info->state = MESHSYNC_PEER_IDLE;
+    info->lag_changes = UINT64_MAX;
+    info->outbound = peer->dialled ? 1 : 0;
+    info->last_heard_ms = peer->heard_unix_ms;
+    info->last_error = MESHSYNC_E_UNSUPPORTED;
+    info->last_error_reason = MESHSYNC_REASON_PEER_TOO_OLD;
+    info->has_id = 1;
+    info->space_version = SHOW_OUTDATED_SPACE_VERSION;
+    memcpy(info->id, peer->device, sizeof info->id);
+    memcpy(info->address, peer->address, sizeof info->address);
+    memcpy(info->last_error_text, MSY_OUTDATED_MESSAGE, sizeof MSY_OUTDATED_MESSAGE);
 }
 
 meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
@@ -33,19 +79,17 @@ meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        /* Skip the address if its device has a session, because the session is listed instead. */
-        bool shown =
-            address->link == 0 && !address->self && !address->abandoned &&
-            (address->seed || address->sought || !msy_neighbour_large_mesh(mesh)) &&
-            (!address->has_device || msy_session_with(mesh, address->device, NULL) == NULL);
-        if (!shown) {
-            continue;
-        }
-        if (index == 0) {
+        if (show_is_listed(mesh, address) && index-- == 0) {
             show_address(address, info);
             return MESHSYNC_OK;
         }
-        index -= 1;
+    }
+    for (uint32_t i = 0; i < MSY_OUTDATED_PEERS_MAX; i++) {
+        const struct msy_outdated_peer *peer = msy_outdated_at(mesh, i);
+        if (peer != NULL && !show_has_refusal(mesh, peer->device) && index-- == 0) {
+            show_outdated(peer, info);
+            return MESHSYNC_OK;
+        }
     }
     return MESHSYNC_E_END;
 }

@@ -8,6 +8,7 @@
 #include "presence/address_book.h"
 #include "presence/address_gossip.h"
 #include "presence/dial_reconnect.h"
+#include "presence/outdated_peers.h"
 #include "presence/peer_info.h"
 #include "presence/peer_time.h"
 #include "presence/unneeded_sessions.h"

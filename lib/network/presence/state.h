@@ -6,6 +6,7 @@
 
 #include "peer/peer.h"
 #include "presence/neighbour_state.h"
+#include "presence/outdated_peers.h"
 #include "presence/peer_time.h"
 #include "presence/swim_membership.h"
 
@@ -83,6 +84,7 @@ struct msy_presence {
     uint32_t recheck_link;    /* Number of the link of the last such dial. */
     char listening[MSY_LISTENING_MAX][MSY_ADDRESS_BYTES_MAX];
     uint32_t listening_count;
+    struct msy_outdated_peer outdated[MSY_OUTDATED_PEERS_MAX];
     /* LAN discovery. */
     uint8_t beacon_nonce[16]; /* Nonce of the most recent beacons. */
     uint32_t beacon_cursor;   /* Index of the first space to announce in the next beacon, if not all

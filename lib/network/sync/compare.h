@@ -102,14 +102,10 @@ struct msy_known_space {
     struct msy_vector durable;
     struct msy_base bases[MSY_BASES_MAX]; /* Newest first. */
     uint64_t saved_unix_ms; /* The time of contact that was last saved with them, or 0. */
-    /* For a peer of an earlier release: a compacted change that it lacks, and a change that we lack
-     * and it cannot send. Their seq is 0 if there is none. */
-    struct msy_tip lacks, withholds;
 };
 struct msy_known {
     uint8_t device[MSY_DEVICE_BYTES];
     uint64_t seen_ms;
-    uint32_t closings; /* Sessions that were closed because the device needs an update. */
     struct msy_known_space *spaces; /* Owned, in insertion order. */
     uint32_t spaces_count;
     uint32_t spaces_cap;

@@ -53,21 +53,4 @@ meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const st
 meshsync_status msy_acks_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn, uint32_t old,
                                  uint32_t space);
 
-/* These two functions record that the peer lacks `tip` and we cannot send it, or the reverse,
- * because the peer's release has no signed snapshots. The peer needs an update until the change
- * arrives in some other way. */
-void msy_acks_peer_lacks(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space,
-                         const struct msy_tip *tip);
-void msy_acks_peer_withholds(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                             uint32_t space, const struct msy_tip *tip);
-/* Counts a session that is about to be closed for that reason. Returns the number of earlier
- * ones. */
-uint32_t msy_acks_count_closing(struct msy_mesh *mesh, const struct msy_mesh_link *link);
-/* Call this when a session starts, because the peer may have been updated. */
-void msy_acks_updated(struct msy_mesh *mesh, const struct msy_mesh_link *link);
-/* Returns true if the peer needs an update to get the changes that it lacks. */
-bool msy_acks_is_stranded(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space);
-/* Implements msy_mesh_outdated(). */
-void msy_acks_count_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated);
-
 #endif

@@ -56,8 +56,8 @@ bool msy_early_covers(const struct msy_channel *channel, const struct msy_vector
 bool msy_early_allowed(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                        const struct msy_channel *channel)
 {
-    return (link->features & MSY_FEATURE_EARLY) != 0 && channel->vector_known &&
-           msy_channel_is(channel, MSY_DIR_OUT) && !msy_link_is_metered(mesh, link);
+    return channel->vector_known && msy_channel_is(channel, MSY_DIR_OUT) &&
+           !msy_link_is_metered(mesh, link);
 }
 
 bool msy_early_wanted(const struct msy_mesh *mesh, const struct msy_mesh_link *from, uint32_t space)

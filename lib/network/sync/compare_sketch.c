@@ -43,11 +43,11 @@ struct sketch_at {
     struct msy_mesh_space *space;
 };
 
-bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                    const struct msy_channel *channel, const struct msy_mesh_space *space)
+bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_channel *channel,
+                    const struct msy_mesh_space *space)
 {
-    return (link->features & MSY_FEATURE_SKETCH) != 0 && msy_channel_is(channel, MSY_DIR_BOTH) &&
-           channel->has_ours && space->vector.count >= mesh->offer.sketch_tips_min;
+    return msy_channel_is(channel, MSY_DIR_BOTH) && channel->has_ours &&
+           space->vector.count >= mesh->offer.sketch_tips_min;
 }
 
 /* --- requesting symbols ----------------------------------------------------------------------- */
@@ -142,8 +142,7 @@ meshsync_status msy_sketch_on_seek(struct msy_mesh *mesh, struct msy_mesh_link *
 {
     uint64_t numbers[3];
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SKETCH) == 0 ||
-        !msy_message_get_numbers(content, numbers, 3) || numbers[2] == 0 ||
+    if (!msy_message_get_numbers(content, numbers, 3) || numbers[2] == 0 ||
         numbers[1] > MSY_SKETCH_SYMBOLS_MAX || numbers[2] > MSY_SKETCH_SYMBOLS_MAX - numbers[1]) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -306,8 +305,7 @@ meshsync_status msy_sketch_on(struct msy_mesh *mesh, struct msy_mesh_link *link,
 {
     struct msy_sketch_part part;
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SKETCH) == 0 || !msy_message_get_sketch(content, &part) ||
-        part.tips > MSY_PEER_TIPS_MAX) {
+    if (!msy_message_get_sketch(content, &part) || part.tips > MSY_PEER_TIPS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, part.channel, MSY_DIR_IN, &channel);
@@ -475,7 +473,7 @@ meshsync_status msy_sketch_on_swap(struct msy_mesh *mesh, struct msy_mesh_link *
     struct sketch_at at = {.mesh = mesh, .link = link};
     struct msy_channel *channel = NULL;
     bool learned = false;
-    if ((link->features & MSY_FEATURE_SKETCH) == 0 || !msy_message_get_swap(content, &swap)) {
+    if (!msy_message_get_swap(content, &swap)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status =

@@ -20,8 +20,8 @@ struct msy_mesh_space;
 struct msy_channel;
 
 /* Returns true if a sketch comparison is possible and worthwhile on this channel. */
-bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                    const struct msy_channel *channel, const struct msy_mesh_space *space);
+bool msy_sketch_may(const struct msy_mesh *mesh, const struct msy_channel *channel,
+                    const struct msy_mesh_space *space);
 /* Starts a comparison by requesting the first symbols of the peer's sketch. */
 meshsync_status msy_sketch_seek(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                 struct msy_channel *channel, const struct msy_mesh_space *space);

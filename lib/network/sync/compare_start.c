@@ -85,10 +85,6 @@ void msy_clock_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link,
     if (space == NULL || link->state != MSY_LINK_LIVE) {
         return;
     }
-    if ((link->features & MSY_FEATURE_CLOCK) == 0) {
-        msy_advertise_vector(mesh, link, channel);
-        return;
-    }
     meshsync_status status = clock_advertise(mesh, link, channel, space, MSY_SINCE_SHOWN_BYTES_MAX);
     if (status != MESHSYNC_OK) {
         msy_session_wrote(mesh, link, status);
@@ -104,8 +100,7 @@ meshsync_status msy_clock_on_ask(struct msy_mesh *mesh, struct msy_mesh_link *li
     struct msy_channel *channel = NULL;
     uint64_t level_max =
         (link->features & MSY_FEATURE_SINCE) != 0 ? MSY_ASK_LEVEL_SINCE : MSY_ASK_LEVEL_VECTOR;
-    if ((link->features & MSY_FEATURE_CLOCK) == 0 ||
-        !msy_message_get_numbers(content, numbers, 2) || numbers[1] > level_max) {
+    if (!msy_message_get_numbers(content, numbers, 2) || numbers[1] > level_max) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, numbers[0], MSY_DIR_OUT, &channel);
@@ -159,7 +154,7 @@ static meshsync_status clock_differs(const struct msy_since_at *at, bool since,
         channel->compare->learn.since_asked = true;
         return msy_learn_put_ask(mesh, link, channel, MSY_ASK_LEVEL_SINCE);
     }
-    if (!msy_sketch_may(mesh, link, channel, at->space)) {
+    if (!msy_sketch_may(mesh, channel, at->space)) {
         return msy_learn_ask(mesh, link, channel);
     }
     bool compares =
@@ -193,7 +188,7 @@ static meshsync_status clock_equals(const struct msy_since_at *at,
             msy_since_note(mesh, at->link, at->space->number, &base);
         }
     }
-    if (status == MESHSYNC_OK && msy_sketch_may(mesh, at->link, channel, at->space) &&
+    if (status == MESHSYNC_OK && msy_sketch_may(mesh, channel, at->space) &&
         channel->compare->show.state != MSY_SHOW_NOTHING &&
         memcmp(channel->compare->show.clock, ours, MSY_CLOCK_BYTES) != 0) {
         msy_advertise_move(channel, MSY_SHOW_DIGEST); /* Allows another sketch comparison. */
@@ -256,8 +251,7 @@ static meshsync_status clock_on(struct msy_mesh *mesh, struct msy_mesh_link *lin
     uint8_t digest[MSY_CLOCK_BYTES];
     struct msy_since_at at = {.mesh = mesh, .link = link};
     bool known = false;
-    if ((link->features & MSY_FEATURE_CLOCK) == 0 ||
-        !clock_get(link, type, content, &since, digest)) {
+    if (!clock_get(link, type, content, &since, digest)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, since.channel, MSY_DIR_IN, &at.channel);

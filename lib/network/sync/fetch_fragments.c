@@ -136,9 +136,7 @@ static void incoming_offer(struct msy_mesh *mesh, struct msy_mesh_link *link,
 void msy_fetch_offer_resume(struct msy_mesh *mesh, struct msy_mesh_link *link,
                             struct msy_channel *channel)
 {
-    if ((link->features & MSY_FEATURE_FRAGMENTS) != 0) {
-        incoming_offer(mesh, link, channel, NULL);
-    }
+    incoming_offer(mesh, link, channel, NULL);
 }
 
 /* --- receiving -------------------------------------------------------------------------------- */
@@ -249,8 +247,7 @@ meshsync_status msy_fetch_on_fragment(struct msy_mesh *mesh, struct msy_mesh_lin
 {
     struct msy_fragment fragment;
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_FRAGMENTS) == 0 ||
-        !msy_message_get_fragment(content, &fragment)) {
+    if (!msy_message_get_fragment(content, &fragment)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, fragment.channel, MSY_DIR_IN, &channel);

@@ -4,7 +4,6 @@
 #include "sync/fetch_gaps.h"
 
 #include "log/log.h"
-#include "sync/compare_acks.h"
 #include "sync/fetch.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
@@ -17,7 +16,7 @@
 /* Time that the introduction of an unknown peer gets to become durable. The peer then sees our
  * vector, and may find no gap. */
 #define MSY_GAP_UNKNOWN_MS 250u
-/* Release 0.2 does not report a gap. This many fruitless streams in a row imply one. */
+/* After this many fruitless streams in a row, a peer is not expected to fill a gap. */
 #define MSY_GAP_STREAMS_MIN 3u
 
 /* Requests what the peers without a gap have, even if a peer with a gap has later changes. */
@@ -73,24 +72,12 @@ bool msy_gap_end_dropping(struct msy_mesh *mesh, const struct msy_mesh_link *lin
     return refuses;
 }
 
-void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                          struct msy_channel *channel, bool gap, const struct msy_tip *undelivered)
+void msy_gap_stream_ended(struct msy_mesh *mesh, struct msy_channel *channel, bool gap,
+                          bool undelivered)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     struct msy_fetch_channel *fetch = channel->fetch;
-    const bool silent =
-        (link->features & (MSY_FEATURE_TRIMMED | MSY_FEATURE_SNAPSHOTS)) == MSY_FEATURE_TRIMMED;
-    fetch->fruitless = undelivered != NULL ? fetch->fruitless + 1 : 0;
-    if (silent && fetch->fruitless >= MSY_GAP_STREAMS_MIN && !msy_link_is_metered(mesh, link)) {
-        if (fetch->gap.count == 0) {
-            msy_mesh_log(mesh, MSY_LOG_WARN, link, channel->space,
-                         "link %u: the peer needs an update: it does not send changes of space %u "
-                         "that it has compacted or erased",
-                         link->number, channel->space);
-        }
-        msy_acks_peer_withholds(mesh, link, channel->space, undelivered);
-        gap = true;
-    }
+    fetch->fruitless = undelivered ? fetch->fruitless + 1 : 0;
     /* If we granted access after the request, the peer planned the stream without our vector. */
     if (space == NULL || !gap || (fetch->asked_hidden && msy_channel_is(channel, MSY_DIR_OUT))) {
         msy_gap_clear(channel);

@@ -6,10 +6,10 @@
 
 #include "peer/peer.h"
 
-/* Call this when a stream has ended. `gap` is true if it left out changes. `undelivered` is an
- * advertised tip that was requested and is not durable here, or NULL. */
-void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                          struct msy_channel *channel, bool gap, const struct msy_tip *undelivered);
+/* Call this when a stream has ended. `gap` is true if it left out changes. `undelivered` is true
+ * if an advertised tip was requested and is not durable here. */
+void msy_gap_stream_ended(struct msy_mesh *mesh, struct msy_channel *channel, bool gap,
+                          bool undelivered);
 /* Returns the time until which the gap of this channel may still close without an image: another
  * peer is sending changes, or the peer may be about to see our vector. */
 uint64_t msy_gap_wait_ms(struct msy_mesh *mesh, const struct msy_mesh_space *space,

@@ -419,8 +419,7 @@ meshsync_status msy_fetch_on_image(struct msy_mesh *mesh, struct msy_mesh_link *
 {
     struct msy_image_message message;
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SNAPSHOTS) == 0 ||
-        !msy_message_get_image(content, &message)) {
+    if (!msy_message_get_image(content, &message)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, message.channel, MSY_DIR_IN, &channel);

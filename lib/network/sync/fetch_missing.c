@@ -701,7 +701,7 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
 static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               struct msy_channel *channel, struct msy_mesh_space *space, bool gap)
 {
-    struct msy_tip undelivered = {.seq = 0};
+    bool undelivered = false;
     const bool dropped = channel->fetch->dropped;
     gap = msy_gap_end_dropping(mesh, link, channel, space) || gap;
     if (channel->fetch->discarded && !gap && !dropped) {
@@ -716,7 +716,7 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
         }
         /* The stream ended, but the change is not durable here. Retry after a backoff; the replica
          * may apply the change in the meantime. */
-        undelivered = msy_channel_advertises(channel, &want->tip) ? want->tip : undelivered;
+        undelivered = undelivered || msy_channel_advertises(channel, &want->tip);
         want->tries += 1;
         want_fail(mesh, space, want);
         want->at_ms = mesh->now_ms + want_backoff(want);
@@ -725,7 +725,7 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
             msy_pace_metered_pause(mesh, link);
         }
     }
-    msy_gap_stream_ended(mesh, link, channel, gap, undelivered.seq != 0 ? &undelivered : NULL);
+    msy_gap_stream_ended(mesh, channel, gap, undelivered);
     want_wake_parts(mesh, space);
     msy_want_update_status(mesh, space);
 }
@@ -735,8 +735,7 @@ meshsync_status msy_want_on_end(struct msy_mesh *mesh, struct msy_mesh_link *lin
 {
     uint64_t numbers[3];
     struct msy_channel *channel = NULL;
-    const bool flagged = (link->features & MSY_FEATURE_SNAPSHOTS) != 0 &&
-                         msy_message_get_numbers(content, numbers, 3);
+    const bool flagged = msy_message_get_numbers(content, numbers, 3);
     if (!flagged && !msy_message_get_numbers(content, numbers, 2)) {
         return MESHSYNC_E_PROTOCOL;
     }

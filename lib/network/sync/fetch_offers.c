@@ -119,9 +119,6 @@ meshsync_status msy_offers_on_snapshot(struct msy_mesh *mesh, struct msy_mesh_li
 {
     struct msy_snapshot_message message;
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SNAPSHOTS) == 0) {
-        return MESHSYNC_OK; /* The type is optional, so a node without the feature skips it. */
-    }
     if (!msy_message_get_snapshot(content, &message)) {
         return MESHSYNC_E_PROTOCOL;
     }

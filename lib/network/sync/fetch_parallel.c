@@ -203,8 +203,8 @@ meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mes
 {
     struct msy_tips tips;
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SHARE) == 0 || !msy_message_get_tips(content, &tips) ||
-        tips.count > MSY_PART_ACTORS_MAX || tips.number > MSY_MESSAGE_BYTES_MAX + MSY_PART_BYTES) {
+    if (!msy_message_get_tips(content, &tips) || tips.count > MSY_PART_ACTORS_MAX ||
+        tips.number > MSY_MESSAGE_BYTES_MAX + MSY_PART_BYTES) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, tips.channel, MSY_DIR_IN, &channel);
@@ -438,8 +438,8 @@ static bool parts_lacks(const struct msy_channel *channel, const struct fetch_pa
 static bool parts_may_request(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                               const struct msy_channel *channel)
 {
-    return (link->features & MSY_FEATURE_SHARE) != 0 && channel->vector_known &&
-           !msy_link_is_metered(mesh, link) && msy_pace_metered_may_request(mesh, link) &&
+    return channel->vector_known && !msy_link_is_metered(mesh, link) &&
+           msy_pace_metered_may_request(mesh, link) &&
            channel->fetch->pull.backoff_until_ms <= mesh->now_ms;
 }
 

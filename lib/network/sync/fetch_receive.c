@@ -143,9 +143,8 @@ static meshsync_status intake_inspect_all(struct msy_mesh *mesh, struct msy_stor
 }
 
 /* Restores the common prefix that the sender omitted from each pushed change. */
-static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                                       const struct msy_mesh_space *space, uint32_t flags,
-                                       meshsync_bytes *list)
+static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                                       uint32_t flags, meshsync_bytes *list)
 {
     struct msy_buf *whole = &mesh->fetch->whole;
     struct msy_cursor cursor;
@@ -154,8 +153,7 @@ static meshsync_status intake_complete(struct msy_mesh *mesh, const struct msy_m
     if ((flags & MSY_CHANGES_SHORT) == 0) {
         return MESHSYNC_OK;
     }
-    if ((link->features & MSY_FEATURE_SHORT) == 0 ||
-        (flags & (MSY_CHANGES_STREAM | MSY_CHANGES_INTRODUCTION)) != 0) {
+    if ((flags & (MSY_CHANGES_STREAM | MSY_CHANGES_INTRODUCTION)) != 0) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = MESHSYNC_OK;
@@ -249,7 +247,7 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
         msy_channel_slot(link, number, introduces ? MSY_DIR_ANY : MSY_DIR_IN, &channel);
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
     if (status == MESHSYNC_OK && space != NULL) {
-        status = intake_complete(mesh, link, space, flags, &bytes);
+        status = intake_complete(mesh, space, flags, &bytes);
     }
     if (status != MESHSYNC_OK || space == NULL) {
         return status;
@@ -267,8 +265,7 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
         link->fetch->next_push_ms = link->moved_ms + MSY_WANT_PROGRESS_MS;
     }
     list.durable = (flags & MSY_CHANGES_DURABLE) != 0;
-    list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0 &&
-                   (link->features & MSY_FEATURE_TRIMMED) != 0;
+    list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0;
     if (list.submit.stream && (!channel->fetching || channel->fetch->fetch_credit <= 0)) {
         return MESHSYNC_E_PROTOCOL; /* The stream is unrequested or exceeds its credit. */
     }

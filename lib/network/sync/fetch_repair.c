@@ -91,7 +91,6 @@ bool msy_fetch_repair_is_busy(const struct msy_mesh_space *space, const struct m
                               const struct msy_channel *channel)
 {
     return space->unproven_lsn != 0 && channel->fetch->synced &&
-           (link->features & MSY_FEATURE_MEND) != 0 &&
            (link->fetch->repairing || channel->fetch->unproven_lsn != space->unproven_lsn);
 }
 
@@ -250,7 +249,7 @@ static struct msy_channel *repair_choose_peer(struct msy_mesh *mesh,
     bool best_knows = false;
     while ((channel = msy_channel_next(mesh, repair->space, MSY_DIR_IN, &at, &link)) != NULL) {
         bool knows = msy_channel_peer_seq(channel, &repair->tip.actor) >= repair->tip.seq;
-        if ((link->features & MSY_FEATURE_MEND) == 0 || link->fetch->repairing ||
+        if (link->fetch->repairing ||
             (repair_is_unproven(mesh, repair) && !repair_may_ask(mesh, channel, repair->lsn))) {
             continue;
         }
@@ -378,14 +377,6 @@ static meshsync_status repair_read(struct msy_mesh *mesh, struct msy_store_txn *
     return status;
 }
 
-/* Release 0.2 would accept dropped ops, but could never reconcile them with this node. */
-static bool repair_peer_takes(const struct msy_mesh_link *link, const struct msy_record *record)
-{
-    const uint64_t needs =
-        msy_record_lacks_ops(record) ? MSY_FEATURE_SNAPSHOTS : MSY_FEATURE_TRIMMED;
-    return msy_record_full(record) || (link->features & needs) != 0;
-}
-
 meshsync_status msy_fetch_repair_on_request(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                             meshsync_bytes content)
 {
@@ -394,8 +385,7 @@ meshsync_status msy_fetch_repair_on_request(struct msy_mesh *mesh, struct msy_me
     struct msy_record record;
     struct msy_channel *channel = NULL;
     struct msy_store_txn *txn = NULL;
-    if ((link->features & MSY_FEATURE_MEND) == 0 || !msy_message_get_tips(content, &tips) ||
-        tips.count != 1 || !msy_tips_next(&tips, &tip)) {
+    if (!msy_message_get_tips(content, &tips) || tips.count != 1 || !msy_tips_next(&tips, &tip)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, tips.channel, MSY_DIR_OUT, &channel);
@@ -411,11 +401,10 @@ meshsync_status msy_fetch_repair_on_request(struct msy_mesh *mesh, struct msy_me
         if (found == MESHSYNC_OK) {
             found = repair_read(mesh, txn, channel->space, &tip, &record);
         }
-        if (found == MESHSYNC_OK && repair_peer_takes(link, &record)) {
+        if (found == MESHSYNC_OK) {
             status = msy_message_put_change(&link->plain, start, record.change);
             uint64_t bytes = record.change.len;
-            if (status == MESHSYNC_OK &&
-                msy_fragments_needed(link, record.change.len, UINT64_MAX)) {
+            if (status == MESHSYNC_OK && msy_fragments_needed(record.change.len, UINT64_MAX)) {
                 status = msy_fragments_split(link, channel, start, UINT64_MAX, &bytes);
             }
             msy_serve_spend(mesh, link, bytes + 4);

@@ -68,7 +68,7 @@ static void want_tell_busy(struct msy_mesh *mesh, const struct msy_mesh_space *s
                            struct msy_mesh_link *link, struct msy_channel *channel)
 {
     const bool busy =
-        link->peer_heartbeat_ms > 0 && (link->features & MSY_FEATURE_SNAPSHOTS) != 0 &&
+        link->peer_heartbeat_ms > 0 &&
         (msy_want_is_busy(mesh, space, link, channel) || want_is_elsewhere(space, link, channel));
     if (busy != channel->fetch->told_busy) {
         const struct msy_tag_page page = {.type = busy ? MSY_PAGE_BUSY : MSY_PAGE_IDLE};

@@ -57,15 +57,12 @@ void msy_fetch_tags_load(struct msy_mesh *mesh, struct msy_store_txn *txn,
 }
 
 /* Starts the first round with a peer again if further tags are wanted. Returns true if it did. */
-static bool tags_renew(const struct msy_mesh_space *space, const struct msy_mesh_link *link,
-                       struct msy_channel *channel)
+static bool tags_renew(const struct msy_mesh_space *space, struct msy_channel *channel)
 {
     struct msy_tags_channel *peer = &channel->fetch->tags;
-    const bool old = (link->features & MSY_FEATURE_SNAPSHOTS) == 0;
     const bool stale = peer->wants != space->fetch->tags.wants;
     if (stale) {
-        *peer = (struct msy_tags_channel){
-            .wants = space->fetch->tags.wants, .exhausted = old, .again_ms = old ? MSY_NEVER : 0};
+        *peer = (struct msy_tags_channel){.wants = space->fetch->tags.wants};
     }
     return stale;
 }
@@ -74,7 +71,7 @@ bool msy_fetch_tags_awaited(struct msy_mesh *mesh, struct msy_mesh_space *space,
                             const struct msy_mesh_link *link, struct msy_channel *channel)
 {
     const struct msy_tags_space *tags = &space->fetch->tags;
-    if (tags->fetches && tags_renew(space, link, channel)) {
+    if (tags->fetches && tags_renew(space, channel)) {
         msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     }
     return tags->proves || (tags->fetches && !channel->fetch->tags.exhausted &&
@@ -95,7 +92,7 @@ bool msy_fetch_tags_are_busy(const struct msy_mesh *mesh, const struct msy_mesh_
 void msy_fetch_tags_again(struct msy_channel *channel)
 {
     struct msy_tags_channel *peer = &channel->fetch->tags;
-    peer->again_ms = peer->again_ms == MSY_NEVER ? MSY_NEVER : 0;
+    peer->again_ms = 0;
     peer->metered = false;
 }
 
@@ -240,7 +237,7 @@ static void tags_choose(struct msy_mesh *mesh, struct msy_mesh_space *space, str
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
         struct msy_tags_channel *peer = &channel->fetch->tags;
         struct msy_pinned_tag wanted;
-        (void)tags_renew(space, link, channel);
+        (void)tags_renew(space, channel);
         if (!tags_next(plan->table, peer->passed, &wanted)) {
             tags_end_round(mesh, peer);
         } else if (peer->again_ms <= mesh->now_ms && !msy_pace_metered_allows(mesh, link)) {
@@ -350,8 +347,7 @@ static bool tags_count(const struct msy_mesh *mesh, const struct msy_mesh_link *
     run->owed -= 1;
     run->arrived[0] += msy_bytes_equal(page->after, page->next) ? 0 : 1;
     run->largest = queued == 0 || page->rows.len > run->largest ? page->rows.len : run->largest;
-    return page->type == MSY_PAGE_MORE && (link->features & MSY_FEATURE_FRAGMENTS) != 0 &&
-           queued * run->largest / 4 < TAGS_WINDOW_BYTES;
+    return page->type == MSY_PAGE_MORE && queued * run->largest / 4 < TAGS_WINDOW_BYTES;
 }
 
 meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -360,9 +356,6 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
     struct msy_tag_page page;
     struct msy_channel *channel = NULL;
     uint32_t number = 0;
-    if ((link->features & MSY_FEATURE_SNAPSHOTS) == 0) {
-        return MESHSYNC_OK; /* The type is optional, so a node without the feature skips it. */
-    }
     if (!msy_message_get_tag(content, &number, &page)) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -382,7 +375,7 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
     }
     struct msy_tags_channel *peer = &channel->fetch->tags;
     tags->asked = tags_count(mesh, link, &tags->run, &page);
-    if (!msy_fragments_needed(link, page.rows.len, 0)) { /* Fragments count as they arrive. */
+    if (!msy_fragments_needed(page.rows.len, 0)) { /* Fragments count as they arrive. */
         msy_pace_metered_got(link, page.rows.len);
     }
     peer->metered = page.type == MSY_PAGE_METERED;

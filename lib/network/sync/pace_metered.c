@@ -19,11 +19,6 @@ static uint32_t terms_ranks(const struct msy_mesh *mesh)
     return mesh->metered == MESHSYNC_METERED_CRITICAL ? MSY_RANK_CRITICAL + 1 : 0;
 }
 
-static bool terms_supported(const struct msy_mesh_link *link)
-{
-    return (link->features & MSY_FEATURE_TERMS) != 0;
-}
-
 void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t bytes,
                                  bool again)
 {
@@ -31,7 +26,7 @@ void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *li
     const bool turn = msy_pace_metered_is_round(mesh, link); /* It must notice a lost link soon. */
     beat_ms = turn ? msy_min_u64(beat_ms, mesh->keepalive_ms) : beat_ms;
     const uint64_t numbers[4] = {terms_ranks(mesh), bytes, beat_ms, again ? 1 : 0};
-    if (terms_supported(link) && link->state == MSY_LINK_LIVE) {
+    if (link->state == MSY_LINK_LIVE) {
         link->pace->terms.asked_ms = again ? mesh->now_ms : link->pace->terms.asked_ms;
         link->heartbeat_announced = mesh->metered != MESHSYNC_METERED_NOT && !turn;
         msy_session_numbers(mesh, link, MSY_MESSAGE_TERMS, numbers, 4);
@@ -116,12 +111,7 @@ bool msy_pace_metered_may_request(const struct msy_mesh *mesh, const struct msy_
 
 bool msy_pace_metered_allows(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    if (mesh->metered == MESHSYNC_METERED_NOT || msy_pace_metered_is_round(mesh, link)) {
-        return true;
-    }
-    /* Request changes only if the peer supports the TERMS message. Any other peer would ignore our
-     * metering limits and send everything. */
-    return terms_supported(link) && terms_ranks(mesh) > 0;
+    return terms_ranks(mesh) > 0 || msy_pace_metered_is_round(mesh, link);
 }
 
 void msy_pace_metered_content(struct msy_mesh *mesh, uint64_t in_bytes, uint64_t out_bytes)

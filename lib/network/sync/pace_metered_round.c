@@ -206,7 +206,7 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
 }
 
-/* A peer before release 0.5 does not say that its request still waits on our lost session. */
+/* The peer's request may still wait on our lost session. It says so only to a metered node. */
 static bool round_awaits_request(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     const struct msy_pace_metered *terms = &link->pace->terms;
@@ -240,8 +240,7 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
     *soon_ms = MSY_NEVER;
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         struct msy_mesh_link *link = mesh->links[i];
-        if (link->state != MSY_LINK_LIVE || link->pace->terms.round == mesh->pace->round.id ||
-            (link->features & MSY_FEATURE_TERMS) == 0) {
+        if (link->state != MSY_LINK_LIVE || link->pace->terms.round == mesh->pace->round.id) {
             continue;
         }
         bool common = round_awaits_grant(mesh, link) || round_awaits_admission(link);
@@ -422,8 +421,7 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
                                         meshsync_bytes content)
 {
     uint64_t numbers[4];
-    if ((link->features & MSY_FEATURE_TERMS) == 0 ||
-        !msy_message_get_numbers(content, numbers, 4) || numbers[0] > MSY_RANK_COUNT ||
+    if (!msy_message_get_numbers(content, numbers, 4) || numbers[0] > MSY_RANK_COUNT ||
         numbers[1] > MSY_RATE_BYTES_MAX || numbers[2] > MSY_HEARTBEAT_MS_MAX || numbers[3] > 1) {
         return MESHSYNC_E_PROTOCOL;
     }

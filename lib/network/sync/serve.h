@@ -81,7 +81,6 @@ struct msy_serve_link {
     struct msy_turns turns_all; /* Fair queuing state that the link's channels share. */
     bool rate_waits;            /* True if only the node's rate limit blocks the link. */
     enum msy_rank rate_rank;    /* Priority of the blocked change. */
-    uint64_t close_at_ms;       /* When to consider closing a session that we cannot serve, or 0. */
     uint32_t compressors_count;
     uint32_t decompressors_count;
     uint32_t content_turn; /* Index of the channel whose contents go first. */

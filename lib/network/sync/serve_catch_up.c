@@ -104,8 +104,7 @@ static meshsync_status serve_is_held_back(struct msy_mesh *mesh, struct msy_stor
  * device that wrote one of these tips. The request shows that no other node pushes that device's
  * changes to the peer. */
 static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                     const struct msy_mesh_link *link, struct msy_channel *channel,
-                                     struct msy_tips *tips)
+                                     struct msy_channel *channel, struct msy_tips *tips)
 {
     struct msy_tip tip;
     const bool again = mesh->now_ms >= channel->serve->held_again_ms;
@@ -120,7 +119,6 @@ static meshsync_status serve_collect(struct msy_mesh *mesh, struct msy_store_txn
         if (status == MESHSYNC_OK) {
             status = serve_is_held_back(mesh, txn, channel, &tip, &holds);
         }
-        holds = holds || (status == MESHSYNC_OK && msy_serve_is_lost(link, channel, &tip));
         channel->serve->held_again_ms =
             holds && again ? mesh->now_ms + MSY_SERVE_HELD_MS : channel->serve->held_again_ms;
         if (status == MESHSYNC_E_FORGOTTEN) {
@@ -179,9 +177,8 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
         return status;
     }
     channel->serve->heard_want = tips.number;
-    channel->serve->lacks_cut =
-        (link->features & MSY_FEATURE_SNAPSHOTS) != 0 && (tips.flags & MSY_WANT_LACKS_CUT) != 0;
-    channel->serve->stream.gaps = msy_serve_gaps_mode(link, channel);
+    channel->serve->lacks_cut = (tips.flags & MSY_WANT_LACKS_CUT) != 0;
+    channel->serve->stream.gaps = msy_serve_gaps_mode(channel);
     msy_serve_parallel_free(mesh, channel); /* A WANT ends the peer's parallel fetch. */
     channel->serve->unordered = channel->serve->unordered || !channel->serving;
     channel->serving = true;
@@ -189,7 +186,7 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
     serve_reorder(link, channel);
     status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     if (status == MESHSYNC_OK) {
-        status = serve_collect(mesh, txn, link, channel, &tips);
+        status = serve_collect(mesh, txn, channel, &tips);
     }
     if (status == MESHSYNC_OK && mesh->tips.count > 0) {
         channel->serve->stream.can_retry = true;
@@ -221,7 +218,7 @@ meshsync_status msy_serve_replan(struct msy_mesh *mesh, struct msy_store_txn *tx
     serve->stream.count = 0;
     serve->stream.changes_left = 0;
     serve->stream.gap.seq = 0;
-    serve->stream.gaps = msy_serve_gaps_mode(link, channel);
+    serve->stream.gaps = msy_serve_gaps_mode(channel);
     serve->order_due = true;
     serve->unordered = true;
     return msy_stream_plan(&serve->stream, txn, channel->space, &channel->durable,
@@ -312,8 +309,7 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_vector_reset(&channel->serve->served);
     msy_stream_fini(&channel->serve->stream);
     msy_stream_init(&channel->serve->stream, mesh->alloc);
-    msy_session_numbers(mesh, link, MSY_MESSAGE_END, numbers,
-                        gap && (link->features & MSY_FEATURE_SNAPSHOTS) != 0 ? 3 : 2);
+    msy_session_numbers(mesh, link, MSY_MESSAGE_END, numbers, gap ? 3 : 2);
     if (channel->serve->parts != NULL) {
         msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
@@ -487,8 +483,8 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
-    if (status != MESHSYNC_OK || !msy_serve_can_stream(mesh, txn, link, channel, lsn, &record)) {
-        msy_serve_skip_chain(txn, link, channel, status == MESHSYNC_OK ? &record : NULL);
+    if (status != MESHSYNC_OK || !msy_serve_can_stream(mesh, txn, channel, lsn, &record)) {
+        msy_serve_skip_chain(txn, channel, status == MESHSYNC_OK ? &record : NULL);
         *bytes = MSY_MESSAGE_HEAD_BYTES;
         return MESHSYNC_OK;
     }
@@ -506,7 +502,7 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
         return status;
     }
     const uint32_t flags = MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE | trimmed;
-    if (msy_fragments_needed(link, record.change.len, msy_pace_metered_room(mesh, link, rank)) ||
+    if (msy_fragments_needed(record.change.len, msy_pace_metered_room(mesh, link, rank)) ||
         msy_fragments_begun(channel, MSY_MESSAGE_CHANGES, record.change)) {
         status = serve_start_fragments(mesh, link, channel, flags, &record);
         return status == MESHSYNC_OK ? serve_fragment(mesh, txn, link, channel, bytes) : status;
@@ -746,7 +742,6 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_mesh_link_wake(mesh, link, &link->serve_at_ms, look_ms);
     }
     msy_serve_parallel_turn(mesh, link);
-    msy_serve_gaps_turn(mesh, link);
     while (left > 0 && link->serve->serves && link->state == MSY_LINK_LIVE &&
            serve_has_room(link)) {
         struct msy_channel *channel = serve_next(mesh, link, &rank);

@@ -20,7 +20,7 @@ enum {
     CONTENT_TOKEN_BYTES = 4096,
     CONTENT_RETRY_MS = 4,
     CONTENT_PROGRESS_MS = 250, /* Shorter than any patience of a transfer. */
-    CONTENT_PIPELINES = 1,     /* A flag in READY. */
+    CONTENT_PIPELINES = 1,     /* A flag in READY, without which release 0.5 does not pipeline. */
     /* While twice this is queued, the worker is woken only after this many sent bytes. */
     CONTENT_REPORT_BYTES = 256 << 10,
     /* Contents can save up their share of at most this many bytes of changes. */
@@ -61,7 +61,6 @@ static void content_report(struct msy_mesh *mesh, const struct msy_mesh_link *li
     content.space = channel->serve->content.space;
     content.read_key = channel->read_key;
     content.rtt_us = link->rtt_us;
-    content.pipelines = channel->serve->content.pipelines;
     memcpy(content.device, link->device, sizeof content.device);
     content_emit(mesh, &content);
 }
@@ -208,7 +207,6 @@ static meshsync_status content_on_ready(struct msy_mesh *mesh, struct msy_mesh_l
         state->theirs = msy_get_be32(body.data);
         state->announce = true;
     }
-    state->pipelines = body.len > 8 && (body.data[8] & CONTENT_PIPELINES) != 0;
     state->confirmed = msy_get_be32(body.data + 4);
     state->enabled = mesh->serve->content.active = true;
     content_review(mesh, link, channel);
@@ -504,8 +502,7 @@ void msy_content_due(struct msy_mesh *mesh)
         struct msy_mesh_link *link = mesh->links[index];
         const bool due =
             link->touched || (link->number >= waiting.first && link->number < waiting.end);
-        if (due && link->state == MSY_LINK_LIVE && (link->features & MSY_FEATURE_CONTENTS) != 0 &&
-            content_link_due(mesh, link)) {
+        if (due && link->state == MSY_LINK_LIVE && content_link_due(mesh, link)) {
             carrier->turn = index + 1;
         }
     }

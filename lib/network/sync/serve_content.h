@@ -14,7 +14,7 @@ struct msy_content_channel {
     uint32_t ours, theirs;
     uint32_t confirmed; /* Our number as the peer last repeated it. */
     bool announce;      /* True if the peer must be told the numbers. */
-    bool enabled, member, up, busy, pipelines;
+    bool enabled, member, up, busy;
     uint64_t moved_ms; /* When the worker last learned that the link makes progress. */
     uint64_t checked;  /* The value of `membership` for which `member` holds. */
     uint64_t checked_lsn;

@@ -15,12 +15,11 @@
 /* An id covers this much of a payload, which includes the header of a change or a row. */
 #define MSY_FRAGMENT_ID_INPUT_BYTES 1024u
 
-bool msy_fragments_needed(const struct msy_mesh_link *link, size_t payload_len, uint64_t room)
+bool msy_fragments_needed(size_t payload_len, uint64_t room)
 {
     /* A small change of about the budget's size still arrives in one round. */
     const uint64_t limit = room < MSY_CHANGES_BYTES_TARGET ? room + room / 2 : room;
-    return (link->features & MSY_FEATURE_FRAGMENTS) != 0 &&
-           payload_len > msy_min_u64(limit, MSY_CHANGES_BYTES_TARGET) + MSY_FRAGMENT_SLACK_BYTES;
+    return payload_len > msy_min_u64(limit, MSY_CHANGES_BYTES_TARGET) + MSY_FRAGMENT_SLACK_BYTES;
 }
 
 /* Returns the mark of none of the payload's bytes. */
@@ -232,8 +231,7 @@ meshsync_status msy_serve_on_resume(struct msy_mesh *mesh, struct msy_mesh_link 
     struct msy_resume resume;
     struct msy_channel *channel = NULL;
     (void)mesh;
-    if ((link->features & MSY_FEATURE_FRAGMENTS) == 0 ||
-        !msy_message_get_resume(content, &resume)) {
+    if (!msy_message_get_resume(content, &resume)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, resume.channel, MSY_DIR_OUT, &channel);

@@ -19,7 +19,7 @@ struct msy_outgoing {
 };
 
 /* Returns true if a payload clearly exceeds one message or `room`, and the peer takes fragments. */
-bool msy_fragments_needed(const struct msy_mesh_link *link, size_t payload_len, uint64_t room);
+bool msy_fragments_needed(size_t payload_len, uint64_t room);
 /* Returns true if the peer may have the beginning of the payload. */
 bool msy_fragments_begun(const struct msy_channel *channel, uint8_t type, meshsync_bytes payload);
 /* Replaces the last message in link->plain, which begins at `start`, by fragments of about `room`

@@ -46,8 +46,7 @@ meshsync_status msy_serve_on_get_image(struct msy_mesh *mesh, struct msy_mesh_li
 {
     struct msy_get_image get;
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SNAPSHOTS) == 0 ||
-        !msy_message_get_get_image(content, &get)) {
+    if (!msy_message_get_get_image(content, &get)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, get.channel, MSY_DIR_OUT, &channel);
@@ -134,7 +133,7 @@ static meshsync_status image_next_batch(struct msy_mesh *mesh, struct msy_store_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (msy_fragments_needed(link, rows->len, msy_pace_metered_room(mesh, link, rank)) ||
+    if (msy_fragments_needed(rows->len, msy_pace_metered_room(mesh, link, rank)) ||
         msy_fragments_begun(channel, MSY_MESSAGE_IMAGE, message.rows)) {
         status = msy_fragments_start(mesh, link, channel, start, rows->len);
         if (status == MESHSYNC_OK) {

@@ -181,8 +181,7 @@ meshsync_status msy_serve_parallel_on_share(struct msy_mesh *mesh, struct msy_me
 {
     uint64_t numbers[2];
     struct msy_channel *channel = NULL;
-    if ((link->features & MSY_FEATURE_SHARE) == 0 ||
-        !msy_message_get_numbers(content, numbers, 2) || numbers[1] == 0 ||
+    if (!msy_message_get_numbers(content, numbers, 2) || numbers[1] == 0 ||
         numbers[1] > MSY_PARTS_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -233,7 +232,7 @@ meshsync_status msy_serve_parallel_on_fetch(struct msy_mesh *mesh, struct msy_me
     struct msy_channel *channel = NULL;
     struct msy_store_txn *txn = NULL;
     bool has = false;
-    if ((link->features & MSY_FEATURE_SHARE) == 0 || !msy_message_get_tips(content, &spans)) {
+    if (!msy_message_get_tips(content, &spans)) {
         return MESHSYNC_E_PROTOCOL;
     }
     meshsync_status status = msy_channel_slot(link, spans.channel, MSY_DIR_OUT, &channel);

@@ -85,7 +85,7 @@ static bool push_fits(struct msy_mesh *mesh, struct msy_mesh_link *link,
     const uint64_t room = msy_pace_metered_room(mesh, link, item->rank);
     /* Only a stream can stop in the middle of a change. */
     return room > 0 &&
-           (item->change.len <= room || !msy_fragments_needed(link, item->change.len, room)) &&
+           (item->change.len <= room || !msy_fragments_needed(item->change.len, room)) &&
            msy_session_backlog(link) + item->change.len <= limits[item->rank].bytes_max &&
            msy_serve_may(mesh, link, limits[item->rank].rate_class);
 }
@@ -123,8 +123,8 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
     }
     uint32_t flags = item->early ? 0 : MSY_CHANGES_DURABLE;
     meshsync_bytes change = item->change;
-    const bool large = msy_fragments_needed(link, change.len, UINT64_MAX);
-    if (!large && (link->features & MSY_FEATURE_SHORT) != 0 && msy_change_has_prefix(change)) {
+    const bool large = msy_fragments_needed(change.len, UINT64_MAX);
+    if (!large && msy_change_has_prefix(change)) {
         flags |= MSY_CHANGES_SHORT;
         change.data += MSY_CHANGE_PREFIX_BYTES;
         change.len -= MSY_CHANGE_PREFIX_BYTES;

@@ -95,10 +95,8 @@ bool msy_serve_snapshots_refresh(struct msy_mesh *mesh, struct msy_store_txn *tx
         return false;
     }
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link)) != NULL) {
-        if ((link->features & MSY_FEATURE_SNAPSHOTS) != 0) {
-            msy_session_wrote(mesh, link, snapshots_put(link, channel, space, msy_bytes(NULL, 0)));
-            msy_digest_restart(mesh, space, channel, msy_session_fence(mesh, link));
-        }
+        msy_session_wrote(mesh, link, snapshots_put(link, channel, space, msy_bytes(NULL, 0)));
+        msy_digest_restart(mesh, space, channel, msy_session_fence(mesh, link));
     }
     return true;
 }
@@ -107,7 +105,7 @@ void msy_serve_snapshots_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               const struct msy_channel *channel)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
-    if (space != NULL && space->held.len > 0 && (link->features & MSY_FEATURE_SNAPSHOTS) != 0) {
+    if (space != NULL && space->held.len > 0) {
         msy_session_wrote(mesh, link, snapshots_put(link, channel, space, msy_bytes(NULL, 0)));
     }
 }

@@ -20,7 +20,7 @@ static meshsync_status tag_put_page(struct msy_mesh *mesh, struct msy_mesh_link 
     const size_t start = link->plain.len;
     uint64_t bytes = page->rows.len;
     meshsync_status status = msy_message_put_tag(&link->plain, channel->ours, page);
-    if (status == MESHSYNC_OK && msy_fragments_needed(link, page->rows.len, 0)) {
+    if (status == MESHSYNC_OK && msy_fragments_needed(page->rows.len, 0)) {
         status = msy_fragments_split(link, channel, start,
                                      msy_pace_metered_room(mesh, link, MSY_RANK_BULK), &bytes);
     }
@@ -44,7 +44,7 @@ meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
         return status;
     }
     struct msy_serve_channel *serve = channel->serve;
-    const bool continues = (link->features & MSY_FEATURE_FRAGMENTS) != 0 && page->next.len > 0;
+    const bool continues = page->next.len > 0;
     const uint64_t backlog = msy_session_backlog(link);
     if (backlog > (continues ? MSY_TAG_BACKLOG_BYTES : MSY_PUSH_OUT_BYTES_MAX)) {
         return MESHSYNC_OK; /* The peer asks again. */

@@ -396,12 +396,10 @@ static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_lin
     if (status != MESHSYNC_OK || changes.len == 0) {
         return status;
     }
-    if ((changes.data[0] & MSY_FRAGMENT_FLAG) != 0 &&
-        (link->features & MSY_FEATURE_FRAGMENTS) != 0) {
+    if ((changes.data[0] & MSY_FRAGMENT_FLAG) != 0) {
         return sync_on_fragment(mesh, link, changes);
     }
-    const bool image =
-        (changes.data[0] & MSY_CHANGES_IMAGE) != 0 && (link->features & MSY_FEATURE_SNAPSHOTS) != 0;
+    const bool image = (changes.data[0] & MSY_CHANGES_IMAGE) != 0;
     return image ? msy_fetch_on_image(mesh, link, changes)
                  : msy_fetch_on_changes(mesh, link, changes);
 }

@@ -16,7 +16,7 @@ struct upgrade_facts {
     bool rotated;     /* True if the founder is an old key of this node, with the seed below. */
     bool unappointed; /* True if this device is a member only by its rotation in version 1. */
     uint8_t seed[MSY_SIGN_SEED_BYTES];
-    uint32_t old_count;               /* Number of connected members that do not support it. */
+    uint32_t old_count;               /* Number of members that may not support it. */
     char old[MSY_DEVICE_LABEL_BYTES]; /* Name of one of these members. */
 };
 

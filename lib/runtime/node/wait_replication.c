@@ -231,7 +231,23 @@ bool msy_wait_lacks_tag(meshsync_space *space)
     return lacks;
 }
 
-bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error)
+static bool wait_explain_outdated(meshsync_node *node, uint32_t space, meshsync_error *error)
+{
+    struct msy_outdated outdated = {.count = 0};
+    if (node->network != NULL) {
+        msy_network_outdated(node->network, space, &outdated);
+    }
+    if (outdated.count == 0) {
+        return false;
+    }
+    const uint8_t *id = outdated.device;
+    (void)msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_PEER_TOO_OLD,
+                           "timed out, and cannot sync with %02x%02x%02x%02x at %.100s: %s", id[0],
+                           id[1], id[2], id[3], outdated.address, MSY_OUTDATED_MESSAGE);
+    return true;
+}
+
+static bool wait_explain_refusal(meshsync_node *node, uint32_t space, meshsync_error *error)
 {
     meshsync_refusal refusal = {.size = sizeof refusal};
     if (error == NULL || msy_wait_refusal(node, space, &refusal) != MESHSYNC_OK ||
@@ -240,6 +256,11 @@ bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error
     }
     (void)msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", refusal.message);
     return true;
+}
+
+bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error)
+{
+    return wait_explain_refusal(node, space, error) || wait_explain_outdated(node, space, error);
 }
 
 /* ---- Asynchronous commits ---- */
@@ -451,14 +472,21 @@ static meshsync_status wait_not_agreed(meshsync_space *space, const struct msy_w
             "the space on the faulty node and join it again",
             (unsigned long long)msy_get_be64(agreement.device), (unsigned)agreement.agree);
     }
+    if (wait_explain_outdated(space->node, space->number, error)) {
+        return MESHSYNC_E_TIMEOUT;
+    }
     return msy_fail(error, MESHSYNC_E_TIMEOUT,
                     "%u of %u peers have shown the same content in time: connected peers compare "
                     "after 2 seconds without writes",
                     (unsigned)agreement.agree, (unsigned)wait->k);
 }
 
-static meshsync_status wait_timed_out(const struct msy_wait *wait, bool here, meshsync_error *error)
+static meshsync_status wait_timed_out(meshsync_space *space, const struct msy_wait *wait, bool here,
+                                      meshsync_error *error)
 {
+    if (wait_explain_outdated(space->node, space->number, error)) {
+        return MESHSYNC_E_TIMEOUT;
+    }
     if (here && wait->peer != NULL) {
         return msy_fail(error, MESHSYNC_E_TIMEOUT, "the peer did not confirm the version in time");
     }
@@ -499,7 +527,7 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
                      : msy_wait_progress(node, here ? MSY_PROGRESS_PEERS : MSY_PROGRESS_COMMITS,
                                          version, wait->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT &&
-            (msy_wait_explain(node, space->number, error) ||
+            (wait_explain_refusal(node, space->number, error) ||
              (!here && msy_wait_check_proven(space, status, error) == status))) {
             return status;
         }
@@ -511,7 +539,7 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
         }
         if (status == MESHSYNC_E_TIMEOUT) {
             return here && wait->agreed ? wait_not_agreed(space, wait, error)
-                                        : wait_timed_out(wait, here, error);
+                                        : wait_timed_out(space, wait, here, error);
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "the node is closing");

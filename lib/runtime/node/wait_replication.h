@@ -64,8 +64,8 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error);
 /* Explains why this device is not admitted to the space, using msy_refusal_own(). */
 meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal);
-/* If this device knows why it is not admitted, sets error to E_TIMEOUT with that reason and returns
- * true. */
+/* If this device knows why it is not admitted, or has refused a peer of the space as too old, sets
+ * error to E_TIMEOUT with that reason and returns true. */
 bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error);
 /* Blocks until the node makes progress. Returns OK, E_TIMEOUT or E_CANCELLED. A read-only node is
  * never signalled and must poll. For such a node, this function returns OK after a short sleep. */

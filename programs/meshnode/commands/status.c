@@ -270,19 +270,19 @@ static bool status_previous(struct cli_context *ctx, const meshsync_space_info *
     return info->previous_copy == 0 || json_put(item, "previous_copy", json_true());
 }
 
-/* Reports the peers whose release cannot exchange compacted history, if there are any. */
+/* Reports the peers that were refused because their release is too old, if there are any. */
 static bool status_outdated(struct cli_context *ctx, const meshsync_space_info *info, json_t *item)
 {
     if (info->outdated_peers == 0) {
         return true;
     }
     if (!ctx->json) {
-        io_text(&ctx->io, "  peer needs an update to sync compacted history: ");
+        io_text(&ctx->io, "  peer is refused because its release is older than 0.5: ");
         print_hex(ctx, info->outdated_peer, 8);
         if (info->outdated_peers > 1) {
             io_printf(&ctx->io, " and %" PRIu64 " more", info->outdated_peers - 1);
         }
-        io_text(&ctx->io, "; install meshsync 0.3 or later there\n");
+        io_text(&ctx->io, "; upgrade meshsync there\n");
     }
     json_t *object = json_object();
     return json_put(item, "needs_update", object) &&

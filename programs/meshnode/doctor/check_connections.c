@@ -14,7 +14,7 @@ struct connections {
     struct probe *probe;
     size_t addresses; /* Number of addresses that may lead to a member. */
     size_t missing;   /* Number of members that are neither alive nor known to have stopped. */
-    bool refused;     /* A session exists, but one side refuses the space. */
+    bool refused;     /* A peer answers, but one side refuses the other. */
     size_t members;   /* Number of other members that have not departed. */
     bool hub;         /* Members come to this node, and it was given none of their addresses. */
 };
@@ -31,11 +31,8 @@ static void connection_refusal(struct probe *probe, const meshsync_peer_info *pe
     char label[PROBE_LABEL_BYTES];
     const bool here = refusal->direction == MESHSYNC_REFUSED_HERE;
     (void)probe_label(probe, peer->id, label);
-    if (here && refusal->reason == MESHSYNC_REFUSAL_OUTDATED) {
-        report_add(report, &probe->origin, FINDING_PEER_TOO_OLD, peer->id,
-                   "the release of %s is too old", label);
-    } else if (probe->refusal.reason != MESHSYNC_REFUSAL_NONE ||
-               (here && refusal->reason == MESHSYNC_REFUSAL_REMOVED)) {
+    if (probe->refusal.reason != MESHSYNC_REFUSAL_NONE ||
+        (here && refusal->reason == MESHSYNC_REFUSAL_REMOVED)) {
         return; /* The first is already reported, and the second is intended. */
     } else if (here) {
         report_add(report, &probe->origin, FINDING_PEER_NOT_ADMITTED, peer->id,
@@ -117,7 +114,8 @@ static void connection_address_check(struct connections *all, const meshsync_pee
                                              (alone || device->state != MESHSYNC_MEMBER_ALIVE)
                                        : all->missing > 0 || probe->stats.sessions == 0 ||
                                              probe->refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED;
-    if (needed && peer->last_error != MESHSYNC_OK) {
+    if (needed && peer->last_error != MESHSYNC_OK &&
+        peer->last_error_reason != MESHSYNC_REASON_PEER_TOO_OLD) {
         connection_address_failed(probe, peer);
     }
 }
@@ -269,11 +267,13 @@ void check_connections(struct probe *probe)
         }
     }
     if (probe->info.outdated_peers > 0) {
+        all.refused = true;
         report_add(probe->report, &probe->origin, FINDING_PEER_TOO_OLD, probe->info.outdated_peer,
                    "the release of %s is too old",
                    probe_label(probe, probe->info.outdated_peer, label));
         report_evidence(probe->report,
-                        "%" PRIu64 " peer%s cannot sync compacted history, which needs release 0.3",
+                        "%" PRIu64 " peer%s refused for a release older than 0.5: upgrade meshsync "
+                        "there, and no write is lost",
                         probe->info.outdated_peers, plural_s(probe->info.outdated_peers));
     }
     if (probe->connected_count == 0 && !all.refused && expects_members) {

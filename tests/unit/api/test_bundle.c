@@ -368,7 +368,7 @@ static void test_malicious(void **state)
     assert_int_equal(info.duplicate, info.changes - 1);
     api_get(pair.in_b, "k", text);
     assert_string_equal(text, "");
-    bad.bytes[at] = MSY_MESSAGE_HELLO; /* Not a message of bundles. */
+    bad.bytes[at] = MSY_MESSAGE_SPACES; /* Not a message of bundles. */
     seal(&bad);
     save(pair.third, bad.bytes, bad.len);
     API_FAILS(MESHSYNC_E_PROTOCOL, meshsync_bundle_apply(pair.b, pair.third, NULL, &error));

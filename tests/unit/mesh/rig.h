@@ -31,7 +31,7 @@ struct rig_node {
     uint64_t timer_ms;
     uint32_t link_next; /* Even. */
     bool failed;        /* Its mesh machine gave up, as it may: a shell would begin it anew. */
-    uint64_t lacks;     /* Feature bits that it does not know; from its next start on. */
+    uint64_t lacks;     /* Feature bits that it does not offer; from its next start on. */
     uint32_t sketch_tips_min;              /* As of msy_mesh_offer; from its next start on. */
     uint64_t total_rate, peer_rate, burst; /* From its next start on. */
     uint64_t day_bytes;                    /* As of these. */
@@ -39,7 +39,7 @@ struct rig_node {
     uint64_t metered;  /* enum meshsync_metered; the same. */
     uint64_t exchange; /* As of these: enum meshsync_exchange. */
     uint64_t ahead_ms; /* Its replica's clock. */
-    bool hasty;        /* It asks again for what it has to hold, as version 0.1 does. */
+    bool hasty;        /* It asks again for what it has to hold. */
     bool lies;         /* It tells another digest than it has. */
     bool deaf;         /* Received changes are not given to the replica, nor answered. */
     bool busy;         /* They are given to it when rig_rest says so: */

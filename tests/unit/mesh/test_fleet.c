@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that what a hub sends, keeps and visits for a device does not depend on its other spaces,
- * and that nodes with many spaces find the shared ones, whichever side dials or is older. */
+ * and that nodes with many spaces find the shared ones, whichever side dials. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -73,17 +73,12 @@ static void other_spaces_cost_a_session_nothing(void **state)
 
 static void shared_spaces_are_found(void **state)
 {
-    enum { HUB_MANY = 1, DEVICE_MANY = 2, HUB_OLD = 4, DEVICE_OLD = 8, HUB_DIALS = 16, LATE = 32 };
+    enum { HUB_MANY = 1, DEVICE_MANY = 2, HUB_DIALS = 4, LATE = 8 };
     (void)state;
     for (uint32_t way = 0; way < 2 * LATE; way++) {
         const uint32_t dialler = (way & HUB_DIALS) != 0 ? HUB : DEVICE;
         rig_open(&rig, 2);
         rig_found(&rig);
-        for (uint32_t node = 0; node < 2; node++) {
-            rig.nodes[node].lacks =
-                (way & (node == HUB ? HUB_OLD : DEVICE_OLD)) != 0 ? MSY_FEATURE_MANY : 0;
-            rig_restart(&rig, node);
-        }
         rig_dial(&rig, dialler, 1 - dialler);
         rig_run(&rig, (way & LATE) != 0 ? 1000 : 0); /* The spaces come during the session. */
         add_spaces(HUB, (way & HUB_MANY) != 0 ? 9 : 0);

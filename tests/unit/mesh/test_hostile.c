@@ -80,7 +80,7 @@ static void broken_messages_end_the_session(void **state)
         {0, 0, {0}},                                             /* No type, */
         {99, 1, {0x90}},                                         /* an unknown one, */
         {127, 1, {0x90}},                                        /* another. */
-        {MSY_MESSAGE_HELLO, 3, {0x92, 1, 2}},                    /* A second HELLO. */
+        {1, 3, {0x92, 1, 2}},                                    /* A reserved type. */
         {MSY_MESSAGE_SPACES, 1, {0x90}},                         /* Malformed content, */
         {MSY_MESSAGE_OPEN, 2, {0x91, 0}},                        /* ... */
         {MSY_MESSAGE_SHUT, 2, {0x91, 9}},                        /* A number that is nobody's. */
@@ -318,25 +318,21 @@ static void say_short(uint32_t flags)
     msy_buf_fini(&buf);
 }
 
-static void only_pushes_are_short_and_where_both_know_it(void **state)
+static void only_pushes_are_short(void **state)
 {
     (void)state;
     static const struct {
         uint32_t flags;
-        uint64_t lacks;
         bool good;
     } rows[] = {
-        {MSY_CHANGES_SHORT | MSY_CHANGES_DURABLE, 0, true},
-        {MSY_CHANGES_SHORT, 0, true},
-        {MSY_CHANGES_SHORT | MSY_CHANGES_DURABLE, MSY_FEATURE_SHORT, false},
-        {MSY_CHANGES_SHORT | MSY_CHANGES_DURABLE | MSY_CHANGES_STREAM, 0, false},
-        {MSY_CHANGES_SHORT | MSY_CHANGES_INTRODUCTION, 0, false},
-        {MSY_CHANGES_DURABLE, 0, false}, /* Short, and does not say so. */
+        {MSY_CHANGES_SHORT | MSY_CHANGES_DURABLE, true},
+        {MSY_CHANGES_SHORT, true},
+        {MSY_CHANGES_SHORT | MSY_CHANGES_DURABLE | MSY_CHANGES_STREAM, false},
+        {MSY_CHANGES_SHORT | MSY_CHANGES_INTRODUCTION, false},
+        {MSY_CHANGES_DURABLE, false}, /* Short, and does not say so. */
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         rig_open(&rig, 2);
-        rig.nodes[1].lacks = rows[i].lacks;
-        rig_restart(&rig, 1);
         rig_found(&rig);
         rig_join(&rig, 1);
         rig_dial(&rig, 1, 0);
@@ -499,7 +495,7 @@ int main(void)
         cmocka_unit_test(a_stuck_peer_is_not_written_for_without_end),
         cmocka_unit_test(who_asks_and_does_not_read_is_given_up),
         cmocka_unit_test(forged_changes_end_the_session),
-        cmocka_unit_test(only_pushes_are_short_and_where_both_know_it),
+        cmocka_unit_test(only_pushes_are_short),
         cmocka_unit_test(a_lie_about_a_tip_keeps_nothing_away),
         cmocka_unit_test(rejected_changes_end_the_session),
         cmocka_unit_test(different_content_is_an_alarm),

@@ -148,7 +148,7 @@ static void a_late_newcomer_stays_out(void **state)
     rig_close(&rig);
 }
 
-/* A peer of version 0.1 asks again and again for what it has to hold: it gets it once more. */
+/* A faulty peer that asks again and again for what it has to hold gets it once more. */
 static void what_is_held_is_not_served_for_ever(void **state)
 {
     enum { CHANGES = 10 };

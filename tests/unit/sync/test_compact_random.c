@@ -27,9 +27,6 @@ struct story {
     uint64_t seed;
     uint32_t nodes;
     uint32_t joined;
-    /* The last node is of an earlier version. It and the first forget nothing, and the others only
-     * what the first has. */
-    bool old;
     bool lives[NODES_MAX][KEYS]; /* Of each node's own keys, which nobody else writes. */
     uint64_t installs;
 };
@@ -67,20 +64,11 @@ static void newcomer(struct story *story)
     uint32_t node = story->joined;
     if (node < story->nodes) {
         story->joined += 1;
-        if (story->old && node == story->nodes - 1) {
-            rig.nodes[node].lacks = MSY_FEATURE_SNAPSHOTS;
-            rig_restart(&rig, node);
-        }
         rig_join(&rig, node);
         for (uint32_t i = 0; i < node; i++) {
             rig_dial(&rig, node, i);
         }
     }
-}
-
-static bool may_forget(const struct story *story, uint32_t node)
-{
-    return !story->old || (node != 0 && node != story->nodes - 1 && rig_same(&rig, 0, node));
 }
 
 static void step(struct story *story)
@@ -91,7 +79,7 @@ static void step(struct story *story)
     switch (draw(story, 12)) {
     case 0: newcomer(story); break;
     case 1:
-        if (member && may_forget(story, node)) {
+        if (member) {
             rig_forget(&rig, node);
         }
         break;
@@ -149,7 +137,6 @@ static void play(struct story *story)
     msy_prng_init(&story->prng, story->seed);
     story->nodes = 2 + draw(story, NODES_MAX - 1);
     story->joined = 1;
-    story->old = draw(story, 5) == 0;
     rig_open(&rig, story->nodes);
     rig.latency_ms = 1 + draw(story, 20);
     rig_found(&rig);

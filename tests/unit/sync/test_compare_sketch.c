@@ -229,7 +229,7 @@ static void a_hundred_of_ten_thousand_cost_little(void **state)
         open_two(0);
         put_heads(ACTORS, cases[c].heads);
         meet_often(&cost);
-        rig.nodes[0].lacks |= MSY_FEATURE_SKETCH;
+        rig.nodes[0].sketch_tips_min = rig.nodes[1].sketch_tips_min = UINT32_MAX;
         meet_again();
         check_known();
         print_message("%u of %u actors differ, %s: %llu bytes of clock in both directions, %llu "
@@ -332,24 +332,17 @@ static void heads_few(uint32_t actor, uint64_t seqs[2])
     seqs[1] = 1 + actor % 9 + (actor % 20 == 13 ? 1 : 0);
 }
 
-/* Who has no sketches, or begins with them at another size, is told whole vectors. */
+/* A node that begins with sketches at another size is told whole vectors. */
 static void nodes_without_sketches_are_told_as_before(void **state)
 {
     static const struct {
-        uint64_t lacks[2];
         uint32_t tips_min[2];
-    } cases[] = {{{MSY_FEATURE_SKETCH, 0}, {2, 2}},
-                 {{0, MSY_FEATURE_SKETCH}, {2, 2}},
-                 {{MSY_FEATURE_CLOCK, 0}, {2, 2}},
-                 {{0, MSY_FEATURE_CLOCK}, {2, 2}},
-                 {{0, 0}, {1000, 2}},
-                 {{0, 0}, {2, 1000}}};
+    } cases[] = {{{1000, 2}}, {{2, 1000}}};
     (void)state;
     for (uint32_t c = 0; c < sizeof cases / sizeof cases[0]; c++) {
         open_two(2);
         put_heads(100, heads_few);
         for (uint32_t node = 0; node < 2; node++) {
-            rig.nodes[node].lacks |= cases[c].lacks[node];
             rig.nodes[node].sketch_tips_min = cases[c].tips_min[node];
         }
         meet_again();
@@ -567,34 +560,6 @@ static void who_seeks_out_of_turn_is_sent_away(void **state)
     }
 }
 
-static void sketches_are_for_who_offered_them(void **state)
-{
-    const uint8_t symbols[MSY_SKETCH_SYMBOL_BYTES] = {0};
-    (void)state;
-    for (uint32_t which = 0; which < 3; which++) {
-        open_equal();
-        rig.nodes[1].lacks |= MSY_FEATURE_SKETCH;
-        meet_again();
-        const struct msy_sketch_part part = {.channel = channel_of(1)->ours,
-                                             .symbols = {symbols, sizeof symbols}};
-        const struct msy_swap swap = {.channel = channel_of(1)->ours, .digest = part.symbols.data};
-        uint8_t digest[MSY_CLOCK_BYTES] = {0};
-        struct msy_swap question = swap;
-        question.digest = digest;
-        if (which == 0) {
-            say_seek(1, 0, 8);
-        } else if (which == 1) {
-            assert_int_equal(msy_message_put_sketch(&said, &part), MESHSYNC_OK);
-        } else {
-            assert_int_equal(msy_message_put_swap(&said, &question), MESHSYNC_OK);
-        }
-        say(1);
-        rig_run(&rig, 10);
-        assert_int_equal(rig.nodes[0].went_status, MESHSYNC_E_PROTOCOL);
-        close_said();
-    }
-}
-
 static void open_differing(void)
 {
     open_two(2);
@@ -700,7 +665,6 @@ int main(void)
         cmocka_unit_test(who_seeks_for_ever_is_told_once),
         cmocka_unit_test(one_comparison_may_follow_another),
         cmocka_unit_test(who_seeks_out_of_turn_is_sent_away),
-        cmocka_unit_test(sketches_are_for_who_offered_them),
         cmocka_unit_test(lies_are_not_taken_for_a_vector),
         cmocka_unit_test(nonsense_for_a_sketch_ends_it),
         cmocka_unit_test(nobody_waits_for_ever),

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests that replicas with equal version vectors exchange only a digest, that the vector follows if
- * the digest is not enough, and that peers without digest support still get the vector.
+ * Tests that replicas with equal version vectors exchange only a digest, and that the vector
+ * follows if the digest is not enough.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -208,27 +208,6 @@ static void notes_may_come_before_the_vector(void **state)
     rig_close(&rig);
 }
 
-static void nodes_without_digests_are_told_as_before(void **state)
-{
-    (void)state;
-    for (uint32_t who = 0; who < 3; who++) {
-        open_two();
-        rig.nodes[0].lacks = who != 1 ? MSY_FEATURE_CLOCK : 0;
-        rig.nodes[1].lacks = who != 0 ? MSY_FEATURE_CLOCK : 0;
-        meet_again();
-        assert_true(rig_settle(&rig, 5000));
-        for (uint32_t i = 0; i < 2; i++) {
-            assert_int_equal(stats_of(i).clocks_equal + stats_of(i).clocks_asked, 0);
-            assert_true(channel_of(i)->vector_known);
-        }
-        rig_put(&rig, 0, "c", "2");
-        rig_put(&rig, 1, "d", "3");
-        assert_true(rig_settle(&rig, 5000));
-        assert_true(rig_same(&rig, 0, 1));
-        rig_close(&rig);
-    }
-}
-
 static void an_old_backup_is_found_out(void **state)
 {
     (void)state;
@@ -301,28 +280,6 @@ static void digests_after_the_first_are_skipped(void **state)
     rig_close(&rig);
 }
 
-/* Who said that it knows no digests may not use them. */
-static void digests_are_for_who_offered_them(void **state)
-{
-    (void)state;
-    for (uint32_t which = 0; which < 2; which++) {
-        struct msy_buf buf;
-        uint8_t digest[MSY_CLOCK_BYTES] = {0};
-        open_two();
-        rig.nodes[1].lacks = MSY_FEATURE_CLOCK;
-        meet_again();
-        const uint64_t ask[2] = {channel_of(1)->ours, MSY_ASK_LEVEL_VECTOR};
-        msy_buf_init(&buf, &rig.alloc, 1 << 20);
-        assert_int_equal(which == 0 ? msy_message_put_clock(&buf, channel_of(1)->ours, digest)
-                                    : msy_message_put_numbers(&buf, MSY_MESSAGE_ASK, ask, 2),
-                         MESHSYNC_OK);
-        say(1, &buf);
-        assert_int_equal(rig.nodes[0].went_status, MESHSYNC_E_PROTOCOL);
-        msy_buf_fini(&buf);
-        rig_close(&rig);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -331,11 +288,9 @@ int main(void)
         cmocka_unit_test(another_change_of_the_same_number_is_another_digest),
         cmocka_unit_test(what_differs_is_asked_for),
         cmocka_unit_test(notes_may_come_before_the_vector),
-        cmocka_unit_test(nodes_without_digests_are_told_as_before),
         cmocka_unit_test(an_old_backup_is_found_out),
         cmocka_unit_test(who_asks_again_is_not_answered_again),
         cmocka_unit_test(digests_after_the_first_are_skipped),
-        cmocka_unit_test(digests_are_for_who_offered_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

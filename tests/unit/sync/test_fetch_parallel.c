@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests when a fetch is split among peers, including peers without support for it. A peer that lies
- * about the parts may only cost time. tests/sim/test_parallel_fetch.c measures the speedup.
+ * Tests when a fetch is split among peers. A peer that lies about the parts may only cost time.
+ * tests/sim/test_parallel_fetch.c measures the speedup.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -33,12 +33,11 @@ static void write_some(uint32_t count, uint32_t writers)
     }
 }
 
-/* Three that have it all, and a late one that comes back to them; lacks: features. */
-static void open_late(uint32_t count, const uint64_t lacks[NODES])
+/* Three that have it all, and a late one that comes back to them. */
+static void open_late(uint32_t count)
 {
     rig_open(&rig, NODES);
     for (uint32_t i = 0; i < NODES; i++) {
-        rig.nodes[i].lacks = lacks != NULL ? lacks[i] : 0;
         rig.nodes[i].peer_rate = PEER_BYTES_PER_S;
         rig.nodes[i].burst = BURST_BYTES;
         rig_restart(&rig, i);
@@ -95,7 +94,7 @@ static void much_is_shared_and_little_is_not(void **state)
     (void)state;
     for (uint32_t shares = 0; shares < 2; shares++) {
         rig.shares = shares == 1;
-        open_late(CHANGES, NULL);
+        open_late(CHANGES);
         uint64_t before = sent();
         uint64_t lacks = rig_changes(&rig, 0) - rig_changes(&rig, LATE);
         while (!rig_same(&rig, 0, LATE)) {
@@ -104,24 +103,6 @@ static void much_is_shared_and_little_is_not(void **state)
         assert_int_equal(sent() - before, lacks);
         assert_int_equal(stats_of(LATE).changes_again, 0);
         assert_true(rig.shares == (stats_of(LATE).parts_in > 0));
-        close_equal();
-    }
-}
-
-static void who_does_not_know_of_it_is_fetched_from_as_ever(void **state)
-{
-    (void)state;
-    rig.shares = true;
-    for (uint32_t who = 1; who < 1u << NODES; who++) {
-        uint64_t lacks[NODES];
-        for (uint32_t i = 0; i < NODES; i++) {
-            lacks[i] = (who >> i & 1) != 0 ? MSY_FEATURE_SHARE : 0;
-        }
-        open_late(CHANGES / 4, lacks);
-        while (!rig_same(&rig, 0, LATE)) {
-            rig_run(&rig, 1);
-        }
-        assert_true(lacks[LATE] == 0 || stats_of(LATE).parts_in == 0);
         close_equal();
     }
 }
@@ -157,7 +138,7 @@ static void a_guide_that_lies_costs_time_alone(void **state)
     (void)state;
     rig.shares = true;
     for (uint32_t lie = 0; lie < 3; lie++) {
-        open_late(CHANGES, NULL);
+        open_late(CHANGES);
         wait_for_share();
         struct msy_tip tip = rig_tip(&rig, 0);
         tip.seq += lie == 0 ? 1000 : 0;
@@ -176,7 +157,7 @@ static void a_part_that_cannot_be_ends_the_session(void **state)
     (void)state;
     struct msy_tip tip = {.seq = 5};
     rig.shares = true;
-    open_late(CHANGES, NULL);
+    open_late(CHANGES);
     wait_for_share();
     uint32_t went = rig.nodes[LATE].went;
     msy_put_be64(tip.hash, 6); /* From 6 to 5. */
@@ -195,7 +176,7 @@ static void the_parts_of_a_peer_that_went_come_from_others(void **state)
     (void)state;
     rig.shares = true;
     for (uint32_t gone = 0; gone < LATE; gone++) {
-        open_late(CHANGES, NULL);
+        open_late(CHANGES);
         wait_for_share();
         while (stats_of(LATE).parts_in < 8) {
             rig_run(&rig, 1);
@@ -215,7 +196,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(much_is_shared_and_little_is_not),
-        cmocka_unit_test(who_does_not_know_of_it_is_fetched_from_as_ever),
         cmocka_unit_test(a_guide_that_lies_costs_time_alone),
         cmocka_unit_test(a_part_that_cannot_be_ends_the_session),
         cmocka_unit_test(the_parts_of_a_peer_that_went_come_from_others),

@@ -207,31 +207,6 @@ static void asks_elsewhere(void **state)
     rig_close(&rig);
 }
 
-/* An earlier version is not asked, and is not disturbed. */
-static void an_earlier_version_is_not_asked(void **state)
-{
-    struct msy_mesh_stats stats;
-    (void)state;
-    begin(2);
-    rig.nodes[1].lacks = MSY_FEATURE_MEND;
-    rig_restart(&rig, 1);
-    rig_dial(&rig, 1, 0);
-    assert_true(rig_settle(&rig, SETTLE_MS));
-    spoil(0, 5, 80, 0x01);
-    (void)read_record(0, 5);
-    rig_run(&rig, WAIT_MS);
-    assert_int_equal(read_record(0, 5), MESHSYNC_E_STORE_CORRUPT);
-    msy_mesh_get_stats(rig.nodes[0].mesh, &stats);
-    assert_int_equal(stats.repairs_requested, 0);
-    assert_int_equal(rig_sessions(&rig, 0), 1);
-    rig.nodes[1].lacks = 0;
-    rig_restart(&rig, 1);
-    rig_dial(&rig, 1, 0);
-    rig_run(&rig, WAIT_MS);
-    assert_int_equal(read_record(0, 5), MESHSYNC_OK);
-    rig_close(&rig);
-}
-
 /* ---- A peer that means no good ---- */
 
 static void say(uint32_t node, struct msy_buf *bytes)
@@ -244,28 +219,22 @@ static void say(uint32_t node, struct msy_buf *bytes)
     msy_buf_reset(bytes);
 }
 
-/* An answer that nobody asked for; two questions in one; questions, or answers, of who has no such
- * feature: each ends the session. A question for what is not here is answered with nothing. */
+/* An answer that nobody asked for; two questions in one: each ends the session. A question for
+ * what is not here is answered with nothing. */
 static void who_breaks_the_rules_is_sent_away(void **state)
 {
     struct msy_buf buf;
     struct msy_tip tips[2];
     (void)state;
-    for (uint32_t which = 0; which < 5; which++) {
+    for (uint32_t which = 0; which < 3; which++) {
         begin(2);
-        if (which >= 3) {
-            rig.nodes[1].lacks = MSY_FEATURE_MEND;
-            rig_restart(&rig, 1);
-            rig_dial(&rig, 1, 0);
-            assert_true(rig_settle(&rig, SETTLE_MS));
-        }
         uint32_t ours = rig.nodes[1].mesh->links[0]->channels[0]->ours;
         tips[0] = rig_tip(&rig, 1);
         tips[0].seq += 1000;
         tips[1] = tips[0];
         memset(tips[1].actor.id, 0xFF, sizeof tips[1].actor.id);
         msy_buf_init(&buf, &rig.alloc, 1 << 20);
-        bool asks = which == 0 || which == 1 || which == 3;
+        bool asks = which == 0 || which == 1;
         assert_int_equal(
             asks ? msy_message_put_tips(&buf, MSY_MESSAGE_MEND, ours, 0, tips, which == 1 ? 2 : 1)
                  : msy_message_begin_mended(&buf, ours),
@@ -502,7 +471,6 @@ int main(void)
         cmocka_unit_test(all_records_come_back),
         cmocka_unit_test(serving_finds_it_and_goes_on),
         cmocka_unit_test(asks_elsewhere),
-        cmocka_unit_test(an_earlier_version_is_not_asked),
         cmocka_unit_test(who_breaks_the_rules_is_sent_away),
         cmocka_unit_test(another_change_is_a_breach),
         cmocka_unit_test(stubs_come_back),

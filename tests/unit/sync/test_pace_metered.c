@@ -33,11 +33,11 @@ static struct msy_mesh_stats stats_of(uint32_t node)
 }
 
 /* Two nodes in sync, of which 1 pays for the link from now on. */
-static void pair(uint64_t metered, uint64_t lacks)
+static void pair(uint64_t metered)
 {
     rig_open(&rig, 2);
     rig_found(&rig);
-    rig.nodes[0].lacks = lacks | MSY_FEATURE_PACKED;
+    rig.nodes[0].lacks = MSY_FEATURE_PACKED;
     rig_restart(&rig, 0);
     rig_join(&rig, 1);
     rig_dial(&rig, 1, 0);
@@ -73,7 +73,7 @@ static struct msy_pace_round round_of(uint32_t node, uint64_t id, uint64_t bytes
 static void only_notes_go(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     uint64_t before = rig_changes(&rig, 1);
     fill(0);
     fill(1);
@@ -103,7 +103,7 @@ static void a_round_replaces_a_silent_connection(void **state)
 {
     (void)state;
     for (uint32_t both = 0; both < 2; both++) {
-        pair(MESHSYNC_METERED_NOTES, 0);
+        pair(MESHSYNC_METERED_NOTES);
         struct msy_mesh_event meter = {.type = MSY_MESH_METER,
                                        .id = both != 0 ? MESHSYNC_METERED_CRITICAL : 0};
         rig_event(&rig, 0, &meter);
@@ -125,7 +125,7 @@ static void a_round_continues_after_an_outage(void **state)
 {
     (void)state;
     for (uint32_t sender = 0; sender < 2; sender++) {
-        pair(MESHSYNC_METERED_NOTES, 0);
+        pair(MESHSYNC_METERED_NOTES);
         fill(sender);
         rig.latency_ms = 100;
         struct msy_mesh_event event = {
@@ -143,7 +143,7 @@ static void a_round_continues_after_an_outage(void **state)
 static void two_sessions_of_a_device_are_one_peer(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     rig_dial(&rig, 1, rig_clone(&rig, 0));
     rig_run(&rig, 5000);
     assert_int_equal(rig_sessions(&rig, 1), 2);
@@ -154,7 +154,7 @@ static void two_sessions_of_a_device_are_one_peer(void **state)
 static void critical_changes_go(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_CRITICAL, 0);
+    pair(MESHSYNC_METERED_CRITICAL);
     rig_put(&rig, 0, "k", "normal");
     rig_run(&rig, 30000);
     assert_int_equal(rig_changes(&rig, 1) + 1, rig_changes(&rig, 0));
@@ -178,7 +178,7 @@ static void rounds_go_on_where_they_ended(void **state)
     bool more = true;
     uint64_t bytes = 0;
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     uint64_t before = stats_of(0).changes_out;
     fill(0);
     while (more) {
@@ -205,7 +205,7 @@ static void rounds_go_on_where_they_ended(void **state)
 static void rounds_count_what_is_sent(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     rig.nodes[0].lacks = 0; /* It packs. */
     rig_restart(&rig, 0);
     rig_run(&rig, 5000);
@@ -223,7 +223,7 @@ static void rounds_count_what_is_sent(void **state)
 static void rounds_send_as_well(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     uint64_t before = rig_changes(&rig, 0);
     fill(1);
     rig_run(&rig, 30000);
@@ -290,7 +290,7 @@ static void a_round_installs_a_snapshot(void **state)
 {
     char key[16];
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     rig_put(&rig, 0, "gone", "soon");
     assert_false(round_of(1, 1, ROUND_BYTES).more);
     assert_true(rig_lives(&rig, 1, "gone"));
@@ -314,7 +314,7 @@ static void rounds_continue_an_image(void **state)
     char key[16];
     uint64_t rounds = 1;
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, MSY_FEATURE_PACKED);
+    pair(MESHSYNC_METERED_NOTES);
     for (uint32_t i = 0; i < 100; i++) {
         (void)snprintf(key, sizeof key, "%u", i % 50);
         rig_put_large(&rig, 0, key, 2000);
@@ -332,20 +332,15 @@ static void rounds_continue_an_image(void **state)
     rig_close(&rig);
 }
 
-/* A round ends in time when nobody is there, or the peer knows nothing of terms. */
+/* A round ends in time when nobody is there. */
 static void rounds_end(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     rig_break(&rig, 0, 1, true);
     rig_run(&rig, 100);
     struct msy_pace_round round = round_of(1, 1, ROUND_BYTES);
     assert_int_equal(round.peers, 0);
-    rig_close(&rig);
-    pair(MESHSYNC_METERED_NOTES, MSY_FEATURE_TERMS);
-    assert_int_equal(round_of(1, 1, ROUND_BYTES).peers, 0);
-    rig_run(&rig, 20000);
-    assert_int_equal(rig_sessions(&rig, 1), 1);
     rig_close(&rig);
 }
 
@@ -356,7 +351,7 @@ static void a_round_is_cut(void **state)
     struct msy_mesh_event event = {
         .type = MSY_MESH_ROUND, .id = 1, .out_bytes = UINT32_MAX, .lsn_last = ROUND_MS};
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     fill(0);
     rig.nodes[0].peer_rate = 100000;
     rig.nodes[0].burst = 20000;
@@ -381,7 +376,7 @@ static void a_round_is_cut(void **state)
 static void who_paid_comes_back(void **state)
 {
     (void)state;
-    pair(MESHSYNC_METERED_NOTES, 0);
+    pair(MESHSYNC_METERED_NOTES);
     fill(1);
     rig_run(&rig, HOUR_MS / 10);
     assert_false(rig_same(&rig, 0, 1));
@@ -456,7 +451,7 @@ static void terms_are_checked(void **state)
     static const uint64_t wrong[][4] = {
         {4, 0, 0, 0}, {3, UINT64_MAX, 0, 0}, {3, 0, (uint64_t)HOUR_MS + 1, 0}, {3, 0, 0, 2}};
     (void)state;
-    pair(MESHSYNC_METERED_NOT, 0);
+    pair(MESHSYNC_METERED_NOT);
     struct msy_mesh *mesh = rig.nodes[0].mesh;
     struct msy_mesh_link *link = mesh->links[0];
     struct msy_buf buf;

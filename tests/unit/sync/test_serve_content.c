@@ -69,15 +69,6 @@ static void both_sides_see_the_same_peers(void **state)
     }
 }
 
-static void an_earlier_release_is_no_content_peer(void **state)
-{
-    (void)state;
-    rig.nodes[1].lacks = MSY_FEATURE_CONTENTS;
-    start();
-    assert_true(rig_same(&rig, 0, 1));
-    assert_int_equal(seen(0, MSY_CONTENT_PEER_UP) + seen(1, MSY_CONTENT_PEER_UP), 0);
-}
-
 static void small_writes_overtake_limited_pieces(void **state)
 {
     (void)state;
@@ -250,7 +241,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(both_sides_see_the_same_peers, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(an_earlier_release_is_no_content_peer, set_up, tear_down),
         cmocka_unit_test_setup_teardown(small_writes_overtake_limited_pieces, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_long_queue_is_reported_in_fewer_events, set_up,
                                         tear_down),

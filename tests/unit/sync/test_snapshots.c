@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests syncing with peers that have discarded changes. Nodes must converge through any member,
- * install a snapshot only if changes cannot help, and never show a deleted value again. Peers of
- * earlier releases are reported, and otherwise left alone.
+ * install a snapshot only if changes cannot help, and never show a deleted value again.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -312,90 +311,6 @@ static void a_peer_behind_the_floor_has_a_known_lag(void **state)
     rig_close(&rig);
 }
 
-/* --- earlier releases ------------------------------------------------------------------------- */
-
-static uint32_t outdated_at(uint32_t node)
-{
-    struct msy_outdated outdated;
-    msy_mesh_outdated(rig.nodes[node].mesh, rig.nodes[node].space, &outdated);
-    return outdated.count;
-}
-
-static void set_release(uint32_t node, uint64_t lacks)
-{
-    rig.nodes[node].lacks = lacks;
-    rig_restart(&rig, node);
-}
-
-/* Node 2 is old, and sleeps while node 0 compacts. Node 1 keeps all changes. */
-static void strand_an_old_peer(void)
-{
-    open_nodes(3);
-    set_release(2, MSY_FEATURE_SNAPSHOTS);
-    join(1, 0);
-    join(2, 0);
-    settle();
-    rig_break(&rig, 2, 0, true);
-    rig_break(&rig, 2, 1, true);
-    overwrite(0, "key", 5);
-    settle();
-    rig_forget(&rig, 0);
-    rig_put(&rig, 2, "offline", "still arrives");
-    rig_heal(&rig, 2, 0);
-    rig_run(&rig, 20000);
-    assert_true(rig_lives(&rig, 0, "offline"));
-    assert_false(rig_lives(&rig, 2, "key 1"));
-    assert_int_equal(rig.nodes[2].went_status, MESHSYNC_E_FORGOTTEN);
-    assert_int_equal(outdated_at(0), 1);
-}
-
-static void an_old_peer_is_reported_until_it_catches_up_elsewhere(void **state)
-{
-    (void)state;
-    strand_an_old_peer();
-    const uint64_t before = bytes_between(0, 2);
-    rig_run(&rig, 60000);
-    assert_true(bytes_between(0, 2) - before < 20000);
-    rig_heal(&rig, 2, 1);
-    rig_dial(&rig, 2, 1);
-    check_equal(0, 2);
-    assert_int_equal(outdated_at(0), 0);
-    const uint32_t went = rig.nodes[0].went;
-    rig_break(&rig, 2, 1, true);
-    rig_put(&rig, 0, "still", "pushed");
-    check_equal(0, 2);
-    assert_int_equal(rig.nodes[0].went, went);
-    rig_close(&rig);
-}
-
-static void an_old_peer_catches_up_once_it_is_updated(void **state)
-{
-    (void)state;
-    strand_an_old_peer();
-    set_release(2, 0);
-    rig_dial(&rig, 2, 0);
-    check_equal(0, 2);
-    assert_int_equal(outdated_at(0), 0);
-    rig_close(&rig);
-}
-
-static void a_node_behind_an_old_hub_reports_it(void **state)
-{
-    (void)state;
-    open_nodes(2);
-    overwrite(0, "key", 5);
-    rig_forget(&rig, 0);
-    set_release(0, MSY_FEATURE_SNAPSHOTS);
-    join(1, 0);
-    rig_run(&rig, 10000);
-    assert_int_equal(outdated_at(1), 1);
-    assert_int_equal(rig.nodes[1].synced, 0);
-    set_release(0, 0);
-    check_equal(0, 1);
-    assert_int_equal(outdated_at(1), 0);
-    rig_close(&rig);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -411,9 +326,6 @@ int main(void)
         cmocka_unit_test(a_source_that_returns_to_a_backup_is_healed),
         cmocka_unit_test(a_newcomer_pays_only_for_live_data),
         cmocka_unit_test(a_peer_behind_the_floor_has_a_known_lag),
-        cmocka_unit_test(an_old_peer_is_reported_until_it_catches_up_elsewhere),
-        cmocka_unit_test(an_old_peer_catches_up_once_it_is_updated),
-        cmocka_unit_test(a_node_behind_an_old_hub_reports_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

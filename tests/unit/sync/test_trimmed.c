@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests syncing changes that were trimmed by compaction or erasure. New and returning nodes must
- * converge, and peers of older releases must not be disrupted. A withheld value must be detected,
- * and a corrupt record must be repairable from any form of its change.
+ * converge. A withheld value must be detected, and a corrupt record must be repairable from any
+ * form of its change.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -201,25 +201,6 @@ static void an_archive_erases_what_the_eraser_has_forgotten(void **state)
     wake();
     check_equal(0, 1);
     assert_int_equal(find(1, "first 19."), 0);
-}
-
-static void an_earlier_version_asks_others(void **state)
-{
-    (void)state;
-    put_from(0, 0, "first");
-    fall_asleep();
-    erase(0, 7);
-    rig.nodes[2].lacks = MSY_FEATURE_TRIMMED | MSY_FEATURE_SNAPSHOTS;
-    rig_restart(&rig, 2);
-    rig_break(&rig, 2, 1, true);
-    join(2, 0);
-    rig_run(&rig, 120000);
-    assert_int_equal(rig.nodes[2].alarms + rig.nodes[2].synced, 0);
-    assert_false(rig_lives(&rig, 2, "k0"));
-    rig_heal(&rig, 2, 1);
-    rig_dial(&rig, 2, 1); /* This one has not heard of the erasure. */
-    rig_run(&rig, 120000);
-    assert_true(rig_same(&rig, 0, 2));
 }
 
 /* Replaces a record's bytes, with a checksum that fits if sealed. */
@@ -448,7 +429,6 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(an_archive_erases_what_the_eraser_has_forgotten, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(an_earlier_version_asks_others, setup, teardown),
         cmocka_unit_test_setup_teardown(a_value_that_is_withheld_raises_an_alarm, setup, teardown),
         cmocka_unit_test_setup_teardown(a_newcomer_does_not_pass_on_an_unproven_redaction, setup,
                                         teardown),

@@ -248,6 +248,8 @@ static void unreferenced_contents_and_those_of_other_spaces_are_not_served(void 
     tnet.nodes[0].tamper = expect_no_offer;
     for (unsigned i = 0; i < 3 * 8; i++) {
         struct msy_get_record get = {.kind = (enum msy_get_kind)(i % 8), .root = roots[i / 8]};
+        get.has_base = get.kind >= MSY_GET_HOLDS;
+        get.base.levels = get.has_base ? MSY_TRANSFER_RETAINS : 0;
         assert_true(ask(get, "\x7f") > 0 || get.kind == MSY_GET_RAISE);
     }
     tnet_stop();

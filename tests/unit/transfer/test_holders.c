@@ -138,12 +138,7 @@ static void a_hub_paces_fruitless_queries_until_it_has_news(void **state)
     tnet_stop();
 }
 
-static void check_state_of_release_0_3(uint8_t message, uint8_t *body, size_t len)
-{
-    assert_true(message == MSY_CONTENT_HAVE && len == 3 && body[1] == MSY_HAVE_RETAINED);
-}
-
-static void release_0_3_gets_only_answers_that_it_knows(void **state)
+static void a_query_without_an_asker_is_a_violation(void **state)
 {
     (void)state;
     uint8_t get[2 + sizeof root.id + 2] = {0, 0x20 | MSY_GET_TAKE_OVER};
@@ -151,31 +146,9 @@ static void release_0_3_gets_only_answers_that_it_knows(void **state)
     connect_in_line();
     memcpy(get + 2, root.id, sizeof root.id);
     tnet.nodes[0].is_deaf = true;
-    tnet.nodes[1].tamper = check_state_of_release_0_3;
     tnet_inject(0, 1, MSY_CONTENT_GET, msy_bytes(get, sizeof get));
     tnet_run(100);
-    assert_true(tnet.nodes[1].to[0].bytes > 0);
-    tnet_stop();
-}
-
-static void answer_as_release_0_3(uint8_t message, uint8_t *body, size_t len)
-{
-    body[len - 1] = message == MSY_CONTENT_HAVE ? 0 : body[len - 1];
-}
-
-static void a_folder_of_release_0_3_counts_and_its_cache_does_not(void **state)
-{
-    (void)state;
-    start(4, 0);
-    tnet.nodes[2].takes_over = true;
-    for (unsigned i = 1; i < 4; i++) {
-        tnet.nodes[i].tamper = answer_as_release_0_3;
-        msy_transfer_summarize(tnet.nodes[i].transfer, TNET_SPACE,
-                               &(struct msy_transfer_summary){.wants_all = i == 1});
-        tnet_connect(0, i);
-    }
-    tnet_run(100);
-    assert_true(kept(3) == 2 && holders->count == 3 && holders->devices[2][0] == 3);
+    assert_int_equal(tnet.nodes[1].closes, 1);
     tnet_stop();
 }
 
@@ -187,8 +160,7 @@ int main(void)
         cmocka_unit_test(cycles_repeat_neither_holders_nor_queries),
         cmocka_unit_test(mute_devices_hide_no_others_and_a_lost_asker_leaves_nothing),
         cmocka_unit_test(a_hub_paces_fruitless_queries_until_it_has_news),
-        cmocka_unit_test(release_0_3_gets_only_answers_that_it_knows),
-        cmocka_unit_test(a_folder_of_release_0_3_counts_and_its_cache_does_not),
+        cmocka_unit_test(a_query_without_an_asker_is_a_violation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -269,7 +269,6 @@ static void run_schedule(uint64_t seed)
     struct schedule schedule = {0};
     const bool fails_memory = seed % 2 == 1;
     tnet_start(NODES, seed);
-    tnet.nodes[seed % NODES].is_old = seed % 3 == 0;
     for (unsigned i = 0; i < seed % (NODES + 2) && i < NODES; i++) {
         msy_transfer_summarize(tnet.nodes[i].transfer, TNET_SPACE,
                                &(struct msy_transfer_summary){0});
