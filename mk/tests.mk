@@ -208,6 +208,7 @@ TESTS := \
     tests/unit/mesh/test_hostile.c \
     tests/unit/mesh/test_mesh.c \
     tests/unit/mesh/test_message.c \
+    tests/unit/mesh/test_outdated.c \
     tests/unit/ml/test_branch.c \
     tests/unit/ml/test_rollout.c \
     tests/unit/ml/test_federated.c \

@@ -182,10 +182,11 @@ static int clone_check_access(struct sharing *sharing)
 
 static bool clone_is_dead_end(int32_t reason)
 {
-    return reason == MESHSYNC_REASON_CONNECTION_REFUSED || reason == MESHSYNC_REASON_PROXY;
+    return reason == MESHSYNC_REASON_CONNECTION_REFUSED || reason == MESHSYNC_REASON_PROXY ||
+           reason == MESHSYNC_REASON_PEER_TOO_OLD;
 }
 
-/* True if every address has answered that nothing listens there, or the proxy has given up on it.
+/* True if at every address nothing listens, the sharer is too old, or the proxy has given up.
  * Silence may be an outage. */
 static bool clone_is_turned_away(struct clone *clone)
 {
