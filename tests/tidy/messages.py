@@ -2,7 +2,10 @@
 """Finds product code that searches the text of a message, and so breaks when it is reworded.
 
 A message is recognized by the name of the variable or function that supplies it. Cutting one at
-punctuation, to show a part of it, depends on no word and is allowed."""
+punctuation, to show a part of it, depends on no word and is allowed.
+
+The rule does not see the tables that restate remedies for meshnode, Python and Go, which decide
+nothing, or the Pulsar driver, whose client reports chunks and cursors only in its log."""
 
 import re
 from collections.abc import Iterator
