@@ -203,7 +203,8 @@ def settings(checks, place):
              ({"url": url, "batch": 0}, "batch"), ({"url": url, "timeout": 0}, "timeout"),
              ({"url": url, "secret": "hidden"}, "secret"),
              ({"url": url, "ca_file": place.write("ca", "x")}, "https")]
-    for key, texts in (("secret_file", ["hidden", "# none", f"{OLD}\n" * 3, OLD + "!hidden"]),
+    for key, texts in (("secret_file", ["hidden", "# none", f"{OLD}\n" * 3, OLD + "!hidden",
+                                        OLD + "éé"]),
                        ("headers_file", ["hidden", "A: \x01hidden", "Webhook-Id: hidden"])):
         cases += [({"url": url, key: place.write(f"{key}{i}", text)}, key)
                   for i, text in enumerate(texts)]

@@ -88,13 +88,12 @@ static void endpoint_set_tls(struct endpoint *endpoint, struct driver *driver, b
 static void endpoint_add_secret(struct endpoint *endpoint, const char *line, unsigned number)
 {
     static const char prefix[] = "whsec_";
-    uint8_t key[KEY_BYTES_MAX];
-    size_t len = 0;
+    struct text key = {.len = 0};
     line += strncmp(line, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0;
     const int variant = strchr(line, '=') != NULL ? sodium_base64_VARIANT_ORIGINAL
                                                   : sodium_base64_VARIANT_ORIGINAL_NO_PADDING;
-    if (sodium_base642bin(key, sizeof key, line, strlen(line), NULL, &len, NULL, variant) != 0 ||
-        len < KEY_BYTES_MIN) {
+    if (!text_add_from_base64(&key, span_of(line), NULL, variant) || key.len < KEY_BYTES_MIN ||
+        key.len > KEY_BYTES_MAX) {
         driver_fail(DRIVER_FATAL,
                     "secret_file: line %u must be whsec_ followed by 24 to 64 bytes in base64, "
                     "without a line break",
@@ -103,7 +102,10 @@ static void endpoint_add_secret(struct endpoint *endpoint, const char *line, uns
     if (endpoint->secrets_count == ENDPOINT_SECRETS_MAX) {
         driver_fail(DRIVER_FATAL, "secret_file has more than two secrets; remove the oldest");
     }
-    (void)crypto_auth_hmacsha256_init(&endpoint->secrets[endpoint->secrets_count++], key, len);
+    (void)crypto_auth_hmacsha256_init(&endpoint->secrets[endpoint->secrets_count++],
+                                      (const uint8_t *)key.data, key.len);
+    sodium_memzero(key.data, key.len);
+    text_fini(&key);
 }
 
 static void endpoint_append(struct endpoint *endpoint, const char *header)
