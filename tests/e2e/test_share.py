@@ -6,6 +6,7 @@ overwrite anything else. `import` creates a missing table with a lossless key.""
 import json
 import os
 import shutil
+import signal
 import sys
 import time
 
@@ -179,6 +180,57 @@ def tables(checks, a, b, c):
         checks.equal(json.loads(b.text("j")), kept, "a compound key")
 
 
+def interrupted_import(checks, a, b, _):
+    """Kills `share` at each of its syncs, until one leaves the update unfinished."""
+    def interrupt(value):
+        for count in range(1, 50):
+            a.write("t.csv", f"id,v\n1,{value}-{count}\n2,x\n")
+            a.within = ("strace", "-fo", "/dev/null", "--trace=fdatasync",
+                        f"--inject=fdatasync:signal=KILL:when={count}")
+            a.run("share", *share, "--listen", "127.0.0.1:0")
+            a.within = ()
+            if '"ready":false' in a.must("get", "t", "meshsync.share", "manifest").out:
+                return
+        raise AssertionError("no import was interrupted")
+
+    share = ("t.csv", "--key", "id", "--write")
+    a.write("t.csv", "id,v\n1,x\n2,x\n")
+    sharer, ticket = a.serve(*share)
+    b.must("clone", ticket, "t.csv")
+    sharer.stop()
+    interrupt("first")
+    a.serve(*share)[0].stop()  # Nobody else has written, so a repeat is enough.
+    interrupt("second")
+    b.must("put", "t", "t", "2", '{"v":"edited"}', "--json-value")
+    b.must("bundle", "create", "t", b.home / "edit")
+    a.must("bundle", "apply", b.home / "edit")
+    refused(checks, a.run("share", *share, "--listen", "127.0.0.1:0"), "--overwrite")
+    checks.that("edited" in a.must("get", "t", "t", "2").out, "the other's edit is kept")
+    a.serve(*share, "--overwrite")
+    checks.that("edited" not in a.must("get", "t", "t", "2").out, "the file wins on request")
+
+
+def edited_while_saving(checks, a, b, _):
+    """`clone` stops at each sync. The user saves the old file while the temporary one is synced."""
+    a.write("t.csv", "id,v\n1,x\n")
+    b.must("clone", a.serve("t.csv", "--key", "id")[1], "t.csv")
+    a.write("t.csv", "id,v\n1,y\n")
+    trace = b.home / "trace"
+    trace.touch()
+    b.within = ("strace", "-Dfyo", trace, "--trace=fsync", "--inject=fsync:signal=STOP")
+    clone = b.start("clone", a.share("t.csv", "--key", "id"), "t.csv").process
+    resumed = 0
+    while clone.poll() is None:
+        calls = trace.read_text().split("fsync(")
+        if len(calls) > resumed and "stopped by" in calls[-1]:
+            resumed = len(calls)
+            if calls[-1].partition("<")[2].startswith((f"{b.home}/#", f"{b.home}/.")):
+                b.write("t.csv", "mine")
+            clone.send_signal(signal.SIGCONT)
+        time.sleep(0.01)
+    checks.equal((clone.returncode != 0, b.text("t.csv")), (True, "mine"), "the edit is kept")
+
+
 def imports(checks, a, *_):
     a.must("space", "create", "s")
     a.must("collection", "s", "old", "--type", "register")
@@ -211,7 +263,8 @@ def imports(checks, a, *_):
 
 
 def test(checks):
-    for case in (imports, folders, rejoin, incomplete, own_directory, tables):
+    for case in (imports, folders, rejoin, incomplete, own_directory, tables, interrupted_import,
+                 edited_while_saving):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))

@@ -277,6 +277,14 @@ static bool saving_was_shared(struct sharing *sharing)
     return found;
 }
 
+static int saving_refuse(struct sharing *sharing)
+{
+    return cli_fail(sharing->ctx, MESHSYNC_E_EXISTS,
+                    "%s exists, and is not an unedited clone of this share; move it, or choose "
+                    "another name",
+                    sharing->path);
+}
+
 /* The record names both versions before the rename, so a crash leaves a file that is known. */
 static int saving_publish(struct sharing *sharing, struct output_file *file, int fd,
                           struct file_record *now)
@@ -306,10 +314,7 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
     }
     if (code == CLI_EXIT_DONE && exists &&
         !(is_copy && saving_is_untouched(sharing->path, &about))) {
-        return cli_fail(ctx, MESHSYNC_E_EXISTS,
-                        "%s exists, and is not an unedited clone of this share; move it, or choose "
-                        "another name",
-                        sharing->path);
+        return saving_refuse(sharing);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -318,6 +323,13 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
     code = sharing_check(sharing, file_record_write(sharing, now));
     if (code != CLI_EXIT_DONE || same) {
         return code;
+    }
+    /* Syncing can take seconds, so it precedes the last look at the user's file. */
+    if (fsync(fd) != 0) {
+        return saving_fail(sharing, errno);
+    }
+    if (exists ? !saving_is_untouched(sharing->path, &about) : lstat(sharing->path, &about) == 0) {
+        return saving_refuse(sharing);
     }
     const bool is_in_place = output_file_finish(file, fd);
     return is_in_place ? CLI_EXIT_DONE : saving_fail(sharing, errno);

@@ -295,9 +295,44 @@ static int share_refuse_nodes(struct sharing *sharing)
 
 /* ---- Tables ---- */
 
+/* The local collection that has, for each space, the cursor at which its latest import began. */
+#define SHARE_IMPORTS "imports"
+
+static meshsync_bytes share_import_key(const struct sharing *sharing)
+{
+    return (meshsync_bytes){meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
+}
+
 static int share_begin_update(void *user)
 {
-    return sharing_check(user, manifest_write(user, false));
+    struct sharing *sharing = user;
+    meshsync_cursor cursor = {.len = 0};
+    meshsync_status status = meshsync_space_cursor(sharing->ctx->space, &cursor, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = local_record_write(sharing, SHARE_IMPORTS, share_import_key(sharing),
+                                    (meshsync_bytes){(const uint8_t *)&cursor, sizeof cursor});
+    }
+    return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, false) : status);
+}
+
+/* An interrupted import has changed the table's digest itself, so only the feed shows whether
+ * another device has written since. A feed that cannot be read counts as such a write. */
+static bool share_has_foreign_writes(struct sharing *sharing)
+{
+    meshsync_feed_options options = {.size = sizeof options,
+                                     .collection = sharing->manifest.collection};
+    meshsync_event event = {.local = 1};
+    meshsync_feed *feed = NULL;
+    meshsync_status status = local_record_read(sharing, SHARE_IMPORTS, share_import_key(sharing),
+                                               &options.from, sizeof options.from);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_feed_open(sharing->ctx->space, &options, &feed, NULL);
+    }
+    while (status == MESHSYNC_OK && event.local) {
+        status = meshsync_feed_next(feed, 0, &event, NULL);
+    }
+    meshsync_feed_close(feed);
+    return status != MESHSYNC_E_TIMEOUT;
 }
 
 /* Hashes the file with the options that say how to read it. */
@@ -331,7 +366,8 @@ static int share_table(struct sharing *sharing)
     }
     meshsync_status status = file_record_read(sharing, &last);
     status = status == MESHSYNC_OK ? sharing_digest(sharing, table, now.other) : status;
-    const bool careful = sharing->manifest.ready && !cli_given(&ctx->args, CLI_OPT_OVERWRITE);
+    const bool overwrites = cli_given(&ctx->args, CLI_OPT_OVERWRITE);
+    const bool careful = sharing->manifest.ready && !overwrites;
     if (status != MESHSYNC_OK || (careful && memcmp(last.file, now.file, sizeof now.file) == 0)) {
         if (status == MESHSYNC_OK && memcmp(last.other, now.other, sizeof now.other) != 0) {
             cli_warn(ctx, "the table has changed since the file was shared, and clones get the "
@@ -340,7 +376,8 @@ static int share_table(struct sharing *sharing)
         return sharing_check(sharing, status);
     }
     (void)snprintf(space, sizeof space, "%s", meshsync_space_name(ctx->space));
-    if (careful && memcmp(last.other, now.other, sizeof now.other) != 0) {
+    if (careful ? memcmp(last.other, now.other, sizeof now.other) != 0
+                : !overwrites && share_has_foreign_writes(sharing)) {
         return cli_fail(ctx, MESHSYNC_E_CONFLICT,
                         "both the file and its table have changed since the last share; 'meshnode "
                         "export %s %s' shows the table, and --overwrite replaces it with the file",

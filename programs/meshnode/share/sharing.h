@@ -35,7 +35,7 @@
  *   2. Add the folder, or write the file record. From now on, a repeat reuses the space.
  *   3. Scan, import or store the data. Clones of an earlier ticket wait while the manifest is not
  *      ready. A running node finishes a scan by itself, but only a repeat finishes an import. That
- *      repeat replaces the table with the file, since it cannot tell its own rows from others'.
+ *      repeat needs --overwrite if another device has written to the table since the import began.
  *   4. For a table, save the hashes of the file and of the table. Then mark the manifest ready.
  *   5. For a file or a table, save the source's stamp, with which a running node detects edits.
  *      Until a repeat has done so, clones get a warning. Then clear the notice.
