@@ -154,6 +154,22 @@ def reading_and_writing(checks: Checks, place: Place) -> None:
         run(NEW, one, "verify", "lab")
 
 
+def encrypted(checks: Checks, place: Place) -> None:
+    if OLD < "0.3":
+        return
+    node, secret = create(place, "node", OLD), place.write("secret", os.urandom(32))
+    os.chmod(secret, 0o600)
+    unlock = ("--secret-file", secret)
+    run(OLD, node, "encrypt", "--cost", "minimal", *unlock)
+    run(NEW, node, "put", "lab", "notes", "second", "new", *unlock)
+    run(NEW, node, "backup", place.path("backup"), *unlock)
+    answer = attempt(OLD, node, "put", "lab", "notes", "first", "lost", *unlock)
+    checks.that(answer.code > 0 and "newer" in answer.err, "the node is refused", answer)
+    answer = attempt(OLD, place.node("refused"), "restore", place.path("backup"), *unlock)
+    checks.that(answer.code > 0 and "format" in answer.err, "and its backup", answer)
+    checks.equal(run(NEW, node, "get", "lab", "notes", "first", *unlock), "kept", "the value")
+
+
 def killed(checks: Checks, place: Place) -> None:
     """The journal has a few records, or is extended and partly flushed."""
     for name, count, size in (("short", 20, 10), ("extended", 400, 60_000)):
@@ -257,8 +273,8 @@ def interrupted_migrations(checks: Checks, place: Place) -> None:
 
 
 def test(checks: Checks) -> None:
-    for case in (reading_and_writing, killed, backups, beside_an_old_owner, beside_an_old_reader,
-                 interrupted_migrations):
+    for case in (reading_and_writing, encrypted, killed, backups, beside_an_old_owner,
+                 beside_an_old_reader, interrupted_migrations):
         if case.__name__ in sys.argv[2:] or not sys.argv[2:]:
             with Place(case.__name__) as place:
                 case(checks, place)

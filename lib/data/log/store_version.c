@@ -61,11 +61,16 @@ meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need)
     return status;
 }
 
+meshsync_status msy_log_needs(struct msy_store_txn *txn, uint32_t *needs)
+{
+    const meshsync_status status = meta_number(txn, MSY_META_NEEDS, needs);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 bool msy_log_has_need(struct msy_store_txn *txn, enum msy_need need)
 {
     uint32_t needs = 0;
-    const meshsync_status status = meta_number(txn, MSY_META_NEEDS, &needs);
-    return status == MESHSYNC_OK ? (needs & need) != 0 : status != MESHSYNC_E_NOT_FOUND;
+    return msy_log_needs(txn, &needs) != MESHSYNC_OK || (needs & need) != 0;
 }
 
 meshsync_status msy_log_check_format(struct msy_store_txn *txn, meshsync_error *error)

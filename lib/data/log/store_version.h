@@ -21,6 +21,8 @@ enum msy_need {
 /* Records that, from this commit on, only a library with the given feature can read the store. txn
  * must be a write transaction. Costs two reads if the feature is already recorded. */
 meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need);
+/* Gets the bits, which are 0 if the store has no such row. */
+meshsync_status msy_log_needs(struct msy_store_txn *txn, uint32_t *needs);
 /* False if the store certainly lacks the feature. */
 bool msy_log_has_need(struct msy_store_txn *txn, enum msy_need need);
 /* Checks that this library can read the store, and fills in `error` if it cannot. Returns

@@ -293,7 +293,14 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
             (void)msy_fail(error, status, "the store's space records cannot be read");
         }
     }
-    if (status == MESHSYNC_OK && !msy_log_has_need(replica->txn, MSY_NEED_RELEASE_0_6)) {
+    uint32_t needs = 0;
+    if (status == MESHSYNC_OK) {
+        status = msy_log_needs(replica->txn, &needs);
+        if (status != MESHSYNC_OK) {
+            (void)msy_fail(error, status, "cannot read the store's required features");
+        }
+    }
+    if (status == MESHSYNC_OK && (needs & MSY_NEED_RELEASE_0_6) == 0) {
         status = open_upgrade(replica->txn, error);
     } else {
         msy_store_abort(replica->txn);
