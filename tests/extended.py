@@ -10,7 +10,6 @@ def each(prefix: str, names: str) -> list[str]:
 EXTENDED = (
     # More seeds, and longer runs of features that have shorter tests.
     "more *", "swarm *", "bench *", "asan connect/test_kafka", "cold/test_guide",
-    "compat rollback_with_release 0.3 interruptions",
     *each("plain ", "sim/test_neighbours sim/test_message_storm e2e/test_fifty_nodes "
           "connect/test_postgres_journey"),
     # CI runs these without instrumentation. ASan keeps the parsers, the stores, most of the public
@@ -22,10 +21,6 @@ EXTENDED = (
           "transfer/*"),
     "encrypted conform/*", "encrypted fault/*", "encrypted e2e/test_files",
     *each("aarch64 unit/", "base/* wire/test_trim"),
-    # Of the two oldest releases, CI builds only 0.1, and runs the Python programs of 0.2.
-    "compat * 0.2", "compat old_programs 0.1 cli",
-    *each("compat old_programs 0.2 ", "cli examples integrations"),
-    "compat old_bindings * released",
     # Other releases of the Python packages, another way to install, and more HTTP clients.
     "wheel new python again", "python from git", "plain operate/test_http_generated",
     "gateway/test_clients",

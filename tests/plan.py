@@ -12,6 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from compat.releases import BRIDGE
 from compat.releases import COMMITS as RELEASES
 from extended import EXTENDED
 from runner.command import Plan
@@ -23,8 +24,6 @@ from tidy.source import LAYERS
 COVERAGE_LINES_MIN = 96.0
 COVERAGE_BRANCHES_MIN = 85.2
 
-# These lack features of the later releases, and must forward or refuse their data.
-EARLY_RELEASES = ("0.1", "0.2")
 # The seed of every plan but a soak. Nothing in CI depends on the date or on the machine's speed.
 SEED = 20260301
 
@@ -512,7 +511,7 @@ def packaging(make):
                    timeout_s=1800, targets=plain("lib", "ml", "meshnode")),
             script("bindings/test_rust from source", "tests/bindings/test_rust.py", "--from-source",
                    timeout_s=1800, targets=plain("lib")),
-            *(with_release("rolling_upgrade", release) for release in RELEASES)]
+            with_release("rolling_upgrade", BRIDGE)]
 
 
 def portability(make):
@@ -533,71 +532,45 @@ def compat(name, *arguments, **more):
 
 
 def with_release(name, release, *arguments, goals=(), **more):
-    """A test that runs the release's own binaries."""
-    return compat(name, release, *arguments, needs=[compat("releases", release, timeout_s=1800)],
-                  targets=plain("meshnode", *goals), **more)
+    """A test that runs the release's own binaries, and those that connect it with current nodes."""
+    builds = [compat("releases", one, timeout_s=1800) for one in sorted({release, BRIDGE})]
+    return compat(name, release, *arguments, needs=builds, targets=plain("meshnode", *goals),
+                  **more)
 
 
-def released_tests(release, part, python=None, **more):
-    """A part of the release's own tests, on the current code."""
-    return compat("old_programs", release, part, python=python or tested_python(),
-                  env=cached_bytecode(),
-                  targets=plain("lib", "ml", "meshnode", "drivers", "python"), **more)
+# The releases with which each tests/compat/*_with_release.py runs.
+WITH_RELEASES = {
+    "branches": "0.3", "dialects": "0.3", "envelopes": "0.3 0.4", "files": "0.2",
+    "folders": "0.3 0.4", "members": "0.4", "ml": "0.5", "pipeline": "0.5", "positions": "0.4",
+    "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2", "shares": "0.4 0.5",
+    "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4", "undo": "0.1 0.2 0.4",
+    "versions": "0.5",
+}
 
 
-def released_integrations(make, release):
-    return released_tests(release, "integrations", f"{BUILD}/venv-new/bin/python",
-                          needs=[with_wheel(make, "new")])
+def kept_vectors():
+    """These need no history."""
+    drivers = plain("meshnode", "drivers")
+    return [*(compat("kept_vectors", years, targets=drivers, timeout_s=1800)
+              for years in ("0", "10")),
+            *(compat("kept_features", release, targets=drivers) for release in ("0.4", "0.5")),
+            compat("kept_sharing", "0.5", targets=(*drivers, *plain("python")),
+                   python=tested_python()),
+            *(compat(name, targets=plain("meshnode")) for name in ("kept_flush", "kept_fragments"))]
 
 
-def compatibility(make):
-    jobs = [with_release("files_with_release", "0.2"), released_tests("0.2", "python"),
-            released_integrations(make, "0.2"), with_release("branches_with_release", "0.3"),
-            with_release("fragments_with_release", "0.4"),
-            with_release("storage_rollback", "0.4"),
-            with_release("shares_with_release", "0.4"),
-            with_release("renames_with_release", "0.4"),
-            with_release("members_with_release", "0.4"),
-            *(with_release("versions_with_release", release) for release in ("0.3", "0.4")),
-            with_release("slow_upload_to_release", "0.4")]
-    for release in RELEASES:
-        jobs += [*(with_release(name, release)
-                   for name in ("mixed_mesh", "rolling_upgrade", "undo_with_release")),
-                 with_release("tables_with_release", release, goals=["python"],
-                              python=tested_python()),
-                 with_release("old_programs", release, "examples",
-                              goals=["lib", "ml", "pc", "drivers"]),
-                 released_tests(release, "cli")]
-    for release in EARLY_RELEASES:
-        jobs += [with_release(f"{feature}_with_release", release) for feature in (
-            "snapshots", "keys", "local", "relay", "labels", "rules", "ml", "flush")]
-    for release in without(RELEASES, EARLY_RELEASES):
-        jobs += [released_tests(release, "python"), released_tests(release, "services"),
-                 with_release("reports_with_release", release),
-                 with_release("program_interface", release, goals=["drivers", "python"]),
-                 with_release("folders_with_release", release),
-                 with_release("envelopes_with_release", release),
-                 with_release("pipeline_with_release", release),
-                 with_release("tokens_with_release", release),
-                 with_release("read_keys_with_release", release),
-                 with_release("cold_with_release", release, goals=["drivers"]),
-                 with_release("sharing_with_release", release, goals=["python"]),
-                 with_release("stores_with_release", release, goals=["python"])]
-    jobs += [with_release(f"{name}_with_release", "0.3") for name in ("dialects", "profiles")]
-    jobs += [with_release("rollback_with_release", "0.3", *part, goals=["python"])
-             for part in ([], ["interruptions"])]
-    jobs += [compat("kept_features", "0.4", targets=plain("meshnode", "drivers")),
-             with_release("positions_with_release", "0.4")]
-    jobs.append(with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800))
-    jobs.append(with_release("postgres_with_release", "0.4", "recreated", goals=["drivers"]))
-    return jobs
-
-
-def compatibility_in_full(make):
-    return [job for release in without(RELEASES, EARLY_RELEASES)
-            for job in (released_tests(release, "all-cli", timeout_s=3600),
-                        released_tests(release, "all-python", timeout_s=3600),
-                        released_integrations(make, release))]
+def compatibility():
+    return [*kept_vectors(),
+            *(with_release(name, BRIDGE) for name in ("mixed_mesh", "rolling_upgrade")),
+            with_release("older_clients", BRIDGE, goals=["python"]),
+            *(with_release(f"{name}_with_release", release)
+              for name, releases in WITH_RELEASES.items() for release in releases.split()),
+            *(with_release("tables_with_release", release, goals=["python"], python=tested_python())
+              for release in without(RELEASES, ["0.1"])),
+            with_release("cold_with_release", BRIDGE, goals=["drivers"]),
+            with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800),
+            with_release("postgres_with_release", "0.4", "recreated", goals=["drivers"]),
+            with_release("postgres_with_release", "0.5", "pipeline", goals=["drivers"])]
 
 
 # The Python package.
@@ -701,11 +674,7 @@ def bindings():
 
     own = [job(name, targets=plain("lib", "ml", "meshnode"))
            for name in without(stems("tests/bindings/test_*.py"), ["test_languages"])]
-    # These reuse the dependencies that the language's own job has compiled.
-    released = [compat("old_bindings", "0.4", one.name.removeprefix("bindings/test_"), binding,
-                       needs=[one], timeout_s=1800)
-                for one in own for binding in ("current", "released")]
-    return [*own, *released,
+    return [*own,
             job("test_languages", python=tested_python(), needs=own,
                 targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
 
@@ -747,7 +716,7 @@ def contracts():
             script("generated API description", "bindings/generate.py", "--check", first=True),
             script("abi: symbols and status numbers", "tests/abi/abi.py", "--lib",
                    f"{BUILD}/libmeshsync.so", targets=plain("lib", "ml")),
-            compat("interface"), compat("missing_history"),
+            compat("missing_history"),
             script("independent reader of the change format", "tests/docs/second_reader.py"),
             script("independent content ids", "tests/docs/content_ids.py")]
 
@@ -890,9 +859,12 @@ def check(make):
 def beyond_check(make):
     """The jobs of the plans "campaign" and "extended"."""
     slow = [job for job in functional(slow=True) if job.name != "plain fault/test_alloc_api"]
-    return [*slow, *python_campaign(make), *compatibility(make), *consumers(make), *tooling(),
+    return [*slow, *python_campaign(make), *compatibility(), *consumers(make), *tooling(),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")), *gateway(make),
+            script("s3/test_installed", "tests/s3/test_installed.py", *make.command.split(),
+                   "WERROR=1", *make.variables, timeout_s=1800,
+                   targets=plain("lib", "ml", "meshnode", "drivers")),
             script("docs site", "tests/docs/test_site.py", BUILD, *make.argv("docs"),
                    targets=plain("python")),
             *scripts("portability", ["test_systems"]),

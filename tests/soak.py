@@ -45,7 +45,7 @@ class SoakReport(Report):
 
 
 def exhaustive(make):
-    return [*plan.proofs(), *plan.compatibility_in_full(make),
+    return [*plan.proofs(),
             *(job for name in ("valgrind", "asan", "tsan", "coverage", "lint")
               for job in plan.PLANS[name].jobs(make))]
 

@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests merges of branches that release 0.3 has created, merged or emptied in the same store."""
+"""Tests merges of branches that release 0.3 has created, merged or emptied in the same store. The
+store alternates between 0.3 and 0.5, and the current meshnode continues a copy after each turn of
+0.3."""
 
 import json
 import os
+import shutil
 import sys
 
 import releases
@@ -14,14 +17,18 @@ from support import Place, main
 
 def test(checks):
     with Place("branches-released") as place:
-        node = place.node("node")
-        new, old = node.program, releases.meshnode("0.3")
+        node, upgraded = place.node("node"), place.node("upgraded")
+        new, old = releases.meshnode(releases.BRIDGE), releases.meshnode("0.3")
 
         def do(program, *lines, code=0):
+            if node.program == old and program == new:
+                shutil.rmtree(upgraded.folder, ignore_errors=True)
+                shutil.copytree(node.folder, upgraded.folder)
             node.program = program
             for line in lines:
-                answer = node.run(*line.split())
-                checks.that(answer.code == code, line, answer)
+                for one in (node, upgraded) if program == new else (node,):
+                    answer = one.run(*line.split())
+                    checks.that(answer.code == code, f"{one.folder}: {line}", answer)
             return answer.out.strip()
 
         do(old, "space create s", "collection s t --type register",
@@ -66,7 +73,7 @@ def test(checks):
 
 
 def new_branches(checks, run, space, programs):
-    """This release creates the branches, and compaction hides what release 0.3 did to them."""
+    """A later release creates the branches, and compaction hides what release 0.3 did to them."""
     new, old, compactor = programs
 
     def do(program, lines, code=0):
@@ -85,7 +92,7 @@ def new_branches(checks, run, space, programs):
            "collection dropped --type register; put dropped a 0; put dropped b 0")
     do(new, "merge undone; merge dropped", code=5)
 
-    for value in "12":  # The second time, this release has merged before.
+    for value in "12":  # The second time, the later release has merged before.
         hidden(f"put x b {value}; put x k{value} 1; merge x --prefer branch; put t b 0; "
                "del t k1" + "; del t k2" * (value == "2"))
         do(new, "merge x", code=1)

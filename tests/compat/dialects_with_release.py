@@ -23,7 +23,8 @@ def test(checks):
         return [line["key"] for line in node.json("scan", "s", *at).lines()]
 
     with Place("dialects") as place:
-        nodes = old, new = place.node("old"), place.node("new")
+        nodes = old, hub, new = place.node("old"), place.node("hub"), place.node("new")
+        hub.program = releases.meshnode(releases.BRIDGE)
         old.program = releases.meshnode(sys.argv[1])
         found(old)
         old.start()
@@ -31,8 +32,9 @@ def test(checks):
             do(old, "put", "s", "r", key, "--json-value", json.dumps(row))
         do(old, "rules", "s", "r", "-", "--force", data=json.dumps(RULES))
         do(old, "tag", "s", "v1")
-        do(new, "space", "join", ticket(old))
-        new.start()
+        for node, inviter in ((hub, old), (new, hub)):
+            do(node, "space", "join", ticket(inviter))
+            node.start()
         checks.that(converged(nodes, "s"), "the node has joined")
         do(new, "branch", "s", "r", "copy")
         do(new, "rules", "s", "r", "-", data=json.dumps(RULES, indent=1))

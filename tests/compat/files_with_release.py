@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests files with a released meshnode. It must forward references unchanged between two current
-nodes, fetch the files once it is updated, read default bundles and backups, and refuse the others.
+"""Tests that a node of a release without files, which has stored only their references, fetches
+and forwards the files once it is upgraded.
 usage: files_with_release.py RELEASE"""
 
 import os
@@ -21,28 +21,11 @@ def must(node, *words, **more):
     return answer
 
 
-def archives(checks, place, source, old, sink):
-    must(sink, "bundle", "request", "s", place.path("request"))
-    must(old, "bundle", "create", "s", place.path("answer"), "--since", place.path("request"))
-    must(old, "bundle", "apply", place.path("request"))
-    for name, options, expected in (("default", (), None),
-                                    ("full", ("--content",), "MESHSYNC_E_STORE_VERSION")):
-        bundle, backup = place.path(name + ".bundle"), place.path(name + ".backup")
-        restored = place.node(name)
-        restored.program = old.program
-        must(source, "bundle", "create", "s", bundle, *options)
-        must(source, "backup", backup, *options)
-        for done in (old.json("bundle", "apply", bundle), restored.json("restore", backup)):
-            checks.that(expected in done.err if expected else done.code == 0, name, done)
-        if not expected:
-            must(restored, "put", "s", "c", "more", "x" * 50000)
-            must(restored, "verify", "s")
-
-
 def test(checks):
     with Place("files-released") as place:
         nodes = source, old, sink = [place.node(name) for name in ("source", "old", "sink")]
         old.program = releases.meshnode(sys.argv[1])
+        source.program = sink.program = releases.meshnode(releases.BRIDGE)
         must(old, "space", "create", "s")
         must(old, "collection", "s", "c", "--type", "register")
         assert old.start()
@@ -53,11 +36,6 @@ def test(checks):
         for key, data in FILES.items():
             must(source, "put", "s", "c", key, "--file", "-", "--content", data=data)
         checks.that(converged(nodes, "s"), "all have the references")
-        checks.equal(must(sink, "scan", "s", "c").out, must(source, "scan", "s", "c").out,
-                     "they are unchanged")
-        stuck = sink.run("get", "s", "c", "small", "--file", "-", "--timeout", "1")
-        checks.that("no peer that supports files" in stuck.err, "a read says why it waits", stuck)
-        archives(checks, place, source, old, sink)
 
         address = old.address()
         old.stop()

@@ -9,6 +9,7 @@ usage: kept_sharing.py RELEASE [--keep]"""
 import json
 import os
 import random
+import shutil
 import subprocess
 import sys
 import tarfile
@@ -84,7 +85,7 @@ def write_archives(homes: dict[str, Home]) -> None:
     plain.write("ticket", plain.do("space invite s"))
     member.do("space join -", plain.text("ticket"))
     member.do("bundle request s ../plain/request.bundle")
-    plain.do("bundle apply request.bundle")
+    plain.do(f"access grant s {member.do('id')} writer")
     for name, options in BUNDLES.items():
         plain.must("bundle", "create", "s", name, "--content", *options)
     plain.do("put s c late yes")
@@ -165,6 +166,89 @@ def keep(release: str) -> None:
                 archive.add(place.path(name), name)
 
 
+def check_archives(checks: Checks, place: Place, homes: dict[str, Home]) -> None:
+    plain = homes["plain"]
+    for name in ("plain", "encrypted"):
+        check_filled(checks, homes[name])
+        restored = Home(checks, place, f"restored-{name}")
+        restored.do(f"restore ../{name}/node.backup")
+        check_filled(checks, restored)
+    for name in BUNDLES:
+        reader = Home(checks, place, name)
+        shutil.copytree(homes["member"].home, reader.home, dirs_exist_ok=True)
+        for bundle in (name, "delta.bundle"):
+            reader.do(f"bundle apply ../plain/{bundle}")
+        check_filled(checks, reader)
+        checks.equal(reader.do("get s c late"), "yes", f"the bundle that follows {name}")
+    plain.do("bundle create s answer.bundle --since request.bundle --content")
+    homes["member"].do("bundle apply ../plain/answer.bundle")
+    check_filled(checks, homes["member"])
+
+
+def check_folder(checks: Checks, home: Home) -> None:
+    home.do("folder add s live")  # The folder has moved.
+    home.add({"later": b"added"}, "live")
+    home.do("folder sync s")
+    wanted = LIVE | {"later": b"added"}
+    checks.equal(home.tree("live"), wanted, f"{home.home.name}: the folder")
+    keys = [json.loads(line)["key"] for line in home.do("export s live").splitlines()]
+    checks.equal({key: home.must("get", "s", "live", key).raw for key in keys}, wanted, "its rows")
+
+
+def check_pushed(owner: Home, job: Home, clone: Home) -> None:
+    """The owner's node is stopped, so the others read the storage alone."""
+    shutil.copy(owner.home / "d.mesh", job.home)
+    job.env["MESHNODE_KEY"] = owner.text("key")
+    job.pulls(TWO)
+    clone.do("clone - --at v1", owner.text("ticket"))
+    clone.has(ONE, "the ticket gets the first version")
+    clone.pulls(TWO, "--at", "main")
+    clone.push(TWO | {"third": b"3"})
+    owner.pulls(TWO | {"third": b"3"}, "--at", "main")
+    owner.pulls(ONE, "--at", "v1")
+
+
+def check_sharing(checks: Checks, place: Place, homes: dict[str, Home]) -> None:
+    def beside(home: Home, name: str) -> Home:
+        other = Home(checks, place, f"{home.home.name}-{name}")
+        (other.home / "disk").symlink_to(home.home / "disk")
+        return other
+
+    owner, guest, rows, cloud = (homes[name] for name in ("owner", "guest", "rows", "cloud"))
+    guest.pulls({"sub/a": TWO["sub/a"], "sub/run": TWO["sub/run"], "sub/edited": b"not pushed"},
+                "--at", "v2", "--merge")
+    check_pushed(owner, beside(owner, "job"), beside(owner, "clone"))
+    (owner.home / "weights").unlink()
+    owner.pulls(WEIGHTS, "--force", path="weights")
+    reader = beside(rows, "reader")
+    reader.do("space join -", rows.text("ticket"))
+    reader.do("storage sync s")
+    check_filled(checks, reader)
+    bucket = Path(place.path("bucket"))
+    with s3_server() as server:
+        for path in filter(Path.is_file, bucket.rglob("*")):
+            server.put(str(path.relative_to(bucket)), path.read_bytes())
+        cloud.env |= server.environment()
+        check_pushed(cloud, Home(checks, place, "cloud-job"), Home(checks, place, "cloud-clone"))
+
+
+def test(checks: Checks) -> None:
+    with Place("sharing") as place:
+        homes = {name: Home(checks, place, name) for name in HOMES}
+        subprocess.run(["tar", "-xpof", archive_of(sys.argv[1]), "-C", place.folder], check=True)
+        check_archives(checks, place, homes)
+        for name in (*FORMATS, "live"):
+            check_folder(checks, homes[name])
+        for name in FORMATS:
+            check_filled(checks, homes[name])
+        homes["live"].do("folder restore s gone")
+        checks.equal(homes["live"].text("live/gone"), "deleted", "the folder's deleted file")
+        check_sharing(checks, place, homes)
+        exact_tables("check_exact_0_5", place, f"{releases.BUILD}/python")
+
+
 if __name__ == "__main__":
     if sys.argv[2:] == ["--keep"]:
         keep(sys.argv[1])
+    else:
+        main(test)

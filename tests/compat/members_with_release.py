@@ -81,18 +81,34 @@ def keep_history():
                 archive.add(Path(folder, name), name)
 
 
-def check_history(checks):
-    with Place("history") as place, tarfile.open(HISTORY) as archive:
-        hub = place.node("hub")
-        Path(hub.folder).mkdir(mode=0o700)
+def unpacked(place, path):
+    hub = place.node(f"hub-{len(place.nodes)}")
+    Path(hub.folder).mkdir(mode=0o700)
+    with tarfile.open(path) as archive:
         archive.extractall(hub.folder)
+    return hub
+
+
+def rolled_back(place, path):
+    """A copy that release 0.5 has handed to the earlier release."""
+    hub = unpacked(place, path)
+    hub.program = releases.meshnode(releases.BRIDGE)
+    if path == KEPT:
+        do(hub, "space", "invite", "s")  # Stores the list of recent access changes.
+    do(hub, "migrate", sys.argv[1])
+    hub.program = releases.meshnode(sys.argv[1])
+    return hub
+
+
+def check_history(checks):
+    with Place("history") as place:
+        hub = unpacked(place, HISTORY)
 
         def rights():
             return {line["id"]: line["rights"] for line in hub.json("access", "s").lines()}[READER]
 
         checks.equal((tables(hub), rights()), (["z"], ["read"]), "the stored history")
-        do(hub, "migrate", sys.argv[1])
-        hub.program = releases.meshnode(sys.argv[1])
+        hub = rolled_back(place, HISTORY)
         do(hub, "collection", "s", "t140a", "--type", "register")
         do(hub, "access", "revoke", "s", READER)
         hub.program = MESHNODE
@@ -107,17 +123,12 @@ def test(checks):
     if "--keep-history" in sys.argv:
         keep_history()
     check_history(checks)
-    with Place("members") as place, tarfile.open(KEPT) as archive:
-        hub = place.node("hub")
-        Path(hub.folder).mkdir(mode=0o700)
-        archive.extractall(hub.folder)
+    with Place("members") as place:
+        hub = unpacked(place, KEPT)
         (reader,) = departed(hub)
         checks.equal(reader["rights"], ["read"], "the departed reader keeps its rights")
         checks.equal(current(hub), "v1", "its report counts")
-        do(hub, "space", "invite", "s")  # Stores the list of recent access changes.
-        do(hub, "migrate", sys.argv[1])
-        hub.program = releases.meshnode(sys.argv[1])
-        checks.equal(hub.run("verify", "s").code, 0, "the release accepts the store")
+        hub = rolled_back(place, KEPT)
         do(hub, "access", "revoke", "s", reader["id"])
         hub.program = MESHNODE
         rights = {line["id"]: line["rights"] for line in hub.json("access", "s").lines()}

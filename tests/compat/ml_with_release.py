@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that a released meshnode carries the records of all ML workflows between two current nodes
-that never run together, and that both quarantine a row with which it breaks the rules.
+"""Tests that a released meshnode carries the records of all ML workflows, and a reader's report of
+a failed model, between current nodes that never run together.
 usage: ml_with_release.py RELEASE"""
 
 import os
@@ -20,8 +20,7 @@ def visit(checks, node, old):
     node.stop()
 
 
-def test(checks):
-    release = sys.argv[1]
+def workflows(checks, release):
     with Place("ml-released") as place:
         first, old, second = map(place.node, ("first", "old", "second"))
         old.program = releases.meshnode(release)
@@ -33,7 +32,6 @@ def test(checks):
         visit(checks, first, old)
         task = populate(first, second)
         visit(checks, first, old)
-        do(old, 'put lab rows bad {"km":-4} --json-value')
         visit(checks, second, old)
         submit(second, task)
         visit(checks, second, old)
@@ -45,13 +43,36 @@ def test(checks):
         checks.equal(readings(second), readings(first), "both read the same")
         results = [node.json("task", "result", "lab", task, 1).one() for node in (first, second)]
         checks.that(results[0] == results[1] and results[0].get("inputs") == 2, "the sum", results)
-        checks.that("-4" in do(old, "get lab rows bad"), "the release hides nothing")
         old.stop()
         do(old, "verify lab")
-        old.program = first.program
-        for node in (first, second, old):
-            checks.equal([row["key"] for row in node.json("quarantine", "lab", "rows").lines()],
-                         ["bad"], "the quarantine, also after an upgrade")
+
+
+def reports(checks, release):
+    with Place("reports-released") as place:
+        old, pump, other = map(place.node, ("old", "pump", "other"))
+        old.program = releases.meshnode(release)
+        for line in ("space create lab", "tag lab v1", "tag lab v2", "tag lab prod --as v1",
+                     "rollout lab prod v2 --percent 100"):
+            do(old, line)
+        checks.that(old.start(), "the release runs")
+        for node in (pump, other):
+            do(node, "space join -", do(old, "space invite lab --role reader"))
+        visit(checks, pump, old)
+        do(pump, "rollout lab prod --begin")
+        checks.equal(do(pump, "rollout lab prod --begin").strip(), "v1", "a crash is a failure")
+        visit(checks, pump, old)
+        visit(checks, other, old)
+        old.stop()
+        do(old, "verify lab")
+        old.program = pump.program
+        for node in (other, old):
+            checks.equal(node.json("rollout", "lab", "prod").one()["state"], "rolled back",
+                         "the report counts, also in the release's store")
+
+
+def test(checks):
+    workflows(checks, sys.argv[1])
+    reports(checks, sys.argv[1])
 
 
 if __name__ == "__main__":

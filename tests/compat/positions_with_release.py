@@ -5,11 +5,13 @@ repairs them. usage: positions_with_release.py RELEASE"""
 
 import os
 import sys
+from unittest import mock
 
 import releases
 
 sys.path.insert(0, f"{releases.ROOT}/tests/connect")
-from harness import Node, Place, concurrently, main  # noqa: E402
+from harness import MESHNODE, Place, concurrently, main  # noqa: E402
+import support  # noqa: E402
 from support import Checks  # noqa: E402
 from test_failover import DRIVER, RECORDS, Outside, expect, mesh  # noqa: E402
 from test_lifecycle import repeats_without_history, undone_correction  # noqa: E402
@@ -17,12 +19,12 @@ from test_lifecycle import repeats_without_history, undone_correction  # noqa: E
 
 def undo_by_peer(checks: Checks, place: Place, program: str) -> None:
     owner, = mesh(place, "owner", 1)
-    old = Node(place, "old")
+    owner.program = MESHNODE
+    hub, old = place.node("hub", None), place.node("old", None)
     old.program = program
-    place.nodes.append(old)
     outside = Outside(place, "peer")
     owner.configure(outside.section("source", "x"), outside.section("sink", "x", start="now"))
-    old.join(owner.start()).start()
+    old.join(hub.join(owner.start()).start()).start()
     outside.put("1")
     expect(checks, "the source runs", outside.acked, owner)
     owner.must("tag", "s", "early")
@@ -43,7 +45,9 @@ def undone_repeats(checks: Checks, place: Place, program: str) -> None:
 
 def test(checks: Checks) -> None:
     program = releases.meshnode(sys.argv.pop(1))  # Further words select cases.
-    with Place("positions") as place:
+    # The nodes start with the last release whose stores the earlier one opens.
+    with (Place("positions") as place,
+          mock.patch.object(support, "MESHNODE", releases.meshnode(releases.BRIDGE))):
         os.chmod(place.write("driver", f"#!{sys.executable} -S{DRIVER}"), 0o755)
         concurrently(checks, [undo_by_peer, undone_repeats, undone_correction], place, program)
 

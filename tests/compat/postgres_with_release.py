@@ -28,6 +28,18 @@ def released_node(place, name, program):
     return node
 
 
+def upgraded_member(checks, db, first, name):
+    """A stopped node that got the first row while it ran the release of `first`."""
+    db.node = node = Node(first.place, name)
+    first.place.nodes.append(node)
+    node.program = first.program
+    node.join(first.start()).start()
+    db.holds(checks, "t", {"a": 1}, "the second node has joined")
+    node.stop()
+    node.program = MESHNODE
+    return node
+
+
 def pipeline(checks, server, program):
     db = Database(server, "origin", tables("t", "marked", "secret") + """
         alter table t add a int[] default '{1}'; create table empty (id int primary key, v text);
@@ -92,9 +104,7 @@ def moved(checks, server, program, name, streamed):
     first = released_node(server.place, name, program)
     create(first, "t")
     write(first, put("a", 1))
-    db.node = second = server.place.node(name + "2", None).join(first.start()).start()
-    db.holds(checks, "t", {"a": 1}, "the second node has joined")
-    second.stop()
+    second = upgraded_member(checks, db, first, name + "2")
     if streamed:
         first.configure(sink).must("reload")
         has(checks, db, {"a": 1}, "the first copy")
@@ -110,6 +120,7 @@ def moved(checks, server, program, name, streamed):
     says(checks, db, second, "an earlier sink wrote")
     checks.equal(table(db, "t"), {"a": 2, "b": 2}, "a node that is behind changes nothing")
     first.must("del", "s", "t", "a")
+    first.program = MESHNODE
     first.configure().start(peers=[second.listen])
     has(checks, db, {"b": 2}, "it continues after a sync")
 
@@ -129,9 +140,7 @@ def moved_beside_stale_peer(checks, server, program):
     first = released_node(server.place, db.name, program)
     create(first, "t")
     write(first, put("a", 1))
-    db.node = second = server.place.node("stale2", None).join(first.start()).start()
-    db.holds(checks, "t", {"a": 1}, "the second node has joined")
-    second.stop()
+    second = upgraded_member(checks, db, first, "stale2")
     write(first, put("b", 2))
     first.configure(sink).must("reload")
     has(checks, db, {"a": 1, "b": 2}, "the release writes")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that a release reads and merges profiles that have an extension.
+"""Tests the profiles that a release has merged from ones with an extension that it does not know.
 usage: profiles_with_release.py RELEASE"""
 
 import os
@@ -17,7 +17,7 @@ def profiles(checks, place, program):
     node = place.node("profiles")
     current, node.program = node.program, program
     do(node, "init")  # The store of an upgraded node keeps its format, also for large imports.
-    node.program = current
+    node.program = releases.meshnode(releases.BRIDGE)
     do(node, "space create lab")
     for name, start in (("a", 0), ("b", 900)):
         do(node, f"collection lab {name} --columns x:str")

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A kept read key pulls from its kept store, also when a release serves or revokes it. With --keep,
-this build first writes both into tests/vectors.
+"""A kept read key pulls from its kept store, before and after an upgrade. RELEASE does not know
+read keys, and uses one as an ordinary identity. With --keep, this build first writes the key and
+the store into tests/vectors.
 usage: read_keys_with_release.py RELEASE [--keep]"""
 
 import os
@@ -41,23 +42,29 @@ def ordinary_node_with_the_key(checks, place):
     owner = Owner(place)
     owner.push("d", files(1))
     owner.listen()
-    user, guest = place.node("user"), place.node("guest")
-    user.program = releases.meshnode(sys.argv[1])
-    os.mkdir(user.folder, 0o700)
     identity = b"MSYKEY\1\0" + seed_of(owner.key("d"))
-    os.chmod(place.write("user/identity.key", identity + checksum(identity)), 0o600)
-    do(user, "init", "--anyway")
-    do(user, "space", "join", owner.share("d"))
+    user, old, hub, guest = map(place.node, ("user", "old", "hub", "guest"))
+    user.program = hub.program = guest.program = releases.meshnode(releases.BRIDGE)
+    old.program = releases.meshnode(sys.argv[1])
+    for node in (user, old):
+        os.mkdir(node.folder, 0o700)
+        os.chmod(place.write(f"{node.folder}/identity.key", identity + checksum(identity)), 0o600)
+        do(node, "init", "--anyway")
+        do(node, "space", "join", owner.share("d"))
     assert user.start() and converged([owner.node, user], "d", SECONDS)
     assert until(lambda: do(user, "content", "info", "d")["count"] == 2, SECONDS)
     checks.equal(do(owner.node, "content", "info", "d", "files", "a/1.bin")["holders"], [],
                  "a key is no holder")
     checks.equal(owner.push("d", {})["copies"], 0, "a key is no copy")
-    do(guest, "space", "join", do(user, "space", "invite", "d", "--mine")["ticket"])
+    user.stop()
+    do(hub, "space", "join", owner.share("d"))
+    assert hub.start() and old.start(peers=hub.addresses)
+    assert converged([owner.node, old], "d", SECONDS)
+    do(guest, "space", "join", do(old, "space", "invite", "d", "--mine")["ticket"])
     assert guest.start()
-    assert until(lambda: do(owner.node, "space", "info", "d")["members"] == 2, SECONDS)
+    assert until(lambda: do(owner.node, "space", "info", "d")["members"] == 3, SECONDS)
     do(owner.node, "access", "revoke", "d", "ci")
-    checks.equal(do(owner.node, "space", "info", "d")["members"], 1, "its guest is revoked too")
+    checks.equal(do(owner.node, "space", "info", "d")["members"], 2, "its guest is revoked too")
 
 
 def test(checks):
@@ -70,12 +77,8 @@ def test(checks):
         os.mkdir(owner.node.folder, 0o700)
         archive.extractall(owner.home)
         key = owner.text("key")
-        (listed,) = [line for line in owner.node.json("access", "d").lines()
-                     if (line.get("name"), line["reason"]) == ("ci", "read key")]
-        for program in (MESHNODE, releases.meshnode(sys.argv[1])):
+        for program in (releases.meshnode(releases.BRIDGE), MESHNODE):
             owner.node.stop()
-            if program != MESHNODE:
-                do(owner.node, "migrate", sys.argv[1])
             owner.node.program = program
             owner.listen()
             do(owner.node, "content", "want", "d", "none", "--until", "1")
@@ -86,6 +89,8 @@ def test(checks):
                 checks.that(code == 0 and job.tree("d") == files(1), f"{program} serves", said)
             checks.equal(do(owner.node, "digest", "d"), before, "the jobs add no change")
             checks.equal(do(owner.node, "content", "info", "d")["count"], 2, "they take no file")
+        (listed,) = [line for line in owner.node.json("access", "d").lines()
+                     if (line.get("name"), line["reason"]) == ("ci", "read key")]
         do(owner.node, "access", "revoke", "d", listed["id"])
         answer = owner.job(key).run("pull", "--peer", owner.address)
         checks.that(answer.code == 5 and "was revoked" in answer.err, "a revocation", answer)

@@ -23,6 +23,9 @@ COMMITS = {
     "0.4": "2d4a10529dd268fc7bdc28e2550aec714e738f3d",
     "0.5": "979f8d649f321f5c0ec39da0e15a657104ef33ca",
 }
+# The oldest release that syncs with the current one. It also syncs with all earlier ones, so a node
+# of this release brings their changes to a current node.
+BRIDGE = "0.5"
 SKIPPED_CODE = 77
 
 

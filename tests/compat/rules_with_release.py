@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that an earlier release forwards rules and hides nothing, while current nodes agree on the
-bad values that it and a partitioned node wrote.
+"""Tests that current nodes agree on the bad values that a partitioned node and a member of a
+release without rules wrote.
 
 usage: rules_with_release.py RELEASE"""
 
@@ -17,13 +17,14 @@ from support import Place, converged, main  # noqa: E402
 
 def test(checks):
     with Place("rules") as place:
-        nodes = old, one, two = [place.node(name) for name in ("old", "one", "two")]
-        old.program = releases.meshnode(sys.argv[1])
+        nodes = old, hub, one, two = [place.node(name) for name in ("old", "hub", "one", "two")]
+        hub.program, old.program = map(releases.meshnode, (releases.BRIDGE, sys.argv[1]))
         found(old)
         old.start()
-        for node in (one, two):
-            do(node, "space", "join", ticket(old))
+        for node, inviter in ((hub, old), (one, hub), (two, hub)):
+            do(node, "space", "join", ticket(inviter))
             node.start()
+            assert converged([inviter, node], "s")
         checks.that(converged(nodes, "s"), "all have joined")
         two.stop()
         do(one, "rules", "s", "r", "-", data='{"minimum": 0}')
@@ -33,7 +34,7 @@ def test(checks):
         checks.that(converged([old, one], "s"), "the earlier release stores the rules")
         one.stop()
         two.start()
-        checks.that(converged([old, two], "s"), "and forwards them")
+        checks.that(converged([old, two], "s"), "the other node gets them")
         do(two, "tag", "s", "v1")
         one.start()
         checks.that(converged(nodes, "s"), "the digests are equal")

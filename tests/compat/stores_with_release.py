@@ -1,19 +1,18 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests a rollback: a release opens each kind of store that the current meshnode writes, and syncs
-it with a current peer. With --keep, the release writes the stores instead, into tests/vectors.
+"""Tests that a node that a release has created takes a secret, encryption and tokens after an
+upgrade. With --keep, the release instead writes each kind of store into tests/vectors.
 usage: stores_with_release.py RELEASE [--keep]"""
 
 import json
 import os
 import sys
 import tarfile
-from typing import Any
 
 import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
-from released_stores import VECTORS, check_all, site_of, write_all  # noqa: E402
+from released_stores import VECTORS, do, site_of, write_all  # noqa: E402
 from support import MESHNODE, Checks, main  # noqa: E402
 
 
@@ -29,31 +28,21 @@ def keep(release: str) -> None:
     (VECTORS / f"released-{release}.json").write_text("{" + ",\n".join(stores) + "}\n")
 
 
-def keys_in(value: Any) -> set[str]:
-    if isinstance(value, dict):
-        return set(value) | keys_in(list(value.values()))
-    return set().union(*map(keys_in, value)) if isinstance(value, list) else set()
-
-
 def test(checks: Checks) -> None:
-    release = sys.argv[1]
-    program = releases.meshnode(release)
-    known = keys_in(json.loads((VECTORS / f"released-{release}.json").read_bytes()))
-    with site_of(MESHNODE) as site:
-        # The release cannot print the JSON keys that were added after it.
-        expected = json.loads(json.dumps(write_all(site)),
-                              object_hook=lambda one: {key: one[key] for key in known & set(one)})
-        for name in expected:
-            if "killed" not in name and release == "0.3":  # A migration would replay the journal.
-                answer = site.node(name).run("migrate", release)
-                checks.that(answer.code == 0, f"the migration of {name}", answer)
-        # Release 0.3 does not hide the bases of merges.
-        for name in ("plain", "encrypted") if release == "0.3" else ():
-            listed = expected[name]["collection list lab"]
-            listed.append({"name": "meshsync.branches", "type": "map"})
-            listed.sort(key=lambda one: one["name"])
-        site.program = program
-        check_all(checks, site, expected, MESHNODE)
+    with site_of(releases.meshnode(sys.argv[1])) as site:
+        node = site.node("node")
+        # The name of the space in which later releases keep their tokens was free in 0.1 and 0.2.
+        space = "_local" if sys.argv[1] in ("0.1", "0.2") else "lab"
+        for line in ("space create {}", "collection {} r --type register", "put {} r k old"):
+            do(node, line.format(space))
+        node.program = MESHNODE
+        for line in ("token create t --role read",
+                     "key protect --new-secret-file meshsync.secret --cost minimal",
+                     "key unprotect", "encrypt --cost minimal"):
+            do(node, line)
+            checks.equal(do(node, f"get {space} r k"), "old", f"the value after '{line}'")
+        checks.equal([one["name"] for one in node.json("token", "list").lines()], ["t"], "tokens")
+        checks.that("nothing to repair" in do(node, "repair"), "all spaces verify")
 
 
 if __name__ == "__main__":

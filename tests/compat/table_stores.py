@@ -155,7 +155,7 @@ def check_0_2(folder):
 
 def write_0_3(folder):
     with ms.open(folder, network=False) as node:
-        space = node.space("lab", version=1)  # Release 0.1 can join it too.
+        space = node.space("lab")
         for suffix, by_column in (("", False), (" by column", True)):
             space.table(f"types{suffix}", types_of(NEW_ROW), by_column=by_column).update(
                 {"all": NEW_ROW, "one": {"i1": 0}})
@@ -278,7 +278,7 @@ def named_rows():
 
 def write_exact_0_5(folder):
     with ms.open(folder, network=False) as node:
-        space = node.space("lab", version=1)
+        space = node.space("lab")
         for name, source in exact_sources().items():
             space.create_table(name, source, key="id", by_column="column" in name)
         space.create_table("names", named_rows(), key="id")[3] = {"name": "undone name"}

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests undo in a mesh that includes a released meshnode. If an offline undo restores an erased
-value, the released node must delete the value too. With release 0.2, the released node itself makes
-that undo, and also the first of two consecutive undos.
+"""Tests undo in a mesh in which a hub connects a member of an earlier release. If an offline undo
+restores an erased value, that member must delete the value too. From release 0.2, the member itself
+makes that undo, and also the first of two consecutive undos.
 usage: undo_with_release.py RELEASE"""
 
 import os
@@ -39,7 +39,7 @@ def offline_undo(checks, nodes, eraser, undoer):
     undoer.stop()
     checks.equal(eraser.run("erase", "s", "c", "ann").code, 0, "the erasure")
     checks.equal(undoer.json("undo", "s", delete).one().get("restored"), 1, "the offline undo")
-    checks.that(undoer.start(peers=(eraser.address(),)), "it is back")
+    checks.that(undoer.start(peers=(nodes[1].address(),)), "it is back")
     checks.that(until(lambda: undoer.run("get", "s", "c", "ann").code == 1, 30), "the copy goes")
     checks.that(until(lambda: "Private" not in eraser.run("history", "s", "c", "ann").out, 30),
                 "the copy is redacted")
@@ -53,17 +53,16 @@ def test(checks):
     release = sys.argv[1]
     program = releases.meshnode(release)
     with Place("undo-released") as place:
-        nodes = old, new, other = [place.node(name) for name in ("old", "new", "other")]
-        old.program = program
+        nodes = old, hub, new, other = [place.node(name) for name in ("old", "hub", "new", "other")]
+        old.program, hub.program = program, releases.meshnode(releases.BRIDGE)
         founder = old if release == "0.1" else new  # 0.1 cannot join a space of version 2.
         options = () if founder is old else ("--version", "2", "--compactable")
         founder.run("space", "create", "s", *options)
         founder.run("collection", "s", "c", "--type", "register")
         checks.that(founder.start(), "the founder runs")
-        for node in nodes:
-            if node is not founder:
-                node.run("space", "join", founder.run("space", "invite", "s").out.strip())
-                checks.that(node.start(), "a member runs")
+        for node in (hub, *(node for node in (old, new, other) if node is not founder)):
+            node.run("space", "join", founder.run("space", "invite", "s").out.strip())
+            checks.that(node.start(peers=hub.addresses), "a member runs")
         undoer = other if release == "0.1" else old  # 0.1 has no undo.
         two_undos(checks, nodes, undoer, new)
         offline_undo(checks, nodes, new, undoer)

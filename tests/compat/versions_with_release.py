@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A hub of an earlier release holds and forwards pushed versions. They survive a compaction and a
-migration to that release's format.
+"""A hub of an earlier release holds and forwards pushed versions. They survive a compaction.
 usage: versions_with_release.py RELEASE"""
 
 import os
@@ -11,7 +10,7 @@ import releases
 
 sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
 from sharers import Machine  # noqa: E402
-from support import Place, command, main  # noqa: E402
+from support import Place, main  # noqa: E402
 
 ONE = {"a": os.urandom(300_000), "sub/b": b"b" * 200}
 TWO = ONE | {"a": os.urandom(300_000)}
@@ -41,10 +40,6 @@ def test(checks):
         hub.stop()
 
         ada.must("space", "compact", "d")
-        ada.must("migrate", sys.argv[1])
-        answer = command(str(ada.home / "meshnode-data"), "get", "d", "files", "a", "--at", "v1",
-                         program=hub.program)
-        checks.that(answer.raw == ONE["a"], "the release reads a version", answer.err)
         ada.write("d/a", "four" * 100)
         ada.must("push", "d", "--detach")
         ada.must("space", "compact", "d")

@@ -34,9 +34,6 @@ def tokens(place, checks, creator=None):
     do(node, "space", "join", ticket(team), "--as", "renamed")
     api.expect(200, "GET", "/v1/spaces/renamed", token=kept)
     api.expect(403, "GET", "/v1/spaces/kept", token=kept)
-    node.stop()
-    node.program = creator or program
-    checks.that("kept" in node.run("token", "list").out, "the creator still reads its tokens")
 
 
 def folders(place, checks):

@@ -1,9 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that separate `sync --budget` processes continue a change or file from a kept store, that
-a release can take such a store over, and that large changes pass between the releases. With --keep,
-this build first writes the stores into tests/vectors.
-usage: fragments_with_release.py RELEASE [--keep]"""
+"""Tests that separate `sync --budget` processes continue a change or file from a kept store. With
+--keep, this build first writes the stores into tests/vectors.
+usage: kept_fragments.py [--keep]"""
 
 import hashlib
 import sys
@@ -13,7 +12,7 @@ from pathlib import Path
 import releases
 
 sys.path.insert(0, f"{releases.ROOT}/tests/e2e")
-from support import Place, converged, main  # noqa: E402
+from support import Place, main  # noqa: E402
 
 KEPT = f"{releases.ROOT}/tests/vectors/partial-change-0.5.tar.xz"
 KEPT_FILE = f"{releases.ROOT}/tests/vectors/partial-file-0.5.tar.xz"
@@ -59,19 +58,12 @@ def restore(place, kept=KEPT):
 
 
 def continue_file(checks):
-    for is_release in (False, True):
-        with Place("fragments") as place:
-            source, node = restore(place, KEPT_FILE)
-            if is_release:
-                if sys.argv[1] == "0.3":
-                    node.run("migrate", "0.3")
-                node.program = releases.meshnode(sys.argv[1])
-                node.run("sync", "--peer", source.address())
-            else:
-                sync(node, source)
-            source.stop()
-            node.run("get", "s", "c", "k", "--file", place.path("out"))
-            checks.that(Path(place.path("out")).read_bytes() == FILE, "the file is whole")
+    with Place("fragments") as place:
+        source, node = restore(place, KEPT_FILE)
+        sync(node, source)
+        source.stop()
+        node.run("get", "s", "c", "k", "--file", place.path("out"))
+        checks.that(Path(place.path("out")).read_bytes() == FILE, "the file is whole")
 
 
 def test(checks):
@@ -83,7 +75,7 @@ def test(checks):
         with Place("fragments") as place:
             source, node = restore(place)
             if migrates:
-                node.run("migrate", "0.4")
+                node.run("migrate", "0.5")
             for _ in range(1 + migrates):
                 checks.that(abs(sync(node, source) - BUDGET) < 1500, "a sync spends its budget")
                 checks.equal(node.run("get", "s", "c", "k").code, 1, "a part is invisible")
@@ -94,16 +86,6 @@ def test(checks):
         new.run("space", "join", source.run("space", "invite", "s").out.strip())
         done = new.run("sync", "--budget", str(BUDGET), "--peer", source.address())
         checks.that("remain" in done.out and not done.err, "a first part is no fault", done.err)
-    with Place("fragments") as place:
-        source, node = restore(place)
-        if sys.argv[1] == "0.3":
-            node.run("migrate", "0.3")
-        node.program = releases.meshnode(sys.argv[1])
-        checks.equal(node.run("verify", "s").code, 0, "the release accepts the store")
-        node.start(peers=(source.address(),))
-        for writer in (node, source):
-            checks.equal(writer.run("put", "s", "c", "more", VALUE).code, 0, "a large write")
-            checks.that(converged([source, node], "s"), "both have it")
 
 
 if __name__ == "__main__":
