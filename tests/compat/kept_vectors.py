@@ -4,10 +4,10 @@
 backups, bundles, mailboxes, storages and pins are found by their contents, so none can be left out.
 
 Each must read as tests/vectors/readings.json says. With --keep, a release's binary records the
-archives that this file lacks. The clock starts YEARS after the time at which the archive was
-written, so today's date has no effect. The nodes remember addresses, and therefore run in a network
-of their own.
-usage: kept_vectors.py YEARS|--keep RELEASE [ARCHIVE...]"""
+named archives, or those that this file lacks. The clock starts YEARS after the time at which the
+archive was written, so today's date has no effect. The nodes remember addresses, and therefore run
+in a network of their own.
+usage: kept_vectors.py YEARS [ARCHIVE...], or kept_vectors.py --keep RELEASE|current [ARCHIVE...]"""
 
 import contextlib
 import glob
@@ -57,6 +57,9 @@ PARTNERS = {"compressed-1/c": "a", "labelled-1/member": "founder",  # They have 
             "diverged-1/wrong": "right"}  # It has the wrong state.
 # The user has removed a file from the folder of these nodes, and with it their copy of its bytes.
 LOST_FILES = ("folders-1/kept/node", "folders-2/second", "folders-3/first")
+# A newcomer gets the history that release 0.2 has compacted only in a snapshot that an
+# administrator has signed. This archive lacks its administrator, so a newcomer can only join.
+UNSIGNED = "store-final"
 # The node's ticket was withdrawn before it got any data of this space.
 NOT_ADMITTED = ("store-undone", "other")
 # The names of these files are computed, by test_drift.py and test_released_stores.py.
@@ -183,7 +186,11 @@ def invited(site: Site, inviter: Node, space: str) -> Node:
 
 def write_back(node: Node, peer: Node, space: str, sync: Callable[[], object]) -> None:
     """The new peer gets the node's rows, and the node gets the peer's write."""
-    assert until(lambda: (sync(), rows(peer, space) == rows(node, space))[1], SECONDS), "its rows"
+    def has_rows() -> bool:
+        sync()
+        return rows(peer, space) == rows(node, space)
+
+    assert until(has_rows, SECONDS), "the new peer's rows"
     do(peer, "collection", space, "newcomer", "--type", "register")
     do(peer, "put", space, "newcomer", "key", "written")
     sync()
@@ -192,26 +199,34 @@ def write_back(node: Node, peer: Node, space: str, sync: Callable[[], object]) -
         do(one, "verify", space)
 
 
+def serve_newcomer(site: Site, node: Node, space: str, inviter: Node) -> None:
+    peer = invited(site, inviter, space)
+    assert peer.start(listen=(), peers=node.addresses, extra=APART)
+    if site.name == UNSIGNED:
+        device = do(peer, "id")[0]["id"]
+        assert until(lambda: device in node.json("access", space).out, SECONDS), "it joins"
+        assert "cannot sign" in node.run("status").out, "the node names the cause"
+        return
+
+    def sync() -> None:
+        assert converged((node, peer), space, SECONDS), f"{space} differs"
+
+    write_back(node, peer, space, sync)
+    files = do(node, "content", "info", space)[0]
+    if files["count"] and not files["missing"]:
+        do(peer, "wait", space, "--content", "--timeout", SECONDS)
+        do(peer, "content", "verify", space)
+    assert peer.stop() == 0
+
+
 def sync_directly(site: Site, node: Node, partner: Node | None = None) -> None:
     assert not partner or partner.start(extra=APART)
     assert node.start(peers=partner.addresses if partner else (), extra=APART)
+    if node.folder.endswith("diverged-1/wrong"):
+        assert until(lambda: node.run("space", "resync", "s").code == 0, SECONDS)
     for space in spaces(node):
-        if (site.name, space) == NOT_ADMITTED:
-            continue
-        if node.folder.endswith("diverged-1/wrong"):
-            assert until(lambda: node.run("space", "resync", "s").code == 0, SECONDS)
-        peer = invited(site, partner or node, space)
-        assert peer.start(listen=(), peers=node.addresses, extra=APART)
-
-        def sync(peer: Node = peer, space: str = space) -> None:
-            assert converged((node, peer), space, SECONDS), f"{space} differs"
-
-        write_back(node, peer, space, sync)
-        files = do(node, "content", "info", space)[0]
-        if files["count"] and not files["missing"]:
-            do(peer, "wait", space, "--content", "--timeout", SECONDS)
-            do(peer, "content", "verify", space)
-        assert peer.stop() == 0
+        if (site.name, space) != NOT_ADMITTED:
+            serve_newcomer(site, node, space, partner or node)
     assert node.stop() == 0
 
 
@@ -281,17 +296,18 @@ def check_mailboxes(site: Site, path: Path) -> Any:
 
 def check_storage(site: Site, path: Path) -> Any:
     """What a new node reads from the storage alone."""
-    for node in map(site.kept, site.folders()):
-        for space in spaces(node):
-            if node.run("storage", "locate", space, site.root / path).code == 0 \
-                    and node.run("storage", "sync", space).code == 0 \
-                    and f"{site.name}/{Path(node.folder).relative_to(site.root)}" not in PARTNERS:
-                peer = invited(site, node, space)
-                do(peer, "storage", "locate", space, site.root / path)
-                write_back(node, peer, space,
-                           lambda: [do(one, "storage", "sync", space) for one in (node, peer) * 2])
-                return verified(peer)
-    raise AssertionError("no node syncs with the storage")
+    def uses_storage(node: Node, space: str) -> bool:
+        return (node.run("storage", "locate", space, site.root / path).code == 0
+                and node.run("storage", "sync", space).code == 0)
+
+    owners = [site.kept(one) for one in site.folders() if f"{site.name}/{one}" not in PARTNERS]
+    node, space = next((node, space) for node in owners for space in spaces(node)
+                       if uses_storage(node, space))
+    peer = invited(site, node, space)
+    do(peer, "storage", "locate", space, site.root / path)
+    write_back(node, peer, space,
+               lambda: [do(one, "storage", "sync", space) for one in (node, peer) * 2])
+    return verified(peer)
 
 
 def check_pin(site: Site, path: Path) -> Any:
@@ -365,7 +381,8 @@ def archives(names: list[str]) -> list[Path]:
 
 def keep(checks: Checks) -> None:
     readings = json.loads(READINGS.read_text()) if READINGS.exists() else {}
-    program = f"{releases.built(sys.argv[2], 'build/meshnode-s3')}/meshnode"
+    program = (MESHNODE if sys.argv[2] == "current"
+               else f"{releases.built(sys.argv[2], 'build/meshnode-s3')}/meshnode")
     for archive in archives(sys.argv[3:]):
         if name_of(archive) not in readings or sys.argv[3:]:
             readings[name_of(archive)] = read_archive(checks, archive, program, 0)

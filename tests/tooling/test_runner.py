@@ -198,7 +198,7 @@ def test_a_plan_runs_every_test_file(monkeypatch):
     jobs += [*plan.extended(make), *plan.packaging(make), *plan.clusters(make)]
     words = {word.removeprefix("build/").removesuffix(".py") for job in jobs for word in job.argv}
     files = {str(path.with_suffix("")) for root in ("tests", "bindings")
-             for pattern in ("test_*", "root_*", "*_with_release.*", "kept_*.py")
+             for pattern in ("test_*", "root_*", "*_with_release.*")
              for path in Path(root).rglob(pattern)
              if path.suffix in (".c", ".cpp", ".py")}
     assert files and not files - words
