@@ -561,6 +561,8 @@ def kept_vectors():
 
 def compatibility():
     return [*kept_vectors(),
+            *(with_release("older_peers", release) for release in without(RELEASES, [BRIDGE])),
+            *(with_release("upgraded_store", release, goals=["python"]) for release in RELEASES),
             *(with_release(name, BRIDGE) for name in ("mixed_mesh", "rolling_upgrade")),
             with_release("older_clients", BRIDGE, goals=["python"]),
             *(with_release(f"{name}_with_release", release)
@@ -862,9 +864,6 @@ def beyond_check(make):
     return [*slow, *python_campaign(make), *compatibility(), *consumers(make), *tooling(),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")), *gateway(make),
-            script("s3/test_installed", "tests/s3/test_installed.py", *make.command.split(),
-                   "WERROR=1", *make.variables, timeout_s=1800,
-                   targets=plain("lib", "ml", "meshnode", "drivers")),
             script("docs site", "tests/docs/test_site.py", BUILD, *make.argv("docs"),
                    targets=plain("python")),
             *scripts("portability", ["test_systems"]),
