@@ -88,8 +88,11 @@ def rows(node: Node, space: str) -> dict[str, str]:
     """The number and the hash of each collection's keys and values."""
     found = {}
     for name in (one["name"] for one in do(node, "collection", "list", space)):
-        lines = do(node, "export", space, name)
-        found[name] = f"{len(lines)} {digest_of(lines)}"
+        answer = node.json("export", space, name)
+        # Release 0.2 could write a row that fits several schemas, and no release guesses.
+        assert answer.code == 0 or answer.error().get("name") == "MESHSYNC_E_TYPE", answer
+        lines = answer.lines()
+        found[name] = "refused" if answer.code else f"{len(lines)} {digest_of(lines)}"
     return found
 
 
