@@ -56,9 +56,9 @@ static bool clear_check_guard(struct source_writer *writer, const char *name)
                      meshsync_collection_get_policy(writer->space, name, &policy, &error),
                      &error) &&
            (policy.guard_keys == 0 || info.entries <= policy.guard_keys ||
-            source_error(writer, MESHSYNC_E_REFUSED,
-                         "the source would delete all keys of \"%s\", which has a delete guard",
-                         name));
+            source_guard_error(
+                writer, "the source would delete all keys of \"%s\", which has a delete guard",
+                name));
 }
 
 bool source_clear(struct source_writer *writer, meshsync_txn *txn, bool *done)

@@ -230,10 +230,10 @@ static bool sweep_check_guard(struct source_snapshot *snapshot, const char *name
     const uint64_t percent = policy.guard_percent != 0 ? policy.guard_percent : 50;
     return sweep_collection(snapshot, name, &sweep) &&
            (sweep.unseen <= policy.guard_keys || sweep.unseen * 100 <= sweep.keys * percent ||
-            source_error(writer, MESHSYNC_E_REFUSED,
-                         "the snapshot would delete %" PRIu64 " of %" PRIu64
-                         " keys of \"%s\", which has a delete guard",
-                         sweep.unseen, sweep.keys, name));
+            source_guard_error(writer,
+                               "the snapshot would delete %" PRIu64 " of %" PRIu64
+                               " keys of \"%s\", which has a delete guard",
+                               sweep.unseen, sweep.keys, name));
 }
 
 static bool sweep_needs(const struct source_snapshot *snapshot, void *at)

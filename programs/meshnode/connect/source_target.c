@@ -19,6 +19,17 @@ bool source_error(struct source_writer *writer, meshsync_status status, const ch
     return false;
 }
 
+bool source_guard_error(struct source_writer *writer, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(writer->error.message, sizeof writer->error.message, format, arguments);
+    va_end(arguments);
+    writer->error.status = MESHSYNC_E_REFUSED;
+    writer->error.reason = MESHSYNC_REASON_DELETE_GUARD;
+    return false;
+}
+
 bool source_check_name(struct source_writer *writer, const char *name, size_t len)
 {
     if (name == NULL || len == 0 || len > MESHSYNC_NAME_BYTES_MAX || strlen(name) != len) {

@@ -71,6 +71,9 @@ struct source_writer {
 /* ---- source_target.c ---- */
 bool source_error(struct source_writer *writer, meshsync_status status, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Likewise, for a refusal by a delete guard. The message must quote the collection's name. */
+bool source_guard_error(struct source_writer *writer, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* Checks that a source may write to a collection of this name, which may be NULL. */
 bool source_check_name(struct source_writer *writer, const char *name, size_t len);
 /* Sets writer->target. A missing collection is created with the given type, unless that is 0. Fails
