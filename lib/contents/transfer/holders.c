@@ -18,8 +18,8 @@ enum {
     HOLDERS_PACE_US = 10000,
     HOLDERS_BURST_US = 512 * HOLDERS_PACE_US,
     HOLDERS_SAMPLE_BITS = 5,
-    HOLDERS_NOT_KEPT =
-        1 /* The value of ALL. Release 0.5 may count a copy with any other as kept. */
+    /* The value of ALL. Release 0.5 may count a copy with any other value as kept. */
+    HOLDERS_NOT_KEPT = 1
 };
 
 struct xfer_holder {

@@ -12,9 +12,9 @@
  * starts a new SWIM incarnation, which no unneeded session carries. Only if the peer reports that
  * incarnation back is there another route.
  *
- * That route may not carry every space, and older releases skip the test. The data is therefore the
- * final evidence: either side keeps a new session that brings changes which no other route has
- * delivered. presence/dial_reconnect.c opens such sessions at a low rate.
+ * That route may not carry every space. The data is therefore the final evidence: either side
+ * keeps a new session that brings changes which no other route has delivered.
+ * presence/dial_reconnect.c opens such sessions at a low rate.
  */
 #include "presence/unneeded_sessions.h"
 
