@@ -56,7 +56,8 @@ class Machine:
             (folder / "tools" / name).write_text("#!/bin/sh\n" + text.format(**real) + "\n")
             (folder / "tools" / name).chmod(0o755)
         self.variables = {**os.environ, "PATH": f"{folder}/tools:{os.defpath}", "MAKEFLAGS": "",
-                          "PACKAGES": str(self.packages), "OWNERS": str(owners)}
+                          "PACKAGES": str(self.packages), "OWNERS": str(owners),
+                          "PIP_REQUIRE_VIRTUALENV": "1"}
         for name in ("MESHSYNC_BUILD", "PYTHONPATH", "DRIVERS"):
             self.variables.pop(name, None)
 
