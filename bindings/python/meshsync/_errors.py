@@ -42,6 +42,7 @@ class Reason(enum.IntEnum):
     PROXY = 62
     HANDSHAKE = 63
     READ_KEY_UNLISTED = 64
+    PEER_TOO_OLD = 65
     HELD_OUTDATED = 80
     HELD_IGNORED = 81
     LINK_OUTSIDE = 82
