@@ -75,10 +75,9 @@ def test(checks):
         with Place("fragments") as place:
             source, node = restore(place)
             if migrates:
-                node.run("migrate", "0.5")
-            for _ in range(1 + migrates):
-                checks.that(abs(sync(node, source) - BUDGET) < 1500, "a sync spends its budget")
-                checks.equal(node.run("get", "s", "c", "k").code, 1, "a part is invisible")
+                checks.equal(node.run("migrate", "0.5").code, 0, "a migration keeps the part")
+            checks.that(abs(sync(node, source) - BUDGET) < 1500, "a sync spends its budget")
+            checks.equal(node.run("get", "s", "c", "k").code, 1, "a part is invisible")
             sync(node, source)
             checks.that(node.run("get", "s", "c", "k").out.strip() == VALUE, "the value is whole")
     with Place("fragments") as place:

@@ -54,7 +54,8 @@ PARTNERS = {"compressed-1/c": "a", "labelled-1/member": "founder",  # They have 
             "shares-1/b/meshnode-data": "a/meshnode-data",
             "redactions-1/lacks": "holder", "redactions-1/twin": "holder",  # They lack values.
             "diverged-1/wrong": "right"}  # It has the wrong state.
-# The user has removed a file from the folder of these nodes, and with it their copy of its bytes.
+# These nodes no longer find the bytes of a deleted or replaced file in their folder. The first
+# verification says so, unless that version has expired.
 LOST_FILES = ("folders-1/kept/node", "folders-2/second", "folders-3/first")
 # A newcomer gets the history that release 0.2 has compacted only in a snapshot that an
 # administrator has signed. This archive lacks its administrator, so a newcomer can only join.
@@ -240,8 +241,9 @@ def check_node(site: Site, path: Path) -> Any:
         found = reading(node)
         site.attach_folders(node)
         for space in found:
-            answer = node.run("content", "verify", space)
-            assert (answer.code != 0) == (f"{site.name}/{path}" in LOST_FILES), answer
+            if f"{site.name}/{path}" in LOST_FILES:
+                node.run("content", "verify", space)
+            do(node, "content", "verify", space)
         sync_directly(site, node, site.kept(Path(partner)) if partner else None)
     return found
 

@@ -4,6 +4,7 @@
 again, and that one sync round carries the grants of a space with a label."""
 
 import pathlib
+import shutil
 
 from devices import WAIT_SECONDS, do, found, gets, has, id_of, shows, ticket
 from http_support import Api
@@ -16,6 +17,7 @@ def tokens(place, checks, creator=None):
     node, program = api.node, api.node.program
     node.stop()
     found(team)
+    shutil.rmtree(node.folder)  # An earlier release refuses a node that this one has opened.
     node.program = creator or program
     do(node, "space", "join", ticket(team), "--as", "kept")
     do(node, "space", "create", "taken")
