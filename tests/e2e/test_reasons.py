@@ -37,6 +37,11 @@ def commands(checks, place):
     because(checks, node.run("txn", "s", "--json", data=deletes), "DELETE_GUARD")
     checks.that("reason" not in json.loads(node.run("get", "s", "g", "x", "--json").err)["error"],
                 "a failure without a reason has no such key")
+    because(checks, node.run("sync", "--timeout", "200ms", "--json"), "NO_PEER")
+    journal = Path(node.folder, "journal")
+    os.mkfifo(journal)
+    because(checks, node.run("put", "s", "g", "a", "1", "--json"), "JOURNAL_DAMAGED")
+    journal.unlink()
     key = Path(node.folder, "identity.key")
     key.rename(place.path("key"))
     because(checks, node.run("put", "s", "g", "a", "1", "--json"), "KEY_FILE_DAMAGED")
