@@ -161,10 +161,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *fold
 
 /**
  * Shrink the data that the node in `options->path` stored in the format of release 0.3 or earlier.
- * Table rows are then stored once instead of twice, and similar old versions of files begin to share
- * their pieces when the node next runs. New data always has this form. Afterwards, releases before
- * 0.6 refuse the node. No node may have the folder open. After a crash, all data is still readable,
- * and the call can be repeated.
+ * Table rows are then stored once instead of twice, and similar old versions of files begin to
+ * share their pieces when the node next runs. New data always has this form. Afterwards, releases
+ * before 0.6 refuse the node. No node may have the folder open. After a crash, all data is still
+ * readable, and the call can be repeated.
  *
  * @param[in] options  The node's folder, and its secret if it is encrypted.
  * @param[in] release  "0.4", "0.5" or "0.6", which all do the same.

@@ -121,7 +121,7 @@ def is_refused(checks: Checks, node: Node, looks_damaged: bool = False) -> None:
 
 @contextlib.contextmanager
 def old_reader(node: Node) -> Iterator[None]:
-    """A scan that waits for its full pipe keeps the store open, even in a release without Python."""
+    """A scan that waits for its full pipe keeps the store open, in any release."""
     for key in range(3):
         run(OLD, node, "put", "lab", "notes", f"long{key}", "x" * 100_000)
     with subprocess.Popen([binary(OLD), "-d", node.folder, "scan", "lab", "notes"],
@@ -198,7 +198,7 @@ def backups(checks: Checks, place: Place) -> None:
         restored = place.node(f"{release}-{Path(file).name}")
         run(release, restored, "restore", file)
         run(release, restored, "put", "lab", "notes", "second", "new")
-        checks.equal(run(release, restored, "get", "lab", "notes", "first"), "kept", restored.folder)
+        checks.equal(run(release, restored, "get", "lab", "notes", "first"), "kept", release)
 
 
 def beside_an_old_owner(checks: Checks, place: Place) -> None:
@@ -225,7 +225,7 @@ def beside_an_old_reader(checks: Checks, place: Place) -> None:
             checks.that(answer.code > 0 and "before 0.6 has the node open" in answer.err,
                         f"{words} beside a {kind}", answer)
         checks.that(attempt(NEW, node, "migrate", "0.5").code > 0, f"migrate beside a {kind}")
-        checks.equal(run(OLD, node, "get", "lab", "notes", "first"), "kept", "the node is still old")
+        checks.equal(run(OLD, node, "get", "lab", "notes", "first"), "kept", "the node is old")
 
     with old_reader(node), opened(NEW, node, read_only=True):
         refuses("reader")

@@ -80,7 +80,8 @@ def test_the_kept_store_and_backup_of_0_6_at_rest(tmp_path):
 
 @pytest.mark.parametrize("replaced", [900, 1400])
 def test_a_migration_at_rest_finds_trimmed_rows(tmp_path, replaced):
-    folder, values = kept(tmp_path, f"trimmed-{replaced}"), rows("old") | rows("new", range(replaced))
+    folder = kept(tmp_path, f"trimmed-{replaced}")
+    values = rows("old") | rows("new", range(replaced))
     del values["00007"], values["01450"]
     check(folder, values)
     before = copies(folder, b"<new-")

@@ -354,12 +354,6 @@ static uint64_t disk_reserve_of(const struct statvfs *system)
     return share < DISK_RESERVE_BYTES ? share : DISK_RESERVE_BYTES;
 }
 
-uint64_t msy_cs_disk_reserve(const struct msy_cs_disk *disk)
-{
-    struct statvfs system;
-    return disk->memory == NULL && fstatvfs(disk->fd, &system) == 0 ? disk_reserve_of(&system) : 0;
-}
-
 int64_t msy_cs_disk_spare(const struct msy_cs_disk *disk)
 {
     struct statvfs system;

@@ -56,8 +56,6 @@ int msy_cs_disk_sync_all(const struct msy_cs_disk *disk);
 /* Renames a file that has no other links to `name` in `dir_fd`. */
 int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd, const char *name,
                      uint32_t mode);
-/* Returns the bytes that must stay free. */
-uint64_t msy_cs_disk_reserve(const struct msy_cs_disk *disk);
 /* Returns the free bytes beyond the reserve, which is negative once the reserve is in use. */
 int64_t msy_cs_disk_spare(const struct msy_cs_disk *disk);
 /* Appends the numbers of all files, as be64. */

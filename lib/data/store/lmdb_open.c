@@ -37,13 +37,6 @@ enum { OPEN_CHECKED_PAGES = 1024 };
 #define OPEN_LOCK_BYTES (INT64_C(1) << 61)
 #define OPEN_EARLIER_LOCK_BYTES (INT64_C(1) << 62)
 
-/* LMDB 1.0 has another page layout, which its previews, numbered 0.9.90, have too. It calls the
- * files of 0.9 invalid, and this library could not check its pages. */
-#define OPEN_SUPPORTS_LMDB(major, minor, patch) ((major) == 0 && (minor) == 9 && (patch) < 90)
-#if !OPEN_SUPPORTS_LMDB(MDB_VERSION_MAJOR, MDB_VERSION_MINOR, MDB_VERSION_PATCH)
-#error "this LMDB has another file format: point PKG_CONFIG_PATH to a release of LMDB 0.9"
-#endif
-
 /* State shared by the steps of opening a store. */
 struct opening {
     const struct msy_store_options *options;
@@ -90,18 +83,6 @@ static meshsync_status open_fail_lmdb(const struct opening *opening, int result,
     const char *reason = result == MSY_LMDB_ASSERTED ? "damaged page" : mdb_strerror(result);
     return msy_fail(opening->error, msy_lmdb_status(result), "store %s: %s: %s",
                     opening->options->path, what, reason);
-}
-
-meshsync_status msy_store_check_library(meshsync_error *error)
-{
-    int major = 0, minor = 0, patch = 0;
-    msy_store_library(&major, &minor, &patch);
-    return OPEN_SUPPORTS_LMDB(major, minor, patch)
-               ? MESHSYNC_OK
-               : msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                          "the loaded library LMDB %d.%d.%d has another file format: install a "
-                          "release of LMDB 0.9, or select one with LD_LIBRARY_PATH",
-                          major, minor, patch);
 }
 
 static meshsync_status open_check_options(const struct msy_store_options *options,
@@ -804,22 +785,4 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options, str
     }
     msy_lmdb_close(&store->head);
     return open_note_damage(status, error);
-}
-
-void msy_lmdb_remove_copies(int folder_fd)
-{
-    static const char *const names[] = {
-        MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME, MSY_JOURNAL_ENCRYPTED_NAME,
-        "lock.mdb",         "lock.new",        "writer.lock",    MSY_FS_LEASE_NAME};
-    const int fd =
-        openat(folder_fd, MSY_LMDB_CONVERT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    /* After a failure, the next open tries again. */
-    (void)unlinkat(folder_fd, MSY_LMDB_NEW_NAME, 0);
-    if (fd >= 0) {
-        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-            (void)unlinkat(fd, names[i], 0);
-        }
-        (void)close(fd);
-        (void)unlinkat(folder_fd, MSY_LMDB_CONVERT_NAME, AT_REMOVEDIR);
-    }
 }

@@ -21,7 +21,7 @@
 
 /* A conversion commits this much at a time, because LMDB holds a transaction's pages in memory. */
 enum { CONVERT_COMMIT_BYTES = 16 << 20 };
-/* An edit may turn the shortest leaves into the longest, on half-full pages. */
+/* An edit may write each page again before the old ones can be reused. */
 enum { EDIT_GROWTH_MAX = 4 };
 
 struct shrink {
@@ -129,9 +129,6 @@ static meshsync_status shrink_edit(struct shrink *at, const char *folder)
     struct msy_store *store = &at->store->head;
     meshsync_status status = shrink_bar_readers(at);
     status = status == MESHSYNC_OK ? at->edit(at->user, store) : status;
-    if (status == MESHSYNC_E_END) {
-        return MESHSYNC_OK;
-    }
     return status == MESHSYNC_OK ? msy_store_convert(store, folder, at->key, at->error) : status;
 }
 
@@ -320,4 +317,22 @@ meshsync_status msy_store_convert(struct msy_store *store, const char *folder, c
     msy_lmdb_remove_copies(at.folder_fd);
     msy_free(from->alloc, path, size);
     return status;
+}
+
+void msy_lmdb_remove_copies(int folder_fd)
+{
+    static const char *const names[] = {
+        MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME, MSY_JOURNAL_ENCRYPTED_NAME,
+        "lock.mdb",         "lock.new",        "writer.lock",    MSY_FS_LEASE_NAME};
+    const int fd =
+        openat(folder_fd, MSY_LMDB_CONVERT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    /* After a failure, the next open tries again. */
+    (void)unlinkat(folder_fd, MSY_LMDB_NEW_NAME, 0);
+    if (fd >= 0) {
+        for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+            (void)unlinkat(fd, names[i], 0);
+        }
+        (void)close(fd);
+        (void)unlinkat(folder_fd, MSY_LMDB_CONVERT_NAME, AT_REMOVEDIR);
+    }
 }

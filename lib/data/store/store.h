@@ -136,7 +136,6 @@ meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, co
  * keeps other writers out. Returns E_STORE_LOCKED if a reader has the store open. */
 meshsync_status msy_store_convert(struct msy_store *store, const char *folder, const uint8_t *key,
                                   meshsync_error *error);
-/* Returns E_END if it has succeeded, and the store needs no new pages. */
 typedef meshsync_status (*msy_store_edit_fn)(void *user, struct msy_store *store);
 /* Like msy_store_shrink(), but first calls `edit` with the store, and refills all pages. */
 meshsync_status msy_store_rewrite(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
@@ -158,8 +157,8 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
 /* Commits a transaction. The transaction ends even on failure. The changes are durable when this
  * returns MESHSYNC_OK. */
 meshsync_status msy_store_commit(struct msy_store_txn *txn);
-/* The same, while no process of a release before 0.6 can open the store. Commits nothing and returns
- * E_STORE_VERSION if one has it open. */
+/* The same, while no process of a release before 0.6 can open the store. Commits nothing and
+ * returns E_STORE_VERSION if one has it open. */
 meshsync_status msy_store_commit_alone(struct msy_store_txn *txn);
 /* Aborts a transaction. Accepts NULL. */
 void msy_store_abort(struct msy_store_txn *txn);

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "leaf/bulk_rows.h"
+#include "node/common.h"
 #include "node/files_hooks.h"
 
 meshsync_status msy_migration_check_release(const char *release, meshsync_error *error)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shrinks the data that a stopped node has from earlier releases. Both forms of that data are valid,
- * so a migration can stop at any point. */
+/* Shrinks the data that a stopped node has from earlier releases. Both forms of that data are
+ * valid, so a migration can stop at any point. */
 #ifndef MSY_NODE_MIGRATION_H
 #define MSY_NODE_MIGRATION_H
 
