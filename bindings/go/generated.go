@@ -69,6 +69,7 @@ const (
 	ReasonProxy             Reason = 62
 	ReasonHandshake         Reason = 63
 	ReasonReadKeyUnlisted   Reason = 64
+	ReasonPeerTooOld        Reason = 65
 	ReasonHeldOutdated      Reason = 80
 	ReasonHeldIgnored       Reason = 81
 	ReasonLinkOutside       Reason = 82

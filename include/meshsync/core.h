@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /**
  * @file core.h
- * @brief The headers for replicated keys and values: nodes, spaces, reads, writes, watches and peers.
+ * @brief The headers for replicated keys and values: nodes, spaces, reads, writes and peers.
  *
  * An application that needs no files, tables, relays or storages can include this header alone.
  * examples/mesh_node.c is a complete node that does so. It links the same library as any other

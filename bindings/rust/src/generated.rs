@@ -62,6 +62,7 @@ c_enum! { Reason "Tells apart errors of one kind."
     Proxy = MESHSYNC_REASON_PROXY,
     Handshake = MESHSYNC_REASON_HANDSHAKE,
     ReadKeyUnlisted = MESHSYNC_REASON_READ_KEY_UNLISTED,
+    PeerTooOld = MESHSYNC_REASON_PEER_TOO_OLD,
     HeldOutdated = MESHSYNC_REASON_HELD_OUTDATED,
     HeldIgnored = MESHSYNC_REASON_HELD_IGNORED,
     LinkOutside = MESHSYNC_REASON_LINK_OUTSIDE,

@@ -151,6 +151,7 @@ pub const MESHSYNC_REASON_CONNECTION_REFUSED: meshsync_reason = 61;
 pub const MESHSYNC_REASON_PROXY: meshsync_reason = 62;
 pub const MESHSYNC_REASON_HANDSHAKE: meshsync_reason = 63;
 pub const MESHSYNC_REASON_READ_KEY_UNLISTED: meshsync_reason = 64;
+pub const MESHSYNC_REASON_PEER_TOO_OLD: meshsync_reason = 65;
 pub const MESHSYNC_REASON_HELD_OUTDATED: meshsync_reason = 80;
 pub const MESHSYNC_REASON_HELD_IGNORED: meshsync_reason = 81;
 pub const MESHSYNC_REASON_LINK_OUTSIDE: meshsync_reason = 82;
@@ -794,7 +795,7 @@ pub struct meshsync_space_info {
     pub install_total_bytes: u64,
     /// Disk space that the last attempt lacked, or 0. Since 0.3.
     pub install_missing_bytes: u64,
-    /// Number of peers that need an update, because their release cannot exchange compacted history with this node. Only the process that runs the node knows them. Since 0.3.
+    /// Number of members that were refused in the last 10 minutes, because their release is older than 0.5. Only the process that runs the node knows them. Since 0.3.
     pub outdated_peers: u64,
     /// One of those peers. Since 0.3.
     pub outdated_peer: [u8; 32],
@@ -2218,9 +2219,9 @@ pub struct meshsync_peer_info {
     pub in_bytes_per_s: u64,
     /// Throughput to the peer in bytes per second, or 0 if unknown.
     pub out_bytes_per_s: u64,
-    /// The highest space version that both nodes support, or 0 if there is no session.
+    /// The highest space version that both nodes support, or 0 if there is no session. It is 1 for a peer that was refused because its release is older than 0.5.
     pub space_version: u64,
-    /// Number of refusals in this session. Since 0.3.
+    /// Number of refusals in this session.
     pub refusals: u64,
 }
 default!(meshsync_peer_info, size);
