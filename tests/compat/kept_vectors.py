@@ -418,8 +418,11 @@ def check_the_rest(checks: Checks, readings: dict[str, Any]) -> None:
         if path.suffix == ".conf":
             check_configuration(checks, path)
         elif path not in archives([]) or not readings.get(name_of(path)):
-            checks.that(re.search(rf"""["/]{re.escape(name_of(path))}[".]""", sources)
-                        or path.name in COMPUTED_NAMES, f"a test names {path.name}")
+            # Tests may add the suffix of an archive, or of its description, themselves.
+            is_described = name_of(path) in readings
+            names = (path.name, f'"{name_of(path)}"') if is_described else (path.name,)
+            checks.that(any(name in sources for name in names) or path.name in COMPUTED_NAMES,
+                        f"a test names {path.name}")
 
 
 def test(checks: Checks) -> None:
