@@ -126,7 +126,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_node_check(meshsync_nod
 typedef struct meshsync_owner_info {
     size_t size;     /**< Set this to the sizeof of the struct. */
     uint64_t up_ms;  /**< Time since the owner opened the folder, in milliseconds. */
-    int32_t pid;     /**< The owner's process id, or 0 if it runs release 0.1 or 0.2. */
+    int32_t pid;     /**< The owner's process id, or 0 if it is unknown. */
     int32_t shared;  /**< 1 if the owner serves clients. */
     int32_t started; /**< 1 if the owner has started networking. */
     char program[MESHSYNC_PROGRAM_BYTES_MAX]; /**< The name of the owner's program, or "". */

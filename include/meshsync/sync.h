@@ -417,7 +417,7 @@ typedef struct meshsync_sync_report {
  * changes are kept, so the next round does not fetch them again.
  *
  * @param[in]  bytes_max   The limit on bytes of changes in each direction, or 0 for no limit. A
- *     large change continues in the next round, unless the peer runs release 0.4 or earlier.
+ *     large change continues in the next round.
  * @param[in]  timeout_ms  The maximum duration of the round, up to one day. A timeout is an error
  *     only if no peer was reached.
  * @param[out] report      Receives the result. May be NULL.

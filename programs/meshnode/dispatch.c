@@ -481,7 +481,7 @@ int cli_dispatch(struct cli_context *ctx)
 {
     const struct io_process *process = ctx->io.self;
     struct files files;
-    /* Some commands open no store, and a daemon of an earlier release hides nothing. */
+    /* Opening a store also does this, but some commands open none. */
     if (dispatch_has_file(ctx, "identity.key") && dispatch_has_file(ctx, "data.mdb")) {
         msy_git_hide_own(ctx->dir);
     }

@@ -452,7 +452,7 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         return _core.Table.__iter__(self)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        # Programs may read this stream after closing the node, as release 0.3 allowed.
+        # Programs may read this stream after closing the node.
         return _core.stream_keep(self._stream(_EVERYTHING, None, 0, EXACT)[1])
 
     def clear(self) -> None:

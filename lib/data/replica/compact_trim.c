@@ -152,10 +152,7 @@ static meshsync_status trim_choose(struct msy_trim_job *job)
         job->forms.data[op.index] = (uint8_t)(form > op.op->form ? form : op.op->form);
         leaves += form == MSY_OP_INTACT && msy_stays_in_log(change, op.op->payload, bulk) ? 1 : 0;
     }
-    /* Release 0.2 cannot read the offsets. It opens no store that has bulk rows or a snapshot,
-     * which compaction needs and an erasure does not. */
-    job->offsets = leaves > TRIM_LEAVES_MAX && (bulk || job->trim->job != NULL ||
-                                                (job->record.flags & MSY_RECORD_OFFSETS) != 0);
+    job->offsets = leaves > TRIM_LEAVES_MAX;
     job->stage = job->count > 0 && trim_pays(job, kept_bytes) ? TRIM_ENCODE : TRIM_DONE;
     return status;
 }

@@ -28,7 +28,7 @@ enum {
     TOKEN_FILE_BYTES_MIN = 16,  /* A shorter secret could be guessed. */
     TOKEN_FILE_BYTES_MAX = 512, /* A longer text is probably the wrong file. */
     TOKENS_COUNT_MAX = 4096,    /* Creating a token reads all others. */
-    /* Compaction ends rollback to release 0.2, so it waits for this many changes. */
+    /* The number of changes between compactions, each of which scans the whole space. */
     TOKENS_COMPACT_CHANGES = 1024
 };
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/error.h"
 #include "values/values.h"
 
 const struct settings *daemon_settings_hold(struct daemon *daemon)
@@ -42,6 +43,7 @@ meshsync_status daemon_fail(meshsync_error *error, meshsync_status status, const
     error->status = status;
     (void)vsnprintf(error->message, sizeof error->message, format, list);
     va_end(list);
+    error->message[MSY_ERROR_REASON_AT] = MESHSYNC_REASON_NONE; /* The struct may be reused. */
     return status;
 }
 

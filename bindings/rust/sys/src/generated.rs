@@ -2120,7 +2120,7 @@ pub struct meshsync_owner_info {
     pub size: usize,
     /// Time since the owner opened the folder, in milliseconds.
     pub up_ms: u64,
-    /// The owner's process id, or 0 if it runs release 0.1 or 0.2.
+    /// The owner's process id, or 0 if it is unknown.
     pub pid: i32,
     /// 1 if the owner serves clients.
     pub shared: i32,
