@@ -6,6 +6,7 @@
 #include "unit/api/api_kit.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "api/options.h"
