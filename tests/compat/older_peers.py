@@ -87,6 +87,29 @@ def refused(checks: Checks, place: Place, program: str, old_dials: bool) -> None
     checks.that("peer-too-old" not in Scene(checks, place).codes(new), "the finding ends")
 
 
+def another_space(checks: Checks, place: Place, program: str) -> None:
+    """A round that syncs one space does not pass while another has only the older peer."""
+    old, new = members(place, program)
+    current = place.node("current")
+    do(current, "space", "create", "other")
+    answer = current.run("space", "invite", "other")
+    do(new, "space", "join", "-", data=answer.out)
+    assert old.start() and current.start()
+
+    def fails() -> bool:  # A round can end before the older peer has answered.
+        nonlocal answer
+        answer = new.run("sync", "--peer", old.address(), "--peer", current.address())
+        return answer.code != 0
+
+    until(fails, SECONDS)
+    names(checks, answer, id_of(old)[:8], "a sync of two spaces names it")
+    old.stop()
+    old.program = MESHNODE
+    assert old.start()
+    answer = new.run("sync", "--peer", old.address(), "--peer", current.address())
+    checks.equal((answer.code, "new" in keys(old)), (0, True), "and passes after its upgrade")
+
+
 def joins(checks: Checks, place: Place, program: str) -> None:
     """A join through the other release does not complete, and completes after the upgrade."""
     for old_founds in (True, False):
@@ -130,6 +153,8 @@ def test(checks: Checks) -> None:
     for old_dials in (True, False):
         with Place("older") as place:
             refused(checks, place, program, old_dials)
+    with Place("older") as place:
+        another_space(checks, place, program)
     with Place("older") as place:
         joins(checks, place, program)
         if sys.argv[1] == "0.4":  # The first release with 'share'.

@@ -6,6 +6,7 @@
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
+#include "node/node_status.h"
 #include "node/storage_hooks.h"
 #include "node/sync_backlog.h"
 #include "node/wait_replication.h"
@@ -254,6 +255,29 @@ static meshsync_status round_check_values(meshsync_node *node, bool *more, meshs
     return status;
 }
 
+/* The round has synced some space, but must not pass if another has no route except to a peer that
+ * was refused as too old. That lasts until someone acts, unlike a peer's absence. */
+static meshsync_status round_check_outdated(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        meshsync_space_peer peer = {.size = sizeof peer};
+        meshsync_space_relay relay = {.size = sizeof relay};
+        struct msy_outdated outdated = {.count = 0};
+        msy_network_outdated(node->network, space->number, &outdated);
+        if (outdated.count > 0 &&
+            msy_node_space_peer_at(node, space->number, 0, &peer) != MESHSYNC_OK &&
+            msy_courier_hooks.describe(space, &relay) != MESHSYNC_OK &&
+            !msy_storage_hooks.has_all(space)) {
+            return msy_fail_because(error, MESHSYNC_E_UNREACHABLE, MESHSYNC_REASON_PEER_TOO_OLD,
+                                    "cannot sync \"%.60s\" with %08x at %.60s: %s", space->name,
+                                    (unsigned)msy_get_be32(outdated.device), outdated.address,
+                                    MSY_OUTDATED_MESSAGE);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static uint64_t round_unspent(const struct msy_pace_round *round, uint64_t spent)
 {
     return spent < round->bytes_max ? round->bytes_max - spent : 0;
@@ -368,6 +392,9 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
         round.more =
             round.more || msy_files_hooks.remain(node, round_unspent(&round, round.in_bytes),
                                                  round_unspent(&round, round.out_bytes));
+    }
+    if (status == MESHSYNC_OK && round.peers > 0) {
+        status = round_check_outdated(node, error);
     }
     if (status == MESHSYNC_OK && round.peers > 0 && !round.more) {
         status = round_check_values(node, &round.more, error);
