@@ -173,6 +173,12 @@ def tables(checks, a, b, c):
     refused(checks, a.run("share", *share), "--overwrite")
     b.must("clone", a.share(*share, "--overwrite"), "t.tsv")
     checks.equal(b.text("t.tsv"), "id\tw\nk\tv\n", "the file wins on request")
+    a.write("b.csv", "id,on\n1,true\n")
+    a.share("b.csv", "--key", "id")
+    a.write("b.csv", "id,on\n1,WAHR\n")
+    refused(checks, a.run("share", "b.csv", "--key", "id"), "write true and false")
+    b.must("clone", a.share("b.csv", "--key", "id", "--overwrite"), "b.csv")
+    checks.equal(b.text("b.csv"), "id,on\n1,WAHR\n", "booleans become text only on request")
     objects = [{"site": "a", "day": f"2024-01-0{n}", "tags": ["x"], "n": 2**60 + n} for n in (1, 2)]
     for kept in (objects, objects[1:]):
         a.write("j.json", json.dumps(kept))

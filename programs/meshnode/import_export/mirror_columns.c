@@ -72,6 +72,20 @@ static meshsync_status reshape_find_writer(const struct cli_context *ctx, meshsy
     return status == MESHSYNC_E_UNSUPPORTED ? MESHSYNC_OK : status; /* Any member may write. */
 }
 
+/* A condition on text is false, so queries of such a column would go on with wrong answers. */
+static const char *reshape_find_lost_bool(const struct mirror *mirror)
+{
+    for (size_t i = 0; i < mirror->count; i++) {
+        const meshsync_column *old = reshape_find(
+            mirror->stored->columns, mirror->stored->columns_count, mirror->columns[i].name);
+        if (old != NULL && old->type.kind == MESHSYNC_KIND_BOOL &&
+            mirror->columns[i].type.kind == MESHSYNC_KIND_STR) {
+            return old->name;
+        }
+    }
+    return NULL;
+}
+
 int mirror_plan(struct mirror *mirror, struct cli_context *ctx, const char *name)
 {
     const meshsync_table_info *stored = mirror->stored;
@@ -93,8 +107,17 @@ int mirror_plan(struct mirror *mirror, struct cli_context *ctx, const char *name
     if (!mirror->replaces) {
         return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &cause);
     }
-    status = cli_given(&ctx->args, CLI_OPT_OVERWRITE) ? MESHSYNC_E_END
-                                                      : reshape_find_writer(ctx, &error);
+    if (cli_given(&ctx->args, CLI_OPT_OVERWRITE)) {
+        return CLI_EXIT_DONE;
+    }
+    const char *lost = reshape_find_lost_bool(mirror);
+    if (lost != NULL) {
+        return cli_fail(ctx, MESHSYNC_E_TYPE,
+                        "column \"%s\" has booleans, but the file has other words in it; write "
+                        "true and false, or pass --overwrite to make it text",
+                        lost);
+    }
+    status = reshape_find_writer(ctx, &error);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
