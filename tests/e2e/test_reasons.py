@@ -37,6 +37,9 @@ def commands(checks, place):
     because(checks, node.run("txn", "s", "--json", data=deletes), "DELETE_GUARD")
     checks.that("reason" not in json.loads(node.run("get", "s", "g", "x", "--json").err)["error"],
                 "a failure without a reason has no such key")
+    node.run("collection", "s", "t", "--columns", "x:i1,v:f4[2]")
+    because(checks, node.run("put", "s", "t", "a", '{"x":300}', "--json"), "OUT_OF_RANGE")
+    because(checks, node.run("put", "s", "t", "a", '{"v":[1,2,3]}', "--json"), "MISFIT")
     because(checks, node.run("sync", "--timeout", "200ms", "--json"), "NO_PEER")
     journal = Path(node.folder, "journal")
     os.mkfifo(journal)

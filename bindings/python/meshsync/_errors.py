@@ -184,7 +184,7 @@ _REMEDIES: dict[Reason | str, str] = {
     "STORE_LOCKED": "open it with read_only=True, or close it in the other process. To write "
                     'through that process, pass client=True or client="auto"',
     "EXPIRED": "take another snapshot, or raise snapshot_ms_max in meshsync.open()",
-    Reason.VALUE_TOO_LARGE: "store it as a file, with space.files()",
+    Reason.VALUE_TOO_LARGE: "use space.files()",
     Reason.STORE_DAMAGED: REPAIR,
     Reason.JOURNAL_DAMAGED: SALVAGE,
     Reason.JOURNAL_NEWER: SALVAGE,

@@ -266,8 +266,9 @@ static meshsync_status convert_elements(struct msy_items *items, const meshsync_
     meshsync_cell item;
     if (items->count != type->shape[dim]) {
         char name[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-        return msy_fail(error, MESHSYNC_E_TYPE, "%zu items do not fit %s: expected %u",
-                        items->count, meshsync_type_format(type, name), (unsigned)type->shape[dim]);
+        return msy_fail_because(error, MESHSYNC_E_TYPE, MESHSYNC_REASON_MISFIT,
+                                "%zu items do not fit %s: expected %u", items->count,
+                                meshsync_type_format(type, name), (unsigned)type->shape[dim]);
     }
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_items_next(items, &item)) {

@@ -427,9 +427,8 @@ meshsync_status msy_form_put(const struct msy_row_write *write, meshsync_error *
             status = msy_form_check(form, column, cell, &inner);
         }
     }
-    status = status == MESHSYNC_OK
-                 ? msy_form_record(form, table, write->txn, error)
-                 : msy_row_fail(&table->stored, name, status, inner.message, error);
+    status = status == MESHSYNC_OK ? msy_form_record(form, table, write->txn, error)
+                                   : msy_row_fail_from(&table->stored, name, status, &inner, error);
     if (form->took && !form->changed) {
         msy_form_settle(form);
     }

@@ -311,7 +311,7 @@ static meshsync_status put_cells(struct msy_row_write *write, const meshsync_tab
                           &others, &inner);
         status = status == MESHSYNC_OK
                      ? status
-                     : msy_row_fail(&table->stored, name, status, inner.message, error);
+                     : msy_row_fail_from(&table->stored, name, status, &inner, error);
     }
     if (others.cap > 0) {
         msy_name_index_fini(&others, table->catalog.alloc);

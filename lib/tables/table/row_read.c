@@ -48,6 +48,15 @@ meshsync_status msy_row_fail(const struct msy_row_reader *reader, const char *co
                     cause == NULL ? msy_read_remedy(status) : "");
 }
 
+meshsync_status msy_row_fail_from(const struct msy_row_reader *reader, const char *column,
+                                  meshsync_status status, const meshsync_error *cause,
+                                  meshsync_error *error)
+{
+    meshsync_error named;
+    (void)msy_row_fail(reader, column, status, cause->message, &named);
+    return msy_fail_from(error, status, cause, "%s", named.message);
+}
+
 /* ---- Cells ---- */
 
 static bool read_reserve(struct msy_row_reader *reader, uint32_t count)
@@ -319,7 +328,7 @@ static meshsync_status read_object(struct msy_row_reader *reader, const meshsync
     meshsync_error inner;
     meshsync_status status = msy_cells_from_object(value, &reader->arena, &members, &inner);
     if (status != MESHSYNC_OK) {
-        return msy_row_fail(reader, NULL, status, inner.message, error);
+        return msy_row_fail_from(reader, NULL, status, &inner, error);
     }
     for (size_t i = 0; i < members.count && status == MESHSYNC_OK; i++) {
         uint32_t place = 0;
@@ -371,7 +380,7 @@ static meshsync_status read_old(struct msy_row_reader *reader, struct msy_table_
     meshsync_error inner;
     meshsync_status status = msy_cells_from_array(value->bytes, &reader->arena, &row.cells, &inner);
     if (status != MESHSYNC_OK) {
-        return msy_row_fail(reader, NULL, status, inner.message, error);
+        return msy_row_fail_from(reader, NULL, status, &inner, error);
     }
     if (numbered && row.cells.count > 0) {
         row.cells = (struct msy_cells){row.cells.items + 1, row.cells.count - 1};
@@ -422,7 +431,7 @@ static meshsync_status read_by_position(struct msy_row_reader *reader, const mes
     meshsync_error inner;
     meshsync_status status = msy_cells_from_array(value->bytes, &reader->arena, &cells, &inner);
     if (status != MESHSYNC_OK) {
-        return msy_row_fail(reader, NULL, status, inner.message, error);
+        return msy_row_fail_from(reader, NULL, status, &inner, error);
     }
     if (cells.count > (size_t)read_agreed_columns(catalog) + 1) {
         return msy_row_fail(

@@ -68,5 +68,9 @@ meshsync_status msy_row_from_entry(struct msy_row_reader *reader, struct msy_tab
  * NULL. */
 meshsync_status msy_row_fail(const struct msy_row_reader *reader, const char *column,
                              meshsync_status status, const char *cause, meshsync_error *error);
+/* The same for a cause whose reason must be kept. */
+meshsync_status msy_row_fail_from(const struct msy_row_reader *reader, const char *column,
+                                  meshsync_status status, const meshsync_error *cause,
+                                  meshsync_error *error);
 
 #endif

@@ -374,8 +374,7 @@ static meshsync_status value_merge_layout(meshsync_table *table, struct write_re
     }
     result->layout = table->merged;
     result->cells = stored->cells;
-    return status == MESHSYNC_OK ? status
-                                 : msy_row_fail(stored, NULL, status, inner.message, error);
+    return status == MESHSYNC_OK ? status : msy_row_fail_from(stored, NULL, status, &inner, error);
 }
 
 /* Sets the write's cells in table->stored, and chooses the layout of the result. */
@@ -527,7 +526,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     }
     if (status != MESHSYNC_OK) {
         table->stored.key = write->key;
-        return msy_row_fail(&table->stored, NULL, status, inner.message, error);
+        return msy_row_fail_from(&table->stored, NULL, status, &inner, error);
     }
     if (base.entry.siblings_count > 1 && table->stored.hides &&
         write->condition.kind == MESHSYNC_IF_ANY) {
@@ -630,9 +629,10 @@ static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_ty
                                        : status;
     }
     status = status == MESHSYNC_OK ? msy_request_add(&batch->request, &intent) : status;
-    return status == MESHSYNC_OK ? status
-                                 : msy_row_fail(&table->stored, cell == NULL ? NULL : cell->name,
-                                                status, inner.message, error);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_row_fail_from(&table->stored, cell == NULL ? NULL : cell->name, status, &inner,
+                                   error);
 }
 
 /* Collects the writes that turn the row in table->stored into the new row. */
