@@ -94,8 +94,10 @@ static meshsync_status node_open_store(meshsync_node *node, meshsync_error *erro
 }
 
 /* Reads the node's id from the store, and checks that this release supports the store's format.
- * Sets *known to false for a new store, which has no id yet. */
-static meshsync_status node_read_id(meshsync_node *node, bool *known, meshsync_error *error)
+ * Sets *known to false for a new store, which has no id yet. Sets *is_earlier if only releases
+ * before 0.6 have written to the store. */
+static meshsync_status node_read_id(meshsync_node *node, bool *known, bool *is_earlier,
+                                    meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     meshsync_bytes value;
@@ -110,6 +112,7 @@ static meshsync_status node_read_id(meshsync_node *node, bool *known, meshsync_e
         if (status == MESHSYNC_OK && value.len == sizeof node->id) {
             memcpy(node->id, value.data, sizeof node->id);
             *known = true;
+            *is_earlier = !msy_log_has_need(txn, MSY_NEED_RELEASE_0_6);
             status = msy_history_last_lsn(txn, &node->spaces.lsn_opened);
         } else {
             status =
@@ -190,6 +193,7 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, co
                                        meshsync_error *error)
 {
     bool known = false;
+    bool is_earlier = false;
     meshsync_status status = node_copy_path(node, path, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -206,7 +210,7 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, co
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = node_read_id(node, &known, error);
+    status = node_read_id(node, &known, &is_earlier, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -220,6 +224,11 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, co
     }
     if (node->options.mode != MESHSYNC_MODE_READ) {
         status = node_open_writer(node, error);
+    }
+    if (status == MESHSYNC_OK && is_earlier && !node->read_only) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "node",
+                      "upgraded %.160s; releases before 0.6 can no longer open it",
+                      node->options.path);
     }
     return status == MESHSYNC_OK ? msy_node_open_network(node, error) : status;
 }
