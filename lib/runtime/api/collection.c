@@ -220,10 +220,10 @@ meshsync_status meshsync_collection_find(meshsync_space *space, const char *coll
         msy_schema_find(txn, msy_space_in(txn, space->number), msy_key_name(collection), &schema);
     if (status == MESHSYNC_OK) {
         status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), &schema);
-        if (status == MESHSYNC_E_NOT_FOUND) {
-            full = (meshsync_collection_info){.size = sizeof full};
-            status = msy_schema_drops(txn, msy_space_in(txn, space->number), &schema, &full.drops);
-            (void)msy_check_write_sized(info, &full, sizeof full, "info", NULL);
+        /* A failure writes no other member, so that the caller's defaults remain. */
+        if (status == MESHSYNC_E_NOT_FOUND &&
+            info->size >= offsetof(meshsync_collection_info, drops) + sizeof info->drops) {
+            status = msy_schema_drops(txn, msy_space_in(txn, space->number), &schema, &info->drops);
             status = status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
         }
     }
