@@ -11,7 +11,6 @@
 #include <meshsync/core.h>
 #include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -19,7 +18,7 @@
 #define COLLECTION "notes"
 #define COMMANDS "put KEY VALUE, get KEY, del KEY, list, invite, peer ADDRESS, wait"
 
-enum { WAIT_MS = 30000, TICKET_LIFE_S = 3600 };
+enum { WAIT_MS = 30000, TICKET_LIFE_S = 3600, LINE_BYTES_MAX = 65536 };
 
 /* Prints one line with a single call, so that the lines of two threads do not mix. */
 static void print_value(const char *label, meshsync_bytes path, const meshsync_value *value,
@@ -152,11 +151,14 @@ static meshsync_status execute(meshsync_space *space, char *line, meshsync_error
 /* Answers each line with "ok" or "error". Returns false if any command failed. */
 static bool serve(meshsync_space *space)
 {
-    char *line = NULL;
-    size_t capacity = 0;
+    char line[LINE_BYTES_MAX];
     bool all_succeeded = true;
-    while (getline(&line, &capacity, stdin) > 0) {
+    while (fgets(line, sizeof line, stdin) != NULL) {
         meshsync_error error = {.status = MESHSYNC_OK};
+        if (strchr(line, '\n') == NULL && !feof(stdin)) {
+            printf("error: a line must be text of less than %d bytes\n", LINE_BYTES_MAX);
+            return false;
+        }
         line[strcspn(line, "\r\n")] = '\0';
         if (execute(space, line, &error) == MESHSYNC_OK) {
             printf("ok\n");
@@ -165,7 +167,6 @@ static bool serve(meshsync_space *space)
             all_succeeded = false;
         }
     }
-    free(line);
     return all_succeeded && !ferror(stdin);
 }
 
