@@ -203,7 +203,8 @@ def documented(checks):
                                  "bindings/python/tests/test_local_program.py",
                                  "tests/e2e/test_mailboxes.py", "tests/e2e/test_rotation.py",
                                  "tests/e2e/test_git.py", "tests/e2e/root_links.py",
-                                 "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")
+                                 "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py",
+                                 "tests/compat/older_peers.py")
     kinds = re.findall(r'\w\] =\s+\{"([a-z-]+)",[^"]*"([a-z-]+)"', source)
     checks.equal(re.findall(r"^\| `([a-z-]+)` .*\(([a-z-]+)\.md\)", index, re.M), kinds, "index")
     checks.equal(set(re.findall(r'finds\(\w+, "([a-z-]+)"', "".join(tests))) ^ set(dict(kinds)),

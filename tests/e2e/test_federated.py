@@ -78,7 +78,7 @@ def test(checks):
         fails(1, late, "task", "submit", *task, row, "--timeout", "0.1")
         fails(1, late, "task", "result", *task, "1", "--timeout", "0.1")
         fails(2, "from 1 to 1", "task", "submit", *task, row, "--round", "2")
-        fails(4, "directory", "task", "submit", *task, place.folder)
+        fails(2, "directory", "task", "submit", *task, place.folder)
         with subprocess.Popen([MESHNODE, "-d", paris.folder, "task", "aggregate", *task],
                               stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as running:
             checks.that(until(lambda: '"open"' in oslo.json("task", *task).out, 30), "it opens")
