@@ -132,7 +132,8 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         # Keep one object per space, because the object tracks the current transaction.
         return self._spaces_open.setdefault(space.id, space)
 
-    def space(self, name: str, *, create: bool = True, require_label: str | None = None) -> Space:
+    def space(self, name: str, *, create: bool = True, version: int = DEFAULT,
+              require_label: str | None = None) -> Space:
         """Return the space with this name, creating it if necessary.
 
         A new space has this device as its administrator, and has no recovery key.
@@ -140,17 +141,24 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         Args:
             name: The name of the space.
             create: Pass False to raise NotFound instead of creating the space.
+            version: 2 to create a strict space that can be compacted, instead of one of version 3.
             require_label: A label such as "eu". The space then sends data only to devices that were
                 granted it. Raises Invalid if the space exists and does not require this label.
         """
+        is_strict = version is not DEFAULT
+        if is_strict and integer("version", version, 1, 3) != 2:
+            raise ValueError("version can only be 2, for a strict space: omit it otherwise")
         creates = flag("create", create) and not self.read_only
-        if creates and require_label is not None:
+        if creates and (is_strict or require_label is not None):
             with contextlib.suppress(Exists):
-                _core.access_create(self, name, 0, False, require_label, False)
+                _core.access_create(self, name, 2 if is_strict else 0, is_strict, require_label,
+                                    False)
         space = self._space_of(name, 1 if creates else 0, None)
         if require_label is not None and space.info()["label"] != require_label:
             raise Invalid(f"space {name!r} exists and does not require the label "
                           f"{require_label!r}: create a space with another name")
+        if is_strict and (found := space.info()["space_version"]) != 2:
+            warn(f"version=2 has no effect: space {name!r} exists and has version {found}")
         return space
 
     def _await_storages(self) -> None:

@@ -117,6 +117,18 @@ def test_reopening_turns_on_local_discovery(tmp_path, monkeypatch):
 
 # Spaces and tables.
 
+def test_a_space_of_version_2(node, space):
+    strict = node.space("strict", version=2)
+    assert strict.info()["space_version"] == 2
+    strict.table("t")["k"] = 1
+    strict.table("t")["k"] = 2
+    strict.compact()
+    with warns("has version 3"):
+        assert node.space("lab", version=2) is space
+    with pytest.raises(ValueError, match="omit it"):
+        node.space("old", version=1)
+
+
 def test_compactable_needs_a_strict_space(node):
     with warns("compactable=False has no effect"):
         node.create_administered("lenient", strict=False, compactable=False)

@@ -271,7 +271,7 @@ CALLS = {
     "Space.request_bundle": lambda w: dict(file=w.folder / "request"),
     "Space.create_bundle": lambda w: dict(file=w.folder / "bundle", since=w.request(), content=True,
                                           encrypt=True, compress=True, progress=False),
-    "Node.space": lambda w: dict(name="new", create=True, require_label=None),
+    "Node.space": lambda w: dict(name="new", create=True, version=2, require_label=None),
     "Node.create_administered": lambda w: dict(name="new", compactable=True, strict=True,
                                                require_label="eu"),
     "Node.join": lambda w: dict(ticket=w.ticket(), name="new", wait=None),
