@@ -231,7 +231,7 @@ def test_the_usual_space_has_an_administrator(mesh):
     assert older.info()["space_version"] == 2
     older.table("notes")["k"] = 1
     older.set_policy("notes", guard_keys=5)  # The space is not strict.
-    with pytest.raises(TypeError, match="version"):
+    with pytest.raises(ValueError, match="version"):
         founder.space("other", version=1)
 
 
