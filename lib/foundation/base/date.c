@@ -291,7 +291,7 @@ static const char *date_span_part(struct date_reader *text, const char *units,
     }
     const char *whole_end = text->at;
     value->ns = (int64_t)date_fraction(text, MSY_SECOND_NS, &value->finer);
-    const char *unit = date_ended(text) ? NULL : memchr(units, *text->at, strlen(units));
+    const char *unit = date_ended(text) || *text->at == '\0' ? NULL : strchr(units, *text->at);
     if (unit == NULL || (text->at != whole_end && *unit != 'S')) {
         return NULL;
     }
