@@ -45,6 +45,14 @@ def compiled(*words):
     return re.findall(r"CC +lib/\w+/(\w+)/", done.stdout)
 
 
+def test_a_layer_cannot_include_a_higher_one():
+    Path("lib/network/net/net.h").touch()
+    for header in ("net/net.h", "network/net/net.h"):
+        write("lib/data/log/first.c", f'#include "{header}"')
+        done = make()
+        assert done.returncode != 0 and f"{header}: No such file" in done.stderr
+
+
 def test_only_a_changed_folder_is_recompiled():
     Path("lib/data/log/log.h").touch()
     write("lib/network/net/third.c", '#include "log/log.h"')
