@@ -45,9 +45,10 @@ def test(checks):
         a.write("model.bin", "edited while the node was down")
         node = run(a, "--shares", "--listen", address)
         checks.that("kept.sock" in a.text(node.log), "the address is known", a.text(node.log))
-        for name in ("model.bin", "t.csv"):
-            checks.equal(b.must("clone", tickets[name], "--peer", address).err, "",
-                         f"{name} is found")
+        for name, upgrades in (("model.bin", [True]), ("t.csv", [])):
+            said = b.must("clone", tickets[name], "--peer", address).err
+            checks.equal(["node: upgraded" in line for line in said.splitlines()], upgrades,
+                         f"{name} is found, and only the first opening logs the upgrade: {said}")
             checks.equal(b.text(name), a.text(name), "and current")
         b.must("clone", tickets["data"], "--peer", address)
         fill(a, "new")
