@@ -309,10 +309,13 @@ static bool readers_lock_earlier(const struct msy_lmdb_store *store, bool locks)
 meshsync_status msy_lmdb_commit_alone(struct msy_store *base, struct msy_store_txn *txn)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
+    struct flock table = readers_range(F_WRLCK, 0, 1); /* A reader of release 0.1 holds this. */
     if (!readers_lock_earlier(store, true)) {
         const bool is_held = errno == EAGAIN || errno == EACCES;
         msy_store_fail(txn, is_held ? MESHSYNC_E_STORE_VERSION : MESHSYNC_E_IO);
-    } else if (msy_lmdb_has_oldest_readers(base)) {
+    } else if (msy_fs_test_lock(store->readers_fd, &table) != 0) {
+        msy_store_fail(txn, MESHSYNC_E_IO);
+    } else if (table.l_type != F_UNLCK) {
         msy_store_fail(txn, MESHSYNC_E_STORE_VERSION);
     }
     const meshsync_status status = msy_store_commit(txn);
