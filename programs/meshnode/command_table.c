@@ -190,7 +190,8 @@ static const char folder_add_details[] =
 
 static const char folder_sync_details[] =
     "Commits the directory's changes, and waits for the files that this node knows\n"
-    "of. Fetching needs a running node, and continues if the command is interrupted.\n";
+    "of. Fetching needs a running node, and continues if the command is interrupted.\n"
+    "Fails if a change is held, or a file cannot be committed or installed.\n";
 
 #define PATTERN_DETAILS                                                                            \
     "A PATTERN is a path relative to the folder's directory, and may contain the\n"                \
@@ -255,8 +256,8 @@ static const struct cli_command commands[] = {
      "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
      CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_NO_FILES, CLI_OPT_ALLOW_ERASED, CLI_OPT_STORAGE,
-                 CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR, FETCH_OPTIONS,
-                 NETWORK_OPTIONS, CREATE_OPTIONS),
+                 CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR,
+                 CLI_OPT_CLONE_ANYWAY, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"push", "PATH", "Record a version of a folder or file, and pin it in PATH.mesh",
      "Commit PATH.mesh to Git, and use 'share' to give others access. On a clone, the\n"
@@ -519,7 +520,8 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_UPSTREAM, CLI_OPT_AT, CLI_OPT_DOWNSTREAM, CLI_OPT_SINCE_VERSION),
      CLI_PRINTS, 2, 2, cmd_lineage},
     {"tag", "SPACE [NAME]", "Tag the current version for all nodes, or list the tags", tag_details,
-     CLI_OPTIONS(CLI_OPT_ALIAS_OF, CLI_OPT_NOTE, CLI_OPT_AT, CLI_OPT_DELETE, CLI_OPT_CHECK),
+     CLI_OPTIONS(CLI_OPT_ALIAS_OF, CLI_OPT_NOTE, CLI_OPT_AT, CLI_OPT_DELETE, CLI_OPT_CHECK,
+                 CLI_OPT_TAG_ANYWAY),
      CLI_WRITES, 1, 2, cmd_tag},
     {"branch", "SPACE [[COLLECTION] NAME]",
      "Copy a collection for a later merge, or list the branches", branch_details,
