@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests undo in a mesh in which a hub connects a member of an earlier release. If an offline undo
-restores an erased value, that member must delete the value too. From release 0.2, the member itself
-makes that undo, and also the first of two consecutive undos.
+"""Tests undo in a mesh in which a hub connects a member of an earlier release. If a concurrent
+undo restores an erased value, that member must delete the value too. From release 0.2, the member
+itself makes that undo, and also the first of two consecutive undos.
 usage: undo_with_release.py RELEASE"""
 
 import os
@@ -32,14 +32,19 @@ def two_undos(checks, nodes, first, second):
         checks.equal(node.run("get", "s", "c", "bread").out, "3\n", "the first price is back")
 
 
-def offline_undo(checks, nodes, eraser, undoer):
+def concurrent_undo(checks, nodes, eraser, undoer, offline):
     write(eraser, "put", "ann", "12 Private Road")
     delete = write(eraser, "del", "ann")
     together(checks, nodes, "all have the delete")
-    undoer.stop()
+    offline.stop()
     checks.equal(eraser.run("erase", "s", "c", "ann").code, 0, "the erasure")
-    checks.equal(undoer.json("undo", "s", delete).one().get("restored"), 1, "the offline undo")
-    checks.that(undoer.start(peers=(nodes[1].address(),)), "it is back")
+    checks.equal(undoer.json("undo", "s", delete).one().get("restored"), 1, "the concurrent undo")
+    online = [node for node in nodes if node is not offline]
+    together(checks, online, "the others have one of the two")
+    if offline is eraser:
+        checks.that(all("Private" in node.run("get", "s", "c", "ann").out for node in online),
+                    "they show the restored value")
+    checks.that(offline.start(peers=(nodes[1].address(),)), "it is back")
     checks.that(until(lambda: undoer.run("get", "s", "c", "ann").code == 1, 30), "the copy goes")
     checks.that(until(lambda: "Private" not in eraser.run("history", "s", "c", "ann").out, 30),
                 "the copy is redacted")
@@ -65,7 +70,8 @@ def test(checks):
             checks.that(node.start(peers=hub.addresses), "a member runs")
         undoer = other if release == "0.1" else old  # 0.1 has no undo.
         two_undos(checks, nodes, undoer, new)
-        offline_undo(checks, nodes, new, undoer)
+        # 0.1 accepts no redacted change, so it must get the undo before the hub gets the erasure.
+        concurrent_undo(checks, nodes, new, undoer, offline=new if release == "0.1" else undoer)
 
 
 if __name__ == "__main__":
