@@ -241,12 +241,14 @@ static bool hub_print_paths(struct request *request)
     bool is_valid = form == NULL || (strlen(form) == request->body.len && type != NULL &&
                                      strncasecmp(type, HUB_FORM, strlen(HUB_FORM)) == 0);
     io_text(&request->ctx.io, "[");
-    for (size_t count = 0; is_valid && form != NULL; count++) {
+    for (size_t count = 0; is_valid && form != NULL;) {
         struct http_parameter field;
-        is_valid = count <= HUB_ITEMS_MAX && http_form_next(&form, &field) &&
-                   strlen(field.value.data) == field.value.len;
-        if (is_valid && http_text_is(field.name, "paths") &&
-            !hub_print_path(request, field.value.data)) {
+        is_valid = http_form_next(&form, &field) && strlen(field.value.data) == field.value.len;
+        if (!is_valid || !http_text_is(field.name, "paths")) {
+            continue;
+        }
+        is_valid = ++count <= HUB_ITEMS_MAX;
+        if (is_valid && !hub_print_path(request, field.value.data)) {
             return false;
         }
     }

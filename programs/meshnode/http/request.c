@@ -122,7 +122,7 @@ static bool request_body_fits(struct request *request, uint64_t bytes)
         return request_refuse(request, 413, "the value exceeds 4 MiB; store it under files/");
     }
     return bytes <= HTTP_BODY_BYTES_MAX ||
-           request_refuse(request, 413, "the body exceeds 16 MiB; split the transaction");
+           request_refuse(request, 413, "the body exceeds 16 MiB; send it as several requests");
 }
 
 static bool request_has_failed(const struct request *request)

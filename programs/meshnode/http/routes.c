@@ -160,7 +160,8 @@ bool http_route_matches(const struct http_route *route, const struct http_target
 
 bool http_route_has_key(const struct http_route *route)
 {
-    return strstr(route->path, "{key}") != NULL;
+    /* The one route of S3, and that of the Hub, has no path. */
+    return route->path != NULL && strstr(route->path, "{key}") != NULL;
 }
 
 const struct cli_command *http_command(const char *name)
