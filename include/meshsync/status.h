@@ -103,6 +103,8 @@ typedef enum meshsync_reason {
     MESHSYNC_REASON_JOURNAL_DAMAGED = 41,    /**< The journal is damaged or missing. */
     MESHSYNC_REASON_JOURNAL_NEWER = 42,      /**< The journal is newer than the data file. */
     MESHSYNC_REASON_KEY_FILE_DAMAGED = 43,   /**< identity.key is damaged or missing. */
+    MESHSYNC_REASON_FILE_UNREADABLE = 50,    /**< A backup or bundle would lack a file. */
+    MESHSYNC_REASON_CHANGES_PENDING = 51,    /**< A bundle needs earlier changes. */
     MESHSYNC_REASON_NO_PEER = 60,            /**< A sync round found no peer. */
     MESHSYNC_REASON_CONNECTION_REFUSED = 61, /**< Nothing listens at the address. */
     MESHSYNC_REASON_PROXY = 62,              /**< The proxy did not make the connection. */

@@ -300,6 +300,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                              0},
     [CLI_OPT_NO_GUARD] = {"no-guard", NULL, "set no delete guard, and hold nothing by size", 0},
     [CLI_OPT_CONTENT] = {"content", NULL, "include the bytes of files", 0},
+    [CLI_OPT_NO_CONTENT] = {"no-content", NULL, "leave out the bytes of files", 0},
     [CLI_OPT_BASE] = {"base", "KEY",
                       "let peers fetch only the differences from the file under this key", 0},
     [CLI_OPT_MATCH] = {"match", "PATTERN", "only keys that match, e.g. 'labels/**'", 0},
