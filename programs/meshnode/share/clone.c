@@ -307,7 +307,8 @@ static int clone_await_manifest(struct clone *clone)
 
 /* ---- Folders ---- */
 
-/* Lists the copy before the node can change it. */
+/* Lists the copy before the node can change it. Joins while a node that the command starts is still
+ * offline, so that it fetches no file before it has the rules of --current. */
 static int clone_prepare(struct sharing *sharing)
 {
     struct clone *clone = (struct clone *)sharing;
@@ -321,7 +322,7 @@ static int clone_prepare(struct sharing *sharing)
         marker_read(clone->folder.directory, id, NULL)) {
         update_begin(&sharing->update, clone->folder.directory);
     }
-    return CLI_EXIT_DONE;
+    return clone_join(clone);
 }
 
 static int clone_add_folder(struct clone *clone)
@@ -521,7 +522,7 @@ static int clone_follow(struct clone *clone)
 static int clone_work(struct sharing *sharing)
 {
     struct clone *clone = (struct clone *)sharing;
-    int code = clone_join(clone);
+    int code = CLI_EXIT_DONE;
     clone->connected_ms = clone->moved_ms = monotonic_ms();
     while (code == CLI_EXIT_DONE && !clone->is_done) {
         bool complete = false;
