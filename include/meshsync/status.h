@@ -92,6 +92,9 @@ typedef enum meshsync_reason {
     MESHSYNC_REASON_VALUE_TOO_LARGE = 6,     /**< The value must be stored as a file. */
     MESHSYNC_REASON_DELETE_GUARD = 7,        /**< A delete guard refuses the deletions. */
     MESHSYNC_REASON_RULES_BROKEN = 8,        /**< A value breaks the rules of its collection. */
+    MESHSYNC_REASON_NO_MATCH = 15,           /**< A key to erase is nowhere in the history. */
+    MESHSYNC_REASON_DIRECTORY = 16,          /**< A key to erase names a directory. */
+    MESHSYNC_REASON_UNPROVEN = 17,           /**< A value arrived as erased, without the erasure. */
     MESHSYNC_REASON_NO_TABLE = 20,           /**< The collection or table does not exist. */
     MESHSYNC_REASON_NO_COLUMN = 21,          /**< A query names an unknown column. */
     MESHSYNC_REASON_NO_KEY_COLUMN = 22,      /**< The input of a load lacks a key column. */

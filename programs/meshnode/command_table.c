@@ -132,10 +132,10 @@ static const char compact_details[] =
 
 static const char erase_details[] =
     "Deletes the keys and removes their values from the history, earlier versions and\n"
-    "tags. This cannot be undone. The keys themselves remain in the history. With\n"
-    "only SPACE, the command checks whether an erasure is still waiting for an\n"
-    "administrator's confirmation, and exits with 1 if so. See\n"
-    "docs/guides/erasure.md.\n";
+    "tags. This cannot be undone. The keys themselves remain in the history. Related\n"
+    "branches lose the keys too. DIRECTORY/ erases every file below it. With only\n"
+    "SPACE, the command checks whether this node may still hold an erased value, and\n"
+    "exits with 1 if so. See docs/guides/erasure.md.\n";
 
 static const char invite_details[] =
     "By default, a ticket admits any number of devices and never expires. --role,\n"
@@ -570,7 +570,8 @@ static const struct cli_command commands[] = {
      CLI_WRITES | CLI_LONG_RUNNING, 1, 2, cmd_undo},
     {"erase", "SPACE [COLLECTION KEY...]",
      "Permanently erase all current and past values of keys on all nodes", erase_details,
-     CLI_OPTIONS(CLI_OPT_FIELD, CLI_OPT_HEX, CLI_OPT_WHY),
+     CLI_OPTIONS(CLI_OPT_FIELD, CLI_OPT_HEX, CLI_OPT_WHY, CLI_OPT_IF_PRESENT, CLI_OPT_ONLY_HERE,
+                 CLI_OPT_DISMISS),
      CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1, cmd_erase},
     {"wait", "SPACE...", "Wait until a version has reached this node or K peers", NULL,
      CLI_OPTIONS(CLI_OPT_VERSION, CLI_OPT_PEERS, CLI_OPT_AGREED, CLI_OPT_RELAY, CLI_OPT_STORED,
