@@ -110,7 +110,8 @@ int scratch_node_run(struct cli_context *ctx, int (*run)(struct cli_context *ctx
                         dir, strerror(failure));
     }
     if (exists && msy_fs_remove_tree(AT_FDCWD, folder) != 0) {
-        cli_warn(ctx, "'%s' still has a copy of the node and its key; delete it", folder);
+        return cli_fail(ctx, MESHSYNC_E_IO,
+                        "'%s' still has a copy of the node and its key; delete it", folder);
     }
     return code;
 }
