@@ -111,8 +111,6 @@ func Open(folder string, options *Options) (*Node, error) {
 	return n, nil
 }
 
-const closeWaitMs = 20000
-
 // Close cancels waits, lets running commits finish, and closes the node with its transactions,
 // files and watches. Closing it again does nothing.
 //
@@ -128,10 +126,7 @@ func (n *Node) Close() error {
 	if handle == 0 {
 		return nil
 	}
-	unsent := unlocked(func(c *raw.Call) {
-		c.StorageWait(handle, closeWaitMs)
-		c.Catch(raw.E_STATE) // This node makes no uploads of its own.
-	})
+	unsent := unlocked(func(c *raw.Call) { c.StorageDrain(handle) })
 	if err := unlocked(func(c *raw.Call) { c.NodeClose(handle) }); err != nil {
 		return err
 	}

@@ -257,20 +257,27 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_join(meshsync_nod
 
 /** Whether a node keeps its copy of a space when it leaves. */
 typedef enum meshsync_leave {
-    MESHSYNC_LEAVE_KEEP = 0, /**< Stop syncing. The local data stays and can still be written. */
-    MESHSYNC_LEAVE_ERASE = 1 /**< Stop syncing and delete the local data. Other nodes keep their
-                                  copies. */
+    MESHSYNC_LEAVE_KEEP = 0,   /**< Stop syncing. The local data stays and can still be written. */
+    MESHSYNC_LEAVE_ERASE = 1,  /**< Deliver the local data, stop syncing, and delete it here. */
+    MESHSYNC_LEAVE_DISCARD = 2 /**< Stop syncing and delete the local data, even the only copy.
+                                    Since 0.6. */
 } meshsync_leave;
 
 /**
  * Leave a space. If the node later joins again with a ticket, it syncs the data that it kept,
  * including any writes made in between.
  *
- * MESHSYNC_LEAVE_ERASE removes the space immediately and invalidates its handle. The time needed to
+ * MESHSYNC_LEAVE_ERASE first delivers unsent changes and files to the space's storage or, if the
+ * node is started, to a peer or the relay. The files of a synced folder stay, and need no delivery.
+ *
+ * Erasing removes the space immediately and invalidates its handle. The time needed to
  * delete the data grows with its size, but other writes continue meanwhile. If an error or a crash
  * interrupts the deletion, the node completes it later.
  *
- * @threads Any. Blocks on the disk.
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_STATE  With MESHSYNC_REASON_ONLY_COPY: this node may have the only copy of
+ *     some data, and stays in the space.
+ * @threads Any. Blocks on the disk, and on a delivery until it makes no progress for 30 seconds.
  * @since 0.1
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_leave(meshsync_space *space,

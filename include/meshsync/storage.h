@@ -59,9 +59,13 @@ meshsync_storage_add(meshsync_space *space, const char *url, const char *label,
                      const meshsync_content_options *options, meshsync_error *error);
 
 /**
- * Stop using the storage of a space. If it can be reached, a last envelope tells the other members.
- * Its objects stay, and later erasures do not reach them.
+ * Stop using the storage of a space. This node first reads its changes, and downloads the live and
+ * tagged files that the node's rules keep. For a pushed path without rules of the user, those are
+ * all files. A last envelope tells the other members. The objects stay, and later erasures do not
+ * reach them.
  *
+ * @retval MESHSYNC_E_STATE      With MESHSYNC_REASON_ONLY_COPY: the storage may have the only copy
+ *     of some data, and stays in use.
  * @retval MESHSYNC_E_NOT_FOUND  The space has no storage.
  * @retval MESHSYNC_E_REFUSED    This device is not an administrator.
  * @threads Any except the network thread. Blocks on the storage.
@@ -69,6 +73,16 @@ meshsync_storage_add(meshsync_space *space, const char *url, const char *label,
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_remove(meshsync_space *space,
                                                                         meshsync_error *error);
+
+/**
+ * Like meshsync_storage_remove(), but download nothing, as for a storage that is lost. The data that
+ * only the storage has is unreadable until meshsync_storage_add() adds it again.
+ *
+ * @threads Any except the network thread. Blocks on the storage.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_abandon(meshsync_space *space,
+                                                                         meshsync_error *error);
 
 /**
  * Tell this node alone where it finds the space's storage, such as a disk with another mount point.
@@ -99,8 +113,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_sync(
 
 /**
  * Wait until the node's own visits have uploaded its changes and their files, in all spaces. Unlike
- * meshsync_storage_sync(), this waits for no download. meshsync_node_close() does the same for
- * up to 20 seconds, but can only log a failure. meshsync_node_close_async() does not wait.
+ * meshsync_storage_sync(), this waits for no download. See also meshsync_storage_drain().
  *
  * @retval MESHSYNC_OK             No storage lacks a change.
  * @retval MESHSYNC_E_TIMEOUT      An upload needs more time.
@@ -112,6 +125,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_sync(
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_wait(meshsync_node *node,
                                                                       uint64_t timeout_ms,
                                                                       meshsync_error *error);
+
+/**
+ * Do the wait with which meshsync_node_close() begins, and return the failure that it can only log.
+ * A node that uploads by itself gets up to 20 seconds of meshsync_storage_wait(). Any other node
+ * succeeds at once. The close then does not wait again. meshsync_node_close_async() never waits.
+ *
+ * @retval MESHSYNC_OK  Any other status means that a storage lacks changes of this node.
+ * @threads Any except the network thread. Blocks.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_drain(meshsync_node *node,
+                                                                       meshsync_error *error);
 
 /**
  * Get a space back from its storage with the recovery key alone, and make this device an

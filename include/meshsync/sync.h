@@ -416,10 +416,12 @@ typedef struct meshsync_sync_report {
  * priority first, until both sides have the same changes or @p bytes_max is reached. Received
  * changes are kept, so the next round does not fetch them again.
  *
+ * Without a limit on bytes, the call succeeds only if nothing remains to be transferred. With a
+ * limit, it also succeeds if the report has `more`.
+ *
  * @param[in]  bytes_max   The limit on bytes of changes in each direction, or 0 for no limit. A
  *     large change continues in the next round.
- * @param[in]  timeout_ms  The maximum duration of the round, up to one day. A timeout is an error
- *     only if no peer was reached.
+ * @param[in]  timeout_ms  The maximum duration of the round, up to one day.
  * @param[out] report      Receives the result. May be NULL.
  *
  * @retval MESHSYNC_OK
@@ -427,10 +429,11 @@ typedef struct meshsync_sync_report {
  *     continuously.
  * @retval MESHSYNC_E_BUSY         Another call is running a round. A timed round gives way.
  * @retval MESHSYNC_E_CLOCK        A wrong clock holds back the changes that were exchanged with
- *     each peer. If that affects only some peers, the report has `more` instead. Since 0.5.
+ *     each peer. If that affects only some peers, the sync is incomplete. Since 0.5.
  * @retval MESHSYNC_E_REFUSED      No peer was reached, and a relay refuses the device or ticket.
- * @retval MESHSYNC_E_TIMEOUT      No peer that supports sync rounds (protocol feature bit 8) was
- *     reached.
+ * @retval MESHSYNC_E_TIMEOUT      No peer was reached (MESHSYNC_REASON_NO_PEER), or the sync is
+ *     incomplete (MESHSYNC_REASON_SYNC_INCOMPLETE), in which case the report is written too. That
+ *     includes a space that has other members, but has reached no peer, relay or storage.
  * @retval MESHSYNC_E_UNREACHABLE  Networking restarted during the round, or a peer's changes could
  *     not be stored because the store or disk is full.
  * @threads Any except the network thread. Blocks for up to timeout_ms.
@@ -460,7 +463,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
 
 /**
  * Wait until this node has stored a version durably. If @p k is 1 or more, also wait until each
- * change of the version is stored durably on k peers.
+ * change of the version is stored durably on k peers. The bytes of files travel separately; see
+ * meshsync_content_wait_sent().
  *
  * @param[in] token       The version to wait for. NULL or an empty token selects the current
  *                        version.

@@ -206,7 +206,9 @@ COMMANDS = {
         "anyway": Option(base="space resync s {guest}", shown_by="tests/e2e/test_resync.py",
                          alone=True),
         "timeout": replace(SECONDS, shown_by="tests/e2e/test_resync.py")}),
-    "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
+    "space leave": Command("space leave s", {
+        "erase": Option(base="space leave s --force"),
+        "force": Option(shown_by="tests/e2e/test_only_copy.py")}, "space list"),
     "space compact": Command("space compact v1", {
         "keep": SPAN, "dry-run": FLAG,
         "force": Option(shown_by="tests/sim/test_signers.c MESHSYNC_COMPACT_FORCE"),
@@ -489,7 +491,8 @@ COMMANDS = {
     "storage status": Command("storage status s"),
     "storage locate": Command("storage locate s absent"),
     "storage confirm": Command("storage confirm s {guest}"),
-    "storage remove": Command("storage remove s"),
+    "storage remove": Command("storage remove s", {
+        "force": Option(shown_by="tests/e2e/test_only_copy.py")}),
     "relay list": Command("relay list"),
     "relay quota": Command("relay quota m 1MB"),
     "relay delete": Command("relay delete m"),

@@ -285,14 +285,17 @@ static PyObject *space_invite(struct core_space *self, PyObject *args)
 
 static PyObject *space_leave(struct core_space *self, PyObject *args)
 {
-    int erase = 0;
+    int erase = 0, force = 0;
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "p", &erase) || core_check(self->node) != 0) {
+    if (!PyArg_ParseTuple(args, "pp", &erase, &force) || core_check(self->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(self->node);
-    const meshsync_status status = meshsync_space_leave(
-        self->handle, erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP, &error);
+    const meshsync_status status = meshsync_space_leave(self->handle,
+                                                        !erase  ? MESHSYNC_LEAVE_KEEP
+                                                        : force ? MESHSYNC_LEAVE_DISCARD
+                                                                : MESHSYNC_LEAVE_ERASE,
+                                                        &error);
     core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);

@@ -4,19 +4,36 @@
 
 #include <meshsync/storage.h>
 
-/* storage_remove(space) and storage_locate(space, url) */
-static PyObject *storage_set(PyObject *module, PyObject *args)
+/* storage_remove(space, force) */
+static PyObject *storage_remove(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    meshsync_error error = {.status = 0};
+    int force = 0;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!p", core.space, &space, &force) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status =
+        (force ? meshsync_storage_abandon : meshsync_storage_remove)(space->handle, &error);
+    core_acquire_gil(space->node, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
+}
+
+/* storage_locate(space, url) */
+static PyObject *storage_locate(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     meshsync_error error = {.status = 0};
     const char *url = NULL;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!|y", core.space, &space, &url) || core_check(space->node) != 0) {
+    if (!PyArg_ParseTuple(args, "O!y", core.space, &space, &url) || core_check(space->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = url != NULL ? meshsync_storage_locate(space->handle, url, &error)
-                                               : meshsync_storage_remove(space->handle, &error);
+    const meshsync_status status = meshsync_storage_locate(space->handle, url, &error);
     core_acquire_gil(space->node, state);
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
 }
@@ -40,18 +57,17 @@ static PyObject *storage_confirm(PyObject *module, PyObject *args)
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
 }
 
-/* storage_wait(node, timeout_ms) */
-static PyObject *storage_wait(PyObject *module, PyObject *args)
+/* storage_drain(node) */
+static PyObject *storage_drain(PyObject *module, PyObject *args)
 {
     struct core_node *node = NULL;
     meshsync_error error = {.status = 0};
-    unsigned long long timeout_ms = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!K", core.node, &node, &timeout_ms) || core_check(node) != 0) {
+    if (!PyArg_ParseTuple(args, "O!", core.node, &node) || core_check(node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(node);
-    const meshsync_status status = meshsync_storage_wait(node->handle, timeout_ms, &error);
+    const meshsync_status status = meshsync_storage_drain(node->handle, &error);
     core_acquire_gil(node, state);
     return status != MESHSYNC_OK ? core_raise(status, &error) : Py_NewRef(Py_None);
 }
@@ -125,10 +141,10 @@ static PyObject *storage_get(PyObject *module, PyObject *args)
 }
 
 static PyMethodDef storage_methods[] = {
-    {"storage_remove", storage_set, METH_VARARGS, NULL},
-    {"storage_locate", storage_set, METH_VARARGS, NULL},
+    {"storage_remove", storage_remove, METH_VARARGS, NULL},
+    {"storage_locate", storage_locate, METH_VARARGS, NULL},
     {"storage_confirm", storage_confirm, METH_VARARGS, NULL},
-    {"storage_wait", storage_wait, METH_VARARGS, NULL},
+    {"storage_drain", storage_drain, METH_VARARGS, NULL},
     {"storage_recover", storage_recover, METH_VARARGS, NULL},
     {"storage_get", storage_get, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

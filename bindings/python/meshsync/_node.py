@@ -57,7 +57,7 @@ from ._progress import Meter, Reporter
 from ._pushed_files import MAIN, PushedFiles, is_pushed, main_of
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
-from ._space_storage import StorageMixin, await_uploads, encoded_url
+from ._space_storage import StorageMixin, encoded_url
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
 from ._text import Lists, TextConflict, Texts
 from ._txn import TxnMixin
@@ -160,12 +160,6 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         if is_strict and (found := space.info()["space_version"]) != 2:
             warn(f"version=2 has no effect: space {name!r} exists and has version {found}")
         return space
-
-    def _await_storages(self) -> None:
-        with contextlib.suppress(Error):  # A failed or inherited node must still close.
-            if self._network and not self.closed and not self.client and not self.read_only:
-                if any(self.space(name, create=False).storage() for name in self.spaces()):
-                    await_uploads(self)
 
     def create_administered(self, name: str, *, compactable: bool = DEFAULT, strict: bool = True,
                             require_label: str | None = None) -> tuple[Space, _access.RecoveryKey]:
@@ -613,9 +607,15 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         """Revoke all read keys that have this name."""
         _core.read_key(self, _arguments.text("name", name), True)
 
-    def leave(self, *, erase: bool = False) -> None:
-        """Stop syncing the space. The local data is kept unless `erase` is true."""
-        self._leave(flag("erase", erase))
+    def leave(self, *, erase: bool = False, force: bool = False) -> None:
+        """Stop syncing the space. The local data is kept unless `erase` is true.
+
+        Erasing first delivers unsent changes and files. If this node may still have the only copy
+        of some data, the call raises WrongState, unless `force` is true.
+        """
+        if flag("force", force) and not flag("erase", erase):
+            raise ValueError("force applies only to erasing: also pass erase=True")
+        self._leave(flag("erase", erase), force)
         self.node._spaces_open.pop(self.id, None)
 
     def _repr_html_(self) -> str:

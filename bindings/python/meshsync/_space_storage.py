@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import logging
 import os
 from datetime import datetime
 from typing import Any, NamedTuple, cast
@@ -17,7 +16,6 @@ from ._space_base import SpaceBase
 from ._values import from_us
 
 _RECEIVE, _NO_FILES, _COMPACT, _REPAIR = (1 << bit for bit in range(24, 28))
-_CLOSE_WAIT_MS = 20_000
 
 
 class Storage(NamedTuple):
@@ -67,9 +65,13 @@ class StorageMixin(SpaceBase):
             _core.storage_add(self, encoded_url(url), label, meter.options())
         self.sync_storage(progress=progress)
 
-    def remove_storage(self) -> None:
-        """Stop using the space's storage, on all nodes. Its objects stay. Administrators only."""
-        _core.storage_remove(self)
+    def remove_storage(self, *, force: bool = False) -> None:
+        """Stop using the space's storage, on all nodes. Its objects stay. Administrators only.
+
+        The live and tagged files are downloaded first. If the storage may still have the only copy
+        of some data, the call raises WrongState. Pass `force` if it is lost.
+        """
+        _core.storage_remove(self, flag("force", force))
 
     def locate_storage(self, url: str | os.PathLike[str]) -> None:
         """Tell this node alone where it finds the storage, such as at another mount point."""
@@ -131,11 +133,3 @@ class StorageMixin(SpaceBase):
     def confirm_guest(self, device: str | Access) -> None:
         """Accept a device in storage().unconfirmed, as its inviter or an administrator."""
         _core.storage_confirm(self, device_of(cast(Any, self), device))
-
-
-def await_uploads(node: _core.Node) -> None:
-    """Wait for the node's own visits. Unlike sync_storage(), this waits for no download."""
-    try:
-        _core.storage_wait(node, _CLOSE_WAIT_MS)
-    except Error as error:
-        logging.getLogger("meshsync").warning("%s", error)

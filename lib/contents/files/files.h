@@ -42,6 +42,8 @@ struct msy_folder_hooks {
      * A client may call this too. */
     meshsync_status (*check_storage)(meshsync_space *space, const char *path,
                                      meshsync_error *error);
+    /* True if the collection is synced with a directory. A client may call this too. */
+    bool (*has)(meshsync_space *space, const char *collection);
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

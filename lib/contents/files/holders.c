@@ -220,9 +220,34 @@ void msy_holders_renew(struct msy_files_space *own, uint64_t asker, struct msy_h
     }
 }
 
+static bool holders_selects(const struct msy_cstore_info *info, uint64_t flags)
+{
+    if ((flags & MSY_FILES_RETAINED) == 0) {
+        return (flags & MSY_FILES_WANTED) == 0 || info->is_complete;
+    }
+    return (info->flags & MSY_CSTORE_KEEP) != 0 && (info->is_stored || info->is_cold) &&
+           !(info->has_copies && info->is_live) &&
+           ((flags & MSY_FILES_PROMISED) == 0 || info->is_cold ||
+            (info->flags & MSY_CSTORE_OWN_COPY) != 0);
+}
+
+/* Returns the number of copies that a COPIES request needs. */
+static uint64_t holders_needed(struct msy_files_space *own, const struct msy_files_request *request)
+{
+    struct msy_transfer_peer peer;
+    uint64_t needed = request->number;
+    for (uint32_t i = 0; needed > 0 && (request->flags & MSY_FILES_WANTED) != 0 &&
+                         msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
+         i++) {
+        needed -= peer.has_summary && !peer.summary.wants_all && peer.summary.missing_contents == 0;
+    }
+    return needed;
+}
+
 /* Asks about the current contents after *position, and advances it. Returns E_END at the end. */
 static meshsync_status holders_ask_current(struct msy_files_space *own, struct survey *survey,
-                                           uint64_t batch, struct msy_content_root *position)
+                                           uint64_t batch, uint64_t flags,
+                                           struct msy_content_root *position)
 {
     struct msy_cstore_info info = {.root = *position};
     meshsync_status status = MESHSYNC_OK;
@@ -232,7 +257,7 @@ static meshsync_status holders_ask_current(struct msy_files_space *own, struct s
         if (status == MESHSYNC_OK && !info.is_live) {
             status = msy_policy_is_tagged(own, &info.root, &is_current);
         }
-        if (status == MESHSYNC_OK && is_current && info.is_used) {
+        if (status == MESHSYNC_OK && is_current && info.is_used && holders_selects(&info, flags)) {
             status =
                 survey->count >= batch ? MESHSYNC_E_LIMIT : survey_ask(own, survey, &info.root);
         }
@@ -254,13 +279,14 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
     if (survey == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    const meshsync_status asked = holders_ask_current(own, survey, batch, &end);
+    const meshsync_status asked = holders_ask_current(own, survey, batch, request->flags, &end);
     const meshsync_status status = msy_files_ended(asked) == MESHSYNC_OK
                                        ? survey_await(own, survey, &request->progress)
                                        : asked;
-    for (; status == MESHSYNC_OK && state->done_count < survey->count &&
-           (survey->copies[state->done_count] >= request->number ||
-            !msy_wait_scope_needs(own, &request->scope, &survey->roots[state->done_count], false));
+    for (const uint64_t needed = holders_needed(own, request);
+         status == MESHSYNC_OK && state->done_count < survey->count &&
+         (survey->copies[state->done_count] >= needed ||
+          !msy_wait_scope_needs(own, &request->scope, &survey->roots[state->done_count], false));
          state->done_count++) {
         state->position = survey->roots[state->done_count];
         state->done_bytes += state->position.size;

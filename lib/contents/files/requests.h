@@ -57,9 +57,13 @@ enum msy_files_request_flag {
     MSY_FILES_PROBE = 8,   /* COPIES: ask only about the next content, which was short of copies. */
     MSY_FILES_CHANGE = 16, /* HOLDERS: the root names a change, as for MSY_TRANSFER_HAS_CHANGE. */
     MSY_FILES_FIRST = 32,  /* COLD_WAIT, COLD_VERIFY: the first request of a series. */
-    MSY_FILES_UPLOADS = 64,  /* COLD_WAIT: wait for the uploads too, and through failures. */
-    MSY_FILES_ERASING = 128, /* COLD_WAIT: fail if an erasure has spared recovered contents. */
-    MSY_FILES_HINT = 256     /* DEMAND: fetch in the background, like bytes that are read ahead. */
+    MSY_FILES_UPLOADS = 64,   /* COLD_WAIT: wait for the uploads too, and through failures. */
+    MSY_FILES_ERASING = 128,  /* COLD_WAIT: fail if an erasure has spared recovered contents. */
+    MSY_FILES_HINT = 256,     /* DEMAND: fetch in the background, like bytes that are read ahead. */
+    MSY_FILES_RETAINED = 512, /* COPIES: only contents that this node retains outside folders. */
+    MSY_FILES_PROMISED = 1024, /* With RETAINED: only those that it has added or taken over. */
+    MSY_FILES_WANTED =
+        2048 /* COPIES: only contents that are here. A peer that selects its files and lacks none counts as a copy. */
 };
 
 struct msy_files_added {

@@ -192,6 +192,22 @@ static meshsync_status hooks_check_storage(meshsync_space *space, const char *pa
     return status;
 }
 
+static bool hooks_has(meshsync_space *space, const char *collection)
+{
+    struct msy_alloc *alloc = &space->node->alloc;
+    meshsync_folder_info *info = msy_new(alloc, sizeof *info);
+    bool has = false;
+    for (uint32_t i = 0; info != NULL && !has; i++) {
+        info->size = sizeof *info;
+        if (meshsync_folder_at(space->handle, i, info, NULL) != MESHSYNC_OK) {
+            break;
+        }
+        has = strcmp(info->collection, collection) == 0;
+    }
+    msy_free(alloc, info, sizeof *info);
+    return has;
+}
+
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .close = msy_folders_stop,
                                                   .leave = hooks_leave,
@@ -199,6 +215,7 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .clean = hooks_clean,
                                                   .commit = hooks_commit,
                                                   .check_storage = hooks_check_storage,
+                                                  .has = hooks_has,
                                                   .request = msy_folder_remote_serve,
                                                   .completed = hooks_completed,
                                                   .rules_changed = hooks_rules_changed};

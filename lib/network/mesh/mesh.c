@@ -302,3 +302,9 @@ meshsync_status msy_mesh_step(struct msy_mesh *mesh, const struct msy_mesh_event
     *timer_at_ms = msy_subsystems_next_ms(mesh);
     return on != NULL ? mesh->failed : MESHSYNC_E_INVALID;
 }
+
+uint64_t msy_mesh_space_round(struct msy_mesh *mesh, uint32_t space)
+{
+    const struct msy_mesh_space *own = msy_space_find(mesh, msy_space_current(mesh, space));
+    return own != NULL ? own->round : 0;
+}

@@ -61,6 +61,8 @@ void msy_mesh_get_peer_time(const struct msy_mesh *mesh, struct msy_peer_time *a
  * has replaced it. */
 meshsync_status msy_mesh_get_round(const struct msy_mesh *mesh, uint64_t id,
                                    struct msy_pace_round *round);
+/* Returns the last sync round in which a peer of the space had its turn, or 0. */
+uint64_t msy_mesh_space_round(struct msy_mesh *mesh, uint32_t space);
 void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats);
 /* Returns true if all sessions appear to be in sync and nothing is in flight. The simulator uses
  * this check. */

@@ -195,6 +195,14 @@ meshsync_status msy_network_get_round(struct msy_network *net, uint64_t id,
     return status;
 }
 
+uint64_t msy_network_space_round(struct msy_network *net, uint32_t space)
+{
+    (void)pthread_mutex_lock(&net->mesh_lock);
+    const uint64_t round = net->mesh != NULL ? msy_mesh_space_round(net->mesh, space) : 0;
+    (void)pthread_mutex_unlock(&net->mesh_lock);
+    return round;
+}
+
 meshsync_status msy_network_holders(struct msy_network *net, uint32_t space,
                                     const struct msy_tip *tip, const uint8_t *peer, uint32_t *count)
 {

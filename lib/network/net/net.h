@@ -133,6 +133,8 @@ void msy_network_get_stats(struct msy_network *net, struct msy_mesh_stats *stats
 /* Calls msy_mesh_get_round(). Returns E_NOT_FOUND while there is no mesh state machine. */
 meshsync_status msy_network_get_round(struct msy_network *net, uint64_t id,
                                       struct msy_pace_round *round);
+/* Calls msy_mesh_space_round(). Returns 0 while there is no mesh state machine. */
+uint64_t msy_network_space_round(struct msy_network *net, uint32_t space);
 /* Calls msy_couple_lacking() on the current mesh state machine. */
 bool msy_network_lacking(struct msy_network *net, uint32_t space, const struct msy_tip *tip);
 /* Gets the estimate of the peers' wall-clock time. */

@@ -239,6 +239,7 @@ struct msy_mesh_space {
     struct msy_serve_space *serve;
     struct msy_pace_space *pace;
     uint64_t moved_ms; /* When a transfer with any of its peers last made progress, or 0. */
+    uint64_t round;    /* The last sync round in which a peer of the space had its turn, or 0. */
 };
 
 struct msy_mesh {

@@ -159,6 +159,10 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
                                                                               send. */
         round->more = round->more || one_way || msy_want_peer_is_busy(channel) ||
                       (msy_channel_is(channel, MSY_DIR_IN) && !msy_want_is_synced(channel));
+        struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        if (space != NULL && (one_way || msy_channel_is(channel, MSY_DIR_IN))) {
+            space->round = round->id;
+        }
     }
     link->pace->terms.out_bytes = 0;
     msy_pace_metered_send_terms(mesh, link, 0, false);

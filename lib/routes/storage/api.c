@@ -7,6 +7,7 @@
 #include "node/git_ignore.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
+#include "storage/evacuate.h"
 #include "storage/key_rules.h"
 #include "storage/log_read.h"
 #include "storage/marker.h"
@@ -214,10 +215,25 @@ static meshsync_status api_remove(struct msy_storage *storage, const struct stor
     return status;
 }
 
-meshsync_status meshsync_storage_remove(meshsync_space *space, meshsync_error *error)
+meshsync_status meshsync_storage_abandon(meshsync_space *space, meshsync_error *error)
 {
     const struct storage_call call = {api_remove, .needs_no_backend = true};
     return api_call(space, &call, error);
+}
+
+static meshsync_status api_may_remove(struct msy_storage *storage, const struct storage_call *call,
+                                      meshsync_error *error)
+{
+    (void)call;
+    return api_check_admin(storage, error);
+}
+
+meshsync_status meshsync_storage_remove(meshsync_space *space, meshsync_error *error)
+{
+    const struct storage_call check = {api_may_remove, .needs_no_backend = true};
+    meshsync_status status = api_call(space, &check, error);
+    status = status == MESHSYNC_OK ? msy_storage_evacuate(space, error) : status;
+    return status == MESHSYNC_OK ? meshsync_storage_abandon(space, error) : status;
 }
 
 static meshsync_status api_locate(struct msy_storage *storage, const struct storage_call *call,

@@ -337,13 +337,25 @@ meshsync_status meshsync_storage_wait(meshsync_node *node, uint64_t timeout_ms,
                                                            : status;
 }
 
-static void visitors_drain(meshsync_node *node)
+static meshsync_status visitors_finish(meshsync_node *node, meshsync_error *error)
 {
     struct msy_storages *all = node->storages;
+    return all != NULL && atomic_load(&all->has_visitors)
+               ? visitors_await(node, atomic_load(&all->is_abandoned) ? 0 : VISITOR_CLOSE_MS, error)
+               : MESHSYNC_OK;
+}
+
+meshsync_status meshsync_storage_drain(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
+    return status == MESHSYNC_OK ? visitors_finish(node, error) : status;
+}
+
+static void visitors_drain(meshsync_node *node)
+{
     meshsync_error error = {.status = MESHSYNC_OK};
-    if (all != NULL && atomic_load(&all->has_visitors) &&
-        visitors_await(node, atomic_load(&all->is_abandoned) ? 0 : VISITOR_CLOSE_MS, &error) !=
-            MESHSYNC_OK) {
+    if (visitors_finish(node, &error) != MESHSYNC_OK) {
         msy_log_write(&node->log, MSY_LOG_WARN, "storage", "%s", error.message);
     }
 }
@@ -436,6 +448,24 @@ static bool visitors_has_all(meshsync_space *space)
            info.unsent_changes == 0;
 }
 
+static meshsync_status visitors_deliver(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_storage *storage = NULL;
+    meshsync_error why = {.status = MESHSYNC_OK};
+    meshsync_status status = msy_storage_open(space, NULL, &storage, &why);
+    if (storage != NULL) {
+        storage->state->is_background = true; /* No file is downloaded. */
+        status = msy_storage_visit(storage, &why);
+        msy_storage_close(storage);
+    }
+    if (status == MESHSYNC_OK && !visitors_has_all(space)) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "the storage has not taken all changes");
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? status
+               : msy_fail_from(error, status, &why, "%s", why.message);
+}
+
 static meshsync_status visitors_skip(void *user, const struct msy_content_root *root)
 {
     (void)user;
@@ -494,5 +524,6 @@ const struct msy_storage_hooks msy_storage_hooks = {.changed = visitors_changed,
                                                     .round = visitors_round,
                                                     .erase = visitors_erase,
                                                     .has_all = visitors_has_all,
+                                                    .deliver = visitors_deliver,
                                                     .url = visitors_url,
                                                     .errand = visitors_errand};

@@ -233,12 +233,19 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
     if (status == MESHSYNC_OK) {
         status = msy_node_may_wait(node, true, error);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_sync_round_run(node, bytes_max, timeout_ms, &full, error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK && report != NULL
-               ? msy_check_write_sized(report, &full, sizeof full, "report", error)
-               : status;
+    meshsync_error why = {.status = MESHSYNC_OK};
+    status = msy_sync_round_run(node, bytes_max, timeout_ms, &full, &why);
+    const bool is_incomplete =
+        status != MESHSYNC_OK && msy_error_reason(&why) == MESHSYNC_REASON_SYNC_INCOMPLETE;
+    full.more = full.more != 0 || is_incomplete;
+    const meshsync_status copied =
+        report != NULL && (status == MESHSYNC_OK || is_incomplete)
+            ? msy_check_write_sized(report, &full, sizeof full, "report", error)
+            : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? copied : msy_fail_from(error, status, &why, "%s", why.message);
 }
 
 meshsync_status meshsync_member_at(meshsync_node *node, uint32_t index, meshsync_member_info *info)

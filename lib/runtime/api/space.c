@@ -4,6 +4,7 @@
 
 #include "api/check_arguments.h"
 #include "api/rejoin.h"
+#include "node/only_copy.h"
 #include "replica/replica.h"
 #include "system/thread.h"
 
@@ -249,16 +250,19 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
 {
     meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK && what != MESHSYNC_LEAVE_KEEP && what != MESHSYNC_LEAVE_ERASE) {
-        status =
-            msy_fail(error, MESHSYNC_E_INVALID, "what: %d is neither KEEP nor ERASE", (int)what);
+    if (status == MESHSYNC_OK && (unsigned)what > MESHSYNC_LEAVE_DISCARD) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "what: %d is not KEEP, ERASE or DISCARD",
+                          (int)what);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
         meshsync_node *node = space->node;
-        status = msy_admin_leave(space, what == MESHSYNC_LEAVE_ERASE, msy_check_inner(&inner));
+        meshsync_error *why = msy_check_inner(&inner);
+        status = what == MESHSYNC_LEAVE_ERASE ? msy_only_copy_deliver(space, why) : status;
+        status = status == MESHSYNC_OK ? msy_admin_leave(space, what != MESHSYNC_LEAVE_KEEP, why)
+                                       : status;
         status = msy_check_forward(status, &inner, "leaving", error);
         msy_progress_leave(&node->progress);
     }

@@ -2,11 +2,14 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
+#include "base/interrupt.h"
 #include "ipc/client.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
+#include "node/other_members.h"
+#include "node/space_info.h"
 #include "node/storage_hooks.h"
 #include "node/sync_backlog.h"
 #include "node/wait_replication.h"
@@ -23,6 +26,12 @@ enum { ROUND_DIAL_MS = 2000, ROUND_LOOK_MS = 50 };
  * needs several ticks to find that peers hold them back. */
 enum { ROUND_STORE_MS = 5000, ROUND_CLOCK_MS = 15000 };
 
+/* How long a space without a peer waits for one: while a dial is under way, and for a peer that
+ * dials this node or is still opening its spaces. */
+enum { ROUND_PEER_DIAL_MS = 10000, ROUND_PEER_GRACE_MS = 1000 };
+/* Rounds in one call without a budget. An admission takes two, and so does a tag through a relay. */
+enum { ROUND_ATTEMPTS_MAX = 3 };
+
 static const char round_no_peer[] =
     "no peer to sync with: check that a peer is running and that this node has its address";
 
@@ -33,6 +42,12 @@ static meshsync_status round_storage_full(meshsync_status full, meshsync_error *
         full == MESHSYNC_E_DISK_FULL
             ? "the disk is full; free some space and sync again"
             : "the store is at its size limit; reopen it with a larger store_bytes_max");
+}
+
+static meshsync_status round_incomplete(meshsync_error *error, const char *cause)
+{
+    return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                            "the sync is incomplete: %s", cause);
 }
 
 static bool round_yields(meshsync_node *node)
@@ -136,7 +151,8 @@ static void round_end_relays(meshsync_node *node, struct msy_deadline *deadline,
     round->out_bytes += relays->report.out_bytes;
 }
 
-/* Syncs with the relays and the peers at the same time, so that neither can hold up the other. */
+/* Syncs with the relays and the peers at the same time, so that neither can hold up the other. If
+ * only some routes fail, it succeeds and leaves the cause in `error`. */
 static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event event,
                                  struct msy_pace_round *round, meshsync_error *error)
 {
@@ -183,6 +199,11 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     }
     round->peers += (uint32_t)relays.report.peers;
     round->more = round->more || relays.report.more != 0 || (forwards && bytes_max != 0);
+    const meshsync_error *cause =
+        storages.error.status != MESHSYNC_OK ? &storages.error : &relays.error;
+    if (status == MESHSYNC_OK && cause->status != MESHSYNC_OK) {
+        (void)round_incomplete(error, cause->message);
+    }
     if (status == MESHSYNC_OK && round->peers == 0 && relays.relays > 0) {
         const bool refused = relays.error.status == MESHSYNC_E_REFUSED;
         return msy_fail(error, refused ? MESHSYNC_E_REFUSED : MESHSYNC_E_UNREACHABLE, "%s",
@@ -336,6 +357,162 @@ static meshsync_status round_until_stored(meshsync_node *node, struct msy_mesh_e
                : msy_fail(error, MESHSYNC_E_CLOCK, "%s", backlog.cause.message);
 }
 
+/* ---- Completeness ---- */
+
+static bool round_is_dialing(meshsync_node *node)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    for (uint32_t i = 0; msy_node_peer_at(node, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.last_error == MESHSYNC_OK && peer.state < MESHSYNC_PEER_SYNCING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool round_await_peer(meshsync_space *space, uint64_t begin_ms, uint64_t until_ms)
+{
+    meshsync_node *node = space->node;
+    meshsync_space_peer peer = {.size = sizeof peer};
+    uint64_t dialed_ms = begin_ms;
+    while (msy_node_space_peer_at(node, space->number, 0, &peer) != MESHSYNC_OK) {
+        const uint64_t now_ms = msy_clock_mono_ms();
+        dialed_ms = round_is_dialing(node) ? now_ms : dialed_ms;
+        if (now_ms >= until_ms || now_ms >= begin_ms + ROUND_PEER_DIAL_MS ||
+            now_ms >= dialed_ms + ROUND_PEER_GRACE_MS || msy_interrupt_poll(NULL) != MESHSYNC_OK ||
+            !msy_progress_sleep(&node->progress, ROUND_LOOK_MS)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool msy_sync_round_await_peer(meshsync_space *space)
+{
+    meshsync_node *node = space->node;
+    return (node->client != NULL || msy_network_started(node->network)) &&
+           msy_node_may_wait(node, true, NULL) == MESHSYNC_OK &&
+           round_await_peer(space, msy_clock_mono_ms(), UINT64_MAX);
+}
+
+/* True if the space depends on peers, and none had its turn since the round `first`. */
+static bool round_has_missed(meshsync_space *space, uint64_t first)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_space_info info = {.size = sizeof info};
+    char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
+    return msy_network_space_round(space->node->network, space->number) < first &&
+           msy_courier_hooks.describe(space, &relay) != MESHSYNC_OK &&
+           msy_storage_hooks.url(space, url, NULL) == MESHSYNC_OK && url[0] == '\0' &&
+           msy_admin_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
+           (info.joined == 0 || msy_other_members_exist(space));
+}
+
+/* A round ends with the last connected peer, so it may have missed a space whose peer connects
+ * later or never. */
+static meshsync_status round_reach_spaces(meshsync_node *node, struct msy_mesh_event event,
+                                          const struct msy_deadline *deadline,
+                                          struct msy_pace_round *round, meshsync_error *error)
+{
+    const uint64_t begin_ms = msy_clock_mono_ms();
+    const uint64_t until_ms = deadline->stall_ms == 0 ? deadline->at_ms : UINT64_MAX;
+    meshsync_space *space = NULL, *missed = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && !round->more &&
+                         msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK;
+         i++) {
+        if (!round_has_missed(space, event.id)) {
+            continue;
+        }
+        if (round_await_peer(space, begin_ms, until_ms)) {
+            status = round_repeat(node, event, deadline, round, error);
+        }
+        missed = missed == NULL && round_has_missed(space, event.id) ? space : missed;
+    }
+    if (status != MESHSYNC_OK || round->more || missed == NULL) {
+        return status;
+    }
+    meshsync_error why = {.status = MESHSYNC_OK};
+    round->more = true;
+    return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                            "space \"%.60s\" was not synced: %s", missed->name,
+                            msy_wait_explain(node, missed->number, &why)
+                                ? why.message
+                                : "none of its peers was reached; start one and sync again, or "
+                                  "leave the space");
+}
+
+/* Runs a round, and sets round->more if anything remains. */
+static meshsync_status round_once(meshsync_node *node, enum msy_round_owner owner,
+                                  struct msy_mesh_event event, struct msy_pace_round *round,
+                                  meshsync_error *error)
+{
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), event.lsn_last);
+    const bool is_called = owner == MSY_ROUND_CALLER;
+    event.id = atomic_fetch_add(&node->rounds, 1) + 1;
+    meshsync_status status =
+        (is_called ? round_until_stored : round_all)(node, event, round, error);
+    round->more = round->more || msy_files_hooks.remain(node, round_unspent(round, round->in_bytes),
+                                                        round_unspent(round, round->out_bytes));
+    if (status != MESHSYNC_OK || round->peers == 0) {
+        return status;
+    }
+    status = round_check_outdated(node, error);
+    if (status == MESHSYNC_OK && is_called) {
+        status = round_reach_spaces(node, event, &deadline, round, error);
+    }
+    return status == MESHSYNC_OK && !round->more ? round_check_values(node, &round->more, error)
+                                                 : status;
+}
+
+static meshsync_status round_explain_rest(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        if (msy_wait_refusal(node, space->number, &refusal) == MESHSYNC_OK &&
+            refusal.reason != MESHSYNC_REFUSAL_NONE && refusal.reason != MESHSYNC_REFUSAL_LEFT) {
+            return round_incomplete(error, refusal.message);
+        }
+    }
+    return round_incomplete(error, "changes or files remain to be transferred; sync again");
+}
+
+/* Without a budget, the caller has asked for everything. What arrives in one round can let the next
+ * one finish. */
+static meshsync_status round_complete(meshsync_node *node, struct msy_mesh_event event,
+                                      struct msy_pace_round *total, meshsync_error *error)
+{
+    struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), event.lsn_last);
+    meshsync_error why = {.status = MESHSYNC_OK};
+    meshsync_status status = round_once(node, MSY_ROUND_CALLER, event, total, &why);
+    bool has_moved = total->in_bytes + total->out_bytes > 0;
+    for (int i = 1; i < ROUND_ATTEMPTS_MAX && status == MESHSYNC_OK && total->more && has_moved &&
+                    why.status == MESHSYNC_OK && !msy_node_is_late(node, 0, &deadline);
+         i++) {
+        struct msy_pace_round round = {0};
+        const uint64_t now_ms = msy_clock_mono_ms();
+        if (deadline.stall_ms == 0) {
+            event.lsn_last = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 1;
+        }
+        status = round_once(node, MSY_ROUND_CALLER, event, &round, &why);
+        status = msy_error_reason(&why) == MESHSYNC_REASON_NO_PEER ? MESHSYNC_OK : status;
+        has_moved = round.in_bytes + round.out_bytes > 0;
+        total->in_bytes += round.in_bytes;
+        total->out_bytes += round.out_bytes;
+        total->more = round.more || round.peers == 0;
+    }
+    if (status == MESHSYNC_OK && (!total->more || total->peers == 0)) {
+        return MESHSYNC_OK;
+    }
+    return status != MESHSYNC_OK || msy_error_reason(&why) == MESHSYNC_REASON_SYNC_INCOMPLETE
+               ? msy_fail_from(error, status != MESHSYNC_OK ? status : why.status, &why, "%s",
+                               why.message)
+               : round_explain_rest(node, error);
+}
+
+/* ---- Running a round ---- */
+
 /* A caller does not wait out a timed round, whose budget and timeout are not the caller's. */
 static bool round_acquire(meshsync_node *node, enum msy_round_owner owner)
 {
@@ -369,7 +546,6 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
 {
     struct msy_network *net = node->network;
     const struct msy_mesh_event event = {.type = MSY_MESH_ROUND,
-                                         .id = atomic_fetch_add(&node->rounds, 1) + 1,
                                          .out_bytes =
                                              bytes_max > 0 ? bytes_max : MSY_PACE_ROUND_ALL,
                                          .lsn_last = timeout_ms};
@@ -386,18 +562,14 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
         return msy_fail(error, status, "the node is closing");
     }
     const bool runs = round_acquire(node, owner);
+    meshsync_error why = {.status = MESHSYNC_OK};
     if (runs) {
-        status = (owner == MSY_ROUND_CALLER ? round_until_stored : round_all)(node, event, &round,
-                                                                              error);
-        round.more =
-            round.more || msy_files_hooks.remain(node, round_unspent(&round, round.in_bytes),
-                                                 round_unspent(&round, round.out_bytes));
+        status = owner == MSY_ROUND_CALLER && bytes_max == 0
+                     ? round_complete(node, event, &round, &why)
+                     : round_once(node, owner, event, &round, &why);
     }
-    if (status == MESHSYNC_OK && round.peers > 0) {
-        status = round_check_outdated(node, error);
-    }
-    if (status == MESHSYNC_OK && round.peers > 0 && !round.more) {
-        status = round_check_values(node, &round.more, error);
+    if (status != MESHSYNC_OK) {
+        (void)msy_fail_from(error, status, &why, "%s", why.message);
     }
     if (!runs || round_release(node, owner)) {
         status = msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");
@@ -407,7 +579,7 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
         status = msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_NO_PEER, "%s",
                                   round_no_peer);
     }
-    if (status == MESHSYNC_E_TIMEOUT) {
+    if (status == MESHSYNC_E_TIMEOUT && msy_error_reason(&why) != MESHSYNC_REASON_SYNC_INCOMPLETE) {
         round_explain_dial(node, error);
         round_explain(node, error);
     }

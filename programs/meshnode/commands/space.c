@@ -117,7 +117,7 @@ static int space_roll_back(struct cli_context *ctx, meshsync_space *space, const
     meshsync_space_info info = {.size = sizeof info};
     /* Keep the space if another client of the running node has written to it since. */
     if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.changes == changes &&
-        meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK) {
+        meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, NULL) == MESHSYNC_OK) {
         return cli_fail(ctx, MESHSYNC_E_IO,
                         "the recovery key could not be printed, so space '%s' was not created",
                         name);
@@ -283,7 +283,7 @@ static meshsync_status space_note_session(const meshsync_contact *contact, void 
     return MESHSYNC_OK;
 }
 
-/* Starts a stopped node that is about to erase a space, so that it can announce its departure. That
+/* Starts a stopped node that is about to discard a space, so that it can announce its departure. That
  * must neither publish writes that the user is discarding, nor sync a folder or another space. */
 static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *space)
 {
@@ -311,6 +311,17 @@ static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *spa
     }
 }
 
+/* A stopped node can deliver its data only if it is started. */
+static void space_connect_to_deliver(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    if (!ctx->running && !ctx->beside &&
+        meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
+        (info.members > 1 || info.joined == 0)) {
+        (void)!meshsync_node_start(ctx->node, NULL); /* The library refuses if that matters. */
+    }
+}
+
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -331,14 +342,18 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     tokens_migrate(ctx->node);
+    const meshsync_leave what = !erase ? MESHSYNC_LEAVE_KEEP
+                                : cli_given(&ctx->args, CLI_OPT_FORCE_DISCARD)
+                                    ? MESHSYNC_LEAVE_DISCARD
+                                    : MESHSYNC_LEAVE_ERASE;
     if (erase) {
-        space_connect_to_depart(ctx, space);
+        (what == MESHSYNC_LEAVE_ERASE ? space_connect_to_deliver : space_connect_to_depart)(ctx,
+                                                                                            space);
     }
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status =
-        meshsync_space_leave(space, erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP, &error);
+    const meshsync_status status = meshsync_space_leave(space, what, &error);
     if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+        return only_copy_error(ctx, status, &error);
     }
     connectors_check_spaces();
     letters_erase(ctx);

@@ -249,29 +249,28 @@ int cmd_storage_recover(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- Settings ---- */
 
+int only_copy_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error)
+{
+    return meshsync_error_reason(error) == MESHSYNC_REASON_ONLY_COPY
+               ? cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
+                                  "%s; to lose that data instead, add --force", error->message)
+               : cli_error(ctx, status, error);
+}
+
 int cmd_storage_remove(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    meshsync_storage_info info = {.size = sizeof info};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
     const int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status = meshsync_storage_get(space, &info, &error);
-    status = status == MESHSYNC_OK ? meshsync_storage_remove(space, &error) : status;
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    if (!ctx->json) {
-        cli_warn(
-            ctx,
-            "the objects in %s stay, and later erasures do not reach them; they may be the only "
-            "copy of files and pushed versions, which 'meshnode storage add' makes readable again",
-            info.local_url);
-    }
-    return print_result(ctx, "space", argv[0], "removed the storage of");
+    const meshsync_status status = cli_given(&ctx->args, CLI_OPT_FORCE_DISCARD)
+                                       ? meshsync_storage_abandon(space, &error)
+                                       : meshsync_storage_remove(space, &error);
+    return status == MESHSYNC_OK ? print_result(ctx, "space", argv[0], "removed the storage of")
+                                 : only_copy_error(ctx, status, &error);
 }
 
 int cmd_storage_locate(struct cli_context *ctx, int argc, char **argv)

@@ -34,5 +34,7 @@ bool space_storage_report(struct cli_context *ctx, meshsync_space *space, struct
 void space_storage_warn_of_revoked(struct cli_context *ctx, meshsync_space *space);
 /* Warns if the visit that a command has just made failed. */
 void space_storage_warn_of_failure(struct cli_context *ctx, meshsync_space *space);
+/* Like cli_error(), but names --force as the way past a refusal to lose the only copy. */
+int only_copy_error(struct cli_context *ctx, meshsync_status status, const meshsync_error *error);
 
 #endif

@@ -326,12 +326,22 @@ static int sync_round(struct cli_context *ctx, uint64_t begin_ms, uint64_t budge
         status =
             confirmations_sync(&progress, budget == 0 ? begin_ms : 0, &report, &differs, &error);
     }
-    if (status != MESHSYNC_OK) {
+    if (status != MESHSYNC_OK && meshsync_error_reason(&error) != MESHSYNC_REASON_SYNC_INCOMPLETE) {
         return cli_error(ctx, status, &error);
     }
-    sync_warn_of_admission(ctx, budget != 0 && report.more != 0 && report.in_bytes > 0);
+    const bool is_partial = status == MESHSYNC_OK && budget != 0 && report.more != 0;
+    sync_warn_of_admission(ctx, is_partial && report.in_bytes > 0);
     report.more = !sync_folders(&progress, true) || report.more != 0;
-    return sync_print_result(ctx, &report, sync_warn_of_differences(ctx) || differs);
+    differs = sync_warn_of_differences(ctx) || differs;
+    const int printed = sync_print_result(ctx, &report, differs);
+    if (printed != CLI_EXIT_DONE || is_partial || (report.more == 0 && !differs)) {
+        return printed;
+    }
+    return status != MESHSYNC_OK
+               ? cli_error(ctx, status, &error)
+               : cli_fail_because(ctx, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                                  "the sync is incomplete: some files are not in sync; see "
+                                  "'meshnode folder status' and 'meshnode doctor', and sync again");
 }
 
 int cmd_sync(struct cli_context *ctx, int argc, char **argv)

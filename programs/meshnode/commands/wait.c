@@ -17,7 +17,9 @@ static int wait_for_contents(struct progress *progress, const meshsync_token *to
     meshsync_error error = {.status = MESHSYNC_OK};
     struct cli_context *ctx = progress->ctx;
     const meshsync_status status =
-        meshsync_content_wait(ctx->space, token, peers, progress_options(progress), &error);
+        (cli_given(&ctx->args, CLI_OPT_CONTENT) ? meshsync_content_wait
+                                                : meshsync_content_wait_sent)(
+            ctx->space, token, peers, progress_options(progress), &error);
     progress_clear(progress);
     return status == MESHSYNC_E_TIMEOUT && ctx->running
                ? cli_error_token(ctx, status, error.message, token)
@@ -71,8 +73,7 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    code =
-        cli_given(&ctx->args, CLI_OPT_CONTENT) ? wait_for_contents(&progress, &token, peers) : code;
+    code = wait_for_contents(&progress, &token, peers);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

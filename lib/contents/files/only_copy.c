@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Waits until peers have the files that this node holds: for a node that is about to erase a space,
+ * and for a wait that covers the bytes of a version. */
+#include "node/only_copy.h"
+
+#include "files/api_call.h"
+#include "files/files.h"
+#include "files/spaces.h"
+#include "files/worker.h"
+
+static bool sole_is_folder(meshsync_space *space, const char *collection)
+{
+    return msy_folder_hooks.has(space, collection);
+}
+
+static meshsync_status sole_await_index(struct msy_content_call *call)
+{
+    struct msy_files_request request = {.op = MSY_FILES_INDEX};
+    struct msy_files_state state = {.is_done = false};
+    meshsync_status status = MESHSYNC_OK;
+    for (; status == MESHSYNC_OK && !state.is_done; request.number++) {
+        status = msy_content_call_await(call, &request, &state, sizeof state);
+        status = status == MESHSYNC_OK ? msy_content_call_tick(call) : status;
+    }
+    return status;
+}
+
+/* Asks about the contents that request.flags select, until request.number peers keep each. */
+static meshsync_status sole_await_copies(struct msy_content_call *call,
+                                         struct msy_files_request request, bool has_peers)
+{
+    const uint64_t selection = request.flags;
+    struct msy_files_state state = {.is_done = false};
+    uint8_t position[MSY_ROOT_BYTES];
+    uint64_t passed = 0;
+    meshsync_status status = sole_await_index(call);
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_call_await(call, &request, &state, sizeof state)) == MESHSYNC_OK &&
+           !state.is_done) {
+        const bool is_short = state.stall == MESHSYNC_STALL_COPIES;
+        if (!has_peers && state.stall != MESHSYNC_STALL_NONE) {
+            return MESHSYNC_E_TIMEOUT;
+        }
+        if (state.position.size != 0) {
+            request.data = msy_root_write(&state.position, position);
+        }
+        request.flags = selection | (is_short ? MSY_FILES_PROBE : 0);
+        request.range = (struct msy_cstore_range){state.resume, state.opening};
+        passed += state.done_count;
+        state.activity += passed;
+        status = msy_content_call_waited(call, &state);
+    }
+    return status;
+}
+
+static meshsync_status sole_await_files(meshsync_space *space, struct msy_kept_files_query query,
+                                        meshsync_error *error)
+{
+    struct msy_files_request request = {.op = MSY_FILES_COPIES,
+                                        .number = 1,
+                                        .flags = MSY_FILES_RETAINED |
+                                                 (query.includes_copies ? 0 : MSY_FILES_PROMISED)};
+    struct msy_content_call call;
+    if (!msy_files_space_exists(space)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_content_call_begin(&call, space->handle, NULL, 0);
+    status = status == MESHSYNC_OK ? msy_wait_scope_find(space, NULL, &request.scope) : status;
+    status = status == MESHSYNC_OK ? sole_await_copies(&call, request, query.has_peers) : status;
+    return msy_content_call_end(&call, status, "delivering the files", error);
+}
+
+const struct msy_only_copy_hooks msy_only_copy_hooks = {.is_folder = sole_is_folder,
+                                                        .await_files = sole_await_files};
+
+meshsync_status meshsync_content_wait_sent(meshsync_space *space, const meshsync_token *token,
+                                           uint32_t k, const meshsync_content_options *options,
+                                           meshsync_error *error)
+{
+    struct msy_files_request request = {
+        .op = MSY_FILES_COPIES, .number = k, .flags = MSY_FILES_WANTED};
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    if (status == MESHSYNC_OK && k > 0 && msy_files_space_exists(call.space)) {
+        request.number = msy_files_min(k, MESHSYNC_CONTENT_HOLDERS_MAX);
+        status = msy_node_may_wait(call.space->node, true, &call.error);
+        status =
+            status == MESHSYNC_OK ? msy_wait_scope_find(call.space, token, &request.scope) : status;
+        status = status == MESHSYNC_OK ? sole_await_copies(&call, request, true) : status;
+    }
+    return msy_content_call_end(&call, status, "waiting for files", error);
+}

@@ -1,0 +1,181 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Leaving with erasure and removing a storage deliver the data first, or refuse. `sync` and `wait`
+succeed only once nothing remains."""
+
+import os
+import shutil
+from pathlib import Path
+
+import test_relayed_spaces as relayed
+import test_stored_spaces as stored
+from diagnosis import SECONDS, do, run_scenes
+from support import main
+
+LEAVE = ("space", "leave", "s", "--erase")
+
+
+def add_file(scene, node, key, size=300_000):
+    data, path = os.urandom(size), Path(scene.place.path(f"{key}.in"))
+    path.write_bytes(data)
+    do(node, "put", "s", "c", key, "--file", str(path), "--content")
+    return data
+
+
+def has_file(scene, node, key, data):
+    path = Path(scene.place.path(f"{key}.out"))
+    path.unlink(missing_ok=True)
+    return (node.run("get", "s", "c", key, "--file", str(path), "--timeout", 5).code == 0
+            and path.read_bytes() == data)
+
+
+def refuses(checks, node, words, cause):
+    answer = node.run(*words, seconds=SECONDS)
+    checks.that(answer.code == 5 and cause in answer.err and "--force" in answer.err,
+                f"{words[:2]} refuses: {cause}", answer)
+
+
+def job_of(scene, hub, name):
+    job = scene.join(hub, name)
+    do(job, "sync", seconds=SECONDS)
+    return job
+
+
+def leaves_to_a_peer(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    files = {}
+    for mode in "stopped", "running", "metered":
+        job = job_of(scene, hub, mode)
+        assert mode == "stopped" or job.start()
+        if mode == "metered":
+            do(job, "meter", "notes")
+        do(job, "put", "s", "c", f"row-{mode}", "1")
+        files[mode] = add_file(scene, job, mode)
+        do(job, *LEAVE, seconds=SECONDS)
+        job.stop()
+    hub.stop()
+    for mode, data in files.items():
+        checks.equal(hub.run("get", "s", "c", f"row-{mode}").code, 0, f"a {mode} job's row")
+        checks.that(has_file(scene, hub, mode, data), f"a {mode} job's file")
+    refuses(checks, hub, LEAVE, "only copy")
+
+
+def leaves_offline(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    add_file(scene, hub, "input")
+    done, unsent, lazy = (job_of(scene, hub, name) for name in ("done", "unsent", "lazy"))
+    do(done, "put", "s", "c", "done", "1")
+    do(done, "sync")
+    do(hub, "content", "want", "s", "none")
+    data = add_file(scene, lazy, "unwanted")
+    do(lazy, "sync")
+    hub.stop()
+    do(done, *LEAVE)
+    refuses(checks, lazy, LEAVE, "only copy of files")
+    checks.that(has_file(scene, lazy, "unwanted", data), "the refusal keeps the file")
+    do(unsent, "put", "s", "c", "unsent", "1")
+    refuses(checks, unsent, LEAVE, 'changes to "c"')
+    do(unsent, "space", "leave", "s")
+    refuses(checks, unsent, LEAVE, "join the space again")
+    do(unsent, *LEAVE, "--force")
+
+
+def leaves_alone(scene, checks):
+    node = scene.founder()
+    do(node, *LEAVE)  # It is empty.
+    node = scene.founder()
+    folder = Path(scene.place.path("folder"))
+    folder.mkdir()
+    (folder / "kept").write_bytes(os.urandom(300_000))
+    do(node, "folder", "add", "s", str(folder))
+    do(node, "folder", "sync", "s")
+    do(node, *LEAVE)
+    checks.equal((folder / "kept").stat().st_size, 300_000, "a folder's files need no other copy")
+    node = scene.founder()
+    do(node, "put", "s", "c", "k", "1")
+    refuses(checks, node, LEAVE, "no other member")
+
+
+def leaves_to_a_relay(scene, checks):
+    _, a = relayed.begin(scene)
+    job = relayed.admit(scene, a, "job")
+    data = add_file(scene, job, "result")
+    do(job, *LEAVE, seconds=SECONDS)
+    relayed.sync(a)
+    checks.that(has_file(scene, a, "result", data), "the relay has taken the file")
+
+
+def leaves_to_a_storage(scene, checks):
+    disk, a, job = stored.begin(scene)
+    data = add_file(scene, job, "result")
+    disk.rename(f"{disk}.away")
+    refuses(checks, job, LEAVE, "only copy")
+    Path(f"{disk}.away").rename(disk)
+    do(job, *LEAVE, seconds=SECONDS)
+    stored.sync(a)
+    checks.that(has_file(scene, a, "result", data), "the storage has taken the file")
+
+
+def removes_a_storage(scene, checks):
+    disk, a, b = stored.begin(scene)
+    tagged = add_file(scene, b, "file")
+    do(b, "tag", "s", "first")
+    current = add_file(scene, b, "file")
+    stored.sync(b)
+    remove = ("storage", "remove", "s")
+    disk.rename(f"{disk}.away")
+    refuses(checks, a, remove, "only copy")
+    Path(f"{disk}.away").rename(disk)
+    do(a, "content", "want", "s", "ask")
+    refuses(checks, a, remove, "rules do not keep")
+    do(a, "content", "want", "s", "all")
+    do(a, *remove, seconds=SECONDS)
+    shutil.rmtree(disk)
+    checks.that(has_file(scene, a, "file", current), "the current file was downloaded")
+    out = Path(scene.place.path("tagged.out"))
+    do(a, "get", "s", "c", "file", "--file", str(out), "--at", "first")
+    checks.that(out.read_bytes() == tagged, "the tagged file was downloaded")
+    do(a, "storage", "add", "s", str(disk))
+    shutil.rmtree(disk)
+    do(a, *remove, "--force")
+
+
+def syncs_every_space(scene, checks):
+    hub, other = scene.founder(), scene.place.node("other")
+    do(other, "space", "create", "t")
+    assert hub.start() and other.start()
+    job = job_of(scene, hub, "job")
+    do(job, "space", "create", "private")
+    do(job, "space", "join", do(other, "space", "invite", "t")["ticket"])
+    checks.equal(do(job, "sync")["more"], False, "two spaces sync with their peers")
+    other.stop()
+    for options in (), ("--budget", "1MB"):
+        answer = job.run("sync", *options)
+        checks.that(answer.code == 1 and 'space "t" was not synced' in answer.err
+                    and "everything" not in answer.out, "a space without a peer fails", answer)
+    do(job, "space", "leave", "t")
+    do(job, "sync")
+
+
+def waits_for_bytes(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    job = job_of(scene, hub, "job")
+    data = add_file(scene, job, "large", 3_000_000)
+    checks.that(do(job, "sync", "--budget", "100kB")["more"], "a budget allows a partial round")
+    assert job.start(extra=("--rate", "1MB"))
+    do(job, "wait", "s", "--peers", 1, seconds=SECONDS)
+    job.stop()
+    checks.that(has_file(scene, hub, "large", data), "the wait covers the bytes")
+    do(hub, "content", "want", "s", "ask")
+    assert job.start()
+    add_file(scene, job, "unwanted")
+    do(job, "wait", "s", "--peers", 1, seconds=SECONDS)
+
+
+if __name__ == "__main__":
+    main(lambda checks: run_scenes(checks, leaves_to_a_peer, leaves_offline, leaves_alone,
+                                   leaves_to_a_relay, leaves_to_a_storage, removes_a_storage,
+                                   syncs_every_space, waits_for_bytes))
