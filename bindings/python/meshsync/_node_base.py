@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from . import _archives, _arguments, _core, _options
 from ._arguments import U32_MAX, integer, warn
 from ._deadline import STALL_S, WHILE_MOVING
-from ._errors import Invalid, WrongState
+from ._errors import Error, Invalid, WrongState
 from ._outlook import Outlook, SyncReport, outlook_of
 from ._progress import Meter, Reporter
 from ._secrets import Location
@@ -85,15 +85,13 @@ class NodeBase(_core.Node):
         """
         with self._closing:
             try:
-                self._await_storages()
+                with contextlib.suppress(Error):  # Closing logs it, but cannot be interrupted.
+                    _core.storage_drain(self)
             finally:
                 super().close()
                 self._location = os.fspath(self._location)  # Wipes the key.
                 if self._inner is not None and self.closed:
                     self._inner.close()
-
-    def _await_storages(self) -> None:
-        """Node overrides this, because it needs spaces."""
 
     def _follow_owner(self, network: bool | None) -> None:
         """Adopt the owner's network setting, which decides where a client's writes go."""
@@ -212,7 +210,9 @@ class NodeBase(_core.Node):
         Args:
             budget: The limit for each direction, at least 1 kB, in bytes or such as "2MB".
             timeout: When to stop, in seconds. By default, after 30 seconds without progress.
-                This raises Timeout only if nobody was reached.
+
+        Raises:
+            Timeout: Nobody was reached, or something remains although there is no budget.
         """
         limit = 0 if budget is None else _arguments.size("budget", budget, 1000, 1 << 40)
         if timeout is None:

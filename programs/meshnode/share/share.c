@@ -113,7 +113,7 @@ static int share_undo_on_failure(struct sharing *sharing, int code)
     if (code > 0 && sharing->is_new && io_alive(&ctx->io)) {
         if (meshsync_folder_remove(ctx->space, sharing->manifest.collection, NULL) ==
                 MESHSYNC_E_IO ||
-            meshsync_space_leave(ctx->space, MESHSYNC_LEAVE_ERASE, NULL) != MESHSYNC_OK) {
+            meshsync_space_leave(ctx->space, MESHSYNC_LEAVE_DISCARD, NULL) != MESHSYNC_OK) {
             cli_warn(ctx, "the new space could not be removed; see 'meshnode space list'");
         }
         ctx->space = NULL;
