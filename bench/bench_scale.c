@@ -187,7 +187,7 @@ static struct scale_figure scale_erase(uint64_t n)
     scale_load(&store, n);
     own_reopen(&store);
     scale_begin(&figure);
-    kit_ok(meshsync_space_leave(store.space, MESHSYNC_LEAVE_ERASE, &error), &error, "erase");
+    kit_ok(meshsync_space_leave(store.space, MESHSYNC_LEAVE_DISCARD, &error), &error, "erase");
     kit_ok(meshsync_node_close(store.node), NULL, "close");
     scale_end(&figure);
     kit_remove(store.folder);
@@ -232,7 +232,7 @@ static struct scale_figure scale_beside(uint64_t n)
     scale_puts_end(&puts, thread, "at rest");
     scale_puts_begin(&puts, &thread);
     scale_begin(&figure);
-    kit_ok(meshsync_space_leave(store.space, MESHSYNC_LEAVE_ERASE, &error), &error, "erase");
+    kit_ok(meshsync_space_leave(store.space, MESHSYNC_LEAVE_DISCARD, &error), &error, "erase");
     scale_end(&figure);
     scale_puts_end(&puts, thread, "during an erasure");
     free(puts.ms);

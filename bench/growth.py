@@ -318,7 +318,7 @@ def store(run: Run) -> None:
     with run.open(network=False, secret=SECRET) as node, run.timed("encrypted scan"):
         assert count(node.space("bench").table("data").items()) == run.n
     with run.timed("delete the space"), run.open("restored") as node:
-        node.space("bench").leave(erase=True)
+        node.space("bench").leave(erase=True, force=True)
 
 
 def drop_table(space: Any, name: str) -> None:

@@ -95,9 +95,9 @@ def hand_over(tier):
     do(hub, "content", "clean", "s", "--replaced")
     hub.stop()
     tier.proxy.rule = lambda request: request.method == "DELETE" and error(403, "Locked") or None
-    tier.fails(hub.run("space", "leave", "s", "--erase"), "keeps trying", "a refused deletion")
+    tier.fails(hub.run("space", "leave", "s", "--erase", "--force"), "keeps trying", "a refused deletion")
     tier.finds(hub, "cold-erased-space")
-    tier.fails(hub.run("space", "leave", "s", "--erase"), "of an erased space", "a second attempt")
+    tier.fails(hub.run("space", "leave", "s", "--erase", "--force"), "of an erased space", "a second attempt")
     checks.that("of an erased space" in hub.run("backup", tier.place.path("backup")).err,
                 "a backup lacks the pending deletion, and says so")
     tier.fails(hub.run("init", "--cold-tier", "off"), "of an erased space", "the tier stays")
@@ -264,11 +264,11 @@ def lost_disk(tier):
 
     checks.that(tier.url in hub.run("restore", place.path("backup")).err, "restore has the URL")
     tier.finds(hub, "cold-detached", says="--cold-tier")
-    for words in (("erase", "s"), ("space", "leave", "s", "--erase")):
+    for words in (("erase", "s"), ("space", "leave", "s", "--erase", "--force")):
         tier.fails(hub.run(*words), "init --cold-tier URL", "an erasure needs the URL")
     wrong = tier.url.replace("?", "-wrong?")
     checks.that(tier.url in hub.run("init", "--cold-tier", wrong).err, "so does init")
-    for line in ("erase s", "space leave s --erase", "content verify s"):
+    for line in ("erase s", "space leave s --erase --force", "content verify s"):
         tier.fails(hub.run(*line.split()), "init --cold-tier off", f"{line} at a wrong URL")
     do(hub, "init", "--cold-tier", tier.url)
     tier.reads(hub, "that the backup refers to", ["older"])
@@ -304,7 +304,7 @@ def rehearsal(tier):
         tier.reads(copy, "in a rehearsal", ["older"])
         for line in ("content clean s --replaced", "erase s c older"):
             tier.fails(copy.run(*line.split()), "another copy of this node", line)
-    tier.fails(copied.run("space", "leave", "s", "--erase"), "another copy of this node", "leaving")
+    tier.fails(copied.run("space", "leave", "s", "--erase", "--force"), "another copy of this node", "leaving")
     checks.equal(tier.objects(), before, "the copies change no object")
     tier.reads(hub, "after the rehearsal")
     do(hub, "erase", "s", "c", "newer")
@@ -317,7 +317,7 @@ def rehearsal(tier):
     for key in markers:
         server.put(f"{key[:-12]}{int(key[-12:], 16) - 20 * 60:012x}", b"elsewhere")
         server.delete(key)
-    do(restored, "space", "leave", "s", "--erase")
+    do(restored, "space", "leave", "s", "--erase", "--force")
     checks.equal(server.list(tier.prefix), {}, "the copy takes over once the marker has expired")
 
 

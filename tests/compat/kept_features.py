@@ -175,7 +175,7 @@ def check_cold(checks: Checks, place: Place) -> None:
                 answer = node.run("get", "s", "c", key)
                 checks.that(answer.raw == data, f"{node.folder}: {key}", answer.err)
             node.must("content", "verify", "s")
-        restored.must("space", "leave", "s", "--erase")
+        restored.must("space", "leave", "s", "--erase", "--force")
         checks.equal([key for key in server.list() if "/keys/" not in key], [],
                      "an erasure deletes the release's objects")
 

@@ -484,7 +484,7 @@ def repeat_lost_messages(checks, place, name, while_lost=lambda node: None, loss
             Path(b.folder, "data.mdb").write_bytes(b"x" * 65536)
             b.must("repair")
         else:
-            b.must("space", "leave", "s", "--erase")
+            b.must("space", "leave", "s", "--erase", "--force")
         b.must("space", "join", "-", data=ticket)
     carry(place, a, b)
     count(checks, b.start(), outside, 1000)

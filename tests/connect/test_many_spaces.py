@@ -112,7 +112,7 @@ def turns(checks, place):
     enrol(node, "device-c", first="1")
     checks.that(("device-b", "put", "unsettled") in seen(tap.start().until(key="first")),
                 "a crash loses neither an event nor a new space's first row")
-    node.must("space", "leave", "device-a", "--erase")
+    node.must("space", "leave", "device-a", "--erase", "--force")
     node.must("put", "device-c", "c", "last", "1")
     checks.equal(seen(tap.until(key="last")), [("device-c", "put", "last")], "an erased space")
     tap.configure(**MANY, nodes="01234567")

@@ -78,4 +78,4 @@ def branches_and_rollouts(case, space):
     case.node.run("space", "create", space)
     branches(case, space)
     rollouts(case, space)
-    case.node.run("space", "leave", space, "--erase")
+    case.node.run("space", "leave", space, "--erase", "--force")

@@ -84,7 +84,7 @@ def jobs_without_a_daemon(scene, checks):
         do(job, "put", "s", "c", name, "1")
         if name != "unsent":
             sync(job)
-        do(job, "space", "leave", "s", "--erase")
+        do(job, "space", "leave", "s", "--erase", *(["--force"] if name == "unsent" else []))
         departs(a, job, name != "unsent")
     checks.equal(a.run("get", "s", "c", "unsent").code, 1, "leaving publishes no discarded write")
     scene.carry(twin, a)
@@ -97,7 +97,7 @@ def through_a_relay(scene, checks):
         job = admit(scene, a, name)
         if name == "unsent":
             do(job, "put", "s", "c", name, "1")
-        do(job, "space", "leave", "s", "--erase")
+        do(job, "space", "leave", "s", "--erase", *(["--force"] if name == "unsent" else []))
         sync(a)
         checks.equal(row(a, job)["departed"], name == "done", f"a job that is {name}")
     checks.equal(a.run("get", "s", "c", "unsent").code, 1, "leaving publishes no discarded write")

@@ -123,7 +123,7 @@ def collections(case, space):
     case.one("collection", "collection", sly, "x\033[2Jy", "--type", "map")
     shown = case.node.run("collection", "list", sly).out
     case.checks.that("\033" not in shown and "x\\u001B[2Jy" in shown, "a name with escapes", shown)
-    case.one("space-leave", "space", "leave", sly, "--erase")
+    case.one("space-leave", "space", "leave", sly, "--erase", "--force")
 
 
 PACKED = (  # msgpack, and what people see of it.
@@ -604,7 +604,7 @@ def whole(case, space):
                       "it says so")
     case.checks.equal(case.one("get", "get", space, "registers", "waited").get("value"), "x",
                       "data stays after leaving")
-    erased = case.one("space-leave", "space", "leave", space, "--erase")
+    erased = case.one("space-leave", "space", "leave", space, "--erase", "--force")
     case.checks.equal(erased.get("erased"), True, "left and erased")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "space", "info", space)
 
@@ -703,7 +703,7 @@ def compacting(case):
     ruled = case.one("space-create", "space", "create", "ruled", "--version", "2")["name"]
     case.fails(5, "MESHSYNC_E_UNSUPPORTED", "space", "compact", ruled, says="compactable")
     for name in (space, ruled):
-        case.one("space-leave", "space", "leave", name, "--erase")
+        case.one("space-leave", "space", "leave", name, "--erase", "--force")
 
 
 def every_command(case):

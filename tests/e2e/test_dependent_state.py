@@ -22,7 +22,7 @@ def tokens(place, checks, creator=None):
     do(node, "space", "join", ticket(team), "--as", "kept")
     do(node, "space", "create", "taken")
     kept, taken = (api.token(name, "read", "--space", name) for name in ("kept", "taken"))
-    do(node, "space", "leave", "taken", "--erase")
+    do(node, "space", "leave", "taken", "--erase", "--force")
     do(node, "space", "create", "taken")
     node.program = program
     api.start()
@@ -30,7 +30,7 @@ def tokens(place, checks, creator=None):
     api.expect(401, "GET", "/v1/spaces/taken", token=taken)
     checks.equal([one["name"] for one in do(node, "token", "list") if one.get("space_erased")],
                  ["taken"], "the list marks the token")
-    do(node, "space", "leave", "kept", "--erase")
+    do(node, "space", "leave", "kept", "--erase", "--force")
     do(node, "space", "create", "kept")
     api.expect(401, "GET", "/v1/spaces", token=kept)
     do(node, "space", "join", ticket(team), "--as", "renamed")
@@ -43,7 +43,7 @@ def folders(place, checks):
     found(node)
     do(node, "folder", "add", "s", directory)
     (directory / "note").write_text("text")
-    do(node, "space", "leave", "s", "--erase")
+    do(node, "space", "leave", "s", "--erase", "--force")
     found(node)
     checks.equal(do(node, "folder", "status", "s")[0]["folders"], [], "a new space has no folder")
     checks.that((directory / "note").exists(), "the files stay")

@@ -27,7 +27,7 @@ def formats(checks, node):
         checks.equal(get(url, path)[0], 404, path)
     must(node, "space", "create", 'é"} 1\\n')
     checks.equal(samples(node).get('space_devices{space="é\\"} 1\\\\n"}'), 1, "a name stays text")
-    must(node, "space", "leave", 'é"} 1\\n', "--erase")
+    must(node, "space", "leave", 'é"} 1\\n', "--erase", "--force")
     found = samples(node)
     checks.equal([name for name in found if "é" in name or '"_local' in name], [],
                  "erased and hidden spaces have no metrics")

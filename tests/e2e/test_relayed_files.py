@@ -145,8 +145,8 @@ def pulls(scene, checks):
     ada.must("sync")
     ben.must("space", "join", ada.must("space", "invite", "d", "--json").one()["ticket"])
     ben.must("content", "want", "d", "ask")
-    for machine in (ben, ada):
-        machine.must("sync")
+    checks.equal(ben.run("sync").code, 1, "a sync that only asks for admission is incomplete")
+    ada.must("sync")
     ben.start("run", "--listen", "127.0.0.1:0")
     assert until((ben.home / "meshnode-data/control.sock").exists, SECONDS)
     for limit in (7 * MB, MB):

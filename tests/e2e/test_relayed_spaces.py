@@ -26,7 +26,11 @@ def begin(scene, quota="50MB"):
 
 
 def sync(*nodes):
-    return [do(node, "sync", "--timeout", SECONDS, seconds=SECONDS) for node in nodes][-1]
+    """Runs a round on each node. One that waits for another member's round is incomplete."""
+    for node in nodes:
+        answer = node.json("sync", "--timeout", SECONDS, seconds=SECONDS)
+        assert answer.code == 0 or (answer.code == 1 and "SYNC_INCOMPLETE" in answer.err), answer
+    return answer.one() if answer.code == 0 else {"more": True}
 
 
 def admit(scene, a, name, *options):

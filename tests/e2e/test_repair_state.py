@@ -92,7 +92,7 @@ def folders(place, checks, node):
     node.stop()
     old, = set(old.parent.iterdir()) - before
     old.write_text("last")
-    do(node, "space", "leave", "s", "--erase")
+    do(node, "space", "leave", "s", "--erase", "--force")
     checks.that("last" in texts(here) and not old.parent.exists(), "leaving rescues a late write")
 
 

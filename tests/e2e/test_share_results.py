@@ -69,7 +69,8 @@ def table(checks, a, b, _):
     refused(checks, a.run("share", "t.csv"), "with --key")
     for n, (rows, differs) in enumerate((("id,v\n1,a\n1,b\n", True), ("id,v\n1,a\n", False))):
         a.write("t.csv", rows)
-        said = [b.must("clone", ticket, "t.csv"), b.must("sync"), a.must("tag", "t", f"v{n}")]
+        said = [b.must("clone", ticket, "t.csv"), b.run("sync"), a.must("tag", "t", f"v{n}")]
+        checks.equal(said[1].code, int(differs), "a sync fails while the table is outdated")
         checks.equal(["has changed" in one.err for one in said], [differs] * 3, repr(rows))
 
 

@@ -952,6 +952,7 @@ const struct api_case api_cases[] = {
      api_case_spool},
     {"meshsync_content_prefetch_range "
      "meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
+     "meshsync_content_wait_sent "
      "meshsync_content_ready",
      api_case_content_fetch},
     {"meshsync_bundle_create_with meshsync_bundle_apply_with meshsync_node_backup_with "
@@ -969,7 +970,8 @@ const struct api_case api_cases[] = {
      case_pushed},
     {"meshsync_storage_add meshsync_storage_remove meshsync_storage_locate meshsync_storage_sync "
      "meshsync_storage_get meshsync_storage_unconfirmed_at meshsync_storage_confirm "
-     "meshsync_storage_register meshsync_storage_wait meshsync_storage_recover",
+     "meshsync_storage_register meshsync_storage_wait meshsync_storage_recover "
+     "meshsync_storage_drain meshsync_storage_abandon",
      case_storage},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "

@@ -37,12 +37,12 @@ meshsync_status case_adopt(struct api_world *world)
     status =
         status == MESHSYNC_OK ? meshsync_bundle_create(space, file, NULL, NULL, error) : status;
     status =
-        status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error) : status;
+        status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, error) : status;
     status =
         status == MESHSYNC_OK ? meshsync_bundle_adopt(node, file, name, NULL, NULL, error) : status;
     status = status == MESHSYNC_OK ? meshsync_space_find(node, name, &space, error) : status;
     case_unlink(world, file);
-    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error)
+    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, error)
                                  : status;
 }
 
@@ -51,8 +51,9 @@ meshsync_status case_local(struct api_world *world)
     meshsync_space *space = NULL;
     meshsync_status status = meshsync_local_ensure(world->nodes[0], "l", &space, &world->error);
     status = status == MESHSYNC_OK ? meshsync_local_at(world->nodes[0], 0, &space) : status;
-    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
-                                 : status;
+    return status == MESHSYNC_OK
+               ? meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, &world->error)
+               : status;
 }
 
 meshsync_status case_space_join(struct api_world *world)
@@ -75,7 +76,7 @@ meshsync_status case_space_join(struct api_world *world)
         }
     }
     if (status == MESHSYNC_OK) {
-        status = meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error);
+        status = meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, &world->error);
     }
     return status;
 }
@@ -192,8 +193,9 @@ meshsync_status case_decide(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_access_recover(space, key, NULL, &world->error);
     }
-    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
-                                 : status;
+    return status == MESHSYNC_OK
+               ? meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, &world->error)
+               : status;
 }
 
 meshsync_status case_upgrade(struct api_world *world)
@@ -216,8 +218,9 @@ meshsync_status case_upgrade(struct api_world *world)
         status = meshsync_read_key_create(space, "ci", text, &world->error);
     }
     status = status == MESHSYNC_OK ? meshsync_read_key_revoke(space, "ci", &world->error) : status;
-    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
-                                 : status;
+    return status == MESHSYNC_OK
+               ? meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, &world->error)
+               : status;
 }
 
 meshsync_status case_invite(struct api_world *world)

@@ -30,6 +30,7 @@ meshsync_status case_storage(struct api_world *world)
     status = status == MESHSYNC_OK ? meshsync_storage_sync(space, NULL, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_confirm(space, id, error) : status;
     status = status == MESHSYNC_OK ? meshsync_storage_wait(node, 0, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_storage_drain(node, error) : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_storage_recover(node, "r", url, "no key", NULL, error);
         assert_int_not_equal(status, MESHSYNC_OK);
@@ -39,6 +40,8 @@ meshsync_status case_storage(struct api_world *world)
     assert_true(status != MESHSYNC_OK || (info.envelopes > 0 && info.unsent_changes == 0));
     status = status == MESHSYNC_OK ? meshsync_storage_unconfirmed_at(space, 0, id, error) : status;
     status = status == MESHSYNC_E_END ? meshsync_storage_remove(space, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_storage_add(space, url, NULL, NULL, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_storage_abandon(space, error) : status;
     case_pause(world, true);
     assert_true(node == NULL || meshsync_node_close(node) == MESHSYNC_OK);
     case_pause(world, false);

@@ -377,7 +377,7 @@ static meshsync_status run_second_space(struct run *run)
     for (uint32_t i = 0; i < 6 && status == MESHSYNC_OK; i++) {
         status = work_txn(space, WORK_KEY + i, quiet, &run->error);
     }
-    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &run->error)
+    return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, &run->error)
                                  : status;
 }
 

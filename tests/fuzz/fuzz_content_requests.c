@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     meshsync_error error;
     if (inputs++ % SPACE_INPUTS_MAX == 0) {
         kit_must(handle == NULL ||
-                 meshsync_space_leave(handle, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK);
+                 meshsync_space_leave(handle, MESHSYNC_LEAVE_DISCARD, NULL) == MESHSYNC_OK);
         kit_must(meshsync_space_create(place_get()->node, "files", &handle, NULL) == MESHSYNC_OK);
     }
     meshsync_space *space = msy_handle_object(handle, MSY_HANDLE_SPACE);

@@ -26,7 +26,7 @@ static void set_up(meshsync_space **space, int *top)
     char path[2 * PLACE_PATH_BYTES];
     kit_must(*space == NULL ||
              (meshsync_folder_remove(*space, "c", NULL) == MESHSYNC_OK &&
-              meshsync_space_leave(*space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK));
+              meshsync_space_leave(*space, MESHSYNC_LEAVE_DISCARD, NULL) == MESHSYNC_OK));
     kit_must(meshsync_space_create(place_get()->node, "links", space, NULL) == MESHSYNC_OK);
     place_path("top", path);
     if (*top < 0) {

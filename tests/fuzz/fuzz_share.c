@@ -35,7 +35,7 @@ static void prepare(void)
     while (meshsync_space_at(handle, 0, &space) == MESHSYNC_OK) {
         meshsync_verify_report report = {.size = sizeof report};
         kit_must(meshsync_space_verify(space, &report, NULL) == MESHSYNC_OK);
-        kit_must(meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK);
+        kit_must(meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, NULL) == MESHSYNC_OK);
     }
     kit_must(meshsync_space_create(handle, "s", &space, NULL) == MESHSYNC_OK);
     for (int i = 0; i < 4; i++) {

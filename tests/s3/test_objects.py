@@ -83,7 +83,7 @@ def delete_markers(hub):
     hub.does("erase s c a")
     hub.keeps("bc")  # The operator can still recover b.
     hub.fault = lambda r: error(403, "AccessDenied") if "versions" in r.query else None
-    hub.fails("space leave s --erase", "s3:ListBucketVersions")
+    hub.fails("space leave s --erase --force", "s3:ListBucketVersions")
     name = hub.rejects("DELETE", "c", error(403, "ObjectLocked"))
     assert hub.node.start()
     support.until(lambda: hub.objects["b"] not in hub.bucket.kept(), WAIT_SECONDS)

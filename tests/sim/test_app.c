@@ -245,7 +245,7 @@ static void an_application_makes_its_own_space(void **state)
         assert_int_equal(meshsync_put(space, "c", meshsync_bytes_of("k"), &value, NULL, &error),
                          MESHSYNC_OK);
     }
-    assert_int_equal(meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &error), MESHSYNC_OK);
+    assert_int_equal(meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, &error), MESHSYNC_OK);
     assert_int_equal(meshsync_space_find(node_of(sim, 0), "own", &space, &error),
                      MESHSYNC_E_NOT_FOUND);
     meshsync_sim_free(sim);

@@ -230,7 +230,7 @@ def test_a_returning_member_is_no_newcomer(lab, name, event):
         subprocess.run(["meshnode", "-d", lab.folder / name, "repair"], check=True, timeout=60)
         (lab.folder / name / "data.mdb.damaged-1").unlink()
     else:
-        lab[name].leave(erase=event == "erase")
+        lab[name].leave(erase=event == "erase", force=event == "erase")
     lab.open(name).join(lab.ticket)
     assert lab[name].catch_up_state().has_data == (event == "leave")
     lab.nodes[name].apply_bundle(old)

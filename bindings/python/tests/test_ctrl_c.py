@@ -124,7 +124,7 @@ def test_the_search_for_a_time(space, press):
 def test_leave(table, press):
     results = press(type(table.space), "_leave")
     with pytest.raises(KeyboardInterrupt):
-        table.space.leave(erase=True)
+        table.space.leave(erase=True, force=True)
     assert not results and table.space.node.spaces() == []
 
 

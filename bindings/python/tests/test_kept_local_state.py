@@ -54,7 +54,7 @@ def test_a_token_with_a_space_id(kept: Path) -> None:
     assert not cli(kept, "token", "list").get("space_erased")
     with ms.open(kept, network=False) as node:
         ticket = node.space("named").invite()
-        node.space("named").leave(erase=True)
+        node.space("named").leave(erase=True, force=True)
         node.space("named")
     assert cli(kept, "token", "list")["space_erased"]
     cli(kept, "space", "join", ticket, "--as", "renamed")

@@ -112,7 +112,7 @@ def test_a_script_works_beside_meshnode_run(start, folder, tmp_path):
         other.listen("127.0.0.1:0")
         other.space("theirs").table("t")["k"] = 4
         assert node.join(other.space("theirs").invite(), wait=60).table("t")["k"] == 4
-        node.space("theirs").leave(erase=True)
+        node.space("theirs").leave(erase=True, force=True)
         assert cli(folder, "space", "create", "later").returncode == 0
         assert node.spaces() == ["new", "later"]
 

@@ -332,7 +332,7 @@ CALLS = {
     "Space.invite": lambda w: dict(expires=datetime.now(UTC) + HOUR, uses=1, role="reader",
                                    mine=False),
     "Space.explain": lambda w: dict(device=w.Node.id, action="read", table="t", key="k"),
-    "Space.leave": lambda w: dict(erase=True),
+    "Space.leave": lambda w: dict(erase=True, force=True),
     "Space.upgrade": lambda w: dict(anyway=True, version=3),
     "Space.name_device": lambda w: dict(name="office"),
     "Space.grant": lambda w: dict(device=OTHER, role="admin", level=3, label=None),

@@ -398,7 +398,7 @@ static void test_pair(meshsync::node &first, meshsync::space &home, const std::s
     CHECK(meshsync_bundle_create(home.raw(), bundle.c_str(), nullptr, nullptr, nullptr) == 0);
     auto adopted = second->adopt_bundle(bundle, "copy");
     CHECK(adopted && *adopted->pin()->get("notes", "a/1")->as<std::string>() == "one");
-    CHECK(meshsync_space_leave(adopted->raw(), MESHSYNC_LEAVE_ERASE, nullptr) == 0);
+    CHECK(meshsync_space_leave(adopted->raw(), MESHSYNC_LEAVE_DISCARD, nullptr) == 0);
     auto joined = second->join(*home.invite(), "guest");
     CHECK(joined && second->find("guest") && joined->wait_synced(seconds(30)));
     const auto version = home.version();

@@ -259,7 +259,7 @@ static void test_spaces(void **state)
     assert_int_equal(info.left, 1);
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     API_FAILS(MESHSYNC_E_STATE, meshsync_space_invite(made, 0, ticket, &error));
-    API_OK(meshsync_space_leave(found, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(found, MESHSYNC_LEAVE_DISCARD, &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_space_get_info(found, &info, &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_space_find(node, "two", &found, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_space_join(node, "nonsense", NULL, &found, &error));

@@ -204,7 +204,7 @@ static void test_renew(void **state)
     meshsync_snapshot_let_go(snapshots[0]);
     API_OK(meshsync_snapshot_renew(snapshots[0], &error));
     API_FAILS(MESHSYNC_E_EXPIRED, meshsync_scan_next(scan, &entry, &error));
-    API_OK(meshsync_space_leave(spaces[0], MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(spaces[0], MESHSYNC_LEAVE_DISCARD, &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_snapshot_renew(snapshots[0], &error));
     API_OK(meshsync_node_close(nodes[1]));
     API_OK(meshsync_node_close(nodes[0]));

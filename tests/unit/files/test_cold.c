@@ -484,7 +484,7 @@ static void erasing_a_space_deletes_only_its_objects(void **state)
     assert_int_equal(hub_verify(), 0);
     objects.fault = OBJECTS_DOWN;
     SAYS(MESHSYNC_E_UNREACHABLE, "keeps trying",
-         meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+         meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
     objects.fault = OBJECTS_WORK;
     hub_open();
     EVENTUALLY(objects_count() == 1);

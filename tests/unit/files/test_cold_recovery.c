@@ -468,7 +468,7 @@ static void erasing_reaches_the_tier_after_the_local_files_are_lost(void **state
     assert_in_range(objects_bytes(), SMALL, 2 * SMALL);
     rotate_and_discard();
     lose_files();
-    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
     assert_int_equal(objects_count(), 0);
 }
 
@@ -585,7 +585,7 @@ static void a_wrong_location_does_not_end_the_erasure_of_a_space(void **state)
     api_folder(objects.path);
     hub_open();
     SAYS(MESHSYNC_E_STATE, "correct its location",
-         meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+         meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
     API_OK(meshsync_cold_count_erased_spaces(sites[HUB].node, &count, &error));
     assert_int_equal(count, 1);
     site_close(HUB);
@@ -616,7 +616,7 @@ static void a_restored_node_needs_its_tier_to_erase(void **state)
     assert_true(hub_status()->state == MESHSYNC_COLD_DETACHED && !hub_status()->erasure_pending);
     for (int i = 0; i < 2; i++) {
         SAYS(MESHSYNC_E_STATE, "the space was not erased",
-             meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+             meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
         SAYS(MESHSYNC_E_STATE, "not yet in its cold tier", site_erase(HUB, "secret", &error));
         assert_true(hub_status()->erasure_pending);
         back_up(); /* A backup of the restored node knows of the tier too. */
@@ -628,13 +628,13 @@ static void a_restored_node_needs_its_tier_to_erase(void **state)
     API_OK(site_erase(HUB, NULL, &error));
     assert_in_range(objects_bytes(), 100 * KIB, 105 * KIB);
     site_check(HUB, &a, 1, 100 * KIB);
-    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
     assert_int_equal(objects_count(), 0);
 }
 
 static meshsync_status erase_space(void)
 {
-    return meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error);
+    return meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error);
 }
 
 static void a_restored_node_refuses_a_wrong_location(void **state)
@@ -726,7 +726,7 @@ static void a_restored_copy_can_give_up_the_tier(void **state)
     API_OK(meshsync_cold_abandon(sites[HUB].node, &error));
     assert_int_equal(hub_status()->state, MESHSYNC_COLD_NONE);
     API_OK(site_erase(HUB, NULL, &error));
-    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
 }
 
 static void a_node_that_has_left_its_tier_erases_without_it(void **state)
@@ -749,7 +749,7 @@ static void a_node_that_has_left_its_tier_erases_without_it(void **state)
     API_OK(site_erase(HUB, "b", &error));
     hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
     assert_true(hub_status()->state == MESHSYNC_COLD_NONE && !site_has(HUB, &b));
-    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_DISCARD, &error));
 }
 
 static void a_backup_with_contents_needs_no_tier(void **state)

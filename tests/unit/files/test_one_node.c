@@ -248,7 +248,7 @@ static void erasing_a_space_deletes_its_files(void **state)
     API_OK(meshsync_content_open(sites[0].space, &a.value, NULL, &content, &error));
     API_OK(meshsync_content_create(sites[0].space, NULL, &writer, &error));
     API_OK(meshsync_content_write(writer, (meshsync_bytes){sites_bytes(2, LARGE), LARGE}, &error));
-    API_OK(meshsync_space_leave(sites[0].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(sites[0].space, MESHSYNC_LEAVE_DISCARD, &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_content_read(content, 0, b.bytes, 1, &got, &error));
     site_close(0);
     API_FAILS(MESHSYNC_E_CANCELLED, meshsync_content_read(content, 0, b.bytes, 1, &got, &error));

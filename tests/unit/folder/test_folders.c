@@ -757,7 +757,7 @@ static void test_adding_and_leaving(void **state)
     API_OK(meshsync_folder_at(hosts[A].space, 1, &info, &error));
     assert_string_equal(strrchr(info.directory, '/'), "/new");
     API_FAILS(MESHSYNC_E_END, meshsync_folder_at(hosts[A].space, 2, &info, &error));
-    API_OK(meshsync_space_leave(hosts[A].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_space_leave(hosts[A].space, MESHSYNC_LEAVE_DISCARD, &error));
     assert_string_equal(user_tree(A), "x=1\n");
     assert_false(user_sees(A, ".meshsync"));
 }

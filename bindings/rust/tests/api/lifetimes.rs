@@ -176,7 +176,7 @@ fn another_process_cannot_change_borrowed_bytes() -> Outcome {
     for snapshot in &snapshots {
         values.extend(snapshot.open_collection(NOTES)?.iter().map(|item| item.unwrap().1));
     }
-    for line in ["erase lab notes flushed recent", "space leave lab --erase"] {
+    for line in ["erase lab notes flushed recent", "space leave lab --erase --force"] {
         meshnode(&folder, line)?;
         assert!(values == vec![Value::from(&[1; 9000]); 4], "{line}");
     }
