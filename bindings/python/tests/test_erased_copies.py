@@ -93,7 +93,7 @@ def erase(space):
     space.erase("docs", "d/ann")
 
 
-@pytest.mark.parametrize("way", [erase, lambda space: space.leave(erase=True)])
+@pytest.mark.parametrize("way", [erase, lambda space: space.leave(erase=True, force=True)])
 def test_a_local_erasure_removes_only_its_own_copies(node, space, way):
     other = node.space("other")
     other.table("people", {"address": str})["ben"] = {"address": "kept"}
@@ -542,7 +542,7 @@ def test_the_founder_rejoins_from_a_later_member(tmp_path):
             space.table("people").update({"ann": MARK, "bob": "kept"})
             space.erase("people", "ann")
             ticket = member.join(space.invite(), wait=120).invite()
-        cli(founder.path, "space", "leave", "lab", "--erase")
+        cli(founder.path, "space", "leave", "lab", "--erase", "--force")
         with ms.open(founder.path) as founder:
             assert dict(founder.join(ticket, wait=60).table("people")) == {"bob": "kept"}
 
@@ -578,7 +578,7 @@ def test_python_alone_removes_dead_letters(node, space, tmp_path, columns, key, 
     assert_clean(node.path)
     assert count() == 2
     with ms.open(node.path, network=False) as alone:
-        alone.space("lab").leave(erase=True)
+        alone.space("lab").leave(erase=True, force=True)
     assert count() == 0
 
 
@@ -607,7 +607,7 @@ def test_dead_letters(node, space, tmp_path):
     assert printed(cli(folder, "erase", "lab", "people", "8")) == [
         "meshnode connector discard source/in"]
     assert len(letters()) == 1
-    cli(folder, "space", "leave", "lab", "--erase")
+    cli(folder, "space", "leave", "lab", "--erase", "--force")
     assert not letters()
 
 
