@@ -174,7 +174,8 @@ typedef struct meshsync_workcopy_report {
  * @retval MESHSYNC_E_INVALID   The path is empty, or has a file that cannot be recorded.
  * @retval MESHSYNC_E_BUSY      A file changed during the call.
  * @retval MESHSYNC_E_STATE     A pull was interrupted, or the path is a synced folder.
- * @retval MESHSYNC_E_REFUSED   This device may not push, or a file was erased.
+ * @retval MESHSYNC_E_REFUSED   This device may not push, or a file was erased or holds a secret
+ *                              key, or a home directory or Git work tree has no .meshignore.
  * @retval MESHSYNC_E_UNREACHABLE  The storage does not answer. The pin is unchanged.
  * @retval MESHSYNC_E_TIMEOUT   This is a clone, and no other machine holds the version yet. The
  *                              version is recorded here, but the pin is unchanged.
@@ -194,7 +195,9 @@ meshsync_workcopy_push(const char *path, const meshsync_workcopy_options *option
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_CONFLICT   Unpushed work would be lost, or "main" has several heads.
  * @retval MESHSYNC_E_NOT_FOUND  There is no such pin or version.
- * @retval MESHSYNC_E_TIMEOUT    No reachable machine has the version.
+ * @retval MESHSYNC_E_TIMEOUT    No reachable machine has the version, or can tell where an alias
+ *                               such as "main" points now. MESHSYNC_WORKCOPY_OFFLINE accepts the
+ *                               alias as this node knows it.
  * @threads Any. Blocks on the disk and on peers.
  * @since 0.5
  */

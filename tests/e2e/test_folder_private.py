@@ -157,7 +157,7 @@ def as_saved(lab: Lab) -> None:
     write(lab.there / "privé", "secret")
     begin(lab, rules={".meshignore": ".env\nprivé".encode("latin-1"), "ward/.meshignore": b"/list",
                       "scans/.meshignore": "x".encode("utf-16")})
-    expect(lab, "in subdirectories", held=SECRETS[1:])
+    expect(lab, "in subdirectories", held=("scans/x",))
     (lab.here / "ward/.meshignore").unlink()
     do(lab.a, "put", "s", "f", ".env", "theirs")
     expect(lab, "one is deleted", held=SECRETS[1:])

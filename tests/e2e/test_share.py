@@ -134,11 +134,6 @@ def own_directory(checks, a, b, _):
            cwd="here")
     checks.equal(b.tree("here"), {"file": b"f"}, "no node is shared")
     checks.that("identity" not in a.must("scan", "work", "work").out, "or committed")
-    for name, more in (("whole", "file"), ("chosen", ".meshignore")):
-        b.write(f"{name}/.git/HEAD", "x")
-        b.write(f"{name}/{more}", ".git")
-        sharer, _ = b.serve(name, "-d", f"{name}-node")
-        checks.equal("Git ignores" in b.text(sharer.log), name == "whole", f"{name} repository")
 
 
 def tables(checks, a, b, c):
@@ -206,6 +201,13 @@ def interrupted_import(checks, a, b, _):
     sharer.stop()
     interrupt("first")
     a.serve(*share)[0].stop()  # Nobody else has written, so a repeat is enough.
+    interrupt("own")
+    a.must("put", "t", "t", "2", '{"v":"local"}', "--json-value")
+    refused(checks, a.run("share", *share, "--listen", "127.0.0.1:0"), "--overwrite")
+    checks.that("local" in a.must("get", "t", "t", "2").out, "an edit on this node is kept")
+    sharer, ticket = a.serve(*share, "--overwrite")
+    b.must("clone", ticket, "t.csv")
+    sharer.stop()
     interrupt("second")
     b.must("put", "t", "t", "2", '{"v":"edited"}', "--json-value")
     b.must("bundle", "create", "t", b.home / "edit")

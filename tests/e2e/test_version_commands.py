@@ -238,13 +238,17 @@ def through_a_hub(checks, place):
     assert hub.start()
     server, ticket = ada.serve("d", "--peer", hub.address())
     key = ada.must("share", "d", "--read-key", "ci").out.strip()
+    ada.must("share", "d", "--read-key", "late")
     hub.run("space", "join", ticket)
     ada.must("wait", "d", "--peers", "1", "--content")
     server.stop()
     job.must("clone", key, "--peer", hub.address())
-    warned = "no other member" in ada.must("share", "d", "--revoke-key", "ci").err
+    revoked = ada.run("share", "d", "--revoke-key", "ci")
     answer = job.run("clone", key, "again", "--peer", hub.address())
-    checks.that(answer.code == 5 or warned, "a revocation reaches the hub, or says so", answer)
+    checks.that((revoked.code, answer.code) == (0, 5) or revoked.code == 3,
+                "a revocation reaches the hub, or fails", (revoked, answer))
+    hub.stop()
+    checks.equal(ada.run("share", "d", "--revoke-key", "late").code, 3, "as it does without a hub")
 
 
 def at_once(checks, place):

@@ -67,7 +67,7 @@ static bool commands_mark(struct msy_folder *folder, enum msy_folder_command com
         break;
     case MSY_FOLDER_APPROVE: break;
     case MSY_FOLDER_PUBLISH:
-        if (record->wait != MSY_WAIT_OUTDATED) {
+        if (record->wait != MSY_WAIT_OUTDATED || record->hold >= MSY_HOLD_NODE) {
             return false;
         }
         record->hold = MSY_HOLD_APPROVED;
@@ -208,7 +208,7 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
 
 static int32_t commands_reason(const struct msy_folder_record *record)
 {
-    if (record->wait == MSY_WAIT_OUTDATED) {
+    if (record->wait == MSY_WAIT_OUTDATED && record->hold != MSY_HOLD_NODE) {
         return record->hold == MSY_HOLD_PRIVATE || record->hold == MSY_HOLD_NESTED
                    ? MESHSYNC_REASON_HELD_IGNORED
                    : MESHSYNC_REASON_HELD_OUTDATED;

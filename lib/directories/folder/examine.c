@@ -768,6 +768,9 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
                 examine_pair(batch, entry, &hint);
             }
             /* New patterns apply to the other keys. */
+            if (last != NULL && strcmp(msy_file_name(last->path), MSY_FOLDER_IGNORE_FILE) == 0) {
+                folder->scan_ms = 0;
+            }
             if (msy_patterns_is_source(folder, (const char *)row.bytes)) {
                 return true;
             }

@@ -11,9 +11,11 @@
 
 #include "files/ignore.h"
 #include "folder/patterns.h"
+#include "folder/secrets.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "secure/crypto.h"
+#include "secure/keyring.h"
 
 enum { PRIVATE_NAME_BYTES = 16 };
 
@@ -164,6 +166,19 @@ static bool private_matches(struct msy_folder *folder, const char *text, const c
     return matches;
 }
 
+/* A node's store holds all its spaces and their tickets, even if its key is protected. */
+static bool private_is_node(struct msy_folder *folder, const char *directory)
+{
+    struct msy_disk_stamp stamp;
+    meshsync_bytes key;
+    return msy_disk_stat(&folder->disk, msy_rows_join(&folder->rows, directory, "data.mdb"),
+                         &stamp) == 0 &&
+           msy_patterns_read_bytes(folder,
+                                   msy_rows_join(&folder->rows, directory, MSY_KEY_FILE_NAME),
+                                   MSY_KEY_FILE_BYTES_MAX, &key) == 0 &&
+           msy_secrets_is_key_file(key);
+}
+
 enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *path,
                                        bool is_directory)
 {
@@ -172,8 +187,11 @@ enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *pa
     const uint64_t directory = msy_hash_short(key, msy_key_name(above)) | 1;
     bool is_marked = private_is_marked(folder, path);
     bool is_plain = true;
-    for (; above[0] != 0 && directory != folder->plain_directory;
-         above = msy_folder_parent(folder, above)) {
+    if (directory == folder->plain_directory) {
+        return is_marked ? MSY_HOLD_PRIVATE : MSY_HOLD_NONE;
+    }
+    bool is_in_node = private_is_node(folder, "");
+    for (; above[0] != 0; above = msy_folder_parent(folder, above)) {
         const char *nested = msy_rows_join(&folder->rows, above, MSY_FOLDER_IGNORE_FILE);
         const char *text = "";
         const int result = msy_patterns_read(folder, nested, &text);
@@ -182,13 +200,14 @@ enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *pa
             (result != 0 ||
              private_matches(folder, text, path + strlen(above) + 1, is_directory))) {
             msy_private_mark(folder, path); /* A peer may delete that ignore file. */
-            return MSY_HOLD_NESTED;
+            return result != 0 ? MSY_HOLD_NESTED : MSY_HOLD_EXCLUDED;
         }
         is_marked = is_marked || private_is_marked(folder, above);
+        is_in_node = is_in_node || private_is_node(folder, above);
         is_plain &= !exists;
     }
-    folder->plain_directory = is_plain && !is_marked ? directory : 0;
-    return is_marked ? MSY_HOLD_PRIVATE : MSY_HOLD_NONE;
+    folder->plain_directory = is_plain && !is_marked && !is_in_node ? directory : 0;
+    return is_in_node ? MSY_HOLD_NODE : is_marked ? MSY_HOLD_PRIVATE : MSY_HOLD_NONE;
 }
 
 void msy_private_approve(struct msy_folder *folder, const char *path, const char *pattern)

@@ -25,7 +25,7 @@ void msy_private_sync(struct msy_folder *folder);
 /* For a path that is not ignored now. If folder->former_ignore ignored it, a peer's change marks
  * it, and the user's own change removes its mark. */
 void msy_private_uncover(struct msy_folder *folder, const char *path, bool is_directory);
-/* Returns MSY_HOLD_PRIVATE, MSY_HOLD_NESTED or MSY_HOLD_NONE for a file that is not synced. */
+/* Returns MSY_HOLD_NONE, or MSY_HOLD_PRIVATE or a later one, for a new or edited file. */
 enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *path,
                                        bool is_directory);
 /* Removes the marks of a path and of those of its directories that the pattern selects. */

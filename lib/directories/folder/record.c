@@ -71,6 +71,9 @@ static void record_code(struct msy_row_codec *codec, struct msy_folder_record *r
         record->held.local = record->held.local != NULL ? record->held.local : record->path;
         record->hold = (enum msy_folder_hold)msy_row_number(codec, record->hold);
         msy_folder_copy_code(codec, &record->held, record->path);
+        if (record->hold == MSY_HOLD_EXCLUDED && record->note == 0) {
+            record->wait = MSY_WAIT_OUTDATED;
+        }
         if (codec->is_decoding ? msy_cursor_left(&codec->cursor) > 0 : record->origin != NULL) {
             record->origin = msy_row_text(codec, record->origin);
         }

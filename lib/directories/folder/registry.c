@@ -17,6 +17,7 @@
 #include "folder/patterns.h"
 #include "folder/places.h"
 #include "folder/rebuild.h"
+#include "folder/secrets.h"
 #include "folder/serial.h"
 #include "folder/stall.h"
 #include "folder/step.h"
@@ -544,6 +545,13 @@ static void registry_check_owner(struct msy_folder *folder, const struct msy_fol
     }
 }
 
+static void registry_check_secrets(struct msy_folder *folder)
+{
+    if (msy_folder_ok(folder)) {
+        (void)msy_secrets_check_directory(folder->alloc, folder->directory, &folder->rows.error);
+    }
+}
+
 /* Creates the directory, whose first `existing` bytes exist, and its marker. */
 static int registry_mark(struct msy_folder *folder, size_t existing)
 {
@@ -591,6 +599,12 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     registry_set_options(folder, restored != NULL ? restored : folder, &request->options);
     registry_check_overlap(folders, folder, directory);
     registry_check_owner(folder, restored);
+    /* A directory that continues as a folder has been published already. */
+    if (!folder->receive_only && !folder->progress.takes_over &&
+        (restored == NULL || restored->receive_only ||
+         strcmp(restored->directory, directory) != 0)) {
+        registry_check_secrets(folder);
+    }
     const char *work_dir = msy_places_work_dir(folders, folder, &request->options);
     const bool inherits = restored != NULL && restored->disk.wants_marker_file;
     folder->disk.wants_marker_file = inherits || work_dir != NULL;
@@ -638,7 +652,12 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
             (void)msy_rows_check(&folder->rows, MESHSYNC_E_STATE, &folder->reason);
         }
         msy_disk_detach(&folder->disk);
+        const bool was_receiving = folder->receive_only;
         registry_set_options(folder, folder, &request->options);
+        if (was_receiving && !folder->receive_only) {
+            registry_check_secrets(folder);
+            folder->receive_only = !msy_folder_ok(folder);
+        }
         msy_folder_restart(folder);
     } else if (msy_folder_ok(folder)) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,

@@ -60,7 +60,7 @@ static bool scan_compare(struct msy_folder *folder, const char *local, int resul
     if (msy_disk_is_absent(result) && copy != NULL) {
         msy_folder_enqueue(folder, MSY_ROW_REMOVED, &record, is_held ? 0 : MSY_QUEUED_MISSING);
     } else if (record.note == MESHSYNC_FOLDER_PROBLEM || is_held ||
-               record.choice == MSY_CHOICE_IGNORED ||
+               record.choice == MSY_CHOICE_IGNORED || record.hold == MSY_HOLD_EXCLUDED ||
                (result != 0 ? !msy_disk_is_absent(result)
                             : !msy_folder_is_unchanged(folder, copy, stamp) &&
                                   (copy != NULL || !has_entries)) ||
@@ -275,7 +275,7 @@ static void scan_missing(struct msy_folder *folder, enum msy_row_kind kind, mesh
     for (struct msy_row row = {.kind = kind, .prefix = prefix}; msy_folder_next(folder, &row);) {
         struct msy_folder_record record;
         msy_folder_record_get(&folder->rows, kind == MSY_ROW_ALIAS ? row.value : row.key, &record);
-        if (record.note == MESHSYNC_FOLDER_PROBLEM) {
+        if (record.note == MESHSYNC_FOLDER_PROBLEM || record.hold == MSY_HOLD_EXCLUDED) {
             msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, 0);
         }
         for (uint32_t i = 0; i < record.copies_count; i++) {

@@ -319,7 +319,10 @@ static enum msy_folder_hold stale_private_hold(struct msy_folder *folder,
                value.data[0] >= MSY_HOLD_PRIVATE) {
         msy_private_mark(folder, found->local); /* A held file was renamed. */
     } else if (entry->facts.files[0].has_base && record->choice != MSY_CHOICE_IGNORED) {
-        return MSY_HOLD_NONE;
+        /* Marks spare the files that are synced, but patterns apply to their edits too. */
+        const enum msy_folder_hold hold =
+            msy_private_check(folder, found->local, S_ISDIR(found->stamp.mode));
+        return hold == MSY_HOLD_PRIVATE ? MSY_HOLD_NONE : hold;
     }
     return msy_private_check(folder, found->local, S_ISDIR(found->stamp.mode));
 }
@@ -416,13 +419,16 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
     uint8_t key[17];
     folder->has_held = true;
     record->held = *found;
-    record->note = MESHSYNC_FOLDER_PROBLEM;
+    record->note = hold == MSY_HOLD_EXCLUDED ? 0 : MESHSYNC_FOLDER_PROBLEM;
     record->detail =
-        hold == MSY_HOLD_PRIVATE  ? "held, as it was ignored until the patterns changed: ignore it "
-                                    "again, " MSY_FOLDER_PUBLISH_TEXT
-        : hold == MSY_HOLD_NESTED ? "held by a " MSY_FOLDER_IGNORE_FILE
-                                    " in a subdirectory: move its patterns to the one at the "
-                                    "top, " MSY_FOLDER_PUBLISH_TEXT
+        hold == MSY_HOLD_PRIVATE ? "held, as it was ignored until the patterns changed: ignore it "
+                                   "again, " MSY_FOLDER_PUBLISH_TEXT
+        : hold == MSY_HOLD_NESTED
+            ? "held, as a " MSY_FOLDER_IGNORE_FILE
+              " above it is no readable file of UTF-8: correct that file, " MSY_FOLDER_PUBLISH_TEXT
+        : hold == MSY_HOLD_NODE
+            ? "held, as it is in a node's directory: move that out of the folder, "
+              "or add it to " MSY_FOLDER_IGNORE_FILE
         : hold == MSY_HOLD_DELETED
             ? "held, as it was deleted elsewhere: delete it, " MSY_FOLDER_PUBLISH_TEXT
         : hold == MSY_HOLD_ERASED && record->origin != NULL

@@ -82,6 +82,7 @@ meshsync_status msy_wc_edits_find(struct msy_wc_call *call, struct msy_wc_edits 
         return status;
     }
     edits_note(call, scan->specials, scan->special, "a version holds no sockets, pipes or devices");
+    edits_note(call, scan->nodes, scan->node, "a node's directory holds its secret key");
     if (scan->withheld.count > 0) {
         msy_wc_listing_at(&scan->withheld, 0, &entry);
         edits_note(call, scan->withheld.count, msy_wc_show(entry.path, shown),

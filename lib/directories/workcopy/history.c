@@ -215,8 +215,7 @@ static meshsync_status history_run(struct msy_wc_call *call, const void *argumen
         status = call->storage.packs != NULL ? MESHSYNC_OK : msy_wc_storage_fail(call);
     }
     status = status == MESHSYNC_OK ? history_read(history) : status;
-    if (status == MESHSYNC_OK && call->node != NULL && !call->has_synced &&
-        !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) && !msy_wc_is_keeper(call)) {
+    if (status == MESHSYNC_OK && call->node != NULL && msy_wc_may_be_behind(call)) {
         msy_wc_note(call, "no other machine was reached, so newer versions may exist");
     }
     if (status == MESHSYNC_OK && request->prunes) {

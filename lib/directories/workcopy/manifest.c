@@ -111,10 +111,15 @@ meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call)
                         call->error);
 }
 
+void msy_wc_space_stem(const char *wanted, char name[MSY_WC_NAME_BYTES])
+{
+    manifest_safe_name(wanted, true, name, MANIFEST_SPACE_STEM_BYTES);
+}
+
 void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC_NAME_BYTES])
 {
     meshsync_space *other = NULL;
-    manifest_safe_name(wanted, true, name, MANIFEST_SPACE_STEM_BYTES);
+    msy_wc_space_stem(wanted, name);
     const size_t len = strlen(name);
     for (unsigned i = 2; meshsync_space_find(node, name, &other, NULL) == MESHSYNC_OK; i++) {
         (void)snprintf(name + len, MSY_WC_NAME_BYTES - len, "-%u", i);

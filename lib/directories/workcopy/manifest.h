@@ -22,5 +22,7 @@ meshsync_status msy_wc_manifest_read(struct msy_wc_call *call, struct msy_wc_man
 meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call);
 /* Derives a name that no space of the node has from a file name. */
 void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC_NAME_BYTES]);
+/* The same without the number that makes it unique. */
+void msy_wc_space_stem(const char *wanted, char name[MSY_WC_NAME_BYTES]);
 
 #endif

@@ -178,13 +178,31 @@ static meshsync_status pull_refuse_heads(struct msy_wc_call *call, const struct 
                           call->shown, heads->ids[0], heads->ids[1]);
 }
 
+/* An alias such as "main" may have moved, and an unknown name may be a new tag. */
+static meshsync_status pull_check_latest(struct msy_wc_call *call, const char *at)
+{
+    static const uint8_t alias[MESHSYNC_DIGEST_BYTES] = {0};
+    struct msy_wc_tag tag;
+    const meshsync_status status = msy_wc_storage_check_latest(call);
+    if (status != MESHSYNC_OK || !msy_wc_may_be_behind(call) ||
+        (strcmp(at, MSY_WC_MAIN) != 0 &&
+         msy_wc_tag_get(call, at, MSY_WC_EXACT, &tag) == MESHSYNC_OK &&
+         memcmp(tag.digest, alias, sizeof alias) != 0)) {
+        return status;
+    }
+    char shown[MSY_WC_SHOWN_BYTES];
+    return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
+                    "no other machine has answered, so \"%s\" of '%s' may be unknown or outdated "
+                    "here; check that 'meshnode share' runs, or give an address with --peer",
+                    msy_wc_show(at, shown), call->shown);
+}
+
 static meshsync_status pull_choose(struct pull *pull, const char *at)
 {
     struct msy_wc_call *call = pull->call;
     const bool is_main = at != NULL && strcmp(at, MSY_WC_MAIN) == 0;
-    /* Any name but an id may be an alias that has moved. */
     if (at != NULL && !msy_wc_is_id(msy_key_name(at)) &&
-        msy_wc_storage_check_latest(call) != MESHSYNC_OK) {
+        pull_check_latest(call, at) != MESHSYNC_OK) {
         msy_wc_note(
             call, "--offline looks for \"%.100s\" among the versions that this machine knows", at);
         return call->error->status;
@@ -226,10 +244,6 @@ static void pull_mention_others(struct pull *pull, const char *at)
                 strcmp(ancestor, heads->main) != 0)) {
         msy_wc_note(call, "the newer version %s exists; pull with --at main to get and pin it",
                     heads->main);
-    }
-    if (at != NULL && strcmp(at, MSY_WC_MAIN) == 0 && !call->has_synced &&
-        !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) && !msy_wc_is_keeper(call)) {
-        msy_wc_note(call, "no other machine has answered, so a newer version may exist");
     }
 }
 

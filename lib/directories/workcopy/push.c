@@ -9,10 +9,13 @@
 
 #include "api/tag_publish.h"
 #include "folder/names.h"
+#include "folder/secrets.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "secure/crypto.h"
 #include "workcopy/git_view.h"
 #include "workcopy/manifest.h"
+#include "workcopy/new_space.h"
 #include "workcopy/project.h"
 #include "workcopy/remote.h"
 #include "workcopy/report.h"
@@ -66,6 +69,9 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
     status = status == MESHSYNC_OK ? msy_wc_refuse_synced(call) : status;
     status = status == MESHSYNC_OK ? msy_wc_refuse_part(place, "push", call->error) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_check_target(call) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_secrets_check_directory(call->alloc, place->path, call->error);
+    }
     msy_wc_place_close(place);
     place->parent_fd = -1;
     return status;
@@ -157,13 +163,10 @@ static meshsync_status push_create(struct msy_wc_call *call)
 {
     char name[MSY_WC_NAME_BYTES];
     meshsync_status status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
-    while (status == MESHSYNC_OK && call->space == NULL) {
-        meshsync_space *rival = NULL;
-        msy_wc_space_name(call->node, call->place.name, name);
-        status = meshsync_space_create(call->node, name, &call->space, call->error);
-        if (status == MESHSYNC_E_EXISTS) { /* A simultaneous push may have taken the name. */
-            status = meshsync_space_find(call->node, name, &rival, call->error);
-        }
+    if (status == MESHSYNC_OK) {
+        const struct msy_wc_new_space wanted = {.path = call->place.path, .stem = name};
+        msy_wc_space_stem(call->place.name, name);
+        status = msy_wc_create_space(call->node, &wanted, &call->space, call->error);
     }
     status = status == MESHSYNC_OK ? push_save_record(call) : status;
     return status == MESHSYNC_OK ? msy_wc_storage_attach(call) : status;
@@ -373,6 +376,33 @@ static meshsync_status push_check_links(struct msy_wc_push *push)
                           first, call->shown);
 }
 
+/* A partial copy may lack the ignore file of a subdirectory, which could name a new file. */
+static meshsync_status push_check_unpulled_patterns(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_edits *edits = &push->edits;
+    char shown[MSY_WC_SHOWN_BYTES];
+    struct msy_wc_entry entry;
+    for (uint32_t i = 0; call->record.state.only[0] != '\0' && i < edits->files.count; i++) {
+        msy_wc_listing_at(&edits->files, i, &entry);
+        if (msy_wc_listing_find(&edits->base, entry.path, NULL)) {
+            continue;
+        }
+        for (const char *end = entry.path; (end = strchr(end + 1, '/')) != NULL;) {
+            (void)snprintf(call->scratch, sizeof call->scratch, "%.*s/" MSY_WC_IGNORE_FILE,
+                           (int)(end - entry.path), entry.path);
+            if (msy_wc_listing_find(&edits->files, call->scratch, NULL) &&
+                msy_fs_access(edits->scan.root_fd, call->scratch, F_OK) != 0) {
+                return msy_fail(call->error, MESHSYNC_E_STATE,
+                                "%s was not pulled, and may exclude new files of %s; pull with "
+                                "--merge, and add it to --only",
+                                msy_wc_show(call->scratch, shown), call->shown);
+            }
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status push_scan(struct msy_wc_push *push)
 {
     struct msy_wc_call *call = push->call;
@@ -419,7 +449,8 @@ static meshsync_status push_scan(struct msy_wc_push *push)
                         "%s was pushed as a %s, and must stay one; push it under another name",
                         call->shown, edits->base.is_file ? "file" : "directory");
     }
-    return push_check_links(push);
+    status = push_check_unpulled_patterns(push);
+    return status == MESHSYNC_OK ? push_check_links(push) : status;
 }
 
 /* ---- The version ---- */

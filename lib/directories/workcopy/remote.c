@@ -269,6 +269,27 @@ meshsync_status msy_wc_sync(struct msy_wc_call *call)
                : status;
 }
 
+static bool remote_is_founder(const struct msy_wc_call *call)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    uint8_t current[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_node *node = remote_node(call);
+    return node != NULL && meshsync_space_get_info(call->space, &info, NULL) == MESHSYNC_OK &&
+           (memcmp(info.founder, node->id, sizeof current) == 0 ||
+            (meshsync_access_current(call->space, info.founder, current, NULL) == MESHSYNC_OK &&
+             memcmp(current, node->id, sizeof current) == 0));
+}
+
+bool msy_wc_may_be_behind(const struct msy_wc_call *call)
+{
+    if (call->has_synced || msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE)) {
+        return false;
+    }
+    /* Without a relay or a storage, the members deliver their pushes to the path's owner. */
+    return !msy_wc_is_keeper(call) || !remote_is_founder(call) || remote_relay_state(call) >= 0 ||
+           call->options.peers_count > 0;
+}
+
 /* ---- Sending ---- */
 
 bool msy_wc_has_backlog(const struct msy_wc_call *call)

@@ -11,6 +11,9 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call);
 /* Reads the storage, connects, and gets what the reachable members have. If nothing is reachable,
  * it soon returns OK, and call->has_synced stays false. Returns E_REFUSED after a revocation. */
 meshsync_status msy_wc_sync(struct msy_wc_call *call);
+/* True if, after msy_wc_sync(), a later version may exist that this node lacks, and the call has
+ * not accepted that by being offline. */
+bool msy_wc_may_be_behind(const struct msy_wc_call *call);
 /* An empty file in .meshwork/NAME, from the recording of a version until a delivery succeeds. */
 #define MSY_WC_UNDELIVERED_NAME "undelivered"
 bool msy_wc_has_backlog(const struct msy_wc_call *call);

@@ -10,6 +10,7 @@
 #include "files/bulk.h"
 #include "files/ignore.h"
 #include "folder/names.h"
+#include "folder/secrets.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "secure/crypto.h"
@@ -33,7 +34,9 @@ struct scan_level {
     struct stat about;
     size_t len; /* Of the prefix of its entries' paths. */
     uint32_t depth;
+    struct msy_buf ignore; /* The patterns of a subdirectory. */
     bool is_outside, was_ignored, has_entries;
+    bool is_excluded; /* By the patterns of a subdirectory, which may be about a parent. */
 };
 
 uint64_t msy_wc_stamp(const struct stat *file)
@@ -144,6 +147,15 @@ meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_s
     if (file < 0) {
         return scan_fail(call, entry->path, errno);
     }
+    if (sink != MSY_WC_NOWHERE && msy_secrets_has_key(file)) {
+        char shown[MSY_WC_SHOWN_BYTES];
+        msy_fs_close(file);
+        return msy_fail(call->error, MESHSYNC_E_REFUSED,
+                        "%s " MSY_SECRETS_KEY_TEXT ", so nothing was pushed; %s",
+                        msy_wc_show(entry->path, shown),
+                        is_file ? "keep it in another way"
+                                : "move it elsewhere, or list it in " MSY_WC_IGNORE_FILE);
+    }
     /* Further writes through a memory map may leave the file's times unchanged. */
     const bool is_open = msy_file_has_writers(file, false);
     /* The stamp also shows that no link has led to another file. */
@@ -192,6 +204,39 @@ static meshsync_status scan_add(struct scan_walk *walk, const struct scan_level 
     return status == MESHSYNC_OK ? msy_wc_listing_add(walk->call, &scan->files, &entry) : status;
 }
 
+/* Patterns that cannot be read must not publish what they exclude. */
+static meshsync_status scan_read_patterns(struct scan_level *at, int dir_fd, const char *name)
+{
+    struct msy_wc_call *call = at->walk->call;
+    char file[NAME_MAX + sizeof "/" MSY_WC_IGNORE_FILE], shown[MSY_WC_SHOWN_BYTES];
+    const char *path = at->len > 0 ? at->walk->path : ".";
+    struct stat about;
+    size_t len = 0;
+    (void)snprintf(file, sizeof file, "%s/" MSY_WC_IGNORE_FILE, name);
+    if (fstatat(dir_fd, file, &about, AT_SYMLINK_NOFOLLOW) != 0) {
+        return errno == ENOENT ? MESHSYNC_OK : scan_fail(call, path, errno);
+    }
+    uint8_t *text = msy_new(call->alloc, MSY_IGNORE_BYTES_MAX + 1);
+    if (text == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    const int fd = openat(dir_fd, file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    const bool is_text = fd >= 0 && fstat(fd, &about) == 0 && S_ISREG(about.st_mode) &&
+                         msy_fs_read(fd, text, MSY_IGNORE_BYTES_MAX + 1, &len) == 0 &&
+                         len <= MSY_IGNORE_BYTES_MAX && memchr(text, 0, len) == NULL;
+    const meshsync_status status =
+        is_text ? msy_ignore_parse(msy_bytes(text, len),
+                                   at->len > 0 ? &at->ignore : &at->walk->scan->ignore)
+                : msy_fail(call->error, MESHSYNC_E_INVALID,
+                           "%s%s%s/" MSY_WC_IGNORE_FILE
+                           " must be a readable file of at most 64 KiB of UTF-8",
+                           call->shown, at->len > 0 ? "/" : "",
+                           at->len > 0 ? msy_wc_show(path, shown) : "");
+    msy_fs_close(fd);
+    msy_free(call->alloc, text, MSY_IGNORE_BYTES_MAX + 1);
+    return status;
+}
+
 static int scan_visit(void *user, int dir_fd, const char *name);
 
 static meshsync_status scan_directory(struct scan_level *at, int dir_fd, const char *name)
@@ -209,7 +254,10 @@ static meshsync_status scan_directory(struct scan_level *at, int dir_fd, const c
         return scan_refuse(walk, "is nested too deeply");
     }
     const uint32_t count = walk->scan->files.count;
-    const int failure = msy_fs_each(dir_fd, name, scan_visit, at);
+    msy_buf_init(&at->ignore, walk->call->alloc, MSY_IGNORE_SETS_BYTES_MAX);
+    walk->status = scan_read_patterns(at, dir_fd, name);
+    const int failure = walk->status == MESHSYNC_OK ? msy_fs_each(dir_fd, name, scan_visit, at) : 0;
+    msy_buf_fini(&at->ignore);
     walk->path[at->len > 0 ? at->len - 1 : 0] = '\0';
     const char *path = at->len > 0 ? walk->path : ".";
     if (walk->status != MESHSYNC_OK || failure != 0) {
@@ -253,10 +301,24 @@ static meshsync_status scan_link(struct scan_level *at, int dir_fd, const char *
     return MESHSYNC_OK;
 }
 
-static bool scan_is_ignored(const struct scan_level *at)
+/* As in a folder, no ignore file can include what another one excludes. */
+static bool scan_is_ignored(struct scan_level *at)
 {
-    return msy_ignore_match_entry(msy_buf_bytes(&at->walk->scan->ignore),
-                                  msy_key_name(at->walk->path), S_ISDIR(at->about.st_mode));
+    const struct scan_walk *walk = at->walk;
+    const bool is_directory = S_ISDIR(at->about.st_mode);
+    for (const struct scan_level *above = at->parent; above != NULL; above = above->parent) {
+        at->is_excluded =
+            at->is_excluded ||
+            (above->ignore.len > 0 &&
+             msy_ignore_match_entry(msy_buf_bytes(&above->ignore),
+                                    msy_key_name(walk->path + above->len), is_directory));
+    }
+    const bool is_spared = at->is_excluded && walk->scan->finds_base &&
+                           (msy_wc_listing_find(walk->base, walk->path, NULL) ||
+                            msy_wc_listing_has_below(walk->base, walk->path));
+    return (at->is_excluded && !is_spared) ||
+           msy_ignore_match_entry(msy_buf_bytes(&walk->scan->ignore), msy_key_name(walk->path),
+                                  is_directory);
 }
 
 static meshsync_status scan_entry(struct scan_level *at, int dir_fd, const char *name)
@@ -282,8 +344,12 @@ static meshsync_status scan_entry(struct scan_level *at, int dir_fd, const char 
         return scan_refuse(walk, "has a reserved name");
     }
     at->was_ignored = at->was_ignored || msy_wc_listing_find(&walk->once_ignored, walk->path, NULL);
+    if (S_ISDIR(at->about.st_mode) && msy_wc_is_node(dir_fd, name)) {
+        (void)(scan->nodes++ == 0 && msy_wc_show(walk->path, scan->node) != NULL);
+        return MESHSYNC_OK;
+    }
     if (S_ISDIR(at->about.st_mode)) {
-        return msy_wc_is_node(dir_fd, name) ? MESHSYNC_OK : scan_directory(at, dir_fd, name);
+        return scan_directory(at, dir_fd, name);
     }
     if (S_ISREG(at->about.st_mode) || S_ISLNK(at->about.st_mode)) {
         return scan_add(walk, at);
@@ -304,7 +370,8 @@ static int scan_visit(void *user, int dir_fd, const char *name)
                             .len = parent->len + size,
                             .depth = parent->depth + 1,
                             .is_outside = parent->is_outside,
-                            .was_ignored = parent->was_ignored};
+                            .was_ignored = parent->was_ignored,
+                            .is_excluded = parent->is_excluded};
     parent->has_entries = true;
     if (walk->status != MESHSYNC_OK || strcmp(name, ".git") == 0 ||
         strcmp(name, MSY_WC_WORK_NAME) == 0 || strcmp(name, MSY_FOLDER_META) == 0 ||
@@ -321,32 +388,6 @@ static int scan_visit(void *user, int dir_fd, const char *name)
     const meshsync_status status = scan_entry(&at, dir_fd, name);
     walk->status = status == MESHSYNC_OK ? msy_wc_tick(walk->call) : status;
     return 0;
-}
-
-/* Patterns that cannot be read must not publish what they exclude. */
-static meshsync_status scan_read_patterns(struct msy_wc_call *call, struct msy_wc_scan *scan)
-{
-    struct stat about;
-    size_t len = 0;
-    if (fstatat(scan->root_fd, MSY_WC_IGNORE_FILE, &about, AT_SYMLINK_NOFOLLOW) != 0) {
-        return errno == ENOENT ? MESHSYNC_OK : scan_fail(call, ".", errno);
-    }
-    uint8_t *text = msy_new(call->alloc, MSY_IGNORE_BYTES_MAX + 1);
-    if (text == NULL) {
-        return msy_wc_no_memory(call);
-    }
-    const int fd = openat(scan->root_fd, MSY_WC_IGNORE_FILE, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    const bool is_text = fd >= 0 && fstat(fd, &about) == 0 && S_ISREG(about.st_mode) &&
-                         msy_fs_read(fd, text, MSY_IGNORE_BYTES_MAX + 1, &len) == 0 &&
-                         len <= MSY_IGNORE_BYTES_MAX && memchr(text, 0, len) == NULL;
-    const meshsync_status status =
-        is_text ? msy_ignore_parse(msy_bytes(text, len), &scan->ignore)
-                : msy_fail(call->error, MESHSYNC_E_INVALID,
-                           "%s/%s must be a readable file of at most 64 KiB of UTF-8", call->shown,
-                           MSY_WC_IGNORE_FILE);
-    msy_fs_close(fd);
-    msy_free(call->alloc, text, MSY_IGNORE_BYTES_MAX + 1);
-    return status;
 }
 
 static meshsync_status scan_root(struct scan_walk *walk)
@@ -374,8 +415,7 @@ static meshsync_status scan_root(struct scan_walk *walk)
                                                     : "is neither a file nor a directory");
     }
     scan->root_fd = openat(place->parent_fd, place->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    meshsync_status status =
-        scan->root_fd >= 0 ? scan_read_patterns(call, scan) : scan_fail(call, ".", errno);
+    meshsync_status status = scan->root_fd >= 0 ? MESHSYNC_OK : scan_fail(call, ".", errno);
     if (status == MESHSYNC_OK && !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_APPROVE)) {
         status = msy_wc_listing_read_file(call, MSY_WC_WITHHELD_NAME, &walk->once_ignored);
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

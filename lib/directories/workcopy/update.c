@@ -249,8 +249,44 @@ static meshsync_status update_scan(struct msy_wc_update *update)
     update->scanned = update->cache.clock.st_ctim;
     update->scan.cache = &update->cache;
     update->scan.base = update->base.count > 0 ? &update->base : NULL;
+    update->scan.finds_base = true;
     update->scan.follows_no_links = update->forces && !update->merges;
     return msy_wc_scan(call, &update->scan);
+}
+
+/* True if the base comes from a push that has failed, so that no pin names the user's work. A later
+ * attempt that ended before creating its version has overwritten `pushing`. */
+static bool update_has_unfinished_push(const struct msy_wc_call *call)
+{
+    const struct msy_wc_state *state = &call->record.state;
+    return state->pushing.name[0] != '\0' && state->base.name[0] != '\0' &&
+           (strcmp(state->pushing.name, state->base.name) == 0 ||
+            strcmp(call->pin.version.name, state->base.name) != 0);
+}
+
+/* The files equal the base after such a push, but its changes still count as unpushed. */
+static meshsync_status update_protect_push(struct msy_wc_update *update,
+                                           const struct msy_wc_goal *goal)
+{
+    struct msy_wc_call *call = update->call;
+    const struct msy_wc_ref *base = &call->record.state.base;
+    const char *ours = base->name;
+    char ancestor[MSY_WC_ID_BYTES] = "";
+    const bool is_same_data = update_is_same_data(call);
+    if (!update_has_unfinished_push(call) || update->scan.files.count == 0 ||
+        memcmp(base->hash, update->version.ref.hash, sizeof base->hash) == 0 ||
+        (update->merges ? is_same_data && !goal->carries : update->forces)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        is_same_data ? msy_wc_ancestor(call, &ours, 1, update->version.ref.name, ancestor)
+                     : MESHSYNC_OK;
+    return status != MESHSYNC_OK || strcmp(ancestor, ours) == 0
+               ? status
+               : msy_fail(call->error, MESHSYNC_E_CONFLICT,
+                          "'%s' has changes whose push has not finished; repeat the push, or "
+                          "discard them with --force",
+                          call->shown);
 }
 
 /* ---- Merging ---- */
@@ -296,7 +332,7 @@ static meshsync_status update_find_ancestor(struct msy_wc_update *update,
         msy_wc_version_get(call, ours[0], &update->other) == MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
     }
-    bool joins = goal->joins;
+    bool joins = goal->joins || update_has_unfinished_push(call);
     for (size_t i = 0; i < count; i++) {
         ours[1 + i] = state->merged[i];
         joins = joins || strcmp(state->merged[i], theirs) == 0;
@@ -345,8 +381,9 @@ static meshsync_status update_record_target(struct msy_wc_update *update)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < update->steps_count; i++) {
         msy_wc_step_get(update, i, &sides);
-        if (sides.local != NULL && strcmp(sides.path, MSY_WC_IGNORE_FILE) == 0) {
+        if (sides.local != NULL && strcmp(msy_file_name(sides.path), MSY_WC_IGNORE_FILE) == 0) {
             status = msy_wc_withhold(call, &update->scan);
+            break;
         }
     }
     if (update->scan.files.count == 0 && !update->merges) {
@@ -476,6 +513,7 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
     meshsync_status status = update_read_target(update, goal);
     status = status == MESHSYNC_OK ? update_read_base(update) : status;
     status = status == MESHSYNC_OK ? update_scan(update) : status;
+    status = status == MESHSYNC_OK ? update_protect_push(update, goal) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -216,7 +216,7 @@ static int typed_load(struct typed_import *typed, const char *format)
     struct lineage_options lineage;
     meshsync_load_report report;
     read_lineage(import->ctx, &lineage);
-    typed->options.lineage = &lineage.lineage;
+    typed->options.lineage = import->mirror != NULL ? import->mirror->lineage : &lineage.lineage;
     typed->options.progress = typed_progress;
     const meshsync_status status = file_load(&typed->load, typed->table, &typed->options, &report);
     typed->options.lineage = NULL;
@@ -307,7 +307,7 @@ static int typed_mirror(struct typed_import *typed, const char *format)
     struct import *import = typed->import;
     struct mirror *mirror = import->mirror;
     const char *name = import->target.collection;
-    const meshsync_drop_options drop = {.size = sizeof drop, .mass = 1};
+    const meshsync_drop_options drop = {.size = sizeof drop, .lineage = mirror->lineage, .mass = 1};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
         mirror_check(mirror, import->space, &typed->load, &typed->shape, typed->options);

@@ -96,7 +96,7 @@ static meshsync_status mirror_prune_batch(const struct mirror *mirror, meshsync_
                                           meshsync_error *error)
 {
     const meshsync_commit_options options = {.size = sizeof options, .mass = 1};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = meshsync_txn_explain(txn, mirror->lineage, error);
     int count = 0;
     while (status == MESHSYNC_OK && count < MIRROR_DELETES_MAX) {
         uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];

@@ -11,6 +11,7 @@ struct mirror {
     /* Called once the file is known to be valid, before the first write. Returns an exit code. */
     int (*begin)(void *user);
     void *user;
+    const meshsync_lineage *lineage; /* Of all commits that write rows. */
 
     struct hash_set keys;     /* Of the file. */
     meshsync_column *columns; /* Of the file, without its key. NULL if it has no rows. */

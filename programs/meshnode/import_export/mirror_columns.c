@@ -157,7 +157,7 @@ int mirror_reshape(const struct mirror *mirror, struct cli_context *ctx, const c
                          column.name);
             }
             column.type.kind = column.type.kind != 0 ? column.type.kind : MESHSYNC_KIND_STR;
-            status = meshsync_table_add_column(table, &column, NULL, NULL, &error);
+            status = meshsync_table_add_column(table, &column, mirror->lineage, NULL, &error);
         }
     }
     for (size_t i = 0;
@@ -165,7 +165,7 @@ int mirror_reshape(const struct mirror *mirror, struct cli_context *ctx, const c
         const char *column = stored->columns[i].name;
         if (reshape_find(mirror->columns, mirror->count, column) == NULL &&
             reshape_find(stored->columns, i, column) == NULL &&
-            (status = meshsync_table_drop_column(table, column, NULL, NULL, &error)) ==
+            (status = meshsync_table_drop_column(table, column, mirror->lineage, NULL, &error)) ==
                 MESHSYNC_OK) {
             declare_warn_of_drop(ctx, column);
         }

@@ -99,7 +99,7 @@ static int pushed_tell_relay(struct sharing *sharing)
 }
 
 /* A node that was started only for the revocation must pass it to a member that serves jobs. */
-static void pushed_tell_members(struct cli_context *ctx)
+static int pushed_tell_members(struct cli_context *ctx)
 {
     meshsync_space_info info = {.size = sizeof info};
     meshsync_peer_info peer = {.size = sizeof peer};
@@ -108,9 +108,11 @@ static void pushed_tell_members(struct cli_context *ctx)
         meshsync_wait(ctx->space, NULL, 1, PUSHED_DIAL_MS, NULL) != MESHSYNC_OK &&
         meshsync_peer_at(ctx->node, 0, &peer) == MESHSYNC_OK &&
         meshsync_wait(ctx->space, NULL, 1, SHARING_CONNECT_MS, NULL) != MESHSYNC_OK) {
-        cli_warn(ctx, "no other member was reached; a machine that serves the path accepts the key "
-                      "until it syncs with this one");
+        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                        "the key is revoked here, but no other member was reached, so one that "
+                        "serves the path still accepts it; run 'meshnode sync' once it is online");
     }
+    return CLI_EXIT_DONE;
 }
 
 static int pushed_revoke_key(struct sharing *sharing)
@@ -123,8 +125,10 @@ static int pushed_revoke_key(struct sharing *sharing)
         cli_warn(sharing->ctx,
                  "the key is revoked here, but works until this machine reaches the storage");
     }
+    /* Members learn of the revocation from a storage, if there is one. */
+    code =
+        code == CLI_EXIT_DONE && !sharing->has_storage ? pushed_tell_members(sharing->ctx) : code;
     if (code == CLI_EXIT_DONE) {
-        pushed_tell_members(sharing->ctx);
         code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
     }
     io_flush(&sharing->ctx->io);

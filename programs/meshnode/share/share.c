@@ -29,6 +29,7 @@
 #include "share/serving.h"
 #include "share/sharing.h"
 #include "share/source.h"
+#include "workcopy/new_space.h"
 
 enum {
     SHARE_HEARTBEAT_MS = PROGRESS_STALL_MS / 3, /* Keeps clones waiting during a long scan. */
@@ -124,11 +125,11 @@ static int share_undo_on_failure(struct sharing *sharing, int code)
 static meshsync_status share_create(struct sharing *sharing)
 {
     struct cli_context *ctx = sharing->ctx;
-    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    char *name = sharing->manifest.collection;
     struct file_record record = {.space = {0}};
-    sharing_space_name(sharing, sharing->path, name);
-    sharing_name(sharing->path, false, sharing->manifest.collection);
-    meshsync_status status = meshsync_space_create(ctx->node, name, &ctx->space, &sharing->error);
+    const struct msy_wc_new_space wanted = {sharing->path, name, name};
+    sharing_name(sharing->path, false, name);
+    meshsync_status status = msy_wc_create_space(ctx->node, &wanted, &ctx->space, &sharing->error);
     sharing->is_new = status == MESHSYNC_OK;
     status = status == MESHSYNC_OK ? manifest_write(sharing, false) : status;
     return status == MESHSYNC_OK && sharing->fd >= 0 ? file_record_write(sharing, &record) : status;
@@ -203,11 +204,6 @@ static int share_folder(struct sharing *sharing)
         .marker_file = 1,
         .copy_links = cli_given(&ctx->args, CLI_OPT_COPY_LINKS),
         .rebuilt = 1};
-    if (sharing->is_new && sharing_has(sharing->path, ".git") &&
-        !sharing_has(sharing->path, ".meshignore")) {
-        cli_warn(ctx, "this also shares the history in .git and the files that Git ignores; to "
-                      "omit them, list them in .meshignore, and share from a new node");
-    }
     int code =
         sharing_check(sharing, meshsync_folder_add(ctx->space, manifest->collection, sharing->path,
                                                    &options, &sharing->error));
@@ -297,6 +293,7 @@ static int share_refuse_nodes(struct sharing *sharing)
 
 /* The local collection that has, for each space, the cursor at which its latest import began. */
 #define SHARE_IMPORTS "imports"
+#define SHARE_JOB "meshnode share" /* In the lineage of those imports. */
 
 static meshsync_bytes share_import_key(const struct sharing *sharing)
 {
@@ -315,24 +312,44 @@ static int share_begin_update(void *user)
     return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, false) : status);
 }
 
-/* An interrupted import has changed the table's digest itself, so only the feed shows whether
- * another device has written since. A feed that cannot be read counts as such a write. */
-static bool share_has_foreign_writes(struct sharing *sharing)
+/* True if a change after `lsn` has written the table, and is no import of this node's share. */
+static bool share_is_edited_after(struct sharing *sharing, uint64_t lsn)
+{
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    bool is_edited = false;
+    meshsync_status status = meshsync_history_open(sharing->ctx->space, NULL, NULL, &history, NULL);
+    while (!is_edited && status == MESHSYNC_OK &&
+           (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
+        const char *job = change.lineage != NULL ? change.lineage->job : NULL;
+        if (change.lsn <= lsn || (change.local && job != NULL && strcmp(job, SHARE_JOB) == 0)) {
+            continue;
+        }
+        for (size_t i = 0; i < change.collections_count; i++) {
+            is_edited |= strcmp(change.collections[i], sharing->manifest.collection) == 0;
+        }
+    }
+    meshsync_history_close(history);
+    return status != MESHSYNC_E_END;
+}
+
+/* An interrupted import has changed the table's digest itself, so only the history shows whether
+ * somebody has written since. A history that cannot be read counts as such a write. */
+static bool share_has_other_writes(struct sharing *sharing)
 {
     meshsync_feed_options options = {.size = sizeof options,
                                      .collection = sharing->manifest.collection};
-    meshsync_event event = {.local = 1};
+    meshsync_event first;
     meshsync_feed *feed = NULL;
     meshsync_status status = local_record_read(sharing, SHARE_IMPORTS, share_import_key(sharing),
                                                &options.from, sizeof options.from);
     if (status == MESHSYNC_OK) {
         status = meshsync_feed_open(sharing->ctx->space, &options, &feed, NULL);
     }
-    while (status == MESHSYNC_OK && event.local) {
-        status = meshsync_feed_next(feed, 0, &event, NULL);
-    }
+    status = status == MESHSYNC_OK ? meshsync_feed_next(feed, 0, &first, NULL) : status;
     meshsync_feed_close(feed);
-    return status != MESHSYNC_E_TIMEOUT;
+    return status == MESHSYNC_OK ? share_is_edited_after(sharing, first.lsn - 1)
+                                 : status != MESHSYNC_E_TIMEOUT;
 }
 
 /* Hashes the file with the options that say how to read it. */
@@ -377,13 +394,14 @@ static int share_table(struct sharing *sharing)
     }
     (void)snprintf(space, sizeof space, "%s", meshsync_space_name(ctx->space));
     if (careful ? memcmp(last.other, now.other, sizeof now.other) != 0
-                : !overwrites && share_has_foreign_writes(sharing)) {
+                : !overwrites && share_has_other_writes(sharing)) {
         return cli_fail(ctx, MESHSYNC_E_CONFLICT,
                         "both the file and its table have changed since the last share; 'meshnode "
                         "export %s %s' shows the table, and --overwrite replaces it with the file",
                         space, table);
     }
-    struct mirror mirror = {.begin = share_begin_update, .user = sharing};
+    const meshsync_lineage lineage = {.size = sizeof lineage, .job = SHARE_JOB};
+    struct mirror mirror = {.begin = share_begin_update, .user = sharing, .lineage = &lineage};
     char *argv[] = {space, table, ctx->args.argv[0]};
     const int code = import_run(ctx, argv, &mirror);
     mirror_fini(&mirror);
@@ -636,11 +654,6 @@ static int share_open(struct sharing *sharing, const char *given)
                               "--format csv, json or jsonl");
     }
     (void)snprintf(sharing->manifest.format, sizeof sharing->manifest.format, "%s", format);
-    const char *home = getenv("HOME");
-    if (home != NULL && cli_same_file(home, sharing->path)) {
-        cli_warn(ctx, "this shares your whole home folder, including hidden files such as .ssh; "
-                      "list private paths in .meshignore");
-    }
     return keyed ? CLI_EXIT_DONE : share_refuse_nodes(sharing);
 }
 

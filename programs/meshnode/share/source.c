@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "folder/secrets.h"
+
 #define SOURCE_KEY "source"
 
 bool source_notice_read(meshsync_space *space, char notice[SOURCE_NOTICE_BYTES])
@@ -83,11 +85,25 @@ meshsync_status source_get_value(struct sharing *sharing, struct owned_value *va
                              "or ask the sharer to repeat 'meshnode share'");
 }
 
+static bool source_has_key(const char *path)
+{
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    const bool has = fd >= 0 && msy_secrets_has_key(fd);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return has;
+}
+
 meshsync_status source_store(struct sharing *sharing, const struct msy_shared_file *file,
                              const meshsync_content_options *options)
 {
     meshsync_space *space = sharing->ctx->space;
     meshsync_reference reference;
+    if (source_has_key(file->path)) {
+        return daemon_fail(&sharing->error, MESHSYNC_E_REFUSED,
+                           "the file " MSY_SECRETS_KEY_TEXT "; copy it in another way");
+    }
     const meshsync_status status =
         meshsync_content_add(space, file->path, options, &reference, &sharing->error);
     if (status == MESHSYNC_OK && msy_shared_file_problem(file) != NULL) {

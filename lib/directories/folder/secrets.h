@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The rules by which folders and pushes recognize what they must not publish unasked. */
+#ifndef MSY_FOLDER_SECRETS_H
+#define MSY_FOLDER_SECRETS_H
+
+#include "base/error.h"
+
+#define MSY_SECRETS_KEY_TEXT "holds an unprotected secret key of a node or space"
+
+/* True if an open file (a descriptor or handle) is a key file or backup whose key has no secret, or
+ * a short text with a recovery key. Reads only the start, and does not move the offset. */
+bool msy_secrets_has_key(int file);
+/* True if the bytes begin like a key file, protected or not. */
+bool msy_secrets_is_key_file(meshsync_bytes start);
+/* Returns E_REFUSED if an absolute path is the top of a Git work tree, or is or contains the user's
+ * home directory, unless it has a .meshignore. */
+meshsync_status msy_secrets_check_directory(struct msy_alloc *alloc, const char *directory,
+                                            meshsync_error *error);
+
+#endif

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reserves the name of a path's space, and creates the space or resumes with an unused one. */
+#include "workcopy/new_space.h"
+
+#include <stdio.h>
+
+#include "base/buf.h"
+#include "base/internal_collections.h"
+#include "files/shared_file.h"
+
+/* A collection of the local space of shares, which maps the names of spaces to paths. */
+#define NEW_SPACE_RESERVATIONS "reservations"
+
+static bool new_space_is_reserved(meshsync_space *local, const char *name, const char *path)
+{
+    const meshsync_bytes key = msy_key_name(name);
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    const bool is_reserved = meshsync_snapshot_open(local, &snapshot, NULL) == MESHSYNC_OK &&
+                             meshsync_get(snapshot, NEW_SPACE_RESERVATIONS,
+                                          &(meshsync_path){&key, 1}, &entry, NULL) == MESHSYNC_OK &&
+                             msy_bytes_equal(entry.value.bytes, msy_key_name(path));
+    meshsync_snapshot_close(snapshot);
+    return is_reserved;
+}
+
+static bool new_space_was_written(meshsync_space *space, const char *collection)
+{
+    const meshsync_feed_options options = {.size = sizeof options, .collection = collection};
+    meshsync_feed *feed = NULL;
+    meshsync_event event;
+    const bool was_written = meshsync_feed_open(space, &options, &feed, NULL) != MESHSYNC_OK ||
+                             meshsync_feed_next(feed, 0, &event, NULL) != MESHSYNC_E_TIMEOUT;
+    meshsync_feed_close(feed);
+    return was_written;
+}
+
+/* Reservations outlast their use, and other data must not reach the members of an earlier space. */
+static bool new_space_is_unused(meshsync_space *space, const char *own)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_collection_info found = {.size = sizeof found};
+    meshsync_status status = meshsync_space_get_info(space, &info, NULL);
+    if (status != MESHSYNC_OK || info.joined == 0 || info.left != 0 || info.members > 1) {
+        return false;
+    }
+    for (uint32_t i = 0; (status = meshsync_collection_at(space, i, &found, NULL)) == MESHSYNC_OK;
+         i++) {
+        if (own == NULL || (strcmp(found.name, MSY_SHARE_MANIFEST) != 0 &&
+                            (strcmp(found.name, own) != 0 || new_space_was_written(space, own)))) {
+            return false;
+        }
+    }
+    return status == MESHSYNC_E_END;
+}
+
+static meshsync_status new_space_reserve(meshsync_space *local, const char *name, const char *path,
+                                         meshsync_error *error)
+{
+    const meshsync_value value = meshsync_value_bytes(path, strlen(path));
+    const meshsync_status status = meshsync_collection_ensure(
+        local, NEW_SPACE_RESERVATIONS, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0, error);
+    return status == MESHSYNC_OK ? meshsync_put(local, NEW_SPACE_RESERVATIONS, msy_key_name(name),
+                                                &value, NULL, error)
+                                 : status;
+}
+
+meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new_space *wanted,
+                                    meshsync_space **space, meshsync_error *error)
+{
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    meshsync_space *local = NULL;
+    meshsync_status status = meshsync_local_ensure(node, MSY_SHARED_FILE_SPACE, &local, error);
+    *space = NULL;
+    for (unsigned number = 1; status == MESHSYNC_OK && *space == NULL; number++) {
+        meshsync_space *found = NULL;
+        (void)snprintf(name, sizeof name, number == 1 ? "%s" : "%s-%u", wanted->stem, number);
+        if (meshsync_space_find(node, name, &found, NULL) == MESHSYNC_OK) {
+            const bool resumes = new_space_is_reserved(local, name, wanted->path) &&
+                                 new_space_is_unused(found, wanted->collection);
+            *space = resumes ? found : NULL;
+            continue;
+        }
+        status = new_space_reserve(local, name, wanted->path, error);
+        status = status == MESHSYNC_OK ? meshsync_space_create(node, name, space, error) : status;
+        if (status == MESHSYNC_E_EXISTS) { /* A simultaneous command may have taken the name. */
+            status = meshsync_space_find(node, name, &found, error);
+        }
+    }
+    return status;
+}

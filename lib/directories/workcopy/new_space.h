@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Creates the space of a path that is pushed or shared for the first time. The node first records
+ * for which path it reserves the name. If the command is killed before it has linked the path to
+ * the space, its repeat finds that space, instead of leaving it empty under the path's name. */
+#ifndef MSY_WORKCOPY_NEW_SPACE_H
+#define MSY_WORKCOPY_NEW_SPACE_H
+
+#include <meshsync/meshsync.h>
+
+struct msy_wc_new_space {
+    const char *path; /* Absolute. */
+    const char *stem; /* The name, to which a number is added if it is taken. */
+    /* NULL, or the collection that a share creates, along with its manifest, before the link. */
+    const char *collection;
+};
+
+/* Takes and returns public handles. */
+meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new_space *wanted,
+                                    meshsync_space **space, meshsync_error *error);
+
+#endif
