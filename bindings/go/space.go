@@ -36,7 +36,10 @@ const (
 	RolePusher Role = raw.ROLE_WRITER | raw.ACTION_TAG
 )
 
-// InviteOptions limit a ticket. The zero value admits any number of members, and never expires.
+// Never is the value of [InviteOptions.Expires] for a ticket that never expires.
+var Never = time.UnixMilli(math.MaxInt64)
+
+// InviteOptions limit a ticket. The zero value admits any number of members for 24 hours.
 type InviteOptions struct {
 	Role    Role
 	Uses    uint64
@@ -46,7 +49,9 @@ type InviteOptions struct {
 // Invite creates a ticket with the addresses on which the node listens. Keep it secret.
 func (s *Space) Invite(options InviteOptions) (string, error) {
 	invite := raw.Invite{Rights: uint64(options.Role), Uses: options.Uses}
-	if !options.Expires.IsZero() {
+	if options.Expires.Equal(Never) {
+		invite.ExpiresMs = math.MaxUint64 // MESHSYNC_EXPIRES_NEVER
+	} else if !options.Expires.IsZero() {
 		invite.ExpiresMs = uint64(max(options.Expires.UnixMilli(), 1))
 	}
 	var ticket [raw.TICKET_TEXT_BYTES_MAX]byte

@@ -256,11 +256,13 @@ typedef struct meshsync_grant {
                          otherwise 0. */
     const char *label; /**< NULL, or the label that the space requires, which a device needs to
                             become a member. It keeps the label until it is revoked. Since 0.3. */
+    uint64_t flags;    /**< MESHSYNC_REVOKE_OFFLINE, MESHSYNC_REVOKE_START or 0. Since 0.6. */
 } meshsync_grant;
 
 /**
  * Set the rights of a device from now on. The grant replaces all earlier decisions about the
- * device. The device's earlier writes are kept.
+ * device. The device's earlier writes are kept. A grant that takes rights away first syncs, as
+ * meshsync_access_revoke() does.
  *
  * Granting rights to a revoked device reinstates it, and the writes that it made while revoked take
  * effect. If two decisions about one device are concurrent, the stricter one applies until an
@@ -272,25 +274,33 @@ typedef struct meshsync_grant {
  *     member.
  * @retval MESHSYNC_E_REFUSED  This device is not authorized to make that decision, or the space's
  *     version is too low. @p error gives the reason.
- * @threads Any. Blocks on the disk.
+ * @retval MESHSYNC_E_UNREACHABLE  See meshsync_access_revoke().
+ * @threads Any. Blocks on the disk and the network.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_grant(meshsync_space *space,
                                                                       const meshsync_grant *grant,
                                                                       meshsync_error *error);
 
-/** What meshsync_access_revoke() does. The last two values can be combined with a bitwise OR. */
+/** What meshsync_access_revoke() does. The values can be combined with a bitwise OR. */
 typedef enum meshsync_revoke {
     MESHSYNC_REVOKE_DEVICE = 0,  /**< Only the given device. The members that it invited or admitted
                                      keep their rights. */
     MESHSYNC_REVOKE_INVITED = 1, /**< The device and, recursively, the members that depend on it.
                                      These are the members that joined with its tickets, or that
                                      only it has admitted or granted rights. */
-    MESHSYNC_REVOKE_STOLEN = 2 /**< Also void the snapshots that the device has signed or will sign,
-                                    except those that this node holds. A node that has already
-                                    accepted a voided snapshot stops syncing the space, and must
-                                    join it again. The device may have been revoked before. Since
-                                    0.3. */
+    MESHSYNC_REVOKE_STOLEN = 2,  /**< Do not sync first, and void the snapshots that the device has
+                                      signed or will sign, except those that this node holds. A node
+                                      that has already accepted a voided snapshot stops syncing the
+                                      space, and must join it again. The device may have been
+                                      revoked before. Since 0.3. */
+    MESHSYNC_REVOKE_OFFLINE = 4, /**< Do not sync first, even if that excludes writes that other
+                                      nodes have acknowledged. Since 0.6. */
+    MESHSYNC_REVOKE_START = 8,   /**< For a program that closes the node next: start the node if it
+                                      has peers or a relay, and give them some seconds to receive
+                                      the decision. Since 0.6. */
+    MESHSYNC_REVOKE_KEEP_TICKETS = 16, /**< Withdraw no ticket. Since 0.6. */
+    MESHSYNC_REVOKE_ALL_TICKETS = 32   /**< Withdraw every open ticket. Since 0.6. */
 } meshsync_revoke;
 
 /**
@@ -298,25 +308,51 @@ typedef enum meshsync_revoke {
  * received are kept. All its other writes are ignored (excluded) on every node. Nodes that know of
  * the revocation send the device no new data, but the device keeps the data that it already has.
  *
- * If the space has a relay, MESHSYNC_REVOKE_DEVICE and meshsync_access_replace() first read its
- * mailbox for up to 10 seconds, even on a node that is not started. A failure raises an alarm.
+ * The call therefore first fetches from the space's storage, relay and peers. If the device can
+ * write, the call fails unless the storage and the relay answer. In a space without either, a peer
+ * must answer if this node has an address of another member. Peers need a started node.
  *
- * The tickets that the device issued stop working. However, the person who has the device could
- * join again from a new device, with any other ticket that is still open. After a revocation, list
- * the open tickets with meshsync_invite_next() and close them with meshsync_invite_withdraw(). In
- * particular, withdraw the ticket with which the device joined (meshsync_access.ticket). The same
- * advice applies after meshsync_access_replace() and meshsync_access_recover().
+ * The tickets that the device issued stop working, and those with which it joined are withdrawn in
+ * the same change. In a space with a storage, so is every ticket without a use limit, because it
+ * decrypts new data. meshsync_access_replace() and meshsync_access_recover() follow the same rules.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND  The device is not a member.
- * @retval MESHSYNC_E_REFUSED    See meshsync_access_grant().
- * @threads Any. Blocks on the disk.
+ * @retval MESHSYNC_E_NOT_FOUND    The device is not a member.
+ * @retval MESHSYNC_E_REFUSED      See meshsync_access_grant().
+ * @retval MESHSYNC_E_UNREACHABLE  This node may lack writes of the device, and nothing was changed.
+ * @threads Any. Blocks on the disk and the network.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_revoke(meshsync_space *space,
                                                                        const uint8_t *device,
                                                                        meshsync_revoke what,
                                                                        meshsync_error *error);
+
+/**
+ * Iterate, in order of id, over the invitations that meshsync_access_revoke() would withdraw. For
+ * the first call, set @p id to all zeros. Returns MESHSYNC_E_END after the last invitation, and
+ * fails if this device may not revoke @p device.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_access_next_ticket(meshsync_space *space, const uint8_t *device, meshsync_revoke what,
+                            uint8_t id[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
+
+/**
+ * Iterate, in order of id, over the devices of which this node has writes without effect, because
+ * the device lacked the right to make them. For the first call, set @p device to all zeros. Returns
+ * MESHSYNC_E_END after the last device.
+ *
+ * @param[out] changes  Receives the number of the device's excluded changes that contain data.
+ *
+ * @threads Any. Reads the store. Each call visits all excluded changes.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_access_next_excluded(meshsync_space *space, uint8_t device[MESHSYNC_NODE_ID_BYTES],
+                              uint64_t *changes, meshsync_error *error);
 
 /**
  * Iterate, in order of id, over the members that MESHSYNC_REVOKE_INVITED would remove together with
@@ -393,6 +429,28 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_recover_with(mes
                                                                              const char *label,
                                                                              meshsync_error *error);
 
+/**
+ * Like meshsync_access_replace_with(), with a choice of how to sync and which tickets to withdraw.
+ *
+ * @param[in] flags  Values of enum meshsync_revoke, other than INVITED and STOLEN.
+ *
+ * @threads Any. Blocks on the disk and the network.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_replace_flags(
+    meshsync_space *space, const uint8_t *old_device, const uint8_t *new_device, const char *label,
+    uint64_t flags, meshsync_error *error);
+
+/**
+ * Like meshsync_access_recover_with(), with the flags of meshsync_access_replace_flags().
+ *
+ * @threads Any. Blocks on the disk and the network.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_access_recover_flags(meshsync_space *space, const char *key, const uint8_t *instead,
+                              const char *label, uint64_t flags, meshsync_error *error);
+
 /** One access decision: a grant or a revocation. */
 typedef struct meshsync_decision {
     size_t size;                            /**< Set this to the sizeof of the struct. */
@@ -428,10 +486,8 @@ typedef struct meshsync_invite {
     uint8_t inviter[MESHSYNC_NODE_ID_BYTES]; /**< The device that issued the ticket. */
     uint64_t made_ms;                        /**< When the ticket was created, in Unix milliseconds
                                                   by the issuer's clock. */
-    uint64_t expires_ms;                     /**< The expiry time in Unix milliseconds (not
-                                                  seconds), or 0 for never. A time in seconds is
-                                                  taken as a date in 1970, so the ticket has already
-                                                  expired. */
+    uint64_t expires_ms;                     /**< The expiry time, as in meshsync_space_invite(). A
+                                                  listed invitation has 0 if it never expires. */
     uint64_t uses;                           /**< Maximum number of devices that the ticket admits,
                                                   or 0 for no limit. */
     uint64_t used;                           /**< Number of devices that the ticket has admitted. */
@@ -493,22 +549,33 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_next_open(meshsy
                                                                           meshsync_error *error);
 
 /**
- * Withdraw an invitation, so that its ticket admits no more devices. Only the issuer can withdraw
- * an invitation. Devices that this node has already seen join remain members.
+ * Withdraw an invitation, so that its ticket admits no more devices. Its issuer and any
+ * administrator can do that. Devices that this node has already seen join remain members.
  *
  * A ticket without a use limit may already have been used by a device that this node has not seen
  * yet. When this node learns of such a device, it raises an alarm and sets
- * meshsync_access.withdrawn. If this node is an administrator, it also revokes that device.
+ * meshsync_access.withdrawn. If this node is an administrator, it also revokes that device. An
+ * administrator therefore first syncs, as meshsync_access_revoke() does.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The invitation does not exist.
- * @retval MESHSYNC_E_REFUSED    Another device issued the invitation, or the space has version 1.
- * @threads Any. Blocks on the disk.
+ * @retval MESHSYNC_E_REFUSED    This device may not withdraw it, or the space has version 1.
+ * @retval MESHSYNC_E_UNREACHABLE  See meshsync_access_revoke().
+ * @threads Any. Blocks on the disk and the network.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_withdraw(meshsync_space *space,
                                                                          const uint8_t *id,
                                                                          meshsync_error *error);
+
+/**
+ * Like meshsync_invite_withdraw(), with MESHSYNC_REVOKE_OFFLINE or MESHSYNC_REVOKE_START.
+ *
+ * @threads Any. Blocks on the disk and the network.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_invite_withdraw_flags(
+    meshsync_space *space, const uint8_t *id, uint64_t flags, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -339,7 +339,8 @@ class space
             return meshsync_space_relay_wait(raw_, detail::count(timeout), error);
         });
     }
-    /** Creates a ticket with which other devices can join. Keep it secret. */
+    /** Creates a ticket with which other devices can join. Keep it secret. It expires after 24
+     * hours, or at the given Unix time, which may be MESHSYNC_EXPIRES_NEVER. */
     result<std::string> invite(std::uint64_t expires_ms = 0)
     {
         std::string text(MESHSYNC_TICKET_TEXT_BYTES_MAX, '\0');

@@ -61,6 +61,10 @@ int read_deadline(struct cli_context *ctx, const char *name, const char *text, u
     struct timespec now = {.tv_sec = 0};
     (void)clock_gettime(CLOCK_REALTIME, &now);
     const uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    if (strcmp(text, "never") == 0) {
+        *ms = 0;
+        return CLI_EXIT_DONE;
+    }
     if (looks_like_date(text, now_ms)) {
         return cli_usage(ctx,
                          "%s: '%s' could be a date or a number of seconds: write %.4s-%.*s%s%s for "

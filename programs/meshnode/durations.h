@@ -10,7 +10,8 @@
 int read_span(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
 /* Parses a duration that may be zero. A number without a unit means seconds. */
 int read_seconds(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
-/* Parses a future time, or a duration from now as in read_seconds(), into Unix milliseconds. */
+/* Parses a future time, or a duration from now as in read_seconds(), into Unix milliseconds.
+ * 'never' gives 0. */
 int read_deadline(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
 
 #endif

@@ -315,22 +315,27 @@ static PyObject *access_name(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_grant(space, device, rights, level, label) */
+/* access_grant(space, device, rights, level, label, flags) */
 static PyObject *access_grant(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *device = NULL;
-    unsigned long long rights = 0, level = 0;
+    unsigned long long rights = 0, level = 0, flags = 0;
     const char *label = NULL;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sKKz", core.space, &space, &device, &rights, &level, &label) ||
+    if (!PyArg_ParseTuple(args, "O!sKKzK", core.space, &space, &device, &rights, &level, &label,
+                          &flags) ||
         core_check(space->node) != 0 || access_id(device, id) != 0) {
         return NULL;
     }
-    const meshsync_grant grant = {
-        .size = sizeof grant, .device = id, .rights = rights, .level = level, .label = label};
+    const meshsync_grant grant = {.size = sizeof grant,
+                                  .device = id,
+                                  .rights = rights,
+                                  .level = level,
+                                  .label = label,
+                                  .flags = flags};
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status = meshsync_access_grant(space->handle, &grant, &error);
     core_acquire_gil(space->node, state);
@@ -357,41 +362,71 @@ static PyObject *access_revoke(PyObject *module, PyObject *args)
     return access_done(status, &error);
 }
 
-/* access_replace(space, old_device, new_device, label) */
+/* access_next_ticket(space, device, what, after): returns the id of the next ticket that the
+ * revocation would withdraw, or None. */
+static PyObject *access_next_ticket(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *device = NULL, *after = NULL;
+    int what = 0;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES], ticket[MESHSYNC_NODE_ID_BYTES];
+    char text[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sis", core.space, &space, &device, &what, &after) ||
+        core_check(space->node) != 0 || access_id(device, id) != 0 ||
+        access_id(after, ticket) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status =
+        meshsync_access_next_ticket(space->handle, id, (meshsync_revoke)what, ticket, &error);
+    core_acquire_gil(space->node, state);
+    if (status != MESHSYNC_OK) {
+        return access_done(status == MESHSYNC_E_END ? MESHSYNC_OK : status, &error);
+    }
+    meshsync_hex_format(ticket, sizeof ticket, text);
+    return PyUnicode_FromString(text);
+}
+
+/* access_replace(space, old_device, new_device, label, flags) */
 static PyObject *access_replace(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *old_device = NULL, *new_device = NULL, *label = NULL;
+    unsigned long long flags = 0;
     uint8_t old_id[MESHSYNC_NODE_ID_BYTES], new_id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!ssz", core.space, &space, &old_device, &new_device, &label) ||
+    if (!PyArg_ParseTuple(args, "O!sszK", core.space, &space, &old_device, &new_device, &label,
+                          &flags) ||
         core_check(space->node) != 0 || access_id(old_device, old_id) != 0 ||
         access_id(new_device, new_id) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
-        meshsync_access_replace_with(space->handle, old_id, new_id, label, &error);
+        meshsync_access_replace_flags(space->handle, old_id, new_id, label, flags, &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
 
-/* access_recover(space, key, instead, label): `instead` is the device to revoke, or None. */
+/* access_recover(space, key, instead, label, flags): `instead` is the device to revoke, or None. */
 static PyObject *access_recover(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *key = NULL, *instead = NULL, *label = NULL;
+    unsigned long long flags = 0;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!szz", core.space, &space, &key, &instead, &label) ||
+    if (!PyArg_ParseTuple(args, "O!szzK", core.space, &space, &key, &instead, &label, &flags) ||
         core_check(space->node) != 0 || (instead != NULL && access_id(instead, id) != 0)) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_access_recover_with(
-        space->handle, key, instead != NULL ? id : NULL, label, &error);
+    const meshsync_status status = meshsync_access_recover_flags(
+        space->handle, key, instead != NULL ? id : NULL, label, flags, &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
@@ -487,13 +522,14 @@ static PyObject *access_withdraw(PyObject *module, PyObject *args)
     const char *text = NULL;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = 0};
+    unsigned long long flags = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &text) || core_check(space->node) != 0 ||
-        access_id(text, id) != 0) {
+    if (!PyArg_ParseTuple(args, "O!sK", core.space, &space, &text, &flags) ||
+        core_check(space->node) != 0 || access_id(text, id) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_invite_withdraw(space->handle, id, &error);
+    const meshsync_status status = meshsync_invite_withdraw_flags(space->handle, id, flags, &error);
     core_acquire_gil(space->node, state);
     return access_done(status, &error);
 }
@@ -510,6 +546,7 @@ static PyMethodDef access_functions[] = {
     {"access_name", access_name, METH_VARARGS, NULL},
     {"access_grant", access_grant, METH_VARARGS, NULL},
     {"access_revoke", access_revoke, METH_VARARGS, NULL},
+    {"access_next_ticket", access_next_ticket, METH_VARARGS, NULL},
     {"access_replace", access_replace, METH_VARARGS, NULL},
     {"next_key", access_next_key, METH_VARARGS, NULL},
     {"previous_id", access_previous_id, METH_VARARGS, NULL},

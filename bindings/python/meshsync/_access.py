@@ -28,7 +28,8 @@ _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "
 _ROTATION_ACTIONS = ("replace", "revoke", "recover", "upgrade", "impossible")
 _ROLES = {"reader": 1, "writer": 7, "pusher": 15, "member": 31}
 _GRANTS = {**_ROLES, "admin": _ROLES["member"], "signer": _ACTIONS["sign"]}
-_REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
+_REVOKE_INVITED, _REVOKE_STOLEN, _REVOKE_OFFLINE = 1, 2, 4
+_REVOKE_KEEP_TICKETS, _REVOKE_ALL_TICKETS = 16, 32
 _ADMIN_LEVEL, _LEVEL_MAX = 2, 15
 _SECRET_PREFIXES = ("mst", "msr", "msk")
 _ID_CHARS = 64
@@ -146,14 +147,25 @@ class Revoked(list[Access]):
     """The list of devices that a call revoked.
 
     Attributes:
-        open_tickets: Invitations that a user of a revoked device could use to join again.
-        withdrawn: Invitations that were withdrawn because of `withdraw_tickets=True`.
+        open_tickets: Invitations that still admit devices.
+        withdrawn: Invitations that the call withdrew.
     """
 
     def __init__(self, devices: Iterable[Access] = ()) -> None:
         super().__init__(devices)
         self.open_tickets: list[Invitation] = []
         self.withdrawn: list[Invitation] = []
+
+
+def _sort_tickets(targets: list[Access], before: list[Invitation],
+                  after: list[Invitation]) -> Revoked:
+    """Compare the open tickets, apart from those that end because their issuer is revoked."""
+    result = Revoked(targets)
+    gone, still_open = {one.device for one in targets}, {one.id for one in after}
+    result.open_tickets = [one for one in after if one.inviter not in gone]
+    result.withdrawn = [one for one in before
+                        if one.inviter not in gone and one.id not in still_open]
+    return result
 
 
 def _rights(bits: int) -> frozenset[str]:
@@ -261,6 +273,12 @@ def ticket(space: _core.Space, expires_ms: int, uses: int | None, role: str | No
                                mine)
 
 
+def _flags(offline: bool, keep_tickets: bool = False, withdraw_tickets: bool = False) -> int:
+    return (_REVOKE_OFFLINE * flag("offline", offline)
+            | _REVOKE_KEEP_TICKETS * flag("keep_tickets", keep_tickets)
+            | _REVOKE_ALL_TICKETS * flag("withdraw_tickets", withdraw_tickets))
+
+
 class AccessMixin(SpaceBase):
     """The access control methods of Space.
 
@@ -318,7 +336,7 @@ class AccessMixin(SpaceBase):
         _core.access_name(self, name)
 
     def grant(self, device: str | Access, role: str, *, level: int | None = None,
-              label: str | None = None) -> None:
+              label: str | None = None, offline: bool = False) -> None:
         """Set the role of a device, reinstating the device if it was revoked.
 
         Args:
@@ -332,6 +350,7 @@ class AccessMixin(SpaceBase):
                 authority: level 2 outranks level 3.
             label: The label that the space requires. A device that is not a member needs it, and
                 keeps it until the device is revoked.
+            offline: Take rights away without syncing first. See revoke().
         """
         if role != "admin" and level is not None:
             raise Invalid(f"level={level} applies only to the role 'admin', not to {role!r}")
@@ -343,61 +362,75 @@ class AccessMixin(SpaceBase):
                           f"{_LEVEL_MAX}")
         device = device_of(self, device)
         warn_unless_caught_up(self)
-        _core.access_grant(self, device, _GRANTS[role], level if role == "admin" else 0, label)
+        _core.access_grant(self, device, _GRANTS[role], level if role == "admin" else 0, label,
+                           _flags(offline))
         self._warn_of_keys(device)
 
     def revoke(self, device: str | Access, *, with_invited: bool = False,
                withdraw_tickets: bool = False, dry_run: bool = False,
-               stolen: bool = False) -> Revoked:
-        """Revoke a device's access. Its later writes are excluded on all nodes.
+               stolen: bool = False, offline: bool = False, keep_tickets: bool = False) -> Revoked:
+        """Revoke a device's access, and withdraw the ticket with which it joined.
 
-        So are earlier writes that this node has not received, even if a relay has them. To keep
-        those, sync first, as with wait_relay(). Afterwards, if you trust the device, reinstate it
-        with grant(), sync both nodes, and revoke it again.
+        All nodes exclude the device's writes that this node lacks, so the call first syncs with the
+        storage, the relay and known peers. In a space with a storage, it also withdraws every
+        ticket without a use limit.
 
         Args:
             device: A device ID, a unique ID prefix or name, or an item of access().
             with_invited: Also revoke the members that the device invited or admitted, recursively.
-            withdraw_tickets: Withdraw this node's tickets that can still admit devices.
+            withdraw_tickets: Withdraw every ticket that can still admit devices.
             dry_run: Return the result without changing anything.
-            stolen: Also void the snapshots that the device has signed, except those that this node
-                holds. A node that has accepted a voided snapshot must join the space again.
+            stolen: Do not sync first, and also void the snapshots that the device has signed,
+                except those that this node holds. A node that has accepted a voided snapshot must
+                join the space again.
+            offline: Do not sync first, even if that excludes writes that others have acknowledged.
+            keep_tickets: Withdraw no ticket, so the device's owner can join again.
 
         Returns:
-            The revoked devices. The result's `open_tickets` lists the tickets that are still valid.
-                A user of a revoked device could join again with one, so they are also logged.
+            The revoked devices, with the tickets that were withdrawn and those that remain open.
+
+        Raises:
+            Unreachable: This node may lack writes of the device. Nothing was changed.
         """
         with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
-        withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         what = _REVOKE_INVITED * with_invited | _REVOKE_STOLEN * flag("stolen", stolen)
+        flags = what | _flags(offline, keep_tickets, withdraw_tickets)
         device = _device_named(self, device, what != 0)
         invited = _core.access_invited(self, device) if with_invited else []
+        before = self._invitations(only_open=True)
         if not dry_run:
-            _core.access_revoke(self, device, what)
+            _core.access_revoke(self, device, flags)
             self._warn_of_keys(device)
         targets = [explain(self, one, "read", None, None)
                  for one in (device, *(found[0] for found in invited))]
-        if dry_run:
-            warn_unless_caught_up(self)
-            self._check_revoke(targets, what != 0)
-            targets = [one for one in targets if one]
-        return self._check_tickets(targets, withdraw_tickets, dry_run)
+        if not dry_run:
+            return self._revoked(targets, before)
+        warn_unless_caught_up(self)
+        self._check_revoke(targets, what != 0)
+        closing = ["0" * _ID_CHARS]
+        while found := _core.access_next_ticket(self, device, flags, closing[-1]):
+            closing.append(found)
+        return _sort_tickets([one for one in targets if one], before,
+                             [one for one in before if one.id not in closing])
 
     def replace(self, old: str | Access, new: str | Access, *, label: str | None = None,
-                withdraw_tickets: bool = False) -> Revoked:
+                withdraw_tickets: bool = False, offline: bool = False,
+                keep_tickets: bool = False) -> Revoked:
         """Give the rights of the device `old` to the device `new`, and revoke `old`.
 
-        Open tickets are handled as in revoke(). The new device does not inherit a required label:
-        pass `label` as in grant().
+        The call syncs and withdraws tickets as revoke() does. The new device does not inherit a
+        required label: pass `label` as in grant().
         """
-        withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
+        flags = _flags(offline, keep_tickets, withdraw_tickets)
         old, new = device_of(self, old), device_of(self, new)
-        _core.access_replace(self, old, new, label)
+        before = self._invitations(only_open=True)
+        _core.access_replace(self, old, new, label, flags)
         self._warn_of_keys(old, new)
-        return self._check_tickets([explain(self, old, "read", None, None)], withdraw_tickets)
+        return self._revoked([explain(self, old, "read", None, None)], before)
 
     def recover(self, key: str, instead: str | Access | None = None, *, label: str | None = None,
-                withdraw_tickets: bool = False) -> Revoked:
+                withdraw_tickets: bool = False, offline: bool = False,
+                keep_tickets: bool = False) -> Revoked:
         """Use the recovery key to make this device an administrator of level 1.
 
         Args:
@@ -405,14 +438,17 @@ class AccessMixin(SpaceBase):
             instead: A device to revoke at the same time, such as a lost founder.
             label: The label that the space requires, if this device has lost it.
             withdraw_tickets: See revoke().
+            offline: See revoke().
+            keep_tickets: See revoke().
         """
-        withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
+        flags = _flags(offline, keep_tickets, withdraw_tickets)
         old = None if instead is None else device_of(self, instead)
-        _core.access_recover(self, str(key), old, label)
+        before = self._invitations(only_open=True)
+        _core.access_recover(self, str(key), old, label, flags)
         if old is not None:
             self._warn_of_keys(old, self.node.id)
         targets = [] if old is None else [explain(self, old, "read", None, None)]
-        return self._check_tickets(targets, withdraw_tickets)
+        return self._revoked(targets, before)
 
     def rotation_steps(self) -> dict[str, str]:
         """Return this device's old IDs that are still valid here, and how to invalidate each.
@@ -458,29 +494,12 @@ class AccessMixin(SpaceBase):
                 raise Refused(f"only an administrator who outranks {one.device[:_SHORT_CHARS]} "
                               "can revoke it")
 
-    def _check_tickets(self, targets: list[Access], withdraw: bool,
-                       dry_run: bool = False) -> Revoked:
-        result = Revoked(targets)
-        gone = {one.device for one in targets}
-        for invitation in self._invitations(only_open=True):
-            if invitation.inviter in gone:
-                continue  # A revocation closes the tickets that the device created.
-            if withdraw and invitation.inviter == self.node.id:
-                if not dry_run:
-                    self.withdraw(invitation)
-                result.withdrawn.append(invitation)
-            else:
-                result.open_tickets.append(invitation)
-        if targets and result.open_tickets and not dry_run:
-            logger.warning("the owner of a revoked device could join again with an open ticket: "
-                           "%s; call space.withdraw() on the device that created it",
-                           ", ".join(one.id[:_SHORT_CHARS] for one in result.open_tickets))
-        if targets and not dry_run and (storage := cast(Any, self).storage()):
+    def _revoked(self, targets: list[Access], before: list[Invitation]) -> Revoked:
+        if targets and (storage := cast(Any, self).storage()):
             logger.warning("withdraw the device's credentials for %r: until then, it can read the "
-                           "earlier data there, and delete any object, even this revocation%s",
-                           storage.url,
-                           "; an open ticket also opens new data" if storage.open_tickets else "")
-        return result
+                           "earlier data there, and delete any object, even this revocation",
+                           storage.url)
+        return _sort_tickets(targets, before, self._invitations(only_open=True))
 
     def decisions(self) -> list[Decision]:
         """List all access decisions, oldest first.
@@ -502,15 +521,16 @@ class AccessMixin(SpaceBase):
                            used, _rights(rights), own, is_open)
                 for id, inviter, made_ms, expires_ms, uses, used, rights, own, is_open in found]
 
-    def withdraw(self, invitation: str | Invitation) -> None:
-        """Close an invitation that this node created.
+    def withdraw(self, invitation: str | Invitation, *, offline: bool = False) -> None:
+        """Close an invitation that this node created or, as an administrator, any invitation.
 
         A device that joined with the ticket remains a member if this node already knows about it.
         Any other device that used the ticket is marked `withdrawn_ticket` in access(), and an
-        administrator's node revokes it.
+        administrator's node revokes it. An administrator therefore syncs first, as in revoke().
 
         Args:
             invitation: An item of invitations(), its ID, or a unique ID prefix.
+            offline: Do not sync first.
         """
         text = invitation.id if isinstance(invitation, Invitation) else invitation
         _check_id("invitation", text, "see space.invitations()")
@@ -518,4 +538,4 @@ class AccessMixin(SpaceBase):
             text = _expand_id(text, [one.id for one in self.invitations()], "invitation",
                               "see space.invitations()")
         warn_unless_caught_up(self)
-        _core.access_withdraw(self, text)
+        _core.access_withdraw(self, text, _flags(offline))

@@ -141,19 +141,20 @@ def span(name: str, value: Any) -> timedelta:
 
 
 def expiry_ms(expires: timedelta | datetime | str | None) -> int:
-    """Return the expiry time of a ticket in Unix milliseconds, or 0 for never."""
+    """Return the expiry time of a ticket as the C library takes it."""
     if expires is None:
-        return 0
+        return 0  # The library's default.
+    if isinstance(expires, str) and expires == "never":
+        return U64_MAX  # MESHSYNC_EXPIRES_NEVER
     expires = _times.deadline("expires", expires)
     now_ms = time.time() * 1000
     at_ms = int(now_ms + expires / timedelta(milliseconds=1) if isinstance(expires, timedelta)
                 else to_us(expires) // 1000)
     if not isinstance(expires, (timedelta, datetime)):  # Read as microseconds since 1970.
-        remedy = "pass a timedelta, a datetime with a time zone, or None for never"
-        if expires != 0 and not now_ms < at_ms <= U64_MAX:
+        remedy = "pass a timedelta, a datetime with a time zone, or 'never'"
+        if not now_ms < at_ms <= U64_MAX:
             raise TypeError(f"expires={expires!r} is not a time in the future: {remedy}")
-        warn(f"expires={expires!r} is treated as "
-             f"{'microseconds since 1970' if expires else 'never'}: {remedy}")
+        warn(f"expires={expires!r} is treated as microseconds since 1970: {remedy}")
         return at_ms
     if at_ms <= now_ms:
         warn(f"expires={expires!r} is in the past: the ticket will admit nobody")

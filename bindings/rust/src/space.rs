@@ -35,15 +35,22 @@ pub enum Role {
     Member = sys::MESHSYNC_ROLE_MEMBER,
 }
 
-/// The settings of a ticket. By default, it admits any number of members and never expires.
+/// The settings of a ticket. By default, it admits any number of members for 24 hours.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Invite {
     /// The rights of the admitted devices.
     pub role: Role,
     /// The maximum number of devices, or 0 for no limit.
     pub uses: u64,
-    /// When the ticket expires.
+    /// When the ticket expires, which may be [`Invite::never`]. `None` is 24 hours from now.
     pub expires: Option<SystemTime>,
+}
+
+impl Invite {
+    /// The expiry time of a ticket that never expires.
+    pub fn never() -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(u64::MAX) // MESHSYNC_EXPIRES_NEVER
+    }
 }
 
 /// A tag or an alias.
@@ -131,7 +138,7 @@ impl Space {
         let wish = sys::meshsync_invite {
             rights,
             uses: settings.uses,
-            expires_ms: settings.expires.map_or(0, |at| unix_ms(at).clamp(1, 1 << 63) as u64),
+            expires_ms: settings.expires.map_or(0, |at| unix_ms(at).clamp(1, u64::MAX.into()) as u64),
             ..Default::default()
         };
         let mut ticket = [0; sys::MESHSYNC_TICKET_TEXT_BYTES_MAX];

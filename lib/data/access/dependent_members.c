@@ -394,6 +394,31 @@ bool msy_guests_authorized(const struct msy_perms *perms, const uint8_t invite[3
     return ticket != NULL && ticket->made != 0 && msy_rules_admits(perms->rules, ticket->made - 1);
 }
 
+bool msy_guests_withdrawn(const struct msy_perms *perms, const uint8_t invite[32])
+{
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
+    return ticket != NULL && ticket->withdrawn != 0;
+}
+
+bool msy_guests_used(const struct msy_perms *perms, const uint8_t device[32],
+                     const uint8_t invite[32])
+{
+    uint32_t index = 0;
+    const struct perms_device *found = msy_perms_find(perms, device, &index);
+    if (found == NULL || found->joined == 0) {
+        return false;
+    }
+    const uint32_t end = found->rejoined ? perms->source.records_count : found->joined;
+    for (uint32_t i = found->rejoined ? 0 : end - 1; i < end; i++) {
+        const struct msy_records_entry *record = &perms->source.records[i];
+        if (record->type == MSY_RULES_MEMBER && msy_perms_author(perms, i) == index &&
+            memcmp(record->subject, invite, sizeof record->subject) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32],
                           uint64_t *last_ms)
 {

@@ -49,6 +49,14 @@ bool msy_guests_ticket(const struct msy_perms *perms, const uint8_t device[32],
  * Otherwise the invitation admits nobody. If an administrator sees the invitation and only then
  * grants the permission, the invitation stays invalid. */
 bool msy_guests_authorized(const struct msy_perms *perms, const uint8_t invite[32]);
+/* The expiry time in the record with which an administrator withdraws another device's invitation.
+ * The permission rules take that record for an invitation of its own, which must admit nobody. */
+enum { MSY_INVITE_ENDED_MS = 1 };
+/* True if the issuer or an administrator has withdrawn the invitation. */
+bool msy_guests_withdrawn(const struct msy_perms *perms, const uint8_t invite[32]);
+/* True if the device has ever joined with the invitation. */
+bool msy_guests_used(const struct msy_perms *perms, const uint8_t device[32],
+                     const uint8_t invite[32]);
 /* Counts the devices that last joined with the given invitation. *last_ms receives the time of the
  * most recent join with that invitation. */
 uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32],

@@ -435,7 +435,7 @@ static uint64_t perms_lsn(const struct msy_perms *perms, uint32_t number)
     return number != 0 ? perms->source.records[number - 1].lsn : 0;
 }
 
-/* Finds each device's latest member record, and the records that create and withdraw tickets. */
+/* Finds each device's latest member record, and the record that creates each ticket. */
 static void perms_index_tickets(struct msy_perms *perms)
 {
     const struct msy_records_entry *records = perms->source.records;
@@ -449,13 +449,23 @@ static void perms_index_tickets(struct msy_perms *perms)
             *made = *made == 0 || records[i].lsn < perms_lsn(perms, *made) ? i + 1 : *made;
         }
     }
+}
+
+/* An issuer or an administrator can withdraw a ticket. This needs the evaluated rules. */
+static void perms_find_withdrawals(struct msy_perms *perms)
+{
+    const struct msy_records_entry *records = perms->source.records;
     for (uint32_t i = 0; i < perms->source.records_count; i++) {
         if (records[i].type != MSY_RULES_INVITATION) {
             continue;
         }
         struct perms_ticket *ticket = &perms->tickets[perms->records[i].subject];
+        const uint32_t author = msy_perms_author(perms, i);
         if (i + 1 != ticket->made && records[i].time_ms != 0 &&
-            msy_perms_author(perms, i) == msy_perms_author(perms, ticket->made - 1) &&
+            (author == msy_perms_author(perms, ticket->made - 1) ||
+             (records[i].time_ms == MSY_INVITE_ENDED_MS &&
+              msy_rules_may(perms->rules, author, &perms->records[i].at).level <
+                  MSY_RULES_LEVELS)) &&
             (ticket->withdrawn == 0 || records[i].lsn < perms_lsn(perms, ticket->withdrawn))) {
             ticket->withdrawn = i + 1;
         }
@@ -520,6 +530,9 @@ static meshsync_status perms_build(struct msy_perms *perms, struct msy_store_txn
     status = msy_rules_new(perms->alloc, &perms->input, &perms->rules);
     for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {
         perms->answers[i].now = msy_rules_may(perms->rules, i, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        perms_find_withdrawals(perms);
     }
     return status;
 }

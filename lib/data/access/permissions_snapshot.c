@@ -183,6 +183,11 @@ bool msy_perms_admits(const struct msy_perms *perms, const uint8_t device[32],
         msy_rules_why(perms->rules, index).decided != MSY_RULES_NONE) {
         return false; /* An administrator revoked the device. */
     }
+    const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
+    if (ticket != NULL && ticket->withdrawn != 0 &&
+        perms->source.records[ticket->withdrawn - 1].time_ms == MSY_INVITE_ENDED_MS) {
+        return false; /* `open_ms` covers only the issuer's own records. */
+    }
     for (uint32_t i = 0; i < perms->source.records_count; i++) {
         const struct msy_records_entry *record = &perms->source.records[i];
         if (record->type == MSY_RULES_INVITATION && msy_rules_admits(perms->rules, i) &&

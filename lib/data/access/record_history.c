@@ -394,7 +394,9 @@ meshsync_status msy_query_invite_with(const struct msy_perms *perms, struct msy_
 {
     const struct perms_ticket *ticket = perms != NULL ? msy_perms_ticket(perms, key) : NULL;
     if (ticket == NULL || ticket->records != 1) {
-        return msy_query_invite(txn, space, key, invite);
+        const meshsync_status status = msy_query_invite(txn, space, key, invite);
+        invite->withdrawn = invite->withdrawn || (ticket != NULL && ticket->withdrawn != 0);
+        return status;
     }
     const struct msy_records_entry *record = &perms->source.records[ticket->made - 1];
     uint64_t hlc = 0;

@@ -72,15 +72,14 @@ meshsync_status msy_query_before(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_query_past *past);
 /* The recorded state of an invitation. */
 struct msy_query_invite {
-    uint8_t author[32];  /* The issuer, which is the only device that can withdraw the
-                            invitation. */
+    uint8_t author[32];  /* The issuer. */
     uint64_t made_ms;    /* Time of issue, by the issuer's clock. */
     uint64_t expires_ms; /* Expiry time, or 0 for none. */
     uint64_t uses;       /* Maximum number of devices, or 0 for no limit. */
     uint32_t actions;    /* Bitmask of enum msy_action. */
     bool own;            /* True if the invitation is for other devices of the issuer's user. */
-    bool withdrawn;
-    uint64_t lsn; /* LSN of the invitation's first record. */
+    bool withdrawn;      /* Only msy_query_invite_with() knows of a withdrawal by another device. */
+    uint64_t lsn;        /* LSN of the invitation's first record. */
 };
 /* Reads an invitation. Returns E_NOT_FOUND if this node does not have it. */
 meshsync_status msy_query_invite(struct msy_store_txn *txn, uint32_t space, const uint8_t key[32],

@@ -78,7 +78,8 @@ static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_
     if (claim->proof == NULL) { /* Without a proof, only the issuer is checked. The device may have
                                    been admitted by a decision that this node lacks. */
         *reason = issuer_may ? *reason : MESHSYNC_REFUSAL_INVITER;
-    } else if (invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) {
+    } else if ((invite->expires_ms != 0 && claim->at_ms > invite->expires_ms) ||
+               (valid && perms != NULL && msy_guests_withdrawn(perms, claim->invite))) {
         *reason = valid ? MESHSYNC_REFUSAL_TICKET_WITHDRAWN : MESHSYNC_REFUSAL_TICKET_EXPIRED;
     } else if (valid) {
         *reason = issuer_may && invite->uses != 0 ? MESHSYNC_REFUSAL_TICKET_USED_UP

@@ -101,7 +101,8 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
     if (status == MESHSYNC_OK) {
         const struct msy_perms *perms = msy_track_latest_perms(space);
         open = msy_guests_authorized(perms, guest->key) &&
-               (!guest->counts || msy_perms_used(perms, guest->key) < invite->uses);
+               (!guest->counts || (msy_perms_used(perms, guest->key) < invite->uses &&
+                                   !msy_guests_withdrawn(perms, guest->key)));
     }
     if (status == MESHSYNC_OK && guest->rejoined) {
         /* The holder of a withdrawn ticket must not renew its access with a ticket of its own. */

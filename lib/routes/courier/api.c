@@ -346,23 +346,15 @@ static meshsync_status relay_call(meshsync_space *space, struct msy_share_messag
                                        : relay_execute(space, &request, reply, error);
 }
 
-static void relay_fetch(meshsync_space *space)
+static meshsync_status relay_fetch(meshsync_space *space, meshsync_error *error)
 {
     struct msy_relay_place place;
     struct relay_reply reply;
-    meshsync_error error = {.status = MESHSYNC_OK};
-    if (space->node->simulation == NULL &&
-        (relay_place(space, &place, &error) != MESHSYNC_OK ||
-         (place.address[0] != '\0' &&
-          relay_call(space, (struct msy_share_message){.a = RELAY_FETCH}, &reply, &error) !=
-              MESHSYNC_OK))) {
-        meshsync_error alarm;
-        (void)msy_fail(
-            &alarm, MESHSYNC_E_UNREACHABLE,
-            "cannot fetch from the relay, so the device's writes that wait there are excluded: %s",
-            error.message);
-        msy_node_alarm(space->node, space->number, &alarm);
+    const meshsync_status status = relay_place(space, &place, error);
+    if (status != MESHSYNC_OK || place.address[0] == '\0') {
+        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
     }
+    return relay_call(space, (struct msy_share_message){.a = RELAY_FETCH}, &reply, error);
 }
 
 static meshsync_status relay_change(meshsync_space *space, struct msy_share_message request,

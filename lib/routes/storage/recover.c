@@ -49,7 +49,7 @@ static meshsync_status recovery_take_over(struct msy_storage *storage, struct re
         status = MESHSYNC_OK;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_decide_recover(storage->space, own->key, NULL, own->label, error);
+        status = msy_decide_recover(storage->space, own->key, NULL, own->label, 0, error);
     }
     status = status == MESHSYNC_OK ? msy_storage_find(storage->space, &own->place, error) : status;
     if (status == MESHSYNC_OK) { /* The disk may have another mount point here. */

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
-#include "node/courier_hooks.h"
 #include "node/storage_hooks.h"
 
 _Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
@@ -36,6 +35,27 @@ static void decide_publish(meshsync_space *space, meshsync_status status,
     if (status == MESHSYNC_OK) {
         msy_storage_hooks.errand(space, errand);
     }
+}
+
+/* The flags of enum meshsync_revoke that each kind of call accepts. */
+enum {
+    DECIDE_SYNC_FLAGS = MESHSYNC_REVOKE_OFFLINE | MESHSYNC_REVOKE_START,
+    DECIDE_TICKET_FLAGS = MESHSYNC_REVOKE_KEEP_TICKETS | MESHSYNC_REVOKE_ALL_TICKETS,
+    DECIDE_REPLACE_FLAGS = DECIDE_SYNC_FLAGS | DECIDE_TICKET_FLAGS,
+    DECIDE_REVOKE_FLAGS = DECIDE_REPLACE_FLAGS | MESHSYNC_REVOKE_INVITED | MESHSYNC_REVOKE_STOLEN
+};
+
+static meshsync_status decide_check_flags(uint64_t flags, uint64_t allowed, const char *what,
+                                          meshsync_error *error)
+{
+    if ((flags & ~allowed) != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "%s: %llu has a flag that does not apply", what,
+                        (unsigned long long)flags);
+    }
+    return (flags & DECIDE_TICKET_FLAGS) != DECIDE_TICKET_FLAGS
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "tickets cannot be both kept and withdrawn: choose one");
 }
 
 static meshsync_status decide_check_label(const char *label, meshsync_error *error)
@@ -198,6 +218,9 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
     if (status == MESHSYNC_OK) {
         status = decide_check_label(full.label, error);
     }
+    if (status == MESHSYNC_OK) {
+        status = decide_check_flags(full.flags, DECIDE_SYNC_FLAGS, "grant: flags", error);
+    }
     if (status == MESHSYNC_OK && (full.level == 1 || full.level > MESHSYNC_LEVEL_MAX)) {
         status = msy_fail(error, MESHSYNC_E_INVALID, "grant: level %llu is not 0, or 2 to %d",
                           (unsigned long long)full.level, MESHSYNC_LEVEL_MAX);
@@ -208,8 +231,7 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_grant(space, full.device, (uint32_t)full.rights, (uint32_t)full.level,
-                              full.label, msy_check_inner(&inner));
+    status = msy_decide_grant(space, &full, msy_check_inner(&inner));
     decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
     return decide_leave(space->node, status, &inner, error);
 }
@@ -219,10 +241,8 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
 {
     meshsync_error inner;
     meshsync_status status = msy_check_given(device, "device", error);
-    if (status == MESHSYNC_OK &&
-        (unsigned)what > (MESHSYNC_REVOKE_INVITED | MESHSYNC_REVOKE_STOLEN)) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "what: %d is not DEVICE, INVITED or STOLEN",
-                          (int)what);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_flags((uint32_t)what, DECIDE_REVOKE_FLAGS, "what", error);
     }
     if (status == MESHSYNC_OK) {
         status = decide_enter(&space, error);
@@ -230,13 +250,28 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (what == MESHSYNC_REVOKE_DEVICE) { /* The other kinds are for thefts. */
-        msy_courier_hooks.fetch(space); /* A revocation excludes the writes that this node lacks. */
-        msy_storage_hooks.errand(space, MSY_STORAGE_BEFORE_REVOKING);
-    }
     status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
     decide_publish(space, status, MSY_STORAGE_AFTER_REVOKING);
     return decide_leave(space->node, status, &inner, error);
+}
+
+meshsync_status meshsync_access_next_ticket(meshsync_space *space, const uint8_t *device,
+                                            meshsync_revoke what,
+                                            uint8_t id[MESHSYNC_NODE_ID_BYTES],
+                                            meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(device, "device", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_given(id, "id", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = decide_check_flags((uint32_t)what, DECIDE_REVOKE_FLAGS, "what", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_decide_next_ticket(space, device, (uint32_t)what, id, msy_check_inner(&inner));
+    return msy_check_forward(status, &inner, "the tickets", error);
 }
 
 meshsync_status meshsync_access_replace(meshsync_space *space, const uint8_t *old_device,
@@ -249,8 +284,18 @@ meshsync_status meshsync_access_replace_with(meshsync_space *space, const uint8_
                                              const uint8_t *new_device, const char *label,
                                              meshsync_error *error)
 {
+    return meshsync_access_replace_flags(space, old_device, new_device, label, 0, error);
+}
+
+meshsync_status meshsync_access_replace_flags(meshsync_space *space, const uint8_t *old_device,
+                                              const uint8_t *new_device, const char *label,
+                                              uint64_t flags, meshsync_error *error)
+{
     meshsync_error inner;
     meshsync_status status = msy_check_given(old_device, "old_device", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_flags(flags, DECIDE_REPLACE_FLAGS, "flags", error);
+    }
     if (status == MESHSYNC_OK) {
         status = decide_check_label(label, error);
     }
@@ -263,9 +308,8 @@ meshsync_status meshsync_access_replace_with(meshsync_space *space, const uint8_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    msy_courier_hooks.fetch(space);
-    msy_storage_hooks.errand(space, MSY_STORAGE_BEFORE_REVOKING);
-    status = msy_decide_replace(space, old_device, new_device, label, msy_check_inner(&inner));
+    status = msy_decide_replace(space, old_device, new_device, label, (uint32_t)flags,
+                                msy_check_inner(&inner));
     decide_publish(space, status, MSY_STORAGE_AFTER_REVOKING);
     return decide_leave(space->node, status, &inner, error);
 }
@@ -280,8 +324,18 @@ meshsync_status meshsync_access_recover_with(meshsync_space *space, const char *
                                              const uint8_t *instead, const char *label,
                                              meshsync_error *error)
 {
+    return meshsync_access_recover_flags(space, key, instead, label, 0, error);
+}
+
+meshsync_status meshsync_access_recover_flags(meshsync_space *space, const char *key,
+                                              const uint8_t *instead, const char *label,
+                                              uint64_t flags, meshsync_error *error)
+{
     meshsync_error inner;
     meshsync_status status = msy_check_given(key, "key", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_flags(flags, DECIDE_REPLACE_FLAGS, "flags", error);
+    }
     if (status == MESHSYNC_OK) {
         status = decide_check_label(label, error);
     }
@@ -291,8 +345,10 @@ meshsync_status meshsync_access_recover_with(meshsync_space *space, const char *
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_recover(space, key, instead, label, msy_check_inner(&inner));
-    decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
+    status =
+        msy_decide_recover(space, key, instead, label, (uint32_t)flags, msy_check_inner(&inner));
+    decide_publish(space, status,
+                   instead != NULL ? MSY_STORAGE_AFTER_REVOKING : MSY_STORAGE_AFTER_DECIDING);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -454,15 +510,24 @@ meshsync_status meshsync_invite_next_open(meshsync_space *space, meshsync_invite
 meshsync_status meshsync_invite_withdraw(meshsync_space *space, const uint8_t *id,
                                          meshsync_error *error)
 {
+    return meshsync_invite_withdraw_flags(space, id, 0, error);
+}
+
+meshsync_status meshsync_invite_withdraw_flags(meshsync_space *space, const uint8_t *id,
+                                               uint64_t flags, meshsync_error *error)
+{
     meshsync_error inner;
     meshsync_status status = msy_check_given(id, "id", error);
+    if (status == MESHSYNC_OK) {
+        status = decide_check_flags(flags, DECIDE_SYNC_FLAGS, "flags", error);
+    }
     if (status == MESHSYNC_OK) {
         status = decide_enter(&space, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_invites_withdraw(space, id, msy_check_inner(&inner));
+    status = msy_invites_withdraw(space, id, (uint32_t)flags, msy_check_inner(&inner));
     decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
     return decide_leave(space->node, status, &inner, error);
 }

@@ -58,7 +58,10 @@ meshsync_status meshsync_read_key_revoke(meshsync_space *space, const char *name
         }
         if (strcmp(access.name, name) == 0) {
             found = true;
-            status = meshsync_access_revoke(space, access.device, MESHSYNC_REVOKE_INVITED, &inner);
+            /* A key has no changes to fetch first. */
+            status = meshsync_access_revoke(
+                space, access.device,
+                (meshsync_revoke)(MESHSYNC_REVOKE_INVITED | MESHSYNC_REVOKE_OFFLINE), &inner);
         } else if (snprintf(others + len, sizeof others - len, "%s \"%s\"", len > 0 ? "," : "",
                             access.name) >= (int)(sizeof others - len)) {
             others[len] = '\0';

@@ -66,7 +66,8 @@ static meshsync_status rejoin_withdraw_tickets(struct rejoin *at, meshsync_error
            (status = meshsync_invite_next(at->space, &invite, error)) == MESHSYNC_OK) {
         if (invite.open != 0 && invite.own == 0 &&
             memcmp(invite.inviter, at->self, sizeof at->self) == 0) {
-            status = meshsync_invite_withdraw(at->space, invite.id, error);
+            status = meshsync_invite_withdraw_flags(at->space, invite.id, MESHSYNC_REVOKE_OFFLINE,
+                                                    error);
             at->tickets += status == MESHSYNC_OK ? 1 : 0;
         }
     }

@@ -6,8 +6,8 @@
 #include "node/recovery_key_commit.h"
 #include "wire/value.h"
 
-static meshsync_status admin_add(struct msy_request *request, const struct msy_intent *record,
-                                 meshsync_error *error)
+meshsync_status msy_admin_add(struct msy_request *request, const struct msy_intent *record,
+                              meshsync_error *error)
 {
     const meshsync_value value = {.bytes = record->payload, .type = MESHSYNC_VALUE_MSGPACK};
     struct msy_intent intent = *record;
@@ -43,7 +43,7 @@ meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_int
     }
     meshsync_status status = MESHSYNC_OK;
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = admin_add(&work->request, &records[i], error);
+        status = msy_admin_add(&work->request, &records[i], error);
     }
     if (status != MESHSYNC_OK) {
         work->release(work);
@@ -72,7 +72,7 @@ meshsync_status msy_admin_write_as(meshsync_space *space, const uint8_t seed[32]
     struct msy_recovery_change change = {
         .space = space, .seed = seed, .version = version, .request = &request};
     msy_request_init(&request, &space->node->alloc);
-    meshsync_status status = admin_add(&request, record, error);
+    meshsync_status status = msy_admin_add(&request, record, error);
     status = status == MESHSYNC_OK
                  ? msy_node_begin_read(space->node, &change.txn, error)
                  : msy_fail(error, status, "control record: %s", meshsync_strerror(status));

@@ -23,6 +23,9 @@ meshsync_status msy_admin_write_as(meshsync_space *space, const uint8_t seed[32]
 meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *records,
                                      size_t count, uint64_t lsn, meshsync_token *token,
                                      meshsync_error *error);
+/* Adds a write like that of msy_admin_write() to a request. */
+meshsync_status msy_admin_add(struct msy_request *request, const struct msy_intent *record,
+                              meshsync_error *error);
 /* Commits one control record. `parts` lists the components of the record's path, and `array` is the
  * record's msgpack value. */
 meshsync_status msy_admin_record(meshsync_space *space, const meshsync_bytes *parts,

@@ -28,9 +28,9 @@ struct msy_courier_hooks {
     /* Executes a client's MSY_SHARE_SPACE_RELAY request. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                struct msy_buf *reply, meshsync_error *error);
-    /* Applies what waits in the space's mailbox, if it has one, and sends nothing. It blocks for
-     * some seconds at most, and raises an alarm if it fails. */
-    void (*fetch)(meshsync_space *space);
+    /* Applies what waits in the space's mailbox, and sends nothing. It blocks for some seconds at
+     * most. Returns E_END if the space has no mailbox. */
+    meshsync_status (*fetch)(meshsync_space *space, meshsync_error *error);
     /* meshsync_space_relay_wait(). */
     meshsync_status (*wait)(meshsync_space *space, uint64_t timeout_ms, meshsync_error *error);
     /* Names the space's mailbox in a ticket, if it has one. */

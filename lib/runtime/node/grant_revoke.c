@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include <meshsync/access.h>
-
 #include "base/dynamic_array.h"
-#include "node/catch_up.h"
+#include "node/decision_exchange.h"
+#include "node/invite_create_withdraw.h"
 #include "node/recovery_key_commit.h"
+#include "node/storage_hooks.h"
 #include "secure/recovery_key.h"
 
 enum {
@@ -39,12 +39,13 @@ struct decide {
     uint32_t devices_count, devices_cap;
     struct msy_query query;
     struct msy_work *work;
-    uint8_t author[32]; /* The signer: this node or the recovery key. */
-    uint32_t level;     /* The author's administrator level. */
-    uint32_t version;   /* The space version. */
-    bool lacks_history; /* True if this node has lost changes, and has not caught up. */
-    bool restricts;     /* True if the change being built takes rights from a member. */
-    bool strands;       /* True if a device that may have guests loses the right to invite. */
+    uint8_t author[32];     /* The signer: this node or the recovery key. */
+    uint32_t level;         /* The author's administrator level. */
+    uint32_t version;       /* The space version. */
+    struct msy_buf revoked; /* Ids of the devices that it revokes, without read keys. Owned. */
+    bool restricts;         /* True if the change being built may take rights from a member. */
+    bool excludes;          /* True if those rights allow changes. */
+    bool strands;           /* True if a device that may have guests loses the right to invite. */
     meshsync_error *error;
 };
 
@@ -58,6 +59,17 @@ struct decide_spec {
     const char *label;    /* The label that the caller grants, or NULL. */
     const char *key_name; /* The name of the read key that the grant creates, or NULL. */
     bool always; /* True if the rights also apply retroactively to the device's earlier changes. */
+};
+
+/* A call that makes a decision. Its change is built again after each sync and each conflict. */
+struct decide_call {
+    meshsync_space *space;
+    meshsync_status (*build)(struct decide *decide, const struct decide_call *call);
+    uint32_t flags;
+    const uint8_t *granted, *revoked; /* Devices, or NULL. */
+    struct decide_spec spec;          /* For `granted`. */
+    const uint8_t *seed, *author;     /* Of the recovery key, or NULL if this node signs. */
+    bool has_storage;
 };
 
 /* ---- Checks and error messages ---- */
@@ -240,6 +252,7 @@ static void decide_fini(struct decide *decide)
         decide->work->release(decide->work);
     }
     msy_query_fini(&decide->query);
+    msy_buf_fini(&decide->revoked);
     msy_free(alloc, decide->devices, decide->devices_cap * sizeof *decide->devices);
     decide_release_perms(decide);
     if (decide->txn != NULL) {
@@ -258,6 +271,7 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
     decide->space = space;
     decide->error = error;
     msy_query_init(&decide->query, &node->alloc);
+    msy_buf_init(&decide->revoked, &node->alloc, SIZE_MAX / 2);
     meshsync_status status = msy_node_begin_read(node, &decide->txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -274,13 +288,10 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
                                    const uint8_t *author, meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    meshsync_catch_up state;
-    const bool known = msy_catch_up_get(space, &state, NULL) == MESHSYNC_OK;
     meshsync_status status = decide_open(decide, space, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    decide->lacks_history = known && state.caught_up == 0 && state.cause > MESHSYNC_GAP_JOINED;
     memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
     const uint32_t number = msy_space_in(decide->txn, space->number);
     status = msy_spaces_borrow_perms(node, decide->txn, number, &decide->perms);
@@ -345,10 +356,14 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
     }
     struct msy_access access;
     msy_perms_why(decide->perms, device, &access);
-    if (access.member && (access.actions & ~spec->actions) != 0) {
-        decide->restricts = true;
-    }
+    const uint32_t lost = access.member ? access.actions & ~spec->actions : 0;
+    const bool demotes = msy_perms_now(decide->perms, device).level < spec->level;
+    decide->restricts = decide->restricts || lost != 0 || demotes;
+    decide->excludes = decide->excludes || (lost & ~(uint32_t)MSY_ACTION_READ) != 0 || demotes;
     meshsync_status status = decide_check(decide, device, spec);
+    if (status == MESHSYNC_OK && spec->out && msy_perms_read_key(decide->perms, device) == 0) {
+        status = msy_buf_append(&decide->revoked, device, 32);
+    }
     return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
 }
 
@@ -384,17 +399,26 @@ static meshsync_status decide_keep_guests(struct decide *decide)
     return status;
 }
 
-/* A revocation must work without the device, so a node that has lost changes only warns. */
-static meshsync_status decide_done(const struct decide *decide, meshsync_status status)
+/* Advances `id` to the next ticket that the revoked devices could use again, or returns E_END. With
+ * a storage, that is any unlimited one, which decrypts new data even without a join. */
+static meshsync_status decide_next_ticket(struct decide *decide, const struct decide_call *call,
+                                          uint8_t id[32], struct msy_request *request)
 {
-    static const meshsync_error warning = {
-        .message = "this node has not caught up, so the decision also excludes writes that the "
-                   "node had acknowledged and then lost: if you trust the device, grant its role "
-                   "again, sync with it, and repeat the decision"};
-    if (status == MESHSYNC_OK && decide->lacks_history && decide->restricts) {
-        msy_node_alarm(decide->space->node, decide->space->number, &warning);
+    const struct msy_invites_closing closing = {
+        .space = decide->space,
+        .txn = decide->txn,
+        .perms = decide->perms,
+        .author = decide->author,
+        .revoked = msy_buf_bytes(&decide->revoked),
+        .unlimited = call->has_storage,
+        .all = (call->flags & MESHSYNC_REVOKE_ALL_TICKETS) != 0};
+    if ((decide->revoked.len == 0 && !closing.all) ||
+        (call->flags & MESHSYNC_REVOKE_KEEP_TICKETS) != 0) {
+        return MESHSYNC_E_END;
     }
-    return status;
+    const meshsync_status status = msy_invites_close_next(&closing, id, request);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? status
+                                                             : decide_unreadable(decide, status);
 }
 
 static meshsync_status decide_commit(struct decide *decide)
@@ -418,7 +442,81 @@ static meshsync_status decide_commit(struct decide *decide)
     if (status != MESHSYNC_OK && decide->error != NULL) {
         *decide->error = answer.error;
     }
-    return decide_done(decide, status);
+    return status;
+}
+
+/* The recovery key acts as a separate device, so this node applies its change like a peer's. */
+static meshsync_status decide_finish(struct decide *decide, const struct decide_call *call)
+{
+    uint8_t ticket[32] = {0};
+    meshsync_status status = decide_keep_guests(decide);
+    while (status == MESHSYNC_OK) {
+        status = decide_next_ticket(decide, call, ticket, &decide->work->request);
+    }
+    if (status != MESHSYNC_E_END || call->seed == NULL) {
+        return status == MESHSYNC_E_END ? decide_commit(decide) : status;
+    }
+    decide_release_perms(decide);
+    const struct msy_recovery_change foreign = {.space = decide->space,
+                                                .txn = decide->txn,
+                                                .seed = call->seed,
+                                                .request = &decide->work->request};
+    return msy_recovery_commit(&foreign, decide->error);
+}
+
+/* Begins the decision and builds it. Call decide_fini() afterwards, even on failure. */
+static meshsync_status decide_build(struct decide *decide, struct decide_call *call,
+                                    meshsync_error *error)
+{
+    char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
+    call->has_storage =
+        call->revoked != NULL &&
+        (msy_storage_hooks.url(call->space, url, NULL) != MESHSYNC_OK || url[0] != 0);
+    const meshsync_status status = decide_init(decide, call->space, call->author, error);
+    return status == MESHSYNC_OK ? call->build(decide, call) : status;
+}
+
+/* Ends a decision that was not committed, and fetches the changes that it would have excluded. */
+static meshsync_status decide_sync(struct decide *decide, const struct decide_call *call)
+{
+    struct msy_buf revoked = decide->revoked; /* It must outlive the read transaction. */
+    const struct msy_stakes stakes = {
+        .excludes = decide->excludes,
+        .subjects = call->revoked != NULL ? msy_buf_bytes(&revoked) : msy_bytes(call->granted, 32)};
+    msy_buf_init(&decide->revoked, &call->space->node->alloc, 0);
+    decide_fini(decide);
+    const meshsync_status status =
+        msy_exchange_before(call->space, &stakes, call->flags, decide->error);
+    msy_buf_fini(&revoked);
+    return status;
+}
+
+/* A decision must not invalidate changes that this device has acknowledged in a checkpoint. If the
+ * writer thread acknowledges one meanwhile, the commit fails with E_CONFLICT, and is repeated. */
+static meshsync_status decide_run(struct decide_call *call, meshsync_error *error)
+{
+    bool synced = (call->flags & (MESHSYNC_REVOKE_OFFLINE | MESHSYNC_REVOKE_STOLEN)) != 0;
+    bool restricts = false;
+    meshsync_status status = MESHSYNC_E_CONFLICT;
+    for (uint32_t tries = 0; status == MESHSYNC_E_CONFLICT && tries < DECIDE_TRIES_MAX; tries++) {
+        struct decide decide;
+        status = decide_build(&decide, call, error);
+        restricts = decide.restricts;
+        /* A device that is unknown here may have joined through another node. */
+        if (!synced &&
+            (status == MESHSYNC_OK ? restricts : status == MESHSYNC_E_NOT_FOUND && tries == 0)) {
+            synced = status == MESHSYNC_OK;
+            status = decide_sync(&decide, call);
+            status = status == MESHSYNC_OK ? MESHSYNC_E_CONFLICT : status;
+            continue;
+        }
+        status = status == MESHSYNC_OK ? decide_finish(&decide, call) : status;
+        decide_fini(&decide);
+    }
+    if (status == MESHSYNC_OK && (restricts || call->revoked != NULL)) {
+        msy_exchange_after(call->space, call->flags);
+    }
+    return status;
 }
 
 /* ---- Entry points ---- */
@@ -447,29 +545,21 @@ static meshsync_status decide_signer(struct decide *decide, const uint8_t device
                                  decide_name(decide, device, name), decide->space->name);
 }
 
-static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
-                                        struct decide_spec spec, meshsync_error *error)
+static meshsync_status decide_grant(struct decide *decide, const struct decide_call *call)
 {
-    struct decide decide;
-    meshsync_status status = decide_init(&decide, space, NULL, error);
-    if (status == MESHSYNC_OK && spec.signer) {
-        status = decide_signer(&decide, device, &spec);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_check_and_put(&decide, device, &spec);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_keep_guests(&decide);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_commit(&decide);
-    }
-    decide_fini(&decide);
-    return status;
+    struct decide_spec spec = call->spec;
+    const meshsync_status status =
+        spec.signer ? decide_signer(decide, call->granted, &spec) : MESHSYNC_OK;
+    /* The device may have joined elsewhere with more rights. */
+    decide->restricts = decide_find(decide, call->granted) == NULL && spec.key_name == NULL &&
+                        spec.actions != MSY_ACTIONS_ALL;
+    return status == MESHSYNC_OK ? decide_check_and_put(decide, call->granted, &spec) : status;
 }
 
-static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32], uint32_t what)
+static meshsync_status decide_revoke(struct decide *decide, const struct decide_call *call)
 {
+    const uint8_t *device = call->revoked;
+    const uint32_t what = call->flags & (MESHSYNC_REVOKE_INVITED | MESHSYNC_REVOKE_STOLEN);
     /* Any reader can admit further devices of its own. */
     const bool with_invited =
         (what & MESHSYNC_REVOKE_INVITED) != 0 || msy_perms_read_key(decide->perms, device) != 0;
@@ -502,133 +592,94 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
             status = decide_check_and_put(decide, decide->devices[i].id, &out);
         }
     }
-    return status == MESHSYNC_OK ? decide_keep_guests(decide) : status;
-}
-
-static meshsync_status decide_try_revoke(meshsync_space *space, const uint8_t device[32],
-                                         uint32_t what, meshsync_error *error)
-{
-    struct decide decide;
-    meshsync_status status = decide_init(&decide, space, NULL, error);
-    if (status == MESHSYNC_OK) {
-        status = decide_revoke(&decide, device, what);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_commit(&decide);
-    }
-    decide_fini(&decide);
     return status;
 }
 
-static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t from[32],
-                                          const uint8_t to[32], const char *label,
-                                          meshsync_error *error)
+static meshsync_status decide_replace(struct decide *decide, const struct decide_call *call)
 {
+    const uint8_t *from = call->revoked;
     const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
-    struct decide decide;
+    const struct msy_rules_answer now = msy_perms_now(decide->perms, from);
+    const struct decide_spec spec = {.actions = now.actions & msy_guests_limit(decide->perms, from),
+                                     .signer = now.signer,
+                                     .level = now.level,
+                                     .label = call->spec.label};
     char name[DECIDE_LABEL_BYTES];
-    meshsync_status status = decide_init(&decide, space, NULL, error);
-    if (status == MESHSYNC_OK) {
-        const struct msy_rules_answer now = msy_perms_now(decide.perms, from);
-        const struct decide_spec spec = {.actions =
-                                             now.actions & msy_guests_limit(decide.perms, from),
-                                         .signer = now.signer,
-                                         .level = now.level,
-                                         .label = label};
-        if (!now.member || memcmp(from, to, 32) == 0) {
-            status = msy_fail(error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
-                              now.member ? "%s cannot replace itself"
-                                         : "there is no member %s in \"%s\"",
-                              decide_name(&decide, from, name), space->name);
-        } else if (msy_perms_read_key(decide.perms, from) != 0) {
-            status = decide_refuse_key(&decide, from);
-        }
-        if (status == MESHSYNC_OK) {
-            status = decide_check_and_put(&decide, to, &spec);
-        }
+    if (!now.member || memcmp(from, call->granted, 32) == 0) {
+        return msy_fail(decide->error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
+                        now.member ? "%s cannot replace itself" : "there is no member %s in \"%s\"",
+                        decide_name(decide, from, name), decide->space->name);
     }
-    if (status == MESHSYNC_OK) {
-        status = decide_check_and_put(&decide, from, &out);
+    if (msy_perms_read_key(decide->perms, from) != 0) {
+        return decide_refuse_key(decide, from);
     }
-    if (status == MESHSYNC_OK) {
-        status = decide_keep_guests(&decide);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_commit(&decide);
-    }
-    decide_fini(&decide);
-    return status;
+    const meshsync_status status = decide_check_and_put(decide, call->granted, &spec);
+    return status == MESHSYNC_OK ? decide_check_and_put(decide, from, &out) : status;
 }
 
-/*
- * Returns true if the caller should try, or retry, to commit a grant or revocation. Such a commit
- * must not invalidate changes that this device has acknowledged in a checkpoint. If the writer
- * thread acknowledges a checkpoint while the commit is being prepared, the commit fails with
- * E_CONFLICT. The caller must then prepare the commit again.
- */
-static bool decide_again(meshsync_status status, uint32_t *tries)
+meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *grant,
+                                 meshsync_error *error)
 {
-    *tries += 1;
-    return status == MESHSYNC_E_CONFLICT && *tries <= DECIDE_TRIES_MAX;
-}
-
-static meshsync_status decide_grant(meshsync_space *space, const uint8_t device[32],
-                                    const struct decide_spec *spec, meshsync_error *error)
-{
-    meshsync_status status = MESHSYNC_E_CONFLICT;
-    for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_grant(space, device, *spec, error);
-    }
-    return status;
-}
-
-meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
-                                 uint32_t level, const char *label, meshsync_error *error)
-{
-    const struct decide_spec spec = {.actions = actions & MSY_ACTIONS_ALL,
-                                     .label = label,
-                                     .signer = (actions & MESHSYNC_ACTION_SIGN) != 0,
-                                     .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
-    return decide_grant(space, device, &spec, error);
+    struct decide_call call = {
+        .space = space,
+        .build = decide_grant,
+        .flags = (uint32_t)grant->flags,
+        .granted = grant->device,
+        .spec = {.actions = (uint32_t)grant->rights & MSY_ACTIONS_ALL,
+                 .label = grant->label,
+                 .signer = (grant->rights & MESHSYNC_ACTION_SIGN) != 0,
+                 .level = grant->level == 0 ? MSY_RULES_LEVEL_OTHERS : (uint32_t)grant->level}};
+    return decide_run(&call, error);
 }
 
 meshsync_status msy_decide_read_key(meshsync_space *space, const uint8_t device[32],
                                     const char *name, meshsync_error *error)
 {
-    const struct decide_spec spec = {
-        .actions = MSY_ACTION_READ, .level = MSY_RULES_LEVEL_OTHERS, .key_name = name};
-    return decide_grant(space, device, &spec, error);
+    struct decide_call call = {
+        .space = space,
+        .build = decide_grant,
+        .granted = device,
+        .spec = {.actions = MSY_ACTION_READ, .level = MSY_RULES_LEVEL_OTHERS, .key_name = name}};
+    return decide_run(&call, error);
 }
 
-meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t what,
+meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t flags,
                                   meshsync_error *error)
 {
-    meshsync_status status = MESHSYNC_E_CONFLICT;
-    for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_revoke(space, device, what, error);
-    }
-    return status;
+    struct decide_call call = {
+        .space = space, .build = decide_revoke, .flags = flags, .revoked = device};
+    return decide_run(&call, error);
+}
+
+meshsync_status msy_decide_next_ticket(meshsync_space *space, const uint8_t device[32],
+                                       uint32_t flags, uint8_t id[32], meshsync_error *error)
+{
+    struct decide_call call = {
+        .space = space, .build = decide_revoke, .flags = flags, .revoked = device};
+    struct decide decide;
+    meshsync_status status = decide_build(&decide, &call, error);
+    status = status == MESHSYNC_OK ? decide_next_ticket(&decide, &call, id, NULL) : status;
+    decide_fini(&decide);
+    return status == MESHSYNC_E_END ? msy_fail(error, status, "no further ticket") : status;
 }
 
 meshsync_status msy_decide_replace(meshsync_space *space, const uint8_t from[32],
-                                   const uint8_t to[32], const char *label, meshsync_error *error)
+                                   const uint8_t to[32], const char *label, uint32_t flags,
+                                   meshsync_error *error)
 {
-    meshsync_status status = MESHSYNC_E_CONFLICT;
-    for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_replace(space, from, to, label, error);
-    }
-    return status;
+    struct decide_call call = {.space = space,
+                               .build = decide_replace,
+                               .flags = flags,
+                               .granted = to,
+                               .revoked = from,
+                               .spec = {.label = label}};
+    return decide_run(&call, error);
 }
 
-/* Commits a change, signed by the recovery key, that makes this node an administrator. The recovery
- * key acts as a separate device, so this node applies the change as if it came from a peer. */
-static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[32],
-                                      const uint8_t *instead, const char *label)
+/* Builds a change, to be signed by the recovery key, that makes this node an administrator. */
+static meshsync_status decide_recover(struct decide *decide, const struct decide_call *call)
 {
-    const struct decide_spec own = {
-        .actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER, .label = label};
     const struct decide_spec out = {.out = true, .level = MSY_RULES_LEVEL_OTHERS};
-    meshsync_status status = MESHSYNC_OK;
     if (decide->level != 0 && msy_perms_label(decide->perms)[0] != 0 &&
         !msy_perms_now(decide->perms, decide->space->node->id).member) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
@@ -640,28 +691,15 @@ static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[
         return msy_fail(decide->error, MESHSYNC_E_REFUSED, "this is not the recovery key of \"%s\"",
                         decide->space->name);
     }
-    status = decide_check_and_put(decide, decide->space->node->id, &own);
-    if (status == MESHSYNC_OK && instead != NULL) {
-        status = decide_check_and_put(decide, instead, &out);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_keep_guests(decide);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    decide_release_perms(decide);
-    const struct msy_recovery_change foreign = {.space = decide->space,
-                                                .txn = decide->txn,
-                                                .seed = seed,
-                                                .request = &decide->work->request};
-    return decide_done(decide, msy_recovery_commit(&foreign, decide->error));
+    const meshsync_status status = decide_check_and_put(decide, call->granted, &call->spec);
+    return status == MESHSYNC_OK && call->revoked != NULL
+               ? decide_check_and_put(decide, call->revoked, &out)
+               : status;
 }
 
 meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,
-                                   const char *label, meshsync_error *error)
+                                   const char *label, uint32_t flags, meshsync_error *error)
 {
-    struct decide decide;
     uint8_t seed[MSY_SIGN_SEED_BYTES];
     uint8_t author[MSY_SIGN_PUBLIC_BYTES];
     meshsync_status status = msy_recovery_read(key, seed, error);
@@ -669,11 +707,16 @@ meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const
         return status;
     }
     msy_sign_public(author, seed);
-    status = decide_init(&decide, space, author, error);
-    if (status == MESHSYNC_OK) {
-        status = decide_recover(&decide, seed, instead, label);
-    }
-    decide_fini(&decide);
+    struct decide_call call = {
+        .space = space,
+        .build = decide_recover,
+        .flags = flags,
+        .granted = space->node->id,
+        .revoked = instead,
+        .spec = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER, .label = label},
+        .seed = seed,
+        .author = author};
+    status = decide_run(&call, error);
     msy_wipe(seed, sizeof seed);
     return status;
 }

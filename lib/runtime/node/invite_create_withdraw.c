@@ -6,6 +6,7 @@
 #include "base/path_encoding.h"
 #include "node/control_write.h"
 #include "node/courier_hooks.h"
+#include "node/decision_exchange.h"
 #include "node/grant_revoke.h"
 #include "node/key_rotation.h"
 #include "node/node_status.h"
@@ -16,6 +17,7 @@
 
 enum {
     INVITES_RECORD_BYTES_MAX = 512,
+    INVITES_DEFAULT_MS = 24 * 3600 * 1000, /* Long enough to pass a ticket to a colleague. */
     INVITES_OWN_MS = 10 * 60 * 1000 /* Default lifetime of a ticket for the user's own device. */
 };
 
@@ -120,30 +122,45 @@ static meshsync_status invites_array(uint32_t version, const struct msy_invite_s
     return status;
 }
 
+/* An invite record, with the memory that it refers to. */
+struct invites_write {
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_buf array;
+    struct msy_intent intent;
+};
+
+/* Release write->array afterwards, even after a failure. */
+static meshsync_status invites_prepare(struct invites_write *write, meshsync_node *node,
+                                       const uint8_t id[32], uint32_t version,
+                                       const struct msy_invite_spec *spec)
+{
+    size_t len = 0;
+    /* Cannot fail, because the path is short. */
+    (void)msy_path_append(write->path, &len, sizeof write->path, msy_key_name("invite"));
+    (void)msy_path_append(write->path, &len, sizeof write->path, msy_bytes(id, 32));
+    msy_buf_init(&write->array, &node->alloc, INVITES_RECORD_BYTES_MAX);
+    const meshsync_status status = invites_array(version, spec, &write->array);
+    write->intent = (struct msy_intent){.type = MSY_INTENT_PUT,
+                                        .condition = MESHSYNC_IF_ANY,
+                                        .path = {write->path, len},
+                                        .payload = msy_buf_bytes(&write->array)};
+    return status;
+}
+
 /* `signer` is the seed of an old key of the node, or NULL for the current key. */
 static meshsync_status invites_record(meshsync_space *space, const uint8_t id[32], uint32_t version,
                                       const struct msy_invite_spec *spec, const uint8_t *signer,
                                       meshsync_error *error)
 {
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    size_t len = 0;
-    struct msy_buf array;
-    /* Cannot fail, because the path is short. */
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name("invite"));
-    (void)msy_path_append(path, &len, sizeof path, msy_bytes(id, 32));
-    msy_buf_init(&array, &space->node->alloc, INVITES_RECORD_BYTES_MAX);
-    meshsync_status status = invites_array(version, spec, &array);
-    const struct msy_intent intent = {.type = MSY_INTENT_PUT,
-                                      .condition = MESHSYNC_IF_ANY,
-                                      .path = {path, len},
-                                      .payload = msy_buf_bytes(&array)};
+    struct invites_write write;
+    meshsync_status status = invites_prepare(&write, space->node, id, version, spec);
     if (status == MESHSYNC_OK) {
-        status = signer != NULL ? msy_admin_write_as(space, signer, version, &intent, error)
-                                : msy_admin_write(space, &intent, NULL, error);
+        status = signer != NULL ? msy_admin_write_as(space, signer, version, &write.intent, error)
+                                : msy_admin_write(space, &write.intent, NULL, error);
     } else {
         (void)msy_fail(error, status, "invitation: %s", meshsync_strerror(status));
     }
-    msy_buf_fini(&array);
+    msy_buf_fini(&write.array);
     return status;
 }
 
@@ -186,10 +203,11 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
     struct invites_facts facts;
     struct msy_ticket ticket;
     uint8_t id[MSY_SIGN_PUBLIC_BYTES];
-    if (spec.own) {
-        spec.uses = spec.uses == 0 ? 1 : spec.uses;
-        spec.expires_ms =
-            spec.expires_ms == 0 ? invites_now_ms(node) + INVITES_OWN_MS : spec.expires_ms;
+    spec.uses = spec.own && spec.uses == 0 ? 1 : spec.uses;
+    if (spec.expires_ms == 0) {
+        spec.expires_ms = invites_now_ms(node) + (spec.own ? INVITES_OWN_MS : INVITES_DEFAULT_MS);
+    } else if (spec.expires_ms == MESHSYNC_EXPIRES_NEVER) {
+        spec.expires_ms = 0; /* As in records and tickets. */
     }
     meshsync_status status = invites_read(space, false, &facts, error);
     if (status == MESHSYNC_OK) {
@@ -393,7 +411,7 @@ const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_spa
         perms == NULL ||
         msy_query_invite(txn, msy_space_in(txn, space->number), ticket, &invite) != MESHSYNC_OK) {
         reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
-    } else if (invite.withdrawn) {
+    } else if (msy_guests_withdrawn(perms, ticket)) {
         reason = MESHSYNC_REFUSAL_TICKET_WITHDRAWN;
     } else if (!msy_guests_authorized(perms, ticket)) {
         reason = MESHSYNC_REFUSAL_INVITER;
@@ -408,69 +426,205 @@ const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_spa
 
 /* ---- Withdrawing an invitation ---- */
 
-meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32],
-                                     meshsync_error *error)
+/* The record with which an administrator withdraws the invitation of another device. `own` lets it
+ * write the record even without the invite right. */
+static struct msy_invite_spec invites_foreign_end(const struct msy_query_invite *found)
 {
-    meshsync_node *node = space->node;
-    struct msy_store_txn *txn = NULL;
-    struct invites_facts facts;
-    struct msy_query_invite found;
-    char text[17];
-    meshsync_status status = invites_read(space, true, &facts, error);
-    msy_wipe(&facts.row.invite_seed, sizeof facts.row.invite_seed);
-    if (status == MESHSYNC_OK) {
-        status = msy_node_begin_read(node, &txn, error);
+    return (struct msy_invite_spec){
+        .expires_ms = MSY_INVITE_ENDED_MS, .uses = found->uses, .own = true};
+}
+
+/*
+ * The issuer withdraws a ticket by moving its expiry time into the past. Subtract 1 ms, because a
+ * ticket is still valid at its expiry time. A device with a fast clock may have recorded a join
+ * time, `last_ms`, that is later than now. In that case the join time becomes the expiry time, so
+ * that the device stays a member.
+ */
+static struct msy_invite_spec
+invites_own_end(const meshsync_node *node, const struct msy_query_invite *found, uint64_t last_ms)
+{
+    const uint64_t ago_ms = invites_now_ms(node) - 1;
+    return (struct msy_invite_spec){.expires_ms = last_ms > ago_ms ? last_ms : ago_ms,
+                                    .uses = found->uses,
+                                    .actions = found->actions,
+                                    .own = found->own};
+}
+
+/* Sets *selected if a revoked device knows the ticket, under any of its keys. The revocation itself
+ * closes the tickets that such a device has issued. */
+static meshsync_status invites_select(const struct msy_invites_closing *closing,
+                                      const uint8_t id[32], const struct msy_query_invite *found,
+                                      bool *selected)
+{
+    const struct msy_key_source keys = {
+        closing->txn, msy_space_in(closing->txn, closing->space->number), closing->perms};
+    *selected = closing->all || (closing->unlimited && found->uses == 0);
+    for (size_t at = 0; at < closing->revoked.len; at += 32) {
+        struct msy_key_chain chain = {.count = 0};
+        if (memcmp(closing->revoked.data + at, found->author, sizeof found->author) == 0) {
+            *selected = false;
+            return MESHSYNC_OK;
+        }
+        const meshsync_status status =
+            *selected ? MESHSYNC_OK : msy_keys_inherited(&keys, closing->revoked.data + at, &chain);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        for (uint32_t i = 0; i < chain.count && !*selected; i++) {
+            *selected = msy_guests_used(closing->perms, chain.keys[i], id);
+        }
     }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status invites_add_end(const struct msy_invites_closing *closing,
+                                       const uint8_t id[32], const struct msy_query_invite *found,
+                                       struct msy_request *request)
+{
+    meshsync_node *node = closing->space->node;
+    struct invites_write write;
+    uint64_t last_ms = 0;
+    if (found->uses == 0) {
+        (void)msy_guests_count(closing->perms, id, &last_ms);
+    }
+    const struct msy_invite_spec spec = memcmp(found->author, closing->author, 32) == 0
+                                            ? invites_own_end(node, found, last_ms)
+                                            : invites_foreign_end(found);
+    meshsync_status status = invites_prepare(&write, node, id, 2, &spec);
+    status = status == MESHSYNC_OK ? msy_admin_add(request, &write.intent, NULL) : status;
+    msy_buf_fini(&write.array);
+    return status;
+}
+
+meshsync_status msy_invites_close_next(const struct msy_invites_closing *closing, uint8_t id[32],
+                                       struct msy_request *request)
+{
+    const uint32_t number = msy_space_in(closing->txn, closing->space->number);
+    const uint64_t now_ms = invites_now_ms(closing->space->node);
+    struct msy_query_invite found;
+    meshsync_status status = MESHSYNC_OK;
+    bool selected = false;
+    while (status == MESHSYNC_OK && !selected &&
+           (status = msy_query_next_usable(closing->perms, now_ms, id)) == MESHSYNC_OK) {
+        if (!msy_guests_authorized(closing->perms, id)) {
+            continue;
+        }
+        status = msy_query_invite_with(closing->perms, closing->txn, number, id, &found);
+        if (status == MESHSYNC_OK && !found.withdrawn) {
+            status = invites_select(closing, id, &found, &selected);
+        }
+    }
+    return status == MESHSYNC_OK && request != NULL ? invites_add_end(closing, id, &found, request)
+                                                    : status;
+}
+
+/* An invitation that is about to be withdrawn. */
+struct invites_target {
+    struct msy_query_invite found;
+    meshsync_invite state;
+    uint64_t last_ms; /* As in invites_used(). */
+};
+
+static meshsync_status invites_find(meshsync_space *space, const uint8_t id[32],
+                                    struct invites_target *target, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_perms *perms = NULL;
+    char text[17];
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (facts.row.version < 2) {
-        msy_node_end_read(txn);
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "\"%s\" has space version 1, where tickets cannot be withdrawn: its "
-                        "founder must first do a space upgrade",
-                        space->name);
-    }
-    meshsync_invite invite = {.uses = 0};
-    uint64_t last_ms = 0;
-    memcpy(invite.id, id, sizeof invite.id);
-    status = msy_query_invite(txn, msy_space_in(txn, space->number), id, &found);
+    const uint32_t number = msy_space_in(txn, space->number);
+    status = msy_spaces_borrow_perms(space->node, txn, number, &perms);
     if (status == MESHSYNC_OK) {
-        invite.uses = found.uses;
-        status = invites_used(space, txn, &invite, &last_ms);
+        status = msy_query_invite_with(perms, txn, number, id, &target->found);
+    }
+    msy_spaces_return_perms(space->node);
+    if (status == MESHSYNC_OK) {
+        target->state = (meshsync_invite){.uses = target->found.uses};
+        memcpy(target->state.id, id, sizeof target->state.id);
+        status = invites_used(space, txn, &target->state, &target->last_ms);
     }
     msy_node_end_read(txn);
     msy_hex_encode(text, id, 8);
-    if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "invitation %s: %s", text, meshsync_strerror(status));
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "invitation %s: %s", text, meshsync_strerror(status));
+}
+
+/* An administrator revokes the guests of an unlimited ticket that it has not seen before the
+ * withdrawal, which excludes their writes. */
+static meshsync_status invites_find_synced(meshsync_space *space, const uint8_t id[32],
+                                           uint32_t flags, struct invites_target *target,
+                                           meshsync_error *error)
+{
+    meshsync_status status = invites_find(space, id, target, error);
+    if (status != MESHSYNC_OK || target->found.uses != 0 || target->found.withdrawn) {
+        return status;
     }
+    const struct msy_stakes stakes = {
+        .excludes = (target->found.actions & ~(uint32_t)MSY_ACTION_READ) != 0};
+    status = msy_exchange_before(space, &stakes, flags, error);
+    return status == MESHSYNC_OK ? invites_find(space, id, target, error) : status;
+}
+
+static meshsync_status invites_end(meshsync_space *space, const struct invites_target *target,
+                                   const struct msy_rules_answer *now, meshsync_error *error)
+{
+    const struct msy_query_invite *found = &target->found;
     uint8_t seed[MSY_SIGN_SEED_BYTES];
-    const bool rotated = msy_key_old_seed(node, found.author, seed);
-    if (!rotated && memcmp(found.author, node->id, sizeof found.author) != 0) {
-        msy_hex_encode(text, found.author, 8);
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "%s made this ticket, and only that device can withdraw it", text);
+    char text[17];
+    const bool rotated = msy_key_old_seed(space->node, found->author, seed);
+    if (!rotated && memcmp(found->author, space->node->id, sizeof found->author) != 0) {
+        const struct msy_invite_spec spec = invites_foreign_end(found);
+        msy_hex_encode(text, found->author, 8);
+        return now->member && now->level < MSY_RULES_LEVELS
+                   ? invites_record(space, target->state.id, 2, &spec, NULL, error)
+                   : msy_fail(error, MESHSYNC_E_REFUSED,
+                              "%s made this ticket, and only that device or an administrator can "
+                              "withdraw it",
+                              text);
     }
-    /*
-     * A ticket is withdrawn by moving its expiry time into the past. Subtract 1 ms, because a
-     * ticket is still valid at its expiry time. A device with a fast clock may have recorded a join
-     * time that is later than now. In that case the join time becomes the expiry time, so that the
-     * device stays a member.
-     */
-    const uint64_t ago_ms = invites_now_ms(node) - 1;
+    struct msy_invite_spec spec = invites_own_end(space->node, found, target->last_ms);
     /*
      * Withdrawing a ticket writes a new invite record. Suppose that this device lacked the right to
      * invite when it created the ticket, but has that right now. The new record would then make the
      * ticket valid retroactively. To prevent this, set the expiry time to just before the ticket
      * was created.
      */
-    const bool unauthorized = invite.open == 0 && (facts.now.actions & MSY_ACTION_INVITE) != 0;
-    const uint64_t end_ms = last_ms > ago_ms ? last_ms : ago_ms;
-    const struct msy_invite_spec spec = {.expires_ms = unauthorized ? found.made_ms - 1 : end_ms,
-                                         .uses = found.uses,
-                                         .actions = found.actions,
-                                         .own = found.own};
-    status = invites_record(space, id, 2, &spec, rotated ? seed : NULL, error);
+    if (target->state.open == 0 && (now->actions & MSY_ACTION_INVITE) != 0) {
+        spec.expires_ms = found->made_ms - 1;
+    }
+    const meshsync_status status =
+        invites_record(space, target->state.id, 2, &spec, rotated ? seed : NULL, error);
     msy_wipe(seed, sizeof seed);
+    return status;
+}
+
+meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32], uint32_t flags,
+                                     meshsync_error *error)
+{
+    struct invites_facts facts;
+    struct invites_target target;
+    meshsync_status status = invites_read(space, true, &facts, error);
+    msy_wipe(&facts.row.invite_seed, sizeof facts.row.invite_seed);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (facts.row.version < 2) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "\"%s\" has space version 1, where tickets cannot be withdrawn: its "
+                        "founder must first do a space upgrade",
+                        space->name);
+    }
+    const bool syncs = facts.now.member && facts.now.level < MSY_RULES_LEVELS &&
+                       (flags & MESHSYNC_REVOKE_OFFLINE) == 0;
+    status = syncs ? invites_find_synced(space, id, flags, &target, error)
+                   : invites_find(space, id, &target, error);
+    status = status == MESHSYNC_OK ? invites_end(space, &target, &facts.now, error) : status;
+    if (status == MESHSYNC_OK) {
+        msy_exchange_after(space, flags);
+    }
     return status;
 }

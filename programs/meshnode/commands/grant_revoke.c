@@ -8,7 +8,6 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/open_tickets.h"
-#include "commands/space_relay.h"
 #include "commands/space_storage.h"
 #include "input.h"
 #include "lookup.h"
@@ -57,6 +56,17 @@ static const char *grant_role_phrase(uint64_t rights)
            : rights == MESHSYNC_ROLE_WRITER     ? "a writer"
            : rights == ROLE_PUSHER              ? "a pusher"
                                                 : "a member";
+}
+
+uint64_t decision_flags(const struct cli_context *ctx)
+{
+    const struct cli_args *args = &ctx->args;
+    return (ctx->running ? 0u : MESHSYNC_REVOKE_START) |
+           (cli_given(args, CLI_OPT_OFFLINE) ? MESHSYNC_REVOKE_OFFLINE : 0u) |
+           (cli_given(args, CLI_OPT_STOLEN) ? MESHSYNC_REVOKE_STOLEN : 0u) |
+           (cli_given(args, CLI_OPT_WITH_INVITED) ? MESHSYNC_REVOKE_INVITED : 0u) |
+           (cli_given(args, CLI_OPT_KEEP_TICKETS) ? MESHSYNC_REVOKE_KEEP_TICKETS : 0u) |
+           (cli_given(args, CLI_OPT_WITHDRAW_TICKETS) ? MESHSYNC_REVOKE_ALL_TICKETS : 0u);
 }
 
 /* Looks up the space and the device given as the first two arguments. */
@@ -138,8 +148,10 @@ int cmd_access_grant(struct cli_context *ctx, int argc, char **argv)
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    meshsync_grant grant = {
-        .size = sizeof grant, .device = device, .label = cli_text(&ctx->args, CLI_OPT_LABEL)};
+    meshsync_grant grant = {.size = sizeof grant,
+                            .device = device,
+                            .label = cli_text(&ctx->args, CLI_OPT_LABEL),
+                            .flags = decision_flags(ctx)};
     (void)argc;
     int code = grant_read_options(ctx, argv[2], &grant);
     if (code == CLI_EXIT_DONE) {
@@ -352,36 +364,27 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     struct removed_devices given = {.count = 0}, removed = {.count = 0};
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
     const bool stolen = cli_given(&ctx->args, CLI_OPT_STOLEN);
-    const meshsync_revoke what =
-        (meshsync_revoke)((cli_given(&ctx->args, CLI_OPT_WITH_INVITED) ? MESHSYNC_REVOKE_INVITED
-                                                                       : 0) |
-                          (stolen ? MESHSYNC_REVOKE_STOLEN : 0));
+    const meshsync_revoke what = (meshsync_revoke)decision_flags(ctx);
+    struct open_tickets tickets = {.count = 0};
     int code = find_space(ctx, argv[0], &space);
     code = code == CLI_EXIT_DONE ? grant_find_revoked(ctx, space, argc, argv, &given) : code;
+    code = code == CLI_EXIT_DONE ? open_tickets_list(ctx, space, &tickets) : code;
     for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
         if (stolen || !removed_has(&removed, given.items[i].device)) {
             code = grant_revoke_one(ctx, space, argv[0], given.items[i].device, what, &removed);
         }
-    }
-    const bool is_relayed = code == CLI_EXIT_DONE && space_relay_exists(space);
-    if (code == CLI_EXIT_DONE && what != MESHSYNC_REVOKE_DEVICE &&
-        (is_relayed || space_storage_exists(space))) {
-        cli_warn(ctx,
-                 "revoking excludes any writes of the device that this node has not fetched from "
-                 "the %s; to keep them, %s",
-                 is_relayed ? "relay" : "storage",
-                 dry && is_relayed ? "run 'meshnode wait SPACE --relay' first"
-                 : dry             ? "run 'meshnode storage sync SPACE' first"
-                       : "and only if you trust the device, reinstate it with 'access grant', sync "
-                         "both nodes, and revoke it again");
+        if (code == CLI_EXIT_DONE && dry) {
+            code = open_tickets_preview(ctx, space, given.items[i].device, &tickets);
+        }
     }
     for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
         grant_warn_of_keys(ctx, space, given.items[i].device, NULL);
     }
     if (code == CLI_EXIT_DONE) {
-        code = open_tickets_report(ctx, space, argv[0], &removed);
+        code = open_tickets_report(ctx, space, &tickets, &removed);
         space_storage_warn_of_revoked(ctx, space);
     }
+    free(tickets.items);
     free(given.items);
     free(removed.items);
     return code;
@@ -414,10 +417,11 @@ static int grant_print_replacement(struct cli_context *ctx, const char *space,
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Reports a device replacement and warns about tickets that are still valid. `old` is the replaced
- * device, or NULL. */
+/* Reports a device replacement and the tickets that it withdrew. `old` is the replaced device, or
+ * NULL. */
 static int grant_report_replacement(struct cli_context *ctx, meshsync_space *space,
-                                    const char *name, const uint8_t *device, const uint8_t *old)
+                                    const char *name, const uint8_t *device, const uint8_t *old,
+                                    const struct open_tickets *tickets)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access access;
@@ -428,7 +432,7 @@ static int grant_report_replacement(struct cli_context *ctx, meshsync_space *spa
     }
     grant_warn_of_keys(ctx, space, old, device);
     meshsync_status status = grant_explain(space, old, &access, &error);
-    code = status == MESHSYNC_OK ? open_tickets_report(ctx, space, name, &removed)
+    code = status == MESHSYNC_OK ? open_tickets_report(ctx, space, tickets, &removed)
                                  : cli_error(ctx, status, &error);
     space_storage_warn_of_revoked(ctx, space);
     return code;
@@ -446,16 +450,20 @@ int cmd_access_replace(struct cli_context *ctx, int argc, char **argv)
         code = access_find_device(ctx, space, argv[2], new_device);
     }
     meshsync_queue *alarms = NULL;
+    struct open_tickets tickets = {.count = 0};
+    code = code == CLI_EXIT_DONE ? open_tickets_list(ctx, space, &tickets) : code;
     code = code == CLI_EXIT_DONE ? alarms_begin(ctx, &alarms) : code;
-    if (code != CLI_EXIT_DONE) {
-        return code;
+    if (code == CLI_EXIT_DONE) {
+        const meshsync_status status = meshsync_access_replace_flags(
+            space, old_device, new_device, cli_text(&ctx->args, CLI_OPT_LABEL), decision_flags(ctx),
+            &error);
+        (void)alarms_end(ctx, alarms, code);
+        code = status == MESHSYNC_OK
+                   ? grant_report_replacement(ctx, space, argv[0], new_device, old_device, &tickets)
+                   : cli_error(ctx, status, &error);
     }
-    meshsync_status status = meshsync_access_replace_with(
-        space, old_device, new_device, cli_text(&ctx->args, CLI_OPT_LABEL), &error);
-    (void)alarms_end(ctx, alarms, code);
-    return status == MESHSYNC_OK
-               ? grant_report_replacement(ctx, space, argv[0], new_device, old_device)
-               : cli_error(ctx, status, &error);
+    free(tickets.items);
+    return code;
 }
 
 int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
@@ -465,6 +473,7 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
     const uint8_t *instead = argc > 1 ? old_device : NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
+    struct open_tickets tickets = {.count = 0};
     char *key = NULL;
     size_t len = 0;
     int code =
@@ -472,19 +481,22 @@ int cmd_access_recover(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = read_text(ctx, GRANT_KEY_BYTES_MAX, &key, &len);
     }
+    code = code == CLI_EXIT_DONE ? open_tickets_list(ctx, space, &tickets) : code;
     if (code == CLI_EXIT_DONE) {
-        meshsync_status status = meshsync_access_recover_with(
-            space, key, instead, cli_text(&ctx->args, CLI_OPT_LABEL), &error);
+        meshsync_status status = meshsync_access_recover_flags(
+            space, key, instead, cli_text(&ctx->args, CLI_OPT_LABEL), decision_flags(ctx), &error);
         if (status == MESHSYNC_OK) {
             status = meshsync_node_id(ctx->node, own);
         }
-        code = status == MESHSYNC_OK ? grant_report_replacement(ctx, space, argv[0], own, instead)
-                                     : cli_error(ctx, status, &error);
+        code = status == MESHSYNC_OK
+                   ? grant_report_replacement(ctx, space, argv[0], own, instead, &tickets)
+                   : cli_error(ctx, status, &error);
     }
     if (key != NULL) {
         explicit_bzero(key, len); /* The key is secret. */
     }
     free(key);
+    free(tickets.items);
     return code;
 }
 

@@ -58,6 +58,8 @@ static int invite_read_options(struct cli_context *ctx, meshsync_invite *request
         if (code != CLI_EXIT_DONE) {
             return code;
         }
+        request->expires_ms =
+            request->expires_ms != 0 ? request->expires_ms : MESHSYNC_EXPIRES_NEVER;
     }
     if (role != NULL) {
         request->rights = role_by_name(role);
@@ -77,7 +79,7 @@ static int invite_read_options(struct cli_context *ctx, meshsync_invite *request
 static int invite_roll_back(struct cli_context *ctx, meshsync_space *space, const uint8_t *id)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    return meshsync_invite_withdraw(space, id, &error) == MESHSYNC_OK
+    return meshsync_invite_withdraw_flags(space, id, MESHSYNC_REVOKE_OFFLINE, &error) == MESHSYNC_OK
                ? cli_fail(ctx, MESHSYNC_E_IO,
                           "the ticket could not be printed, so it was withdrawn")
                : cli_fail(ctx, MESHSYNC_E_IO,
@@ -135,7 +137,7 @@ static void invite_print(struct cli_context *ctx, const meshsync_invite *invite)
     io_text(&ctx->io, invite->own != 0 ? ", for the issuer's own devices\n" : "\n");
 }
 
-json_t *invite_json(const meshsync_invite *invite)
+static json_t *invite_json(const meshsync_invite *invite)
 {
     json_t *line = json_object();
     bool good =
@@ -201,7 +203,7 @@ static int invite_withdraw(struct cli_context *ctx, meshsync_space *space, const
             "%d tickets have an ID that begins with '%.80s'; give a unique prefix from --list",
             count, id);
     }
-    status = meshsync_invite_withdraw(space, found, &error);
+    status = meshsync_invite_withdraw_flags(space, found, decision_flags(ctx), &error);
     meshsync_hex_format(found, sizeof found, text);
     if (status == MESHSYNC_OK && !ctx->json) {
         io_err(&ctx->io, "meshnode: the ticket with this ID was withdrawn:\n");

@@ -1,11 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Warns about tickets that are still valid after a revocation. There is no record of who has seen a
- * ticket's secret, so every valid ticket is reported. The warnings go to standard error, because
- * scripts parse the list of revoked devices on standard output. */
+/* Reports the tickets that a revocation has withdrawn, or would withdraw. */
 #include "commands/open_tickets.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,84 +20,61 @@ bool removed_has(const struct removed_devices *removed, const uint8_t *device)
     return false;
 }
 
-/* Returns a revoked device that joined with this ticket, or NULL if there is none. Such a device
- * knows the ticket's secret. */
-static const uint8_t *tickets_user(const struct removed_devices *removed, const uint8_t *id)
+int open_tickets_list(struct cli_context *ctx, meshsync_space *space, struct open_tickets *tickets)
 {
-    for (size_t i = 0; i < removed->count; i++) {
-        if (memcmp(removed->items[i].ticket, id, MESHSYNC_NODE_ID_BYTES) == 0) {
-            return removed->items[i].device;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_invite invite = {.size = sizeof invite};
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_invite_next_open(space, &invite, &error)) == MESHSYNC_OK) {
+        void *grown = realloc(tickets->items, (tickets->count + 1) * sizeof *tickets->items);
+        if (grown == NULL) {
+            return no_memory(ctx);
+        }
+        tickets->items = grown;
+        tickets->items[tickets->count++] = (struct open_ticket){.invite = invite};
+    }
+    return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+static struct open_ticket *tickets_find(const struct open_tickets *tickets, const uint8_t *id)
+{
+    for (size_t i = 0; i < tickets->count; i++) {
+        if (memcmp(tickets->items[i].invite.id, id, MESHSYNC_NODE_ID_BYTES) == 0) {
+            return &tickets->items[i];
         }
     }
     return NULL;
 }
 
-static int tickets_warn_json(struct cli_context *ctx, const char *message,
-                             const meshsync_invite *invite, const uint8_t *user)
-{
-    json_t *top = json_pack("{s:{s:s,s:o,s:o}}", "warning", "message", message, "ticket",
-                            invite_json(invite), "used_by",
-                            user != NULL ? json_of_hex(user, MESHSYNC_NODE_ID_BYTES) : json_null());
-    char *json = top != NULL ? json_dumps(top, JSON_COMPACT | JSON_ENSURE_ASCII) : NULL;
-    char *line = NULL;
-    const bool made = json != NULL && asprintf(&line, "%s\n", json) >= 0;
-    if (made) {
-        io_err(&ctx->io, line);
-        free(line);
-    }
-    free(json);
-    json_decref(top);
-    return made ? CLI_EXIT_DONE : no_memory(ctx);
-}
-
-/* Warns about one valid ticket. `own` is true if this device issued the ticket. `user` is a revoked
- * device that joined with the ticket, or NULL. */
-static int tickets_warn(struct cli_context *ctx, const char *space, const meshsync_invite *invite,
-                        bool own, const uint8_t *user)
-{
-    char id[TICKETS_SHORT_TEXT];
-    char device[TICKETS_SHORT_TEXT];
-    char uses[48] = "unlimited";
-    char who[64] = "anyone who has seen it can join";
-    char where[64] = "run";
-    char message[512];
-    meshsync_hex_format(invite->id, TICKETS_SHORT_BYTES, id);
-    if (invite->uses != 0) {
-        const uint64_t left = invite->uses - invite->used;
-        (void)snprintf(uses, sizeof uses, "%" PRIu64 " use%s left", left, left == 1 ? "" : "s");
-    }
-    if (user != NULL) {
-        meshsync_hex_format(user, TICKETS_SHORT_BYTES, device);
-        (void)snprintf(who, sizeof who, "%s joined with it, and can join again", device);
-    }
-    if (!own) {
-        meshsync_hex_format(invite->inviter, TICKETS_SHORT_BYTES, device);
-        (void)snprintf(where, sizeof where, "only its issuer can withdraw it: on %s, run", device);
-    }
-    (void)snprintf(message, sizeof message,
-                   "ticket %s is still open (%s): %s; %s 'meshnode space invite %s --withdraw %s'",
-                   id, uses, who, where, space, id);
-    if (ctx->json) {
-        return tickets_warn_json(ctx, message, invite, user);
-    }
-    cli_warn(ctx, "%s", message);
-    return CLI_EXIT_DONE;
-}
-
-static int tickets_withdraw(struct cli_context *ctx, meshsync_space *space,
-                            const meshsync_invite *invite)
+int open_tickets_preview(struct cli_context *ctx, meshsync_space *space, const uint8_t *device,
+                         struct open_tickets *tickets)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
-    meshsync_status status =
-        dry ? MESHSYNC_OK : meshsync_invite_withdraw(space, invite->id, &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    const meshsync_revoke what = (meshsync_revoke)decision_flags(ctx);
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_access_next_ticket(space, device, what, id, &error)) == MESHSYNC_OK) {
+        struct open_ticket *ticket = tickets_find(tickets, id);
+        if (ticket != NULL) {
+            ticket->would_close = true;
+        }
+    }
+    return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+/* Scripts parse the revoked devices on standard output, so tickets go there only on request. */
+static int tickets_print(struct cli_context *ctx, const meshsync_invite *invite, bool dry)
+{
+    char id[TICKETS_SHORT_TEXT];
+    const char *verb = dry ? "would be" : "is";
+    meshsync_hex_format(invite->id, TICKETS_SHORT_BYTES, id);
+    if (!cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS)) {
+        cli_warn(ctx, "ticket %s %s withdrawn, so devices that have yet to join need a new one", id,
+                 verb);
+        return CLI_EXIT_DONE;
     }
     if (!ctx->json) {
-        io_text(&ctx->io, "ticket ");
-        print_hex(ctx, invite->id, TICKETS_SHORT_BYTES);
-        io_text(&ctx->io, dry ? " would be withdrawn\n" : " is withdrawn\n");
+        io_printf(&ctx->io, "ticket %s %s withdrawn\n", id, verb);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_pack("{s:o,s:b}", "ticket", json_of_hex(invite->id, sizeof invite->id),
@@ -109,24 +82,19 @@ static int tickets_withdraw(struct cli_context *ctx, meshsync_space *space,
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-int open_tickets_report(struct cli_context *ctx, meshsync_space *space, const char *name,
-                        const struct removed_devices *removed)
+int open_tickets_report(struct cli_context *ctx, meshsync_space *space,
+                        const struct open_tickets *before, const struct removed_devices *removed)
 {
-    uint8_t self[MESHSYNC_NODE_ID_BYTES];
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_invite invite = {.size = sizeof invite};
-    meshsync_status status = meshsync_node_id(ctx->node, self);
-    int code = CLI_EXIT_DONE;
-    while (code == CLI_EXIT_DONE && status == MESHSYNC_OK &&
-           (status = meshsync_invite_next_open(space, &invite, &error)) == MESHSYNC_OK) {
-        const bool own = memcmp(invite.inviter, self, sizeof self) == 0;
-        if (removed_has(removed, invite.inviter)) {
-            continue; /* Revoking a device already invalidates the tickets that it issued. */
+    const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
+    struct open_tickets after = {.count = 0};
+    int code = open_tickets_list(ctx, space, &after);
+    for (size_t i = 0; i < before->count && code == CLI_EXIT_DONE; i++) {
+        const struct open_ticket *ticket = &before->items[i];
+        if (!removed_has(removed, ticket->invite.inviter) &&
+            (dry ? ticket->would_close : tickets_find(&after, ticket->invite.id) == NULL)) {
+            code = tickets_print(ctx, &ticket->invite, dry);
         }
-        code = own && cli_given(&ctx->args, CLI_OPT_WITHDRAW_TICKETS)
-                   ? tickets_withdraw(ctx, space, &invite)
-                   : tickets_warn(ctx, name, &invite, own, tickets_user(removed, invite.id));
     }
-    return code != CLI_EXIT_DONE || status == MESHSYNC_E_END ? code
-                                                             : cli_error(ctx, status, &error);
+    free(after.items);
+    return code;
 }

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports the tickets that are still valid after a revocation. The user of the revoked device could
- * rejoin with one of them. */
+/* Reports the tickets that a revocation has withdrawn, or would withdraw. */
 #ifndef MESHNODE_COMMANDS_OPEN_TICKETS_H
 #define MESHNODE_COMMANDS_OPEN_TICKETS_H
-
-#include <jansson.h>
 
 #include "cli.h"
 
@@ -14,12 +11,25 @@ struct removed_devices {
     size_t count;
 };
 
+struct open_ticket {
+    meshsync_invite invite;
+    bool would_close; /* Set in a dry run. */
+};
+
+struct open_tickets {
+    struct open_ticket *items; /* Owned. */
+    size_t count;
+};
+
+/* Returns the flags of enum meshsync_revoke that the command's options select. */
+uint64_t decision_flags(const struct cli_context *ctx);
 bool removed_has(const struct removed_devices *removed, const uint8_t *device);
-/* Warns about each ticket that is still valid. With --withdraw-tickets, this device's own tickets
- * are withdrawn instead; a dry run only lists them. `name` is the space name. */
-int open_tickets_report(struct cli_context *ctx, meshsync_space *space, const char *name,
-                        const struct removed_devices *removed);
-/* Returns one line of 'space invite --list', or NULL if out of memory. */
-json_t *invite_json(const meshsync_invite *invite);
+int open_tickets_list(struct cli_context *ctx, meshsync_space *space, struct open_tickets *tickets);
+/* Marks the tickets that revoking the device would withdraw. */
+int open_tickets_preview(struct cli_context *ctx, meshsync_space *space, const uint8_t *device,
+                         struct open_tickets *tickets);
+/* Names the tickets of `before` that are no longer open, or that a dry run has marked. */
+int open_tickets_report(struct cli_context *ctx, meshsync_space *space,
+                        const struct open_tickets *before, const struct removed_devices *removed);
 
 #endif

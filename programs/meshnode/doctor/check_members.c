@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gives advice about absent members, and about a space that depends on one administrator. */
+/* Gives advice about absent members, excluded changes, and a space with one administrator. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "doctor/checks.h"
 
-enum { MEMBERS_ADVISED_MAX = 3 }; /* A fleet's hub has a space for each device. */
+enum { MEMBERS_ADVISED_MAX = 3 };   /* A fleet's hub has a space for each device. */
+enum { MEMBERS_EXCLUDED_MAX = 10 }; /* Each device costs a pass over the excluded changes. */
 
 static void members_note_absent(struct probe *probe)
 {
@@ -39,6 +41,30 @@ static void members_note_absent(struct probe *probe)
                     "space '%s': %s has not been heard since this node was restored or repaired, "
                     "and may hold lost writes; a restored privacy budget waits for it",
                     name, gap.unheard);
+    }
+}
+
+/* This is no finding, because nothing could clear it after the revocation of a thief. */
+static void members_note_excluded(struct probe *probe)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
+    uint64_t changes = 0;
+    char id[17];
+    for (size_t i = 0; probe_ok(
+             probe, meshsync_access_next_excluded(probe->space, device, &changes, &probe->error));
+         i++) {
+        if (i == MEMBERS_EXCLUDED_MAX) {
+            report_note(probe->report, "space '%s': changes of further devices are excluded",
+                        probe->info.name);
+            return;
+        }
+        meshsync_hex_format(device, 8, id);
+        report_note(
+            probe->report,
+            "space '%s': %" PRIu64 " change%s of %s %s excluded, because the device was revoked or "
+            "lacked the right; if you trust it, see 'Restore excluded changes' in "
+            "docs/guides/access.md",
+            probe->info.name, changes, changes == 1 ? "" : "s", id, changes == 1 ? "is" : "are");
     }
 }
 
@@ -96,6 +122,7 @@ void check_members(struct probe *probe)
     const struct device *admin = NULL, *inviter = NULL;
     size_t members = 0, admins = 0, inviters = 0;
     members_note_absent(probe);
+    members_note_excluded(probe);
     for (size_t i = 0; i <= probe->devices_count; i++) {
         const struct device *device = i < probe->devices_count ? &probe->devices[i] : &probe->self;
         members += device->departed ? 0 : 1;

@@ -1,0 +1,165 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Taking rights away keeps acknowledged writes or is refused, and closes the device's ticket."""
+
+import os
+
+from diagnosis import SECONDS, do, id_of, run_scenes
+from support import converged, main, until
+
+DAY_MS = 24 * 3600 * 1000
+
+
+def value(node, key):
+    return node.run("get", "s", "c", key).out.strip()
+
+
+def tickets(node):
+    found = node.json("space", "invite", "s", "--list").lines()
+    return sorted(found, key=lambda one: one["made_ms"])
+
+
+def decisions(node):
+    return len(node.json("access", "log", "s").lines())
+
+
+def behind_hub(scene):
+    """A stopped administrator that knows a hub, which alone has heard from the stopped member b."""
+    a = scene.founder()
+    hub, b = scene.member(a, "hub"), scene.member(a, "b")
+    scene.carry(a, hub)
+    assert hub.start()
+    do(a, "sync", "--peer", hub.address(), seconds=SECONDS)
+    write_through(hub, b, "k")
+    return a, hub, b
+
+
+def write_through(hub, node, key):
+    do(node, "put", "s", "c", key, "kept")
+    do(node, "sync", "--peer", hub.address(), seconds=SECONDS)
+    assert value(hub, key) == "kept"
+
+
+def every_decision_syncs(scene, checks):
+    a, hub, b = behind_hub(scene)
+    for key, words in (("k", ("grant", "s", id_of(b), "reader")),
+                       ("l", ("revoke", "s", id_of(b), "--with-invited")),
+                       ("m", ("replace", "s", id_of(b), "ab" * 32))):
+        if key != "k":
+            do(a, "access", "grant", "s", id_of(b), "member")
+            do(a, "sync", seconds=SECONDS)
+            do(b, "sync", seconds=SECONDS)
+            write_through(hub, b, key)
+        do(a, "access", *words)
+        checks.equal(decisions(hub), decisions(a), f"{words[0]} reaches the hub at once")
+        checks.equal((value(a, key), value(hub, key)), ("kept", "kept"), words[0])
+
+
+def withdrawal_syncs(scene, checks):
+    a, hub, _ = behind_hub(scene)
+    c = scene.join(a, "c")
+    do(a, "sync", seconds=SECONDS)
+    do(c, "sync", "--peer", hub.address(), seconds=SECONDS)
+    write_through(hub, c, "guest")
+    do(a, "space", "invite", "s", "--withdraw", tickets(a)[-1]["id"])
+    checks.equal(value(a, "guest"), "kept", "a guest that only the hub knew stays")
+
+
+def metered(scene, checks):
+    a, hub, b = behind_hub(scene)
+    assert a.start(extra=("--metered", "notes"))
+    do(a, "access", "revoke", "s", id_of(b))
+    checks.equal((value(a, "k"), decisions(hub)), ("kept", 1), "a metered node runs rounds")
+
+
+def nobody_answers(scene, checks):
+    a, hub, b = behind_hub(scene)
+    reader = scene.member(a, "r", "--role", "reader")
+    hub.stop()
+    for runs in False, True:
+        assert not runs or a.start()
+        refused = a.run("access", "revoke", "s", id_of(b))
+        checks.that(refused.code == 3 and "--offline" in refused.err, "a refusal", refused)
+    checks.equal(decisions(a), 0, "which changes nothing")
+    do(a, "access", "revoke", "s", id_of(reader))
+    do(a, "access", "grant", "s", id_of(hub), "admin")
+    do(a, "access", "revoke", "s", id_of(b), "--offline")
+    scene.carry(a, hub)
+    checks.equal(value(hub, "k"), "", "--offline excludes the write")
+    notes = [note for note in scene.doctor(hub)["notes"] if "excluded" in note]
+    checks.that(len(notes) == 1 and f"1 change of {id_of(b)[:16]} is" in notes[0], "doctor", notes)
+    do(a, "access", "revoke", "s", id_of(hub))  # No other member is left to ask.
+
+
+def storage_is_missing(scene, checks):
+    a, storage = scene.founder(), scene.place.path("storage")
+    do(a, "storage", "add", "s", storage)
+    b = scene.join(a, "b")
+    do(a, "space", "invite", "s")
+    do(a, "space", "invite", "s", "--uses", "1")
+    for node in b, a:
+        do(node, "storage", "sync", "s")
+    do(b, "put", "s", "c", "k", "kept")
+    do(b, "storage", "sync", "s")
+    os.rename(storage, storage + ".away")
+    for words in ("revoke", "s", id_of(b)), ("grant", "s", id_of(b), "reader"):
+        checks.equal(a.run("access", *words).code, 3, f"{words[0]} without the storage")
+    os.rename(storage + ".away", storage)
+    do(a, "access", "revoke", "s", id_of(b))
+    checks.equal(value(a, "k"), "kept", "the stored write stays")
+    checks.equal([one["open"] for one in tickets(a)], [False, False, True],
+                 "no ticket that decrypts the storage stays open")
+
+
+def ticket_of_another_issuer(scene, checks):
+    a = scene.founder()
+    hub = scene.member(a, "hub")
+    assert hub.start()
+    texts = [do(hub, "space", "invite", "s", *uses)["ticket"] for uses in ((), ("--uses", "9"))]
+    nodes = [scene.place.node(name) for name in "bcd"]
+    for node, text in zip(nodes, (*texts, texts[0])):
+        do(node, "space", "join", text)
+        assert node.start()
+    assert a.start(peers=[hub.address()]) and converged([a, hub, *nodes], "s", SECONDS)
+    b, c, d = nodes
+    do(d, "put", "s", "c", "before", "kept", "--ack", "1")
+    refused = d.run("space", "invite", "s", "--withdraw", tickets(d)[-1]["id"])
+    checks.equal(refused.code, 5, "a member cannot withdraw another's ticket")
+    preview = a.run("access", "revoke", "s", id_of(b), id_of(c), "--dry-run")
+    checks.equal(preview.err.count("would be withdrawn"), 2, "a dry run names the tickets")
+    done = a.run("access", "revoke", "s", id_of(b), id_of(c))
+    checks.equal(done.err.count("is withdrawn"), 2, "and so does the revocation")
+    checks.that(until(lambda: [one["open"] for one in tickets(hub)] == [True, False, False],
+                      SECONDS), "only the tickets that they used close")
+    for number, text in enumerate(texts):
+        again = scene.place.node(f"again{number}")
+        do(again, "space", "join", text)
+        refused = again.run("sync", "--timeout", "3")
+        checks.that("withdrawn" in refused.err and not value(again, "before"), "again", refused)
+    do(d, "put", "s", "c", "after", "kept")
+    checks.that(until(lambda: value(a, "before") == value(a, "after") == "kept", SECONDS),
+                "another guest of that ticket stays a member")
+
+
+def ticket_options(scene, checks):
+    a = scene.founder()
+    b, c = scene.member(a, "b"), scene.member(a, "c", "--expires", "never")
+    first, second = tickets(a)
+    checks.that(abs(first["expires_ms"] - first["made_ms"] - DAY_MS) < DAY_MS / 24, "a day", first)
+    checks.equal(second["expires_ms"], None, "a ticket that never expires")
+    token = do(a, "token", "create", "t", "--role", "read", "--expires", "never")
+    checks.equal(token["expires_ms"], None, "a token that never expires")
+    do(a, "access", "revoke", "s", id_of(b), "--keep-tickets")
+    checks.equal([one["open"] for one in tickets(a)], [True, True], "--keep-tickets")
+    do(c, "key", "rotate")
+    scene.carry(c, a)
+    do(a, "access", "revoke", "s", id_of(c))
+    checks.equal([one["open"] for one in tickets(a)[:2]], [True, False], "an earlier key's ticket")
+
+
+def test(checks):
+    run_scenes(checks, every_decision_syncs, withdrawal_syncs, metered, nobody_answers,
+               storage_is_missing, ticket_of_another_issuer, ticket_options)
+
+
+if __name__ == "__main__":
+    main(test)
