@@ -189,15 +189,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_get_info(meshsync
                                                                         meshsync_space_info *info,
                                                                         meshsync_error *error);
 
+/** The expiry time of a ticket that never expires. Since 0.6. */
+#define MESHSYNC_EXPIRES_NEVER UINT64_MAX
+
 /**
  * Create a ticket. Anyone who has the ticket's text can join the space, so keep the text secret.
  * The ticket contains the addresses that this node advertises and listens on, or last did. If it
  * has neither an address nor a relay, the node logs a warning. To limit the number of uses or the
  * rights, use meshsync_invite_create().
  *
- * @param[in]  expires_ms  The expiry time in Unix milliseconds (not seconds), or 0 for a ticket
- *     that never expires. A time in seconds is not rejected. It is taken as a date in 1970, so the
- *     ticket admits nobody.
+ * @param[in]  expires_ms  The expiry time in Unix milliseconds (not seconds), 0 for 24 hours from
+ *     now, or MESHSYNC_EXPIRES_NEVER. A time in seconds is not rejected. It is taken as a date in
+ *     1970, so the ticket admits nobody.
  * @param[out] text        A buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes that receives the
  *     zero-terminated ticket.
  *

@@ -138,7 +138,7 @@ static const char erase_details[] =
     "exits with 1 if so. See docs/guides/erasure.md.\n";
 
 static const char invite_details[] =
-    "By default, a ticket admits any number of devices and never expires. --role,\n"
+    "By default, a ticket admits any number of devices for 24 hours. --role,\n"
     "--uses, --mine and --withdraw require space version 2 or later.\n";
 
 static const char grant_details[] =
@@ -149,9 +149,9 @@ static const char grant_details[] =
 static const char revoke_details[] =
     "Requires an administrator of the space. Specify each device by its full ID, a\n"
     "unique prefix of it, or a unique name ('access SPACE' lists the devices).\n"
-    "Writes that this node has not received are excluded, even if a relay has them.\n"
-    "To keep them, sync first ('wait SPACE --relay'). Afterwards, if you trust the\n"
-    "device, reinstate it with 'access grant', sync both, and revoke it again.\n";
+    "Writes that this node lacks are excluded, so the command first syncs with the\n"
+    "storage, the relay and known peers, and fails if they do not answer. It also\n"
+    "withdraws the ticket with which the device joined.\n";
 
 static const char recover_details[] =
     "Reads the recovery key from standard input, which keeps it out of the shell\n"
@@ -325,24 +325,28 @@ static const struct cli_command commands[] = {
      CLI_WRITES, 1, 1, cmd_space_upgrade},
     {"space invite", "NAME", "Print a ticket: a secret that lets its holder join", invite_details,
      CLI_OPTIONS(CLI_OPT_EXPIRES, CLI_OPT_ROLE, CLI_OPT_USES, CLI_OPT_MINE, CLI_OPT_INVITES,
-                 CLI_OPT_WITHDRAW),
+                 CLI_OPT_WITHDRAW, CLI_OPT_OFFLINE),
      CLI_WRITES, 1, 1, cmd_space_invite},
     {"access explain", "SPACE WHO ACTION [COLLECTION [KEY]]",
      "Explain whether a device may read, write, delete, tag or invite", access_details, 0, 0, 3, 5,
      cmd_access_explain},
     {"access grant", "SPACE WHO ROLE",
      "Set a device's role: reader, writer, pusher, member, admin or signer", grant_details,
-     CLI_OPTIONS(CLI_OPT_LEVEL, CLI_OPT_LABEL), CLI_WRITES, 3, 3, cmd_access_grant},
+     CLI_OPTIONS(CLI_OPT_LEVEL, CLI_OPT_LABEL, CLI_OPT_OFFLINE), CLI_WRITES, 3, 3,
+     cmd_access_grant},
     {"access revoke", "SPACE WHO...",
      "Revoke devices, so that all nodes ignore their further writes", revoke_details,
-     CLI_OPTIONS(CLI_OPT_WITH_INVITED, CLI_OPT_STOLEN, CLI_OPT_WITHDRAW_TICKETS, CLI_OPT_DRY_RUN),
+     CLI_OPTIONS(CLI_OPT_WITH_INVITED, CLI_OPT_STOLEN, CLI_OPT_OFFLINE, CLI_OPT_KEEP_TICKETS,
+                 CLI_OPT_WITHDRAW_TICKETS, CLI_OPT_DRY_RUN),
      CLI_WRITES | CLI_ANY_ARGS, 2, 2, cmd_access_revoke},
     {"access replace", "SPACE OLD NEW",
      "Give a new device the role of an old one, and revoke the old one", grant_details,
-     CLI_OPTIONS(CLI_OPT_LABEL, CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES, 3, 3, cmd_access_replace},
+     CLI_OPTIONS(CLI_OPT_LABEL, CLI_OPT_OFFLINE, CLI_OPT_KEEP_TICKETS, CLI_OPT_WITHDRAW_TICKETS),
+     CLI_WRITES, 3, 3, cmd_access_replace},
     {"access recover", "SPACE [OLD]", "Regain the founder's rank with the recovery key",
-     recover_details, CLI_OPTIONS(CLI_OPT_LABEL, CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES | CLI_STDIN,
-     1, 2, cmd_access_recover},
+     recover_details,
+     CLI_OPTIONS(CLI_OPT_LABEL, CLI_OPT_OFFLINE, CLI_OPT_KEEP_TICKETS, CLI_OPT_WITHDRAW_TICKETS),
+     CLI_WRITES | CLI_STDIN, 1, 2, cmd_access_recover},
     {"access name", "SPACE NAME", "Give this device a name that all members can see", NULL, 0,
      CLI_WRITES, 2, 2, cmd_access_name},
     {"access log", "SPACE", "List all grants and revocations", NULL, 0, CLI_PRINTS, 1, 1,

@@ -214,6 +214,8 @@ static const struct rule rules[] = {
      NULL, "has no effect in a dry run"},
     {RULE_REFUSE, CLI_OPTIONS(TICKET_OPTIONS), CLI_OPTIONS(CLI_OPT_INVITES, CLI_OPT_WITHDRAW), 0,
      NULL, "applies only to a new ticket: omit it with --list and --withdraw"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_KEEP_TICKETS), CLI_OPTIONS(CLI_OPT_WITHDRAW_TICKETS), 0, NULL,
+     "cannot be combined with --withdraw-tickets: give one of them"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_WITHDRAW), CLI_OPTIONS(CLI_OPT_INVITES), 0, NULL,
      "cannot be combined with --list: run two commands"},
 

@@ -38,6 +38,7 @@ PREFIX = Option("k", "z")
 CONTEXT = Option("{context}", "AA", "!")
 SECONDS = Option("5", "6", "soon")
 SPAN = Option("30d", "12h", "long")
+SYNCS_FIRST = Option(shown_by="tests/e2e/test_revocation.py")
 GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py", alone=True)
 VERSIONS = "tests/e2e/cli_branches.py"
 RELAYED = "tests/e2e/test_relayed_spaces.py"
@@ -222,20 +223,21 @@ COMMANDS = {
     "space invite": Command("space invite s", probe="space invite s --list", options={
         "expires": Option("86400", "60", "soon"), "role": Option("reader", "writer", "king"),
         "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,
-        "withdraw": Option("{invite}", "yy", "zz")}),
+        "withdraw": Option("{invite}", "yy", "zz"), "offline": SYNCS_FIRST}),
     "access explain": Command("access explain s {guest} read"),
     "access grant": Command("access grant s {guest} admin", {
-        "level": Option("3", "4", "1"),
+        "level": Option("3", "4", "1"), "offline": SYNCS_FIRST,
         "label": replace(GRANTED_LABEL, base="access grant eu " + "ab" * 32 + " admin")}),
     "access revoke": Command("access revoke s {guest}", probe="space invite s --list", options={
         "with-invited": FLAG, "withdraw-tickets": FLAG, "dry-run": FLAG,
+        "offline": SYNCS_FIRST, "keep-tickets": SYNCS_FIRST,
         "stolen": Option(shown_by="tests/e2e/test_signers.py")}),
     "access replace": Command("access replace s {guest} " + "ab" * 32, {
-        "withdraw-tickets": FLAG,
+        "withdraw-tickets": FLAG, "offline": SYNCS_FIRST, "keep-tickets": SYNCS_FIRST,
         "label": replace(GRANTED_LABEL, base="access replace eu {guest} " + "ab" * 32)},
         "space invite s --list"),
     "access recover": Command("access recover s {guest}", {
-        "withdraw-tickets": FLAG,
+        "withdraw-tickets": FLAG, "offline": SYNCS_FIRST, "keep-tickets": SYNCS_FIRST,
         "label": replace(GRANTED_LABEL, base="access recover eu", data="{eu_key}")},
         "space invite s --list", "{key}"),
     "access name": Command("access name s office"),

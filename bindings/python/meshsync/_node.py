@@ -588,7 +588,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         `uses`, `role` and `mine` require a space of version 2.
 
         Args:
-            expires: When the ticket expires, as a duration or a time. By default it never expires.
+            expires: When the ticket expires, as a duration, a time or "never". By default it
+                expires after 24 hours.
             uses: The maximum number of devices that the ticket admits.
             role: The role of the admitted devices: "reader", "writer", "pusher" or "member".
             mine: Invite another device of your own. The ticket then defaults to one use within ten

@@ -400,13 +400,32 @@ static meshsync_status visitors_url(meshsync_space *space, char url[MSY_TICKET_A
     return status;
 }
 
+static meshsync_status visitors_fetch(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_storage *storage = NULL;
+    meshsync_status status = msy_storage_open(space, NULL, &storage, error);
+    if (storage == NULL) {
+        char url[MSY_TICKET_ADDRESS_BYTES_MAX];
+        return visitors_url(space, url, NULL) == MESHSYNC_OK && url[0] == '\0' ? MESHSYNC_E_END
+                                                                               : status;
+    }
+    storage->state->is_background = true;
+    storage->options.flags = MESHSYNC_STORAGE_NO_FILES | MESHSYNC_STORAGE_RECEIVE;
+    status = msy_storage_visit(storage, error);
+    if (status == MESHSYNC_OK) {
+        /* This confirms a revoked device's guests so far. The next visit reports a failure. */
+        (void)msy_storage_prepare(storage, NULL);
+    }
+    msy_storage_close(storage);
+    return status;
+}
+
 #define VISITORS_UNERASED_TEXT "the storage keeps the erased data until the next sync"
 
 static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_errand errand,
                                     meshsync_error *out)
 {
     static const char *const effects[] = {
-        [MSY_STORAGE_BEFORE_REVOKING] = "the device's writes that wait in the storage are excluded",
         [MSY_STORAGE_AFTER_REVOKING] = "the storage may lack the revocation until the next sync",
         [MSY_STORAGE_AFTER_INVITING] =
             "the ticket or key opens the storage only after the next sync",
@@ -417,17 +436,10 @@ static meshsync_status visitors_try(meshsync_space *space, enum msy_storage_erra
     meshsync_status status = msy_storage_open(space, NULL, &storage, &error);
     if (storage != NULL) {
         storage->state->is_background = true;
-        storage->options.flags =
-            (errand == MSY_STORAGE_BEFORE_REVOKING
-                 ? MESHSYNC_STORAGE_NO_FILES | MESHSYNC_STORAGE_RECEIVE
-                 : 0) |
-            (errand == MSY_STORAGE_AFTER_REVOKING && storage->may_delete ? MESHSYNC_STORAGE_COMPACT
-                                                                         : 0);
+        storage->options.flags = errand == MSY_STORAGE_AFTER_REVOKING && storage->may_delete
+                                     ? MESHSYNC_STORAGE_COMPACT
+                                     : 0;
         status = msy_storage_visit(storage, &error);
-        if (status == MESHSYNC_OK && errand == MSY_STORAGE_BEFORE_REVOKING) {
-            /* This confirms the device's guests so far. The next visit reports a failure. */
-            (void)msy_storage_prepare(storage, NULL);
-        }
         if (status == MESHSYNC_OK && errand == MSY_STORAGE_AFTER_ERASING) {
             error = storage->state->erasure_delay;
             status = error.status;
@@ -526,4 +538,5 @@ const struct msy_storage_hooks msy_storage_hooks = {.changed = visitors_changed,
                                                     .has_all = visitors_has_all,
                                                     .deliver = visitors_deliver,
                                                     .url = visitors_url,
+                                                    .fetch = visitors_fetch,
                                                     .errand = visitors_errand};

@@ -10,7 +10,6 @@
 
 /* Why a call visits the storage. */
 enum msy_storage_errand {
-    MSY_STORAGE_BEFORE_REVOKING,
     MSY_STORAGE_AFTER_REVOKING,
     MSY_STORAGE_AFTER_INVITING,
     MSY_STORAGE_AFTER_DECIDING,
@@ -30,6 +29,8 @@ struct msy_storage_hooks {
     /* Gets the URL for tickets, or "". */
     meshsync_status (*url)(meshsync_space *space, char url[MSY_TICKET_ADDRESS_BYTES_MAX],
                            meshsync_error *error);
+    /* Applies the changes that wait in the space's storage. Returns E_END if it has none. */
+    meshsync_status (*fetch)(meshsync_space *space, meshsync_error *error);
     /* Visits the space's storage, if it has one. A failure raises an alarm. */
     void (*errand)(meshsync_space *space, enum msy_storage_errand errand);
     /* The same if an erasure is pending there, but returns the failure and fills the report. */

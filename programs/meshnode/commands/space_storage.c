@@ -313,10 +313,6 @@ void space_storage_warn_of_revoked(struct cli_context *ctx, meshsync_space *spac
              "withdraw the device's credentials for %s: until then, it can read the earlier data "
              "there, and delete any object, even this revocation",
              info.url);
-    if (info.open_tickets > 0) {
-        cli_warn(ctx, "an open ticket also opens new data in the storage, without a join; withdraw "
-                      "each one that the device may have seen");
-    }
 }
 
 void space_storage_warn_of_failure(struct cli_context *ctx, meshsync_space *space)

@@ -463,9 +463,9 @@ static int share_file(struct sharing *sharing)
 static int share_read_expiry(struct cli_context *ctx, uint64_t *expires_ms)
 {
     const char *text = cli_text(&ctx->args, CLI_OPT_EXPIRES);
-    text = text != NULL ? text : "24h";
-    return strcmp(text, "never") == 0 ? CLI_EXIT_DONE
-                                      : read_deadline(ctx, "--expires", text, expires_ms);
+    const int code = read_deadline(ctx, "--expires", text != NULL ? text : "24h", expires_ms);
+    *expires_ms = *expires_ms != 0 ? *expires_ms : MESHSYNC_EXPIRES_NEVER;
+    return code;
 }
 
 /* A relay turns a newcomer away until it knows the ticket. Files can follow later. */
@@ -548,8 +548,9 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
     } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*}", "ticket", ticket, "space",
                                          space, "collection", sharing->manifest.collection, "role",
                                          role_name(invite->rights), "expires_ms",
-                                         invite->expires_ms != 0 ? json_of_u64(invite->expires_ms)
-                                                                 : json_null(),
+                                         invite->expires_ms != MESHSYNC_EXPIRES_NEVER
+                                             ? json_of_u64(invite->expires_ms)
+                                             : json_null(),
                                          "http", has_http ? url : NULL))) {
         return no_memory(ctx);
     }
