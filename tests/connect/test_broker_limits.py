@@ -10,6 +10,7 @@ import socket
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 from broker_cases import RAW, Driver, event, texts, write
 from broker_servers import Mosquitto, Nats
@@ -32,19 +33,26 @@ def flood(server, count, qos, retain):
         client.publish("end", b"", 1).wait_for_publish(WAIT_SECONDS)
 
 
-def follow(source, warning):
-    """Plays the node until this warning is raised or withdrawn. Returns keys and warnings."""
+def follow(source, warning=None):
+    """Plays the node until this warning is raised, or else until the source is ready. Returns keys
+    and warnings. A source that ends leaves its error as the warning "exit"."""
     keys, warnings = [], {}
-    while True:
-        [line] = source.until(bool)
+    for line in map(json.loads, iter(lambda: source.lines.get(timeout=WAIT_SECONDS), None)):
         if "commit" in line:
+            source.position = line["commit"]
             source.send({"ack": line["commit"]})
         elif "op" in line:
             keys.append(line["key"])
         elif "text" in line:
             warnings[line["warning"]] = line["text"]
-        if line.get("warning") == warning:
+        if line.get("warning") == warning if warning else line.get("ready"):
             return keys, warnings
+    return keys, warnings | {"exit": source.failure()}
+
+
+def gave_up(warnings):
+    code, error = warnings.get("exit", (0, ""))
+    return code == 2 and "dropped retained messages" in error
 
 
 def findings(place, role, settings):
@@ -60,13 +68,50 @@ def retained(checks, place):
         server = mosquitto(place, *settings, "" if SOAK else "max_queued_messages 50")
         flood(server, count := 50 if small in settings else RETAINED, qos, True)
         with Driver(place, "source", server.source("d") | RAW) as source:
-            keys, warnings = follow(source, "retained")
+            keys, warnings = follow(source)
         print(f"QoS {qos} {settings}: {len(set(keys))} of {count}, {warnings}")
         if qos == 0 or small in settings:
-            checks.that(len(set(keys)) == count or warnings, f"{settings}: a gap is reported")
+            checks.that(len(set(keys)) == count or gave_up(warnings),
+                        f"{settings}: the source is ready only with all of them", warnings)
         else:
             checks.equal((len(set(keys)), warnings), (count, {}), f"{settings}: all arrive")
         server.stop()
+
+
+def retained_state(checks, place):
+    """The session's queue is too small for the retained messages, until the operator raises it."""
+    server = mosquitto(place, "max_inflight_bytes 20000", "max_queued_bytes 20000")
+    flood(server, 20, 1, True)
+    node = place.node("state").configure(section("source", "in", server.source("d") | RAW)).start()
+    states = set()
+    wait(lambda: states.add(node.connector("in")["state"]) or states - {"starting"})
+    checks.equal(states - {"starting"}, {"failed"}, "the source is never running")
+    server.stop()
+    config = Path(server.config)
+    config.write_text(config.read_text().replace("_bytes 20000", "_bytes 0"))
+    server.start()
+    node.must("connector", "restart", "in")
+    node.wait_state("in", "running")
+    checks.equal(len(node.values("inbox")), 20, "a restart reads the rest before it is running")
+
+
+def busy_topic(checks, place):
+    server, done = mosquitto(place), threading.Event()
+    server.publish("d", texts(*range(200)), retain=True)
+
+    def publish():
+        with server.client() as client:
+            while not done.wait(0.01):
+                client.publish("d/live", b"v", 1)
+
+    (publisher := threading.Thread(target=publish)).start()
+    try:
+        with Driver(place, "source", server.source("d") | RAW) as source:
+            keys, warnings = follow(source)
+        checks.equal((len({*keys} - {"live"}), warnings), (200, {}), "live messages delay no pass")
+    finally:
+        done.set()
+        publisher.join()
 
 
 def full_session(checks, place):
@@ -152,7 +197,7 @@ def absent_with_qos_0(checks, place):
     node.stop()
     server = mosquitto(place, "acl_file " + place.write("acl0", "topic readwrite #\n"))
     with Driver(place, "source", server.source("d") | RAW) as source:
-        follow(source, "retained")
+        follow(source)
         flood(server, RETAINED, 0, False)
         checks.that("not show" in follow(source, "overflow")[1]["overflow"], "a hidden counter")
 
@@ -196,7 +241,7 @@ def over_tls(checks, place):
                        f"certfile {cert}", f"keyfile {key}")
     tls = {"url": f"mqtts://127.0.0.1:{port}", "ca_file": cert}
     with Driver(place, "source", server.source("d") | RAW | tls) as source:
-        follow(source, "retained")
+        follow(source)
         flood(server, RETAINED, 1, False)
         keys = {}
         while len(keys) < RETAINED:
@@ -222,7 +267,7 @@ def forbidden_probe(checks, place):
     server.publish("d", texts("k"), retain=True)
     url = f"mqtt://127.0.0.1:{listener.getsockname()[1]}"
     with Driver(place, "source", server.source("d") | RAW | {"url": url}) as source:
-        keys, warnings = follow(source, "retained")
+        keys, warnings = follow(source)
         keys = keys or source.keys(1)
         checks.equal(({*keys}, warnings), ({"k"}, {}), "the source works without its probe")
 
@@ -259,8 +304,8 @@ def late_probe(checks, place):
     flood(server, RETAINED, 0, True)
     url = f"mqtt://127.0.0.1:{listener.getsockname()[1]}"
     with Driver(place, "source", server.source("d") | RAW | {"url": url}) as source:
-        keys, warnings = follow(source, "retained")
-    checks.that(len(set(keys)) == RETAINED or "retained" in warnings,
+        keys, warnings = follow(source)
+    checks.that(len(set(keys)) == RETAINED or gave_up(warnings),
                 "passes that end at the same message do not count as whole", len(set(keys)))
 
 
@@ -272,7 +317,7 @@ def unconfirmed_overflow(checks, place):
         client.subscribe("$SYS/broker/publish/messages/dropped")
         wait(lambda: counts)
     with Driver(place, "source", server.source("d") | RAW) as source:
-        follow(source, "retained")
+        follow(source)
         flood(server, RETAINED, 0, False)
         checks.that("QoS 0" in follow(source, "overflow")[1]["overflow"], "dropped messages")
 
@@ -402,7 +447,8 @@ def test(checks):
         concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
                               restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
                               position_of_0_3, two_nodes, any_collection, webhook,
-                              absent_with_qos_0, recreated_and_purged, late_probe], place)
+                              absent_with_qos_0, recreated_and_purged, late_probe, retained_state,
+                              busy_topic], place)
 
 
 main(test)

@@ -251,18 +251,17 @@ def runs_of_rejections(checks, place):
     checks.equal(node.stop(), 0, "stop")
     checks.equal(node.must("connector", "discard", "source/poisoned").one()["discarded"], 120,
                  "a removed connector's letters, on a stopped node")
-    for days, count in ((13, 5), (15, 0)):
+    if os.environ.get("MESHSYNC_FLAVOUR", "plain") == "plain":  # Sanitizers must load first.
         clock = {"LD_PRELOAD": glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0],
-                 "FAKETIME": f"+{days}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+                 "FAKETIME": "+400d", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
                  "FAKETIME_FORCE_MONOTONIC_FIX": "0", "NO_FAKE_STAT": "1"}
-        if os.environ.get("MESHSYNC_FLAVOUR", "plain") == "plain":  # Sanitizers must load first.
-            node.within = ["env", *map("=".join, clock.items())]
-            node.start().stop()
-            node.within = []
-            checks.equal(len(node.must("connector", "dead-letters").lines()), count, f"{days} days")
+        node.within = ["env", *map("=".join, clock.items())]
+        node.start().stop()
+        checks.equal(len(node.must("connector", "dead-letters").lines()), 5, "letters never expire")
 
 
 def bounded_letters(checks, place):
+    """One transaction has more rejections than fit, and passes once the operator makes room."""
     node = place.node("bounded")
     for name, count, raw in [("large", 100, "\1" * 70000)] + SOAK * [("many", 10100, "x")]:
         node.configure(replaying(place, name, [*rejects(count, raw), {**PUT, "key": name}],
@@ -270,13 +269,20 @@ def bounded_letters(checks, place):
         for share in (0.1, 0.3, 0.5):
             assert wait(lambda n=name, k=count * share: node.connector(n)["dead_letters"] > k)
             node.restart()
-        assert wait(lambda n=name: n in node.values("c"))
+        checks.that("are full" in node.wait_state(name, "waiting")["error"], "the source stops")
         letters = node.dead_letters(name)
-        checks.that(count / 2 < len(letters) < count * 0.9, "the oldest give way", len(letters))
-        checks.equal([int(x["id"]) for x in letters], [*range(count - len(letters), count)], "ids")
-        checks.that(all((x["message"], x["truncated"]) == (raw[:65536], len(raw) > 65536)
-                        for x in letters), "64 KiB of each message are kept")
+        checks.that(len(letters) > count / 2, "at the limit", len(letters))
+        checks.equal(sorted(int(x["id"]) for x in letters), [*range(len(letters))], "none is lost")
+        checks.that(all((x["message"], x["truncated"]) == (raw, False) for x in letters),
+                    "each message is kept whole")
         checks.equal(node.connector(name)["dead_letters"], len(letters), "the count")
+        seen = {x["id"] for x in letters}
+        while wait(lambda n=name: n in node.values("c") or
+                   node.connector(n)["state"] == "waiting") and name not in node.values("c"):
+            seen |= {x["id"] for x in node.dead_letters(name)}
+            node.must("connector", "discard", name)
+        seen |= {x["id"] for x in node.dead_letters(name)}
+        checks.equal(len(seen), count, "the rest follows")
         checks.equal(node.stop(), 0, "stop")
 
 

@@ -486,6 +486,28 @@ def safety_truncated(checks, server):
     has(checks, db, {"a": 1}, "and a partition that was truncated during a stop", "u")
 
 
+def safety_changed_columns(checks, server):
+    db = Database(server, "safe_columns")
+    node = db.run("sink")
+    node.must("collection", "s", "t", "--columns", "a:i8,b:i8")
+    write(node, put("old", {"a": 1, "b": 2}))
+    has(checks, db, {"old": {"a": 1, "b": 2}}, "the first copy")
+    node.must("collection", "s", "t", "--rename-column", "a=z")
+    has(checks, db, {"old": {"z": 1, "b": 2}}, "earlier rows follow a rename")
+    node.configure(section("sink", "all", driver="postgres", conninfo_file=db.conninfo, space=None,
+                           spaces="s*", table_prefix="all_")).must("reload")
+    has(checks, db, {"s/old": {"z": 1, "b": 2}}, "a sink of many spaces", "all_t")
+    node.must("collection", "s", "t", "--drop-column", "b")
+    has(checks, db, {"s/old": {"z": 1}}, "follows a drop", "all_t")
+    node.configure(section("sink", "now", driver="postgres", conninfo_file=db.conninfo,
+                           start="now", table_prefix="now_")).must("reload")
+    node.must("collection", "s", "t", "--rename-column", "z=y")
+    checks.that("was renamed" in node.wait_state("now", "failed")["error"], "start = now cannot")
+    node.must("connector", "restart", "now")
+    write(node, put("new", {"y": 3}))
+    has(checks, db, {"new": {"y": 3}}, "but continues after a restart", "now_t")
+
+
 def safety_check(checks, server):
     db = Database(server, "safe_check", "create table theirs (id int); create role idle login")
     node = db.run("sink")
@@ -517,7 +539,8 @@ CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safe
          safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
          safety_check, safety_old_copy, safety_chains, safety_renamed, safety_unproven_rows,
          safety_changes_during_resync, safety_restored_database, safety_truncated,
-         safety_renamed_while_running, safety_interrupted_resync, *[safety_crashed_owner] * SOAK]
+         safety_renamed_while_running, safety_interrupted_resync, safety_changed_columns,
+         *[safety_crashed_owner] * SOAK]
 
 
 def test(checks):

@@ -403,6 +403,64 @@ def source_listed_first(checks, place):
     checks.equal(ops(tap.drain()), [("put", "tap2")] * 2, "now is before a new source's writes")
 
 
+def changed_columns(checks, place):
+    node, tap = started(place, "columns", start="snapshot", collections="c, mark")
+    for name in ("c", "other"):
+        node.must("collection", "s", name, "--key", "id:i8", "--columns", "a:i8,b:i8,day:date")
+    txn(node, [put(key, {"a": 1, "b": 2, "day": "2026-01-02"}) for key in "12"])
+    tap.drain()
+    tap.drain()
+
+    def follows(what):
+        events = tap.until(op="reset.end")
+        checks.equal(tap.table(), {key: {"value": row["value"]}
+                                   for key, row in scanned().items()}, what)
+        return events
+
+    def scanned():
+        return {str(row["key"]): row for row in node.must("scan", "s", "c").lines()}
+
+    renamed = node.must("collection", "s", "c", "--rename-column", "a=z").one()["version"]
+    follows("a rename")
+    node.must("undo", "s", renamed)
+    follows("its undo")
+    node.must("collection", "s", "c", "--columns", "day:time", "--widen")
+    follows("a wider type")
+    node.must("collection", "s", "c", "--columns", "new:str")
+    node.must("collection", "s", "other", "--drop-column", "b")
+    checks.equal(tap.drain() + tap.drain(), [], "new columns and other tables need no reset")
+    stop(node)
+    node.must("collection", "s", "c", "--drop-column", "b")
+    node.must("del", "s", "c", "2")
+    node.must("collection", "s", "c", "--rename-column", "a=y")
+    tap.start()
+    checks.equal(ops(tap.batch())[0], ("del", "2"), "the reset replaces no operation")
+    node.restart()
+    tap.attach()
+    follows("changes during a stop, and a crash before the reset")
+    checks.equal(tap.drain() + tap.drain(), [], "one reset covers them all")
+    stop(node)
+    tap.configure(start="now", collections="c, mark")
+    tap.start()
+    node.must("collection", "s", "c", "--rename-column", "y=x")
+    checks.equal(tap.drain() + tap.drain(), [], "a trigger gets no reset")
+
+
+def full_letters(checks, place):
+    node, tap = started(place, "full")
+    txn(node, [put(str(i), 1) for i in range(10002)])
+    ids = [event["id"] for event in tap.batch()]
+    tap.say(ack=ids[0])
+    for name in ids[1:5001]:
+        tap.say(reject=name, reason="no")
+    tap.say(ack=ids[5001])
+    for name in ids[5002:]:
+        tap.say(reject=name, reason="no")
+    state = node.wait_state("tap", "failed")
+    checks.equal((state["dead_letters"], "are full" in state["error"]), (10000, True),
+                 "a sink stops although the rejections were not in a row")
+
+
 def rejects(checks, place):
     node, tap = started(place, "rejects")
     node.must("collection", "s", "c", "--key", "id:i8", "--columns", "n:i4")
@@ -549,7 +607,8 @@ def test(checks):
                               three_writers, stalled, revocation, installed_snapshot, values,
                               large_values, window, start_now, filters, interrupted_reset, gaps,
                               expiry_undo_erasure, loops, rejects, node_events, saved_cursors,
-                              revocation_ahead, timestamps, quarantined, source_listed_first],
+                              revocation_ahead, timestamps, quarantined, source_listed_first,
+                              changed_columns, full_letters],
                      place, workers=6)
 
 

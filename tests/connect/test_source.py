@@ -214,6 +214,39 @@ def dead_letters(checks, place):
     checks.equal(node.connector("in")["state"], "running", "scattered rejections are not a run")
 
 
+def full_letters(checks, place):
+    source = Source(place, "full-letters")
+    node = source.node
+    node.must("rules", "s", "c", "-", data='{"maxLength": 1}')
+    source.commit(*(put(str(i), "x" * (3 * MIB // 2)) for i in range(4)))
+    source.commit(*({"reject": str(i), "reason": "no"} for i in range(9996)))
+    source.send(put("late", "v"), source.end())
+    checks.that("are full" in node.wait_state("in", "waiting")["error"], "the source stops")
+    checks.equal((source.receive(0.3), source.get("late")), (None, None), "and confirms nothing")
+    node.must("rules", "s", "c", "-", data='{"minLength": 1}')
+    node.must("connector", "retry", "in")
+    checks.equal(source.receive(), {"ack": 3}, "a retry makes room")
+    checks.that(wait(lambda: node.connector("in")["dead_letters"] == 9996), "the others stay")
+    checks.equal(len(source.get("3")), 3 * MIB // 2, "a large message was kept whole")
+
+
+def oversize_letter(checks, place):
+    source = Source(place, "oversize-letter")
+    huge = {"reason": "no", "raw": "x" * (4 * MIB)}
+    source.commit({"reject": "copied", **huge})
+    lines = {"consumes": True}, {"reject": "only", **huge}, source.end()
+    source.send(*lines)
+    checks.that("stays upstream" in source.node.wait_state("in", "failed")["error"],
+                "a source does not confirm a message that only the upstream has")
+    source.node.must("connector", "skip", "in")
+    for _ in range(2):  # The first attempt finds the transaction.
+        checks.equal(source.accept(), 1, "the position stays")
+        source.send(*lines)
+    checks.equal(source.receive(), {"ack": 2}, "unless the operator skips it")
+    checks.equal({name: (len(x["message"]), x["truncated"]) for name, x in source.letters().items()},
+                 dict.fromkeys(("copied", "only"), (65536, True)), "the beginnings are kept")
+
+
 def many_letters(checks, place):
     source = Source(place, "many")
     source.commit(*({"reject": str(i % 2000), "reason": "no"} for i in range(2100)))
@@ -477,6 +510,7 @@ def test(checks):
         concurrently(checks, [partial_commits,
                               operations, random_stream, dead_letters, malformed, oversize,
                               snapshots, full_store, schedule, example, many_letters,
+                              full_letters, oversize_letter,
                               retry_after_delete, edited_position, rules], place)
 
 

@@ -14,7 +14,7 @@
 enum {
     IO_BYTES = 64 << 10,       /* The default capacity of a pipe. */
     LINE_BYTES_MAX = 32 << 20, /* The protocol's limit. */
-    RAW_BYTES_MAX = 64 << 10,  /* The node keeps no more of a dead letter. */
+    RAW_BYTES_MAX = 4 << 20,   /* More than a dead letter holds, so the node knows of the cut. */
     LOG_BYTES_MAX = 2048,      /* Below PIPE_BUF, so that the lines of threads do not mix. */
 };
 

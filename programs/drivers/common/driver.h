@@ -97,7 +97,7 @@ bool driver_flush_within(struct driver *driver, int timeout_ms);
 /* Protocol lines. Only driver_ready() always flushes. Ids are plain text, without quotes. */
 void driver_ready(struct driver *driver);
 void driver_ack(struct driver *driver, const char *id);
-/* Never flushes. `raw` may be absent. Only its first 64 KiB are sent. */
+/* Never flushes. `raw` may be absent. Only its first 4 MiB are sent. */
 void driver_reject(struct driver *driver, const char *id, const char *reason, struct span raw);
 void driver_commit(struct driver *driver, const char *position_json);
 void driver_lag(struct driver *driver, int64_t lag);

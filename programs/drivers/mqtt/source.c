@@ -73,8 +73,12 @@ static struct retained {
     int pass; /* 0 unless retained messages are being read. */
     struct gaps_topics topics;
     uint64_t count, previous, added; /* In this pass, in the largest before it, and new ones. */
-    bool unconfirmed;                /* Some have QoS 0, so the session does not keep them. */
-    bool cut;                        /* This pass is known to be incomplete. */
+    uint64_t deleted; /* Topics that publishers have cleared since the first pass began. */
+    uint64_t lost;    /* gaps.lost when this pass began. */
+    bool unconfirmed; /* Some have QoS 0, so the session does not keep them. */
+    bool due;         /* The session lacks some, so a restart must read them again. */
+    bool cut;         /* This pass is known to be incomplete. */
+    bool unprobed;    /* One has arrived since the last answer to a probe. */
 } retained;
 
 /* Frees `string` once the current message is decoded. */
@@ -158,6 +162,7 @@ static bool take_account(const struct mosquitto_message *message, bool matches)
     }
     if (version) {
         connection.burst = connection.burst_bytes = 0;
+        retained.unprobed = false;
         connection.has_version =
             message->qos > 0 && body.len > 9 && memcmp(body.data, "mosquitto", 9) == 0;
         source.gaps.ordered |= connection.has_version;
@@ -186,7 +191,10 @@ static bool take_account(const struct mosquitto_message *message, bool matches)
     const bool added = gaps_topics_add(&retained.topics, message->topic);
     retained.count += message->retain;
     retained.added += message->retain && added;
+    retained.deleted += !added && !message->retain && message->payloadlen == 0;
     retained.unconfirmed |= message->retain && message->qos == 0;
+    retained.due |= retained.unconfirmed;
+    retained.unprobed |= message->retain;
     return added || !message->retain || retained.pass == 1;
 }
 
@@ -253,7 +261,9 @@ static void on_subscribe(struct mosquitto *client, void *user, int packet_id, in
                     "the broker grants only QoS 0, so a restart loses messages");
     }
     source.uncommitted |= source.no_sys && source.commits == 0;
-    driver_ready(source.broker->driver);
+    if (retained.pass == 0) {
+        driver_ready(source.broker->driver);
+    }
 }
 
 /* The id of a new message is beyond the stored one, unless the broker returned to an old state. */
@@ -308,13 +318,15 @@ static void probe(void)
 static void subscribe(bool read_retained)
 {
     if (source.leaving) {
-        retained.unconfirmed |= read_retained && !source.latest; /* For the next session. */
+        retained.due |= read_retained && !source.latest; /* For the next session. */
         unsubscribe_from(source.topic, NULL);
         probe();
         return;
     }
     if (read_retained && !source.latest) {
+        text_add_str(&source.broker->driver->out, "{\"ready\":false}\n");
         retained.pass++;
+        retained.lost = source.gaps.lost;
         retained.previous = retained.count > retained.previous ? retained.count : retained.previous;
         retained.count = retained.added = 0;
         retained.cut = connection.audited = false;
@@ -376,23 +388,27 @@ static void reconnect(void)
 static void end_pass(void)
 {
     struct driver *driver = source.broker->driver;
-    const bool agreed = retained.added == 0 && retained.count >= retained.previous;
+    const bool agreed =
+        retained.added == 0 && retained.count + retained.deleted >= retained.previous;
     const bool few = retained.pass == 1 && connection.bytes <= GAPS_SOCKET_BYTES;
     /* Without a probe, the ids of a second pass show whether the end of the first is missing. */
-    const bool whole = retained.unconfirmed
-                           ? !retained.cut && (agreed || few)
-                           : connection.has_version || retained.pass > 1 || retained.count == 0;
-    if (!whole && retained.pass < PASSES_MAX) {
+    const bool whole =
+        source.gaps.lost == retained.lost &&
+        (retained.unconfirmed ? !retained.cut && (agreed || few)
+                              : connection.has_version || retained.pass > 1 || retained.count == 0);
+    if (!whole && retained.pass >= PASSES_MAX) {
+        driver_fail(DRIVER_FATAL,
+                    "the broker dropped retained messages in each of %d passes, so some are "
+                    "missing; " MQTT_QUEUE_REMEDY ", and restart the connector, or set start = now",
+                    PASSES_MAX);
+    }
+    if (!whole) {
         subscribe(true);
         return;
     }
-    if (!whole) {
-        driver_warn(driver, "retained", MQTT_QUEUE_REMEDY ", and resync the source",
-                    "the broker drops retained messages with QoS 0, so some may be missing");
-    } else {
-        driver_withdraw(driver, "retained");
-    }
-    source.uncommitted |= retained.unconfirmed;
+    driver_withdraw(driver, "retained"); /* Releases before 0.6 stored this warning. */
+    driver_ready(driver);
+    source.uncommitted |= retained.due;
     gaps_topics_fini(&retained.topics);
     retained = (struct retained){.pass = 0};
 }
@@ -402,6 +418,14 @@ static void audit(void)
 {
     const bool large = connection.burst_bytes > GAPS_SOCKET_BYTES;
     source.due_ms = 0;
+    /* The probe has covered the retained messages, so live ones must not prolong the pass. */
+    if (retained.pass > 0 && connection.has_version && connection.probe == 0 &&
+        !retained.unprobed) {
+        end_pass();
+        if (retained.pass > 0) {
+            return;
+        }
+    }
     /* Without a probe, silence means nothing before the broker has answered the subscription. */
     const bool early =
         source.no_sys && connection.subscription != 0 && connection.bytes <= GAPS_SOCKET_BYTES;
@@ -432,18 +456,19 @@ static bool commit(struct driver *driver)
     char id[48];
     if (source.gaps.lost > source.lost_reported) {
         source.lost_reported = source.gaps.lost;
+        retained.due |= retained.pass > 0;
         driver_warn(driver, "gap", MQTT_QUEUE_REMEDY ", and resync to read the retained messages",
                     "about %" PRIu64
                     " messages are missing: the broker dropped them, they expired, "
                     "or another client has the same client_id",
-                    source.gaps.lost);
+                    source.gaps.lost - (retained.pass > 1 ? retained.lost : 0)); /* Each once. */
     }
     (void)snprintf(id, sizeof id, "\"%016" PRIx64 "-%" PRIu64 "\"", source.run, ++source.commits);
     text_printf(&driver->out, "{\"commit\":{\"id\":%s,\"packet\":%d,%s\"topic\":", id,
                 source.gaps.ordered && source.gaps.last > 0
                     ? (int)((source.gaps.last - 1) % UINT16_MAX + 1)
                     : 0,
-                retained.unconfirmed ? "\"reading\":true," : "");
+                retained.due ? "\"reading\":true," : "");
     text_add_quoted(&driver->out, span_of(source.topic));
     source.qos0_s = source.qos0_s > (int64_t)time(NULL) - QOS0_MEMORY_S ? source.qos0_s : 0;
     if (source.qos0_s > 0) {
@@ -630,7 +655,7 @@ static bool enter_own_session(struct driver *driver, const char *own)
     mqtt_connect(&mqtt, 0); /* The session ends with this connection. */
     open_client(driver, own);
     open_session(true);
-    subscribe(!mqtt.session_present || retained.unconfirmed);
+    subscribe(!mqtt.session_present || retained.due);
     return true;
 }
 
@@ -659,6 +684,7 @@ void mqtt_source(struct broker *broker)
     }
     open_client(driver, text_str(&source.session));
 
+    text_add_str(&driver->out, "{\"consumes\":true}\n");
     const struct span position = driver->position;
     if (scan_int(scan_member(position, "qos0_s"), &source.qos0_s)) {
         report_absence();
@@ -681,8 +707,8 @@ void mqtt_source(struct broker *broker)
     if (changed) { /* The library refuses an invalid filter, to which nobody has subscribed. */
         (void)mosquitto_unsubscribe(mqtt.client, NULL, text_str(earlier));
     }
-    retained.unconfirmed = !source.latest && scan_member(position, "reading").data != NULL;
-    subscribe(position.data == NULL || !mqtt.session_present || changed || retained.unconfirmed);
+    retained.due = !source.latest && scan_member(position, "reading").data != NULL;
+    subscribe(position.data == NULL || !mqtt.session_present || changed || retained.due);
     if (follow(driver) && enter_own_session(driver, text_str(&own))) {
         (void)follow(driver);
     }

@@ -23,7 +23,7 @@ from typing import Any, NoReturn
 # The driver protocol
 
 RETRY, FATAL = 1, 2  # Exit codes: the node starts the driver again, or waits for an operator.
-LETTER_BYTES = 64 << 10  # The node keeps no more of a dead letter.
+LETTER_BYTES = 4 << 20  # More than a dead letter holds, so the node knows of the cut.
 
 
 def fail(code: int, message: str) -> NoReturn:

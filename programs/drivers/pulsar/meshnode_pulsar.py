@@ -189,6 +189,7 @@ class Source:
         if self.position is not None:
             self.resume(self.position if isinstance(self.position, dict) else {})
         self.discover(self.latest and self.position is None)
+        write('{"consumes":true}')
         write('{"ready":true}')
         spawn(self.commit)
         spawn(self.release)

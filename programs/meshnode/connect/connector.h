@@ -146,7 +146,7 @@ bool connector_send(struct connector *connector, const void *data, size_t len);
 size_t connector_unsent(const struct connector *connector);
 /* Returns the driver's next line, or NULL if none is complete. Never blocks. The line ends with a
  * zero instead of its line ending, may be modified, and is valid until the next call. Blank lines
- * and {"ready":true} are handled here. */
+ * and those with "ready" or "warning" are handled here. */
 char *connector_line(struct connector *connector, size_t *len);
 /*
  * Writes queued bytes, logs the driver's standard error, and waits up to timeout_ms (-1: no limit)
@@ -201,13 +201,16 @@ struct dead_letter {
     const char *reason;
     const char *collection; /* May be NULL. */
     meshsync_bytes key;     /* The key itself, not an encoded path. Used with `collection`. */
-    meshsync_bytes message; /* A source's raw message, of which 64 KiB are kept. */
-    uint64_t time_us;       /* Set by connector_next_retry(). */
-    bool outdated;          /* Likewise; see connector_outdate_letters(). */
+    meshsync_bytes message; /* A source's raw message. */
+    bool whole; /* The upstream keeps no copy, so the connector fails rather than truncate it. */
+    uint64_t time_us; /* Set by connector_next_retry(). */
+    bool outdated;    /* Likewise; see connector_outdate_letters(). */
 };
 
-/* Queues a letter, which replaces one with the same id. */
+/* Queues a letter, which replaces one with the same id. A sink fails once its letters are full. */
 bool connector_reject(struct connector *connector, const struct dead_letter *letter);
+/* A source must read no further while this returns true. */
+bool connector_letters_full(const struct connector *connector);
 /* Queues a mark on the letters of a key that the upstream may have deleted. NULL selects all. */
 bool connector_outdate_letters(struct connector *connector, const char *collection,
                                const meshsync_bytes *key);

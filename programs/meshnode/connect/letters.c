@@ -29,18 +29,9 @@ static void letters_key(const char *label, const char *id, char key[STATE_KEY_BY
                    label != NULL ? "/" : "", hex);
 }
 
-static bool letters_expired(meshsync_bytes value)
-{
-    return msy_letter_time_us(value) + LETTERS_KEEP_US <= local_now_us();
-}
-
 static meshsync_status letters_index(void *user, const char *key, meshsync_bytes value)
 {
     struct letters *list = user;
-    if (letters_expired(value)) {
-        list->expired++;
-        return MESHSYNC_OK;
-    }
     if (list->count == list->capacity) {
         const size_t capacity = 2 * list->capacity + 16;
         struct letter_ref *items = realloc(list->items, capacity * sizeof *items);
@@ -121,16 +112,18 @@ static json_t *letters_text(const char *text)
     return json_stringn(copy, len);
 }
 
-static json_t *letters_bytes(meshsync_bytes bytes)
+/* Returns at most `most` bytes. Text stays text if the cut splits a character. */
+static json_t *letters_bytes(meshsync_bytes bytes, size_t most)
 {
-    if (bytes.len > LETTER_MESSAGE_BYTES_MAX) { /* Text stays text if the cut splits a character. */
-        const size_t text_len = msy_utf8_prefix(bytes.data, LETTER_MESSAGE_BYTES_MAX);
-        bytes.len = text_len + 4 > LETTER_MESSAGE_BYTES_MAX ? text_len : LETTER_MESSAGE_BYTES_MAX;
+    if (bytes.len > most) {
+        const size_t text_len = msy_utf8_prefix(bytes.data, most);
+        bytes.len = text_len + 4 > most ? text_len : most;
     }
     return bytes.data != NULL ? json_of_bytes(bytes) : json_null();
 }
 
-static char *letters_encode(const struct connector *connector, const struct dead_letter *letter)
+static char *letters_encode(const struct connector *connector, const struct dead_letter *letter,
+                            size_t most)
 {
     const uint64_t now_us = local_now_us();
     json_t *object = json_object();
@@ -143,9 +136,10 @@ static char *letters_encode(const struct connector *connector, const struct dead
         json_put(object, "collection",
                  letter->collection != NULL ? letters_text(letter->collection) : json_null()) &&
         json_put(object, "key",
-                 letter->collection != NULL ? letters_bytes(letter->key) : json_null()) &&
-        json_put(object, "message", letters_bytes(letter->message)) &&
-        json_put(object, "truncated", json_boolean(letter->message.len > LETTER_MESSAGE_BYTES_MAX));
+                 letter->collection != NULL ? letters_bytes(letter->key, LETTER_EXCERPT_BYTES)
+                                            : json_null()) &&
+        json_put(object, "message", letters_bytes(letter->message, most)) &&
+        json_put(object, "truncated", json_boolean(letter->message.len > most));
     char *json = good ? json_dumps(object, JSON_COMPACT) : NULL;
     char *text = NULL;
     if (json != NULL &&
@@ -217,7 +211,6 @@ static meshsync_status index_add(void *user, const char *stored, meshsync_bytes 
         key != NULL && (collection[0] == '\0' ||
                         json_object_set_new(index_child(index_child(batch->index, collection), key),
                                             stored, json_true()) == 0);
-    batch->indexed++;
     free(key);
     json_decref(letter);
     return good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
@@ -228,7 +221,14 @@ meshsync_status letters_add(const struct connector *connector, struct letters_ba
 {
     char key[STATE_KEY_BYTES];
     char *earlier = NULL;
-    char *text = letters_encode(connector, letter);
+    char *text = letters_encode(connector, letter, LETTER_BYTES_MAX);
+    if (text != NULL && strlen(text) > LETTER_BYTES_MAX) {
+        free(text);
+        if (letter->whole) {
+            return daemon_fail(error, MESHSYNC_E_LIMIT, "a message does not fit a dead letter");
+        }
+        text = letters_encode(connector, letter, LETTER_EXCERPT_BYTES);
+    }
     if (text == NULL) {
         return letters_need(false, error);
     }
@@ -241,7 +241,7 @@ meshsync_status letters_add(const struct connector *connector, struct letters_ba
         batch->added_bytes += strlen(text);
     }
     /* The index keeps deleted letters, so it is rebuilt from time to time. */
-    if (batch->index != NULL && (batch->indexed > (size_t)2 * LETTERS_COUNT_MAX ||
+    if (batch->index != NULL && (++batch->indexed > LETTERS_COUNT_MAX ||
                                  index_add(batch, key, meshsync_bytes_of(text)) != MESHSYNC_OK)) {
         json_decref(batch->index);
         batch->index = NULL;
@@ -294,7 +294,7 @@ meshsync_status letters_outdate(const struct connector *connector, struct letter
     }
     json_t *part = collection != NULL ? json_object_get(batch->index, collection) : batch->index;
     if (status == MESHSYNC_OK && part != NULL && key != NULL) {
-        json_t *json = letters_bytes(*key);
+        json_t *json = letters_bytes(*key, LETTER_EXCERPT_BYTES);
         char *name = json_dumps(json, JSON_ENCODE_ANY);
         status = letters_need(name != NULL, error);
         part = json_object_get(part, name);
@@ -304,13 +304,14 @@ meshsync_status letters_outdate(const struct connector *connector, struct letter
     return status == MESHSYNC_OK ? index_outdate(connector->node, batch, part, error) : status;
 }
 
-meshsync_status letters_delete(const struct connector *connector, const char *id,
+meshsync_status letters_delete(const struct connector *connector, const char *id, size_t *bytes,
                                meshsync_error *error)
 {
     char key[STATE_KEY_BYTES];
     char *text = NULL;
     letters_key(connector->settings->label, id, key);
     meshsync_status status = state_get(connector->node, key, &text, error);
+    *bytes = text != NULL ? strlen(text) : 0;
     if (status == MESHSYNC_OK) {
         status = text != NULL ? state_put(connector->node, key, NULL, error) : MESHSYNC_E_NOT_FOUND;
     }
@@ -326,12 +327,8 @@ struct letters_range {
 static meshsync_status letters_keeps(void *user, const char *key, meshsync_bytes value)
 {
     const struct letters_range *range = user;
-    const bool letter = strncmp(key, MSY_LETTERS, strlen(MSY_LETTERS)) == 0;
     const bool own = strncmp(key, range->prefix, strlen(range->prefix)) == 0;
-    return (letter && letters_expired(value)) ||
-                   (own && msy_letter_time_us(value) <= range->until_us)
-               ? MESHSYNC_E_NOT_FOUND
-               : MESHSYNC_OK;
+    return own && msy_letter_time_us(value) <= range->until_us ? MESHSYNC_E_NOT_FOUND : MESHSYNC_OK;
 }
 
 meshsync_status letters_purge(meshsync_node *node, const char *label, uint64_t until_us,

@@ -6,12 +6,15 @@
 #include "connect/connector.h"
 
 enum {
-    LETTERS_COUNT_MAX = 10000,           /* Dead letters of one connector; the oldest give way. */
-    LETTERS_BYTES_MAX = 32 << 20,        /* Total size of one connector's dead letters. */
-    LETTERS_BATCH_BYTES = 256 * 1024,    /* Enough to amortize a sync of the disk. */
-    LETTER_MESSAGE_BYTES_MAX = 64 * 1024 /* What a dead letter keeps of a message. */
+    /* A connector stops at this number or total size of dead letters. The batch that it is writing
+     * may exceed them, so that no transaction is too large to pass. */
+    LETTERS_COUNT_MAX = 10000,
+    LETTERS_BYTES_MAX = 32 << 20,
+    LETTERS_BATCH_BYTES = 256 * 1024, /* Enough to amortize a sync of the disk. */
+    /* A letter is one value, with room for a later mark. */
+    LETTER_BYTES_MAX = MESHSYNC_VALUE_BYTES_MAX - 1024,
+    LETTER_EXCERPT_BYTES = 64 * 1024 /* What a letter keeps of a message that does not fit. */
 };
-#define LETTERS_KEEP_US (UINT64_C(14) * 24 * 3600 * 1000 * 1000)
 
 /* An index of letters, oldest first. */
 struct letters {
@@ -22,7 +25,6 @@ struct letters {
     } * items;
     size_t count, capacity;
     uint64_t bytes;
-    uint64_t expired; /* Letters that are still stored, but not listed. */
 };
 
 /* What one thread has queued for a single commit. Starts as all zeros. */
@@ -32,7 +34,7 @@ struct letters_batch {
     size_t added, added_bytes; /* Letters that replace no other. */
     json_t
         *index; /* Collection, then key, then the stored keys of its letters. NULL until needed. */
-    size_t indexed;
+    size_t indexed; /* Letters added since the index was built. */
 };
 
 /* A NULL label selects all connectors. Call letters_fini() even after a failure. */
@@ -42,6 +44,7 @@ void letters_fini(struct letters *list);
 /* Sets *letter to the JSON that cli.md shows, or to NULL if the letter was deleted meanwhile. */
 meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
                              meshsync_error *error);
+/* Returns MESHSYNC_E_LIMIT if a message that must stay whole does not fit. */
 meshsync_status letters_add(const struct connector *connector, struct letters_batch *batch,
                             const struct dead_letter *letter, meshsync_error *error);
 /* See connector_outdate_letters(). */
@@ -52,10 +55,10 @@ meshsync_status letters_outdate(const struct connector *connector, struct letter
 meshsync_status letters_flush(meshsync_node *node, struct letters_batch *batch,
                               meshsync_error *error);
 void letters_batch_fini(struct letters_batch *batch);
-/* Returns MESHSYNC_E_NOT_FOUND if there is no such letter. */
-meshsync_status letters_delete(const struct connector *connector, const char *id,
+/* Sets *bytes to the letter's size. Returns MESHSYNC_E_NOT_FOUND if there is no such letter. */
+meshsync_status letters_delete(const struct connector *connector, const char *id, size_t *bytes,
                                meshsync_error *error);
-/* Deletes this connector's letters up to a time, and the expired ones of all connectors. */
+/* Deletes this connector's letters up to a time. */
 meshsync_status letters_purge(meshsync_node *node, const char *label, uint64_t until_us,
                               meshsync_error *error);
 

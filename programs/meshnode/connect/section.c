@@ -89,8 +89,6 @@ void connector_section_open(struct settings *settings, const struct config_entry
         .name = header->value,
         .label = config_format(file, "%s/%s", header->key, header->value),
         .directory = section_path(file, header, "."),
-        /* A sink stops before a receiver that refuses everything displaces the first letter. */
-        .rejections_max = sink ? LETTERS_COUNT_MAX : 0,
         .stall_ms = sink ? SECTION_STALL_MS : 0,
         .passed = config_alloc(file, keys * sizeof *header),
         .line = header->line};

@@ -111,10 +111,9 @@ meshsync_status connectors_remembered(meshsync_node *node, json_t **list, meshsy
     return *list != NULL ? status : daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
 }
 
-/* Stores the list for the commands of a stopped node, and expires removed connectors' letters. */
+/* Stores the list for the commands of a stopped node. */
 static meshsync_status service_remember(meshsync_node *node, meshsync_error *error)
 {
-    struct letters letters = {.count = 0};
     json_t *list = json_array();
     json_t *stored = NULL;
     bool good = true;
@@ -128,11 +127,6 @@ static meshsync_status service_remember(meshsync_node *node, meshsync_error *err
     if (status == MESHSYNC_OK && !json_equal(list, stored)) {
         status = state_put(node, SERVICE_LIST_KEY, text, error);
     }
-    status = status == MESHSYNC_OK ? letters_list(node, NULL, &letters, error) : status;
-    if (status == MESHSYNC_OK && letters.expired > 0) {
-        status = letters_purge(node, NULL, 0, error);
-    }
-    letters_fini(&letters);
     free(text);
     json_decref(stored);
     json_decref(list);
@@ -265,9 +259,9 @@ meshsync_status connectors_act(const char *label, enum connector_action action,
     if (own == NULL) {
         status = daemon_fail(error, MESHSYNC_E_NOT_FOUND, "%s is no longer configured", label);
     } else if (action == CONNECTOR_DO_RECOUNT) {
-        supervisor_sweep(own);
+        supervisor_count_letters(own);
     } else if (action == CONNECTOR_DO_DISCARD) {
-        supervisor_sweep(own);
+        supervisor_count_letters(own);
         supervisor_request(own, SUPERVISOR_DISCARDED);
     } else if (action == CONNECTOR_DO_SKIP) {
         status = supervisor_skip(own, error);

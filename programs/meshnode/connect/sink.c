@@ -38,6 +38,31 @@ static bool sink_step_other(struct sink *sink)
     return !sink->others || sink_event_node(sink, &event);
 }
 
+static bool sink_step_gap(struct sink *sink)
+{
+    struct connector *connector = sink->connector;
+    const char *space = connector_space_name(connector);
+    if (sink->ahead.altered && sink->settings->start_now) {
+        sink->ahead.altered = false; /* A restart continues. */
+        return sink_position_save(sink) &&
+               connector_fail(connector,
+                              "a column in '%s' was renamed, dropped or restored, and a sink with "
+                              "start = now cannot send its earlier rows again; set start = "
+                              "snapshot, or update those rows yourself and restart the connector",
+                              space);
+    }
+    if (sink->ahead.altered) {
+        connector_log(connector, MESHSYNC_LOG_INFO,
+                      "resetting: the columns of a table in '%s' changed", space);
+    } else {
+        connector_log(connector, MESHSYNC_LOG_WARN,
+                      "resetting: compaction, an installed snapshot or a change of access left a "
+                      "gap in the feed of '%s'",
+                      space);
+    }
+    return sink_reset_begin(sink, &sink->feed.event.cursor);
+}
+
 static bool sink_step(struct sink *sink, enum sink_pause *pause)
 {
     const struct sink_feed *feed = &sink->feed;
@@ -68,11 +93,7 @@ static bool sink_step(struct sink *sink, enum sink_pause *pause)
         return sink_feed_take(sink);
     }
     if (feed->peeked && sink->window.first == NULL) {
-        connector_log(sink->connector, MESHSYNC_LOG_WARN,
-                      "resetting: compaction, an installed snapshot or a change of access left a "
-                      "gap in the feed of '%s'",
-                      connector_space_name(sink->connector));
-        return sink_reset_begin(sink, &feed->event.cursor);
+        return sink_step_gap(sink);
     }
     *pause = feed->peeked ? PAUSE_DRIVER : PAUSE_IDLE;
     return sink_window_flush(sink);

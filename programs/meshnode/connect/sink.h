@@ -92,6 +92,9 @@ struct sink_feed {
 struct sink_ahead {
     meshsync_cursor cursor; /* Of the last snapshot, or empty once the feed has caught up. */
     bool revoked;           /* A reset is due. */
+    /* The columns of sent rows have changed. The reset waits for the end of the feed, so that it
+     * replaces no operation, and covers a whole series of such changes. */
+    bool altered;
     /* No cursor covers what was sent before a crash or by another node. So the sink resets if it
      * resumes before an access decision, or meets one after a takeover. */
     uint64_t decision_lsn;

@@ -6,6 +6,7 @@
 #include "base/internal_collections.h"
 #include "base/text_note.h"
 #include "connect/sink.h"
+#include "table/column_event.h"
 
 bool sink_wants_collection(const struct sink *sink, const char *name)
 {
@@ -97,7 +98,7 @@ static meshsync_status feed_reach_end(struct sink *sink)
 {
     struct sink_feed *feed = &sink->feed;
     const meshsync_status status = feed_move_ahead(sink, &(meshsync_cursor){.len = 0});
-    if (sink->ahead.revoked) {
+    if (sink->ahead.revoked || sink->ahead.altered) {
         feed->event =
             (meshsync_event){.type = MESHSYNC_EVENT_OVERFLOW, .cursor = sink->read.cursor};
         feed->peeked = true;
@@ -151,25 +152,29 @@ static meshsync_status feed_find_echo(struct sink *sink)
     return status == MESHSYNC_E_END || status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
 
-/* A rename or a drop of a column rewrites no row, so the receiver keeps the earlier names. */
-static void feed_report_columns(struct sink *sink, const meshsync_event *event)
+/* A change of columns rewrites no row, so the receiver would keep the earlier ones. */
+static meshsync_status feed_watch_columns(struct sink *sink, const meshsync_event *event)
 {
-    char parts[3][MESHSYNC_PATH_BYTES_MAX + 1];
-    for (uint32_t i = 0; i < 3; i++) {
-        size_t len = 0;
-        if (meshsync_entry_part(event->key, i, (uint8_t *)parts[i], &len) != MESHSYNC_OK) {
-            return;
-        }
-        parts[i][len] = '\0';
+    char name[MESHSYNC_PATH_BYTES_MAX + 1];
+    const enum msy_column_event kind = msy_column_event_of(event, name);
+    if (kind == MSY_COLUMNS_KEPT || sink->ahead.altered || !sink_wants_collection(sink, name)) {
+        return MESHSYNC_OK;
     }
-    if (strcmp(parts[0], "layout") == 0 && strcmp(parts[2], "alter") == 0 &&
-        sink_wants_collection(sink, parts[1])) {
-        connector_log(
-            sink->connector, MESHSYNC_LOG_WARN,
-            "a column of '%s' was renamed, dropped or restored, and the rows that were sent "
-            "have the earlier columns; 'meshnode connector resync' sends them again",
-            parts[1]);
+    if (sink->settings->start_now) { /* Of such receivers, only a database is known to keep rows. */
+        sink->ahead.altered =
+            kind == MSY_COLUMNS_RENAMED && strcmp(sink->settings->driver, "postgres") == 0;
+        return MESHSYNC_OK;
     }
+    if (kind != MSY_COLUMNS_REPLACED) {
+        sink->ahead.altered = true;
+        return MESHSYNC_OK;
+    }
+    /* A table that stays dropped needs only its deletes. */
+    const meshsync_status status = sink_feed_renew(sink);
+    const struct open_table *table =
+        status == MESHSYNC_OK ? tables_find(&sink->values.reading.tables, name) : NULL;
+    sink->ahead.altered = table == NULL || table->has_columns;
+    return status;
 }
 
 static meshsync_status feed_classify(struct sink *sink)
@@ -180,10 +185,10 @@ static meshsync_status feed_classify(struct sink *sink)
     feed->wanted = false;
     if (event->type == MESHSYNC_EVENT_CONTROL) {
         tables_close(&sink->values.reading.tables); /* Their columns may have changed. */
-        feed_report_columns(sink, event);
+        status = feed_watch_columns(sink, event);
         feed->wanted = sink_tag_changed(sink, event, &feed->key);
         feed->text.bytes = (meshsync_bytes){feed->key.bytes, feed->key.len};
-        status = sink->ahead.inherited ? feed_find_decision(sink) : MESHSYNC_OK;
+        status = status == MESHSYNC_OK && sink->ahead.inherited ? feed_find_decision(sink) : status;
         sink->ahead.revoked = sink->ahead.revoked || event->lsn <= sink->ahead.decision_lsn;
     }
     if (event->type > MESHSYNC_EVENT_OTHER || event->lsn == feed->echo_lsn ||

@@ -41,10 +41,10 @@ static bool position_store(struct connector *connector, const struct sink_positi
     const struct sink_key *key = &position->key;
     meshsync_cursor_format(&position->cursor, cursor);
     meshsync_cursor_format(&ahead->cursor, seen);
-    json_t *json =
-        json_pack("{s:I,s:s,s:s,s:b,s:b,s:o}", "written", (json_int_t)position->written_lsn,
-                  "cursor", cursor, "ahead", seen, "revoked", ahead->revoked, "inherited",
-                  ahead->inherited, "scope", position_scope(connector->settings));
+    json_t *json = json_pack("{s:I,s:s,s:s,s:b,s:b,s:b,s:o}", "written",
+                             (json_int_t)position->written_lsn, "cursor", cursor, "ahead", seen,
+                             "revoked", ahead->revoked, "altered", ahead->altered, "inherited",
+                             ahead->inherited, "scope", position_scope(connector->settings));
     const bool built = position->phase == SINK_FEED ||
                        json_put(json, "reset",
                                 json_pack("[s,I,b,s,o]", reset->version,
@@ -100,6 +100,7 @@ static meshsync_status position_parse(struct sink *sink, const json_t *json)
     const char *ahead = json_string_value(json_object_get(json, "ahead"));
     sink->acked.written_lsn = (uint64_t)json_integer_value(json_object_get(json, "written"));
     sink->ahead.revoked = json_is_true(json_object_get(json, "revoked"));
+    sink->ahead.altered = json_is_true(json_object_get(json, "altered"));
     sink->ahead.inherited = json_is_true(json_object_get(json, "inherited"));
     if (cursor == NULL || ahead == NULL ||
         meshsync_cursor_parse(ahead, &sink->ahead.cursor, NULL) != MESHSYNC_OK ||

@@ -128,7 +128,7 @@ static bool rota_is_idle(struct rota_space *entry)
     meshsync_event event = {.size = sizeof event};
     meshsync_feed *feed = NULL;
     meshsync_cursor end;
-    if (entry->ahead.revoked || entry->ahead.cursor.len > 0 ||
+    if (entry->ahead.revoked || entry->ahead.altered || entry->ahead.cursor.len > 0 ||
         meshsync_space_cursor(entry->space, &end, NULL) != MESHSYNC_OK) {
         return false;
     }

@@ -355,6 +355,7 @@ static bool source_take(struct source *source, const char *text, size_t len)
     switch ((int)line.kind) {
     case SOURCE_COMMIT: return (skip->transactions > 0 ? skip_commit : take_commit)(source, &line);
     case SOURCE_REFILLS: source->writer.claims.refills = true; return true;
+    case SOURCE_CONSUMES: source->consumes = true; return true;
     case SOURCE_SNAPSHOT: return take_snapshot(source, &line);
     case SOURCE_DECLARE: return take_declare(source, &line);
     case SOURCE_RESYNC: return take_resync(source, &line);
@@ -370,7 +371,7 @@ static bool source_idle(struct source *source)
 {
     struct pollfd output = {.fd = connector_output_fd(source->connector), .events = POLLIN};
     if (source->committing && !source->finishing) { /* The next batch can grow meanwhile. */
-        return record_wait(source->record, false, &output, 1, -1);
+        return record_wait(source->record, false, &output, source->full ? 0 : 1, -1);
     }
     if (source->submitted < source->complete) {
         if (!source->backlog &&
@@ -391,9 +392,26 @@ static bool source_idle(struct source *source)
         source->queue = NULL;
         source->durable = source->submitted = source->complete = source->end = source->cap = 0;
     }
-    source_set_behind(source,
-                      source->backlog || source->snapshot != NULL || source->open_count > 0);
-    return source_acknowledge(source) && record_wait(source->record, true, NULL, 0, -1);
+    source_set_behind(source, source->full || source->backlog || source->snapshot != NULL ||
+                                  source->open_count > 0);
+    if (source->full) {
+        connector_blocked(source->connector,
+                          "its dead letters are full, so further messages stay upstream; run "
+                          "'meshnode connector retry' or 'meshnode connector discard'");
+    }
+    return source_acknowledge(source) && record_wait(source->record, !source->full, NULL, 0, -1);
+}
+
+/* Returns the driver's next line, or NULL. Stopping here, and not at a letter, keeps the place
+ * within a transaction that has more rejections than fit. */
+static const char *source_read(struct source *source, size_t *len)
+{
+    const bool was_full = source->full;
+    source->full = connector_letters_full(source->connector);
+    if (was_full && !source->full) {
+        connector_blocked(source->connector, NULL);
+    }
+    return source->full ? NULL : connector_line(source->connector, len);
 }
 
 static bool source_launch(struct source *source, bool has_run)
@@ -430,7 +448,7 @@ static void source_loop(struct source *source, bool resync)
         if (source_has_batch(source)) {
             good = source_step(source);
         } else {
-            text = connector_line(connector, &len);
+            text = source_read(source, &len);
             good = text != NULL ? source_take(source, text, len) : source_idle(source);
         }
     }

@@ -62,10 +62,12 @@ struct source {
     struct record_progress next;
     uint64_t operations;
 
-    bool serial;  /* The next commit must not overlap another. */
-    int delay_ms; /* The last wait for the store, or 0 if it takes commits. */
-    bool behind;  /* Reported to connector_behind(). */
-    bool backlog; /* The driver's last lag was not 0. */
+    bool serial;   /* The next commit must not overlap another. */
+    int delay_ms;  /* The last wait for the store, or 0 if it takes commits. */
+    bool behind;   /* Reported to connector_behind(). */
+    bool backlog;  /* The driver's last lag was not 0. */
+    bool consumes; /* An acknowledgement deletes the message upstream. */
+    bool full;     /* The dead letters are, so no line is read. */
 };
 
 /* ---- source_commit.c ---- */

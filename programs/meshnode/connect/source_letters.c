@@ -35,6 +35,7 @@ bool source_reject(struct source *source, const struct source_line *line)
     }
     struct dead_letter letter = {.id = text,
                                  .reason = writer->error.message,
+                                 .whole = source->consumes && !source->connector->skip.isolated,
                                  .message = {(const uint8_t *)line->text, line->len}};
     if (line->kind == SOURCE_REJECT) {
         const struct msy_json_span given = source_member(line, MEMBER_RAW);

@@ -36,6 +36,7 @@ static const struct {
     {"declare", 0, BIT(TYPE) | BIT(KEY) | BIT(COLUMNS)},
     {"resync", 0, 0},
     {"refills", 0, 0},
+    {"consumes", 0, 0},
     {"lag", 0, 0},
     {"waiting", 0, 0},
 };
@@ -163,7 +164,7 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
         return (value[0] != 'n' && len <= CONNECTOR_POSITION_BYTES_MAX && !line->too_deep) ||
                line_fail(problem, name, "needs a position of up to 64 KiB, other than null");
     }
-    if (line->kind == SOURCE_REFILLS) {
+    if (line->kind == SOURCE_REFILLS || line->kind == SOURCE_CONSUMES) {
         return value[0] == 't' || line_fail(problem, name, "must be true");
     }
     if (line->kind == SOURCE_LAG) {

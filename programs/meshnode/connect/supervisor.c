@@ -35,7 +35,7 @@ void connector_log(const struct connector *connector, int32_t level, const char 
 void supervisor_show(struct supervisor *own, enum connector_state state, const char *error)
 {
     (void)pthread_mutex_lock(&own->lock);
-    own->status.state = state;
+    own->status.state = state == CONNECTOR_RUNNING && own->unready ? CONNECTOR_STARTING : state;
     own->status.pid = own->child.pid;
     own->status.restarts += state == CONNECTOR_RETRYING;
     if (error != NULL) {
@@ -206,6 +206,7 @@ bool connector_spawn(struct connector *connector, const char *position, json_t *
     if (!child_start(&own->child, connector->settings, connector, position, more, &error)) {
         return connector_retry(connector, "%s", error.message);
     }
+    own->unready = false;
     supervisor_show(own, CONNECTOR_STARTING, NULL);
     return true;
 }
@@ -238,19 +239,31 @@ static bool supervisor_line_is(const char *line, size_t len, const char *text)
     return *text == '\0';
 }
 
+/* A driver is ready from its first line on, except between {"ready":false} and {"ready":true}.
+ * Returns true for these two lines. */
+static bool supervisor_take_ready(struct supervisor *own, const char *line, size_t len)
+{
+    const bool ready = supervisor_line_is(line, len, "{\"ready\":true}");
+    const bool unready = supervisor_line_is(line, len, "{\"ready\":false}");
+    const bool first = own->ready_ms == 0;
+    if (first || (own->unready ? ready : unready)) {
+        own->ready_ms = first ? monotonic_ms() : own->ready_ms;
+        own->unready = unready;
+        if (first || own->status.state != CONNECTOR_REJECTING) {
+            supervisor_show(own, CONNECTOR_RUNNING, "");
+        }
+        connector_log(&own->connector, MESHSYNC_LOG_INFO, unready ? "starting" : "running");
+    }
+    return ready || unready;
+}
+
 char *connector_line(struct connector *connector, size_t *len)
 {
     struct supervisor *own = connector->supervisor;
     char *line = NULL;
     while (connector_active(connector) && (line = child_line(&own->child, len)) != NULL) {
         own->quiet_ms = 0;
-        if (own->ready_ms == 0) {
-            own->ready_ms = monotonic_ms();
-            supervisor_show(own, CONNECTOR_RUNNING, "");
-            connector_log(connector, MESHSYNC_LOG_INFO, "running");
-        }
-        if (!supervisor_line_is(line, *len, "") &&
-            !supervisor_line_is(line, *len, "{\"ready\":true}") &&
+        if (!supervisor_take_ready(own, line, *len) && !supervisor_line_is(line, *len, "") &&
             !warnings_take_line(connector, line, *len)) {
             return line;
         }
@@ -363,12 +376,8 @@ bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds,
 {
     struct supervisor *own = connector->supervisor;
     struct pollfd all[CHILD_FDS + 1 + CONNECTOR_POLL_MAX];
-    const uint64_t sweep_ms = own->sweep_ms;
     eventfd_t wakes = 0;
     timeout_ms = supervisor_watch(own, lines, timeout_ms);
-    if (sweep_ms != 0) {
-        timeout_ms = supervisor_sooner(timeout_ms, local_now_us() / 1000, sweep_ms);
-    }
     all[CHILD_FDS] = (struct pollfd){.fd = own->wake_fd, .events = POLLIN};
     for (size_t i = 0; i < fds_count; i++) {
         all[CHILD_FDS + 1 + i] = (struct pollfd){.fd = fds[i].fd, .events = fds[i].events};
@@ -384,9 +393,6 @@ bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds,
     if ((own->requests & SUPERVISOR_DISCARDED) != 0) {
         own->requests &= ~(unsigned)SUPERVISOR_DISCARDED;
         supervisor_forget_rejections(own);
-    }
-    if (sweep_ms != 0 && local_now_us() / 1000 >= sweep_ms) {
-        supervisor_sweep(own);
     }
     if (connector->space != NULL && ((own->requests & SUPERVISOR_CHECK_SPACE) != 0 ||
                                      monotonic_ms() - own->checked_ms >= SUPERVISOR_SPACE_MS)) {
@@ -542,7 +548,7 @@ struct supervisor *supervisor_new(struct daemon *daemon, const struct settings *
 
 void supervisor_start(struct supervisor *own)
 {
-    supervisor_sweep(own);
+    supervisor_count_letters(own);
     own->started = pthread_create(&own->thread, NULL, supervisor_run, own) == 0;
     if (!own->started) {
         supervisor_show(

@@ -39,15 +39,14 @@ struct supervisor {
 
     pthread_mutex_t store_lock; /* Orders the thread's and the commands' changes to stored state. */
     uint64_t resyncs;           /* Requests so far. */
-    uint64_t letters_bytes;
-    _Atomic uint64_t letters_count;
-    _Atomic uint64_t sweep_ms; /* Unix time at which expired letters are deleted, or 0. */
+    _Atomic uint64_t letters_count, letters_bytes;
 
     /* Only the connector's thread uses the rest. */
     struct child child;
     struct letters_batch batch;
     enum supervisor_outcome outcome;
     char reason[CONNECTOR_ERROR_BYTES];
+    bool unready; /* The driver has sent {"ready":false}. */
     uint64_t resyncs_seen;
     uint64_t backoff_ms;
     uint64_t rejections;                     /* In a row. */
@@ -79,8 +78,7 @@ meshsync_status supervisor_skip(struct supervisor *own, meshsync_error *error);
 /* Returns the connector's space, or NULL with the reason why it cannot be used. */
 meshsync_space *supervisor_space(const struct connector *connector, meshsync_space_info *info,
                                  meshsync_error *error);
-/* Deletes the dead letters that have expired or exceed a limit, and counts the others. */
-void supervisor_sweep(struct supervisor *own);
+void supervisor_count_letters(struct supervisor *own);
 
 /* For the connector's thread. `error` replaces the shown error, unless it is NULL. */
 void supervisor_show(struct supervisor *own, enum connector_state state, const char *error);

@@ -5,15 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "audit/local.h"
 #include "connect/state.h"
 #include "connect/supervisor.h"
 #include "doctor/findings.h"
 
 enum {
-    STORE_REJECTING = 100,      /* Rejections in a row that suggest a wrong setting. */
-    STORE_LOGGED_LETTERS = 100, /* Beyond this number of letters, only every hundredth is logged. */
-    STORE_SWEEP_MS = 3600 * 1000 /* Letters that expire within this time are deleted together. */
+    STORE_REJECTING = 100,     /* Rejections in a row that suggest a wrong setting. */
+    STORE_LOGGED_LETTERS = 100 /* Beyond this number of letters, only every hundredth is logged. */
 };
 
 static bool store_check(struct connector *connector, meshsync_status status,
@@ -170,43 +168,29 @@ bool connector_resync_done(struct connector *connector)
     return store_check(connector, status, &error);
 }
 
-void supervisor_sweep(struct supervisor *own)
+void supervisor_count_letters(struct supervisor *own)
 {
     const struct connector *connector = &own->connector;
-    const char *label = connector->settings->label;
     meshsync_error error = {.status = MESHSYNC_OK};
     struct letters list;
-    size_t dropped = 0;
     (void)pthread_mutex_lock(&own->store_lock);
-    meshsync_status status = letters_list(connector->node, label, &list, &error);
-    /* A purge copies all letters that stay, so it frees a quarter at a time. */
-    const bool full = list.count > LETTERS_COUNT_MAX || list.bytes > LETTERS_BYTES_MAX;
-    while (full && (list.count - dropped > (size_t)LETTERS_COUNT_MAX / 4 * 3 ||
-                    list.bytes > (size_t)LETTERS_BYTES_MAX / 4 * 3)) {
-        list.bytes -= list.items[dropped++].bytes;
-    }
-    if (status == MESHSYNC_OK && dropped + list.expired > 0) {
-        connector_log(connector, MESHSYNC_LOG_WARN,
-                      "discarding dead letters: %" PRIu64
-                      " expired, and the oldest %zu over the limit",
-                      list.expired, dropped);
-        status = letters_purge(connector->node, label,
-                               dropped > 0 ? list.items[dropped - 1].time_us : 0, &error);
-    }
-    if (status == MESHSYNC_OK) {
-        own->letters_count = list.count - dropped;
+    if (letters_list(connector->node, connector->settings->label, &list, &error) == MESHSYNC_OK) {
+        own->letters_count = list.count;
         own->letters_bytes = list.bytes;
-        own->sweep_ms =
-            dropped < list.count
-                ? (list.items[dropped].time_us + LETTERS_KEEP_US) / 1000 + STORE_SWEEP_MS
-                : 0;
     } else {
-        connector_log(connector, MESHSYNC_LOG_WARN, "cannot check the dead letters: %s",
+        connector_log(connector, MESHSYNC_LOG_WARN, "cannot count the dead letters: %s",
                       error.message);
-        own->sweep_ms = local_now_us() / 1000 + STORE_SWEEP_MS;
     }
     (void)pthread_mutex_unlock(&own->store_lock);
     letters_fini(&list);
+    connector_wake(&own->connector); /* A source may be waiting for fewer letters. */
+}
+
+bool connector_letters_full(const struct connector *connector)
+{
+    const struct supervisor *own = connector->supervisor;
+    return own->letters_count + own->batch.added >= LETTERS_COUNT_MAX ||
+           own->letters_bytes + own->batch.added_bytes >= LETTERS_BYTES_MAX;
 }
 
 bool connector_flush_letters(struct connector *connector)
@@ -224,12 +208,7 @@ bool connector_flush_letters(struct connector *connector)
         own->letters_bytes += batch->added_bytes;
         batch->added = batch->added_bytes = 0;
     }
-    const bool full =
-        own->letters_count > LETTERS_COUNT_MAX || own->letters_bytes > LETTERS_BYTES_MAX;
     (void)pthread_mutex_unlock(&own->store_lock);
-    if (status == MESHSYNC_OK && (full || own->sweep_ms == 0)) {
-        supervisor_sweep(own);
-    }
     return store_check(connector, status, &error);
 }
 
@@ -249,6 +228,12 @@ bool connector_reject(struct connector *connector, const struct dead_letter *let
     char text[CONNECTOR_ERROR_BYTES];
     const size_t before = own->batch.added;
     const meshsync_status status = letters_add(connector, &own->batch, letter, &error);
+    if (status == MESHSYNC_E_LIMIT) {
+        return connector_fail(connector,
+                              "message %.200s is too large for a dead letter, so it stays upstream "
+                              "(%.200s); 'meshnode connector skip' keeps only its first 64 KiB",
+                              letter->id, letter->reason);
+    }
     const bool added = own->batch.added > before;
     const uint64_t count = own->letters_count + own->batch.added;
     /* An operator who sees the state "rejecting" must find its letters. */
@@ -269,6 +254,12 @@ bool connector_reject(struct connector *connector, const struct dead_letter *let
     if (own->rejections == connector->settings->rejections_max) {
         return connector_fail(connector, "max_rejections is reached with %s", text);
     }
+    if (connector->settings->role == CONNECTOR_SINK && connector_letters_full(connector)) {
+        return connector_fail(connector,
+                              "its dead letters are full; run 'meshnode connector retry', or "
+                              "discard them and restart the connector; the last reason: %s",
+                              letter->reason);
+    }
     if (own->rejections >= STORE_REJECTING) {
         supervisor_show(own, CONNECTOR_REJECTING, text);
     }
@@ -283,8 +274,12 @@ bool connector_delivered(struct connector *connector, const char *id)
         return false;
     }
     (void)pthread_mutex_lock(&own->store_lock);
-    const meshsync_status status = letters_delete(connector, id, &error);
-    own->letters_count -= status == MESHSYNC_OK && own->letters_count > 0;
+    size_t bytes = 0;
+    const meshsync_status status = letters_delete(connector, id, &bytes, &error);
+    if (status == MESHSYNC_OK) {
+        own->letters_count -= own->letters_count > 0;
+        own->letters_bytes -= bytes < own->letters_bytes ? bytes : own->letters_bytes;
+    }
     (void)pthread_mutex_unlock(&own->store_lock);
     return status == MESHSYNC_E_NOT_FOUND || store_check(connector, status, &error);
 }
