@@ -178,13 +178,14 @@ typedef struct meshsync_task_outcome {
 } meshsync_task_outcome;
 
 /**
- * Get the mean of a round: its sum divided by max(count, 1). A void round has the mean zero.
+ * Get the mean of a round: its sum divided by max(count, 1).
  *
  * @param[out] mean   Receives @p count values, which must be the task's size.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_BUSY      The round has not finished.
- * @retval MESHSYNC_E_INVALID   The inputs differ in their names or shapes. Later rounds proceed.
+ * @retval MESHSYNC_E_INVALID   The inputs differ in their names or shapes, or the round is void and
+ *                              @p outcome has the reason. Later rounds proceed.
  * @retval MESHSYNC_E_PROTOCOL  The result is malformed or was deleted.
  * @threads One at a time per task. Reads the store.
  * @since 0.3

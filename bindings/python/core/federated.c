@@ -216,7 +216,7 @@ static PyObject *task_result(PyObject *module, PyObject *args)
     core_acquire_gil(call.space->node, state);
     PyBuffer_Release(&mean);
     PyObject *result =
-        call.status == MESHSYNC_OK
+        call.status == MESHSYNC_OK || outcome.reason[0] != '\0'
             ? Py_BuildValue("dIisNN", outcome.count, outcome.inputs, outcome.included,
                             outcome.reason, task_text(meshsync_task_result_layout(call.task)),
                             task_text(meshsync_task_warning(call.task)))

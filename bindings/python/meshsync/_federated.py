@@ -68,7 +68,7 @@ class TaskResult:
     """The outcome of a round."""
 
     mean: Any
-    """The sum divided by max(count, 1), in the form of the inputs. It is zero if the round is void.
+    """The sum divided by max(count, 1), in the form of the inputs.
     Tables, Series and named tuples give a float64 array, unless the task has `like`."""
     count: float
     """The total weight, with noise if the task has any."""
@@ -77,7 +77,7 @@ class TaskResult:
     included: bool
     """Whether this device is one of them."""
     void: str | None
-    """Why the round has no sum, or None."""
+    """Why the round has no sum, or None. Reading the values of such a round raises Invalid."""
     _vector: Any = field(default=None, repr=False)
     _layout: dict[str, Any] | None = field(default=None, repr=False)
 
@@ -98,6 +98,23 @@ class TaskResult:
         if self._layout is None or self._layout.get("positional"):
             return total
         return rebuild(self._layout, total, typed=False)
+
+
+class _VoidResult(TaskResult):
+    """Raises only when its values are read, so that a loop can test `void` and continue."""
+
+    def __init__(self, round: int, inputs: int, included: bool, void: str) -> None:
+        vars(self).update(_round=round, count=0.0, inputs=inputs, included=included, void=void)
+
+    def __repr__(self) -> str:
+        return f"TaskResult(void={self.void!r})"
+
+    @property
+    def mean(self) -> Any:
+        raise Invalid(escaped(f"round {vars(self)['_round']} is void, so it has no mean: "
+                              f"{self.void}; test result.void to skip such a round"))
+
+    named = mean
 
 
 def _real(name: str, value: Any) -> float:
@@ -229,7 +246,7 @@ class Task:
         return Submitted(count, clipped)
 
     def result(self, round: int, *, timeout: float = math.inf) -> TaskResult:
-        """Wait up to `timeout` seconds for the result of a round. Warns if the round is void.
+        """Wait up to `timeout` seconds for the result of a round.
 
         Raises Invalid if the inputs of the round differ in their names or shapes.
         """
@@ -240,13 +257,13 @@ class Task:
         mean = np.empty(self._size)
         count, inputs, included, reason, names, warning = _core.task_result(self._key, number, mean)
         if reason:
-            _notify(f"round {number} is void, so its mean is zero: {reason}")
+            return _VoidResult(number, inputs, bool(included), reason)
         if warning:
             _notify(warning)
         layout = json.loads(names) if names else None
         plain = layout and layout.get("positional")
         return TaskResult(mean if plain or not layout else rebuild(layout, mean, typed=True), count,
-                          inputs, bool(included), reason or None, mean, layout)
+                          inputs, bool(included), None, mean, layout)
 
     def aggregate(self, *, once: bool = False, timeout: float = math.inf) -> bool:
         """Do this aggregator's work until the task is finished, and return whether it is.

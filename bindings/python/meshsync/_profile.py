@@ -376,7 +376,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
     unjudged: list[str]
     """The names of the columns, other than keys, that may or may not have drifted."""
     passed: bool
-    """Whether no column has drifted and at least one is known to be stable."""
+    """Whether every column other than a key is known to be stable, and there is such a column."""
     rows: tuple[int, int]
     _explicit = False
 
@@ -385,7 +385,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
         self.drifted = [name for name, column in self.items() if column.drifted]
         self.unjudged = [name for name, column in self.items()
                          if not column.drifted and column.verdict not in ("stable", "key")]
-        self.passed = not self.drifted and any(one.verdict == "stable" for one in self.values())
+        self.passed = {one.verdict for one in self.values()} - {"key"} == {"stable"}
         self.rows = rows
 
     def __getitem__(self, name: str) -> ColumnDrift:
@@ -401,9 +401,10 @@ class DriftReport(Mapping[str, ColumnDrift]):
         return not self.passed
 
     def _warning(self) -> str:
-        if not self.passed and not self.drifted:
+        if not self.drifted and all(one.verdict != "stable" for one in self.values()):
             return "; no column could be judged"
-        return "; not every column could be judged" if self.unjudged else ""
+        return ("; not every column could be judged, so select the others with columns="
+                if self.unjudged else "")
 
     @staticmethod
     def _table(columns: Iterable[ColumnDrift]) -> list[tuple[str, ...]]:
@@ -448,10 +449,6 @@ def drift(before: Profile, after: Profile, *, threshold: float = _THRESHOLD,
     found = _core.profile_drift(before._handle, after._handle, *given)
     report = DriftReport(map(ColumnDrift._of, found), (before.rows, after.rows))
     report._explicit = bool(given)
-    if report.passed and report.unjudged:
-        listed = ", ".join(f"{name!r} ({report[name].note})" for name in report.unjudged)
-        warn(f"the report passes, but could not judge {listed}; to accept that, select the other "
-             "columns with columns=")
     return report
 
 

@@ -189,8 +189,8 @@ class FileSampler:
 
     def __iter__(self) -> Iterator[list[int]]:
         if self._finished and self._step > 0:
-            warn(f"this iteration starts at the checkpoint's step {self._step} again, and skips "
-                 "the batches before it: call set_epoch() before every epoch")
+            raise WrongState(f"this iteration would skip the {self._step} batches before the "
+                             "checkpoint again: call set_epoch() before every epoch")
         data, batch = self._data, self.batch
         order = (permutation(data.digest, self.seed, self.epoch, len(data)) if self.shuffle
                  else np.arange(len(data)))

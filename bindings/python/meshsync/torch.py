@@ -16,7 +16,7 @@ from torch.utils.data import IterableDataset, get_worker_info
 
 from ._arguments import flag, integer, items, warn
 from ._buffers import DTYPES, split_kind
-from ._errors import Invalid, NotFound
+from ._errors import Invalid, NotFound, WrongState
 from ._frozen import Frozen, is_float, is_numeric
 from ._messages import counted
 from ._torch_files import Files, FileSampler, permutation
@@ -242,8 +242,8 @@ class Batches(IterableDataset):
         """Return the state to checkpoint after `steps` batches of the current iteration."""
         position, steps = self._position, integer("steps", steps, 0)
         if steps > len(self):
-            warn(f"steps is more than the {len(self)} batches of this iteration, so resuming skips "
-                 "the rest of the epoch: count from the start of the loop over the loader")
+            raise Invalid(f"steps is more than the {len(self)} batches of this iteration: count "
+                          "from the start of the loop over the loader")
         return self._state(position._replace(step=position.step + steps))
 
     def _checked(self, state: dict[str, Any]) -> _Position:
@@ -322,8 +322,8 @@ class Batches(IterableDataset):
         self._shared.memory[_STARTED] = 1
         turn, workers = (0, 1) if worker is None else (worker.id, worker.num_workers)
         if turn == 0 and position.step > 0 and self._shared.memory[_FINISHED]:
-            warn(f"this iteration starts at the checkpoint's step {position.step} again, and skips "
-                 "the batches before it: call set_epoch() before every epoch")
+            raise WrongState(f"this iteration would skip the {position.step} batches before the "
+                             "checkpoint again: call set_epoch() before every epoch")
         return _BatchIterator(self, position, turn, workers)
 
 

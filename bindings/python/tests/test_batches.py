@@ -114,13 +114,13 @@ def test_a_look_at_one_batch_keeps_the_checkpoint(frozen, workers, persistent):
     assert numbers(loader) == whole
 
 
-def test_mistakes_that_skip_batches_are_reported(frozen):
+def test_mistakes_that_skip_batches_are_refused(frozen):
     data = Batches(frozen, 4, shuffle=False)
     data.load_state(data.state(5))
-    with pytest.warns(ms.ArgumentWarning, match="more than the 6 batches"):
+    with pytest.raises(ms.Invalid, match="more than the 6 batches"):
         data.state(7)
     numbers(data)
-    with pytest.warns(ms.ArgumentWarning, match="call set_epoch"):
+    with pytest.raises(ms.WrongState, match="call set_epoch"):
         numbers(data)
 
 

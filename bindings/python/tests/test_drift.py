@@ -180,8 +180,8 @@ def test_kept_profiles_with_and_without_an_extension():
     assert list(extended) == list(old) and ms.drift(extended, prices(600)).drifted == ["x"]
     assert ms.drift(extended, ms.Profile.from_rows([{"sku": 1}]))["sku"].verdict == "key"
     for before in (old, stored(ms.Profile.merge([old, extended]))):
-        with pytest.warns(ms.ArgumentWarning, match="could not judge 'x' .numbers in text"):
-            report = ms.drift(before, prices(1))
+        report = ms.drift(before, prices(1))
+        assert not report.passed and report["x"].note.startswith("numbers in text")
         assert report["x"].verdict == "undecided" and "not every column" in repr(report)
 
 
@@ -263,11 +263,11 @@ def test_the_exit_status(pair):
         space.table(name).update({f"{name}{i}": {"id": f"{name}{i}", "n": i, "v": v}
                                   for i, v in enumerate(vectors(shift))})
     space.table("empty", {"n": int})
-    assert gate("b") == (0, True, False, 1)
-    assert b"1 of the columns could not be judged" in subprocess.run(
-        ["meshnode", "-d", space.node.path, "drift", f"{space.name}/a", f"{space.name}/b",
-         "--threshold=0.5"], capture_output=True, timeout=60, check=True).stderr
-    assert gate("b", "--strict") == gate("b", "--columns=v") == (1, False, False, 1)
+    assert gate("b") == gate("b", "--strict") == gate("b", "--columns=v") == (1, False, False, 1)
+    assert gate("b", "--columns=n") == (0, True, False, 0)
+    sides = space.profile("a"), space.profile("b")
+    assert not ms.drift(*sides, threshold=0.5).passed
+    assert ms.drift(*sides, threshold=0.5, columns="n").passed
     assert gate("empty") == (1, False, False, 2)
     assert gate("a", "--embeddings", "v", "--strict") == (0, True, False, 0)
     assert gate("b", "--embeddings", "v", "--columns=n") == (1, False, True, 0)

@@ -158,8 +158,11 @@ def test_a_second_list_gets_the_first_answer(sites, event):
     event(sites, 1)
     assert len(first[1]) == 3 and ask(sites, [0, 1]) == first
     sites.aggregate()
-    with pytest.warns(RuntimeWarning, match="a published a list"):
-        assert not sites.task(2).result(1).mean.any()
+    result = sites.task(2).result(1)
+    assert "a published a list" in result.void and result.void in repr(result)
+    for values in ("mean", "sum", "vector", "named"):
+        with pytest.raises(ms.Invalid, match="round 1 is void"):
+            getattr(result, values)
     assert sites.run(2, ROWS).inputs == 2
 
 
@@ -170,8 +173,7 @@ def test_a_restored_aggregator_cannot_answer_again(sites):
     assert ask(sites, [0, 1, 2])[1]
     sites.restore(1)
     assert ask(sites, [0, 1]) == (b"\1\1\0\1", [])
-    with pytest.warns(RuntimeWarning, match="b has lost the round's key"):
-        sites.run(1, {})
+    assert "b has lost the round's key" in sites.run(1, {}).void
     assert list(sites.run(2, ROWS).mean) == [2, 3]
 
 
@@ -218,12 +220,10 @@ def test_copied_seeds_and_altered_vectors_void_the_round(sites):
     sites.records(2)["input"][c] = sites.records(2)["input"][b].plain()
     sites.sync()
     assert ask(sites, [1, 2]) == (b"\1\5\0\2", [])
-    with pytest.warns(RuntimeWarning, match="c sent a seed that is not its own"):
-        sites.run(1, {})
+    assert "c sent a seed that is not its own" in sites.run(1, {}).void
     sites.task(2).submit(2, [5, 5])
     sites.records(2, 2)["input"][c]["0"] = np.zeros(3, "i8")
-    with pytest.warns(RuntimeWarning, match="c has a listed input"):
-        sites.run(2, {1: [1, 1]})
+    assert "c has a listed input" in sites.run(2, {1: [1, 1]}).void
 
 
 def test_deleting_records_does_not_repeat_a_round(sites):

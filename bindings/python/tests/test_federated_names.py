@@ -91,12 +91,11 @@ def test_a_mismatch_is_an_error(sites, other, problem):
 
 def test_an_input_to_a_task_with_noise_publishes_no_names(sites):
     sites.create(clip=1, **NOISE)
-    for row in (Counter(flu=1, rare=1), {"flu": 1, "rare": 0}):
+    for row in (Counter(flu=1, rare=1), {"flu": 1, "rare": 0}, XY(1, 0)):
         with pytest.raises(ms.Invalid, match="noise would not cover"):
             sites.task(0).submit(1, row)
     assert sites.nodes[0].budget("people").spent == 0
-    with pytest.warns(RuntimeWarning, match="added by position"):
-        result = sites.run(1, {0: [XY(1, 0)] * 200, 1: [], 2: XY(0, 0)})
+    result = sites.run(1, {0: [[1, 0]] * 200, 1: [], 2: [0, 0]})
     assert list(result.sum) == pytest.approx([200, 0], abs=50) and result.named is None
     assert "layouts" not in sites[2].maps("meshsync.tasks")[sites.id]
 

@@ -84,7 +84,7 @@ def test_other_writes_around_a_drop_are_not_reported(sites, exchange, caplog):
     assert "was dropped while" not in caplog.text
 
 
-def test_a_branch_merge_reports_the_hidden_edits_of_a_plain_table(sites, exchange, caplog):
+def test_a_branch_merge_keeps_the_hidden_edits_of_a_plain_table(sites, exchange, caplog):
     here, there, _ = sites.spaces
     table = here.table("t", dict.fromkeys("xyz", int))
     table.update(dict.fromkeys("kl", dict.fromkeys("xyz", 0)))
@@ -97,9 +97,11 @@ def test_a_branch_merge_reports_the_hidden_edits_of_a_plain_table(sites, exchang
     here.merge("b")
     assert "discards" not in caplog.text
     here.table("b").patch("k", {"z": 1})
-    here.merge("b", dry_run=True)
+    with pytest.raises(ms.Refused, match="merge_conflicts"):
+        here.merge("b")
+    here.merge("b", prefer="branch", dry_run=True)
     assert "hid in 1 row of its target; to keep them, call merge_conflicts()" in caplog.text
-    here.merge("b")
+    here.merge("b", prefer="branch")
     assert "hid in 1 row of its target; to keep them, copy them from the history" in caplog.text
     assert {"x": 1, "y": 0, "z": 0} in [one.ops[0].value for one in table.history("k")]
 

@@ -346,8 +346,7 @@ static meshsync_status merge_clashes(struct merge *merge, bool *found)
 
 /* ---- Following the differences ---- */
 
-/* A write replaces all siblings, but the merge compares only the last. Tables of earlier releases
- * keep that behaviour, and only report it. */
+/* A write replaces all siblings, but the merge compares only the last. */
 static meshsync_status merge_check_hidden(struct merge *merge)
 {
     struct msy_side *target = &merge->target;
@@ -364,7 +363,7 @@ static meshsync_status merge_check_hidden(struct merge *merge)
             MESHSYNC_OK &&
         meshsync_table_get_info(target->table, target->snapshot, &after, NULL) == MESHSYNC_OK &&
         after.conflicts_read > before.conflicts_read;
-    if (!merge->unit_hides || before.exact == 0 || !merge->batch.rehearses ||
+    if (!merge->unit_hides || !merge->batch.rehearses ||
         merge->options.prefer != MESHSYNC_PREFER_NONE) {
         return MESHSYNC_OK;
     }

@@ -201,7 +201,13 @@ meshsync_status meshsync_task_result(meshsync_task *task, uint32_t round, double
     status = status == MESHSYNC_OK ? progress_read(&view, round, &record) : status;
     status = status == MESHSYNC_OK ? progress_decode(&view, &record, mean, &full) : status;
     meshsync_snapshot_close(view.snapshot);
-    return status == MESHSYNC_OK
-               ? msy_check_write_sized(outcome, &full, sizeof full, "outcome", error)
-               : msy_fed_report(status, &why, error);
+    if (status != MESHSYNC_OK) {
+        return msy_fed_report(status, &why, error);
+    }
+    status = msy_check_write_sized(outcome, &full, sizeof full, "outcome", error);
+    return status != MESHSYNC_OK || full.reason[0] == '\0'
+               ? status
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "round %u is void, so it has no mean: %s; continue with the next round",
+                          round, full.reason);
 }

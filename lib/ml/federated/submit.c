@@ -82,10 +82,11 @@ meshsync_status meshsync_task_set_layout(meshsync_task *task, const char *json,
 static meshsync_status submit_place(meshsync_task *task, meshsync_error *error)
 {
     if (task->definition.sigma != 0 && task->declared.text == NULL && task->given.text != NULL &&
-        !task->given.positional) {
+        !(task->given.positional && task->definition.size == 1)) { /* One value has no order. */
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "noise would not cover the names in this input, which can be private; "
-                        "declare them in a new task, with like= in Python or \"layout\" in JSON");
+                        "declare them in a new task, with like= in Python or \"layout\" in JSON, "
+                        "or submit plain arrays whose order all sites share");
     }
     meshsync_status status = submit_match(task, &task->given, error);
     if (status == MESHSYNC_OK && task->declared.text == NULL &&
@@ -185,11 +186,6 @@ static void submit_warn(meshsync_task *task)
                      "values to multiples of %.3g; use a task with a smaller clip, or scale the "
                      "small fields up",
                      field, fields > 1 ? " and of other fields" : "", clip, clip / MSY_FED_SCALE);
-    }
-    if (task->definition.sigma != 0 && task->order.text != NULL) {
-        msy_fed_warn(task, "noise would not cover the names in this input, so they stay private "
-                           "and the sites' values are added by position; to match names, declare "
-                           "them in the task, with like= in Python or \"layout\" in JSON");
     }
 }
 

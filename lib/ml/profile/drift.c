@@ -339,6 +339,17 @@ __attribute__((format(printf, 2, 3))) static const char *drift_reason(struct dri
     return pair->reason;
 }
 
+/* Whether one side has no values, and the other too few to matter. The null shares then decide. */
+static bool drift_is_empty(const struct drift *drift, const struct drift_pair *pair,
+                           const meshsync_drift *result)
+{
+    const uint64_t rows[2] = {drift->profiles[0]->rows, drift->profiles[1]->rows};
+    const double margin = msy_distance_margin(&drift->tolerance, rows);
+    const double tolerated = drift->tolerance.threshold > 0 ? drift->tolerance.threshold : margin;
+    return (pair->values[0] == 0 || pair->values[1] == 0) && margin <= tolerated &&
+           fabs(result->null_shares[0] - result->null_shares[1]) <= tolerated;
+}
+
 /* Gives the verdict on a column in which no test found drift. */
 static void drift_decide_unchanged(const struct drift *drift, struct drift_pair *pair,
                                    meshsync_drift *result)
@@ -361,6 +372,8 @@ static void drift_decide_unchanged(const struct drift *drift, struct drift_pair 
                        drift_reason(pair,
                                     "sampling can explain a distance of %.3f; the threshold is %g",
                                     result->margin, threshold));
+    } else if (drift_is_empty(drift, pair, result)) {
+        drift_conclude(result, false, "stable", "", "the column is almost empty on both sides");
     } else if (isnan(result->distance)) {
         drift_conclude(result, false, "not_compared", "only nulls compared",
                        "the sides have no values that can be compared");

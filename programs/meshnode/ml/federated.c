@@ -408,8 +408,8 @@ static int task_print_result(const struct task_call *call, const meshsync_task_o
                              const double *mean, const json_t *layout, json_t *named)
 {
     struct cli_context *ctx = call->ctx;
-    const size_t count = call->progress.parameters;
     const char *reason = outcome->reason[0] != '\0' ? outcome->reason : NULL;
+    const size_t count = reason == NULL ? call->progress.parameters : 0;
     if (ctx->json) {
         json_t *values = json_array();
         for (size_t i = 0; i < count; i++) {
@@ -424,9 +424,6 @@ static int task_print_result(const struct task_call *call, const meshsync_task_o
                                    outcome->count, "void", reason, "mean", values, "named", named))
                    ? CLI_EXIT_DONE
                    : no_memory(ctx);
-    }
-    if (reason != NULL) {
-        cli_warn(ctx, "round %u is void, so its mean is zero: %s", call->round, reason);
     }
     if (named != NULL && !json_is_true(json_object_get(layout, "positional"))) {
         return task_print_named(call, layout, named, mean);
@@ -456,6 +453,9 @@ static int task_result(struct task_call *call)
     while (code == CLI_EXIT_DONE && status == MESHSYNC_E_BUSY) {
         status = meshsync_task_result(call->task, call->round, mean, call->progress.parameters,
                                       &outcome, &call->error);
+        if (outcome.reason[0] != '\0' && call->ctx->json) {
+            (void)task_print_result(call, &outcome, mean, NULL, NULL); /* The error follows. */
+        }
         code = status == MESHSYNC_E_BUSY ? task_pause(call) : task_check(call, status);
     }
     if (code == CLI_EXIT_DONE) {

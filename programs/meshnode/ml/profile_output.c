@@ -201,21 +201,15 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
         json_decref(report.reasons);
         return status == MESHSYNC_E_CANCELLED ? no_memory(ctx) : cli_error(ctx, status, &error);
     }
-    const bool incomplete = cli_given(&ctx->args, CLI_OPT_JUDGE_ALL) && report.unjudged > 0;
-    const bool passed = report.judged && !report.drifted && !incomplete;
-    if (passed && report.unjudged > 0 && !ctx->json) {
-        cli_warn(ctx,
-                 "%s of the columns could not be judged and may have drifted; "
-                 "add --strict to fail then, or select the others with --columns",
-                 group_digits(report.unjudged, digits[0]));
-    }
+    const bool passed = report.judged && !report.drifted && report.unjudged == 0;
     if (!ctx->json) {
         output_table(ctx, report.rows);
         io_printf(&ctx->io, "%s and %s rows%s\n", group_digits(rows[0], digits[0]),
                   group_digits(rows[1], digits[1]),
-                  !report.judged        ? "; no column could be judged"
-                  : report.unjudged > 0 ? "; not every column could be judged"
-                                        : "");
+                  !report.judged ? "; no column could be judged"
+                  : report.unjudged > 0
+                      ? "; not every column could be judged, so select the others with --columns"
+                      : "");
         output_table(ctx, report.reasons);
     } else if (!json_line(ctx, json_pack("{sb sb so sf so so}", "drifted", (int)report.drifted,
                                          "passed", (int)passed, "unjudged",

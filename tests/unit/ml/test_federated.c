@@ -296,7 +296,7 @@ static void malformed_records_are_reported(void **state)
     API_OK(submit(2));
     put_malformed(1, MSY_FED_SHARE);
     API_OK(aggregate(0));
-    API_OK(meshsync_task_result(tasks[0], 1, mean, SIZE, &outcome, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_task_result(tasks[0], 1, mean, SIZE, &outcome, &error));
     assert_string_equal(outcome.reason, "b has a malformed share");
     round_now = 2;
     put_malformed(0, MSY_FED_RESULT);
