@@ -106,8 +106,8 @@ function report({ columns, rows, threshold, passed, unjudged }) {
   const drifted = columns.filter((column) => column.drifted);
   const unsure = Number(unjudged);
   return [
-    notice(!passed ? "warn" : unsure > 0 ? "plain" : "good",
-      !passed && drifted.length === 0 ? "No column could be judged."
+    notice(passed ? "good" : "warn",
+      !passed && drifted.length === 0 ? "The report cannot rule out drift."
         : `Drift in ${drifted.length} of ${count(columns.length, "column")}.`,
       [unsure > 0 && `${count(unsure, "column")} could not be judged. `,
         `The sides have ${number(rows[0])} and ${number(rows[1])} rows. A column drifts if its `,
