@@ -5,13 +5,16 @@
  *
  * A bundle contains the version vector of the node that created it, and the changes that the
  * recipient lacks. If some of these were compacted, it contains a signed snapshot in their place. A
- * node verifies a bundle exactly as it verifies data from the network. Bundles can be applied in
- * any order and any number of times. Unless one is encrypted, anyone who has the file can read
- * it.
+ * node verifies a bundle exactly as it verifies data from the network. A bundle can be applied any
+ * number of times. Unless it is encrypted, anyone who has the file can read it.
  *
- * By default, bundles and backups hold only the references of files (see content.h). The functions
- * whose names end in `_with` can include the bytes, and report their progress. Releases before
- * 0.3 refuse a file that includes them.
+ * Bundles and backups include the bytes of files (see content.h). The functions whose names end in
+ * `_with` can leave them out, and report their progress. Releases before 0.3 refuse a file that
+ * includes them.
+ *
+ * Writing fails with MESHSYNC_E_NOT_FOUND and MESHSYNC_REASON_FILE_UNREADABLE if a current, tagged
+ * or pinned file is damaged or gone, and this node was keeping it or is its author. Other files
+ * that the node lacks are counted in `files_missing`.
  *
  * Any path argument may also name a stream: a FIFO, a device, "/dev/stdin", "/dev/stdout" or
  * "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID. A directory is refused with
@@ -34,8 +37,8 @@ typedef struct meshsync_bundle_info {
     uint64_t bytes;                         /**< Size of the file in bytes. */
     uint64_t accepted;                      /**< Number of changes that were new to this node. */
     uint64_t duplicate;                     /**< Number of changes that this node already had. */
-    uint64_t pending;                       /**< Number of changes waiting for missing
-                                                 dependencies. */
+    uint64_t pending;                       /**< Number of changes that were not applied, because
+                                                 they need earlier ones. */
     uint64_t rejected;                      /**< Number of changes rejected as forged or
                                                  malformed. */
     uint8_t space[MESHSYNC_SPACE_ID_BYTES]; /**< The space that the changes belong to. */
@@ -46,8 +49,8 @@ typedef struct meshsync_bundle_info {
                                                  installed. Since 0.3. */
     uint64_t files;         /**< Number of contents written, or newly stored. Since 0.3. */
     uint64_t file_bytes;    /**< Their total size. Since 0.3. */
-    uint64_t files_omitted; /**< Contents left out for lack of MESHSYNC_ARCHIVE_CONTENT, or skipped
-                                 as unreferenced or unwanted. Since 0.3. */
+    uint64_t files_omitted; /**< Contents left out because of the flags, or skipped as unreferenced
+                                 or unwanted. Since 0.3. */
     uint64_t files_missing; /**< Contents left out because the creator lacks them, or still wanted
                                  after applying. Since 0.3. */
     uint64_t redacted;      /**< Number of changes, outside snapshots, that have erased
@@ -62,25 +65,33 @@ typedef struct meshsync_backup_info {
     size_t size;            /**< Set this to the sizeof of the struct. */
     uint64_t files;         /**< Number of contents in the backup. */
     uint64_t file_bytes;    /**< Their total size. */
-    uint64_t files_omitted; /**< Contents left out for lack of MESHSYNC_ARCHIVE_CONTENT. */
+    uint64_t files_omitted; /**< Contents left out because of the flags, or in the cold tier. */
     uint64_t files_missing; /**< Contents in use that the node lacked, or had only as cache. */
+    uint64_t was_relay;     /**< 1 if the node hosted mailboxes, which a backup omits. Since 0.6. */
 } meshsync_backup_info;
 
 /** Bits of meshsync_content_options.flags for bundles and backups. */
 typedef enum meshsync_archive_flag {
-    MESHSYNC_ARCHIVE_CONTENT = 65536,    /**< create, backup: include the bytes of contents. */
+    MESHSYNC_ARCHIVE_CONTENT = 65536,    /**< backup: also download the contents of a cold tier.
+                                            create: include contents even with AUDIT. */
     MESHSYNC_ARCHIVE_TRUSTED = 131072,   /**< apply: as meshsync_bundle_apply_trusted(). */
     MESHSYNC_ARCHIVE_ENCRYPT = 262144,   /**< create: encrypt for the members, at most 256. The
                                             default on an encrypted node, or with a label. */
     MESHSYNC_ARCHIVE_PLAINTEXT = 524288, /**< create: do not encrypt. Refused with a label. */
-    MESHSYNC_ARCHIVE_AUDIT = 1048576,   /**< create: plaintext for an auditor, even with a label. */
-    MESHSYNC_ARCHIVE_COMPRESS = 2097152 /**< create: compress the changes and snapshots. Since 0.5;
+    MESHSYNC_ARCHIVE_AUDIT = 1048576, /**< create: plaintext for an auditor, even with a label. */
+    MESHSYNC_ARCHIVE_COMPRESS = 2097152, /**< create: compress the changes and snapshots. Since 0.5;
                                            earlier releases cannot read the bundle. */
+    MESHSYNC_ARCHIVE_NO_CONTENT = 4194304, /**< create, backup: leave out contents. Since 0.6. */
+    MESHSYNC_ARCHIVE_ANYWAY = 8388608 /**< create, backup: count unreadable contents as missing,
+                                         instead of failing. Since 0.6. */
 } meshsync_archive_flag;
 
 /**
  * Write a bundle with the changes that another node lacks. The file is created with mode 0600. The
  * node keeps working meanwhile. Releases before 0.3 cannot read a bundle that contains a snapshot.
+ *
+ * The bundle includes the live and tagged contents whose references are new to the other node, and
+ * those that @p base names as missing. Nothing is fetched from peers.
  *
  * @param[in]  file  The path of the new file.
  * @param[in]  base  The path of an earlier bundle, or NULL to write all changes. The new bundle
@@ -91,7 +102,7 @@ typedef enum meshsync_archive_flag {
  * @retval MESHSYNC_OK               The bundle was written. If the other node lacks nothing,
  *     info->changes is 0.
  * @retval MESHSYNC_E_EXISTS         @p file already exists.
- * @retval MESHSYNC_E_NOT_FOUND      @p base does not exist.
+ * @retval MESHSYNC_E_NOT_FOUND      @p base does not exist, or a file is unreadable.
  * @retval MESHSYNC_E_INVALID        @p base belongs to another space.
  * @retval MESHSYNC_E_REFUSED        @p base was created by another device that this node knows to
  *     be revoked.
@@ -133,11 +144,12 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
  * partway, the changes accepted so far are kept. If the node needs a signed snapshot from the
  * bundle, the call returns after that is installed.
  *
- * @param[out] info  Receives the counts, even if some changes were rejected. May be NULL.
+ * @param[out] info  Receives the counts, even if some changes were not applied. May be NULL.
  *
- * @retval MESHSYNC_OK               The bundle was applied. info->pending counts the changes that
- *                                   are waiting for missing dependencies.
+ * @retval MESHSYNC_OK               This node has every change of the bundle.
  * @retval MESHSYNC_E_NOT_FOUND      The file does not exist, or this node does not have the space.
+ *                                   With MESHSYNC_REASON_CHANGES_PENDING: info->pending changes
+ *                                   were not applied. Apply the earlier bundles, then this again.
  * @retval MESHSYNC_E_STATE          This node has left the space.
  * @retval MESHSYNC_E_REFUSED        The bundle contains redacted changes; see
  *                                   meshsync_bundle_apply_trusted(). No change was accepted.
@@ -170,9 +182,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_apply_trusted(
     meshsync_node *node, const char *file, meshsync_bundle_info *info, meshsync_error *error);
 
 /**
- * Like meshsync_bundle_create(), with options. MESHSYNC_ARCHIVE_CONTENT adds the live and tagged
- * contents whose references are new to the other node, and those that @p base names as missing.
- * Nothing is fetched from peers.
+ * Like meshsync_bundle_create(), with options.
  *
  * @param[in] options  The flags and the progress callback, or NULL.
  *
@@ -223,8 +233,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_adopt(
     const meshsync_content_options *options, meshsync_bundle_info *info, meshsync_error *error);
 
 /**
- * Like meshsync_node_backup(), with options. MESHSYNC_ARCHIVE_CONTENT adds the contents that the
- * node keeps or has pinned, including earlier versions and the files of synced folders.
+ * Like meshsync_node_backup(), with options.
  *
  * @param[in]  options  The flags and the progress callback, or NULL.
  * @param[out] info     Receives the counts. May be NULL.

@@ -207,7 +207,8 @@ MESHSYNC_API meshsync_status meshsync_node_id(const meshsync_node *node,
 
 /**
  * Write a consistent backup of the whole node to a new file with mode 0600. The backup includes the
- * node's identity key and the addresses of its peers. The node keeps working during the backup.
+ * node's identity key, the addresses of its peers, and the files that it keeps, except those in a
+ * cold tier. The node keeps working during the backup. For options, see bundle.h.
  *
  * @param[in] file  The path of a new file, or a stream: a FIFO, a device, "/dev/stdout" or
  *                  "/dev/fd/N". For a stream, the node's folder temporarily needs enough free space
@@ -216,6 +217,9 @@ MESHSYNC_API meshsync_status meshsync_node_id(const meshsync_node *node,
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS     The file already exists or is a directory.
  * @retval MESHSYNC_E_INVALID    The stream is a terminal.
+ * @retval MESHSYNC_E_REFUSED    A synced folder or a pushed path would publish the file, and the
+ *                               node is not encrypted.
+ * @retval MESHSYNC_E_NOT_FOUND  A file of the node is unreadable. No backup is left behind.
  * @retval MESHSYNC_E_IO         Writing failed. No file is left behind.
  * @retval MESHSYNC_E_DISK_FULL  The backup does not fit. No file is left behind.
  *

@@ -148,6 +148,7 @@ int cmd_connector_discard(struct cli_context *ctx, int argc, char **argv);
 /* audit/ */
 int cmd_token_create(struct cli_context *ctx, int argc, char **argv);
 int cmd_token_list(struct cli_context *ctx, int argc, char **argv);
+int cmd_token_enable(struct cli_context *ctx, int argc, char **argv);
 int cmd_token_revoke(struct cli_context *ctx, int argc, char **argv);
 int cmd_audit_log(struct cli_context *ctx, int argc, char **argv);
 int cmd_audit_export(struct cli_context *ctx, int argc, char **argv);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "archive/backup_place.h"
 #include "audit/audit.h"
 #include "bucket/bucket.h"
 #include "commands.h"
@@ -30,7 +31,6 @@
 #include "streams.h"
 #include "tier/setup.h"
 #include "versions/versions.h"
-#include "workcopy/lookup.h"
 #include "workcopy/session.h"
 
 enum {
@@ -112,7 +112,7 @@ static bool dispatch_reads(const struct cli_context *ctx)
             key.is_protected != key.is_encrypted) {
             return false; /* A reader would not unlock the key that signs the bundle. */
         }
-        return !cli_given(&ctx->args, CLI_OPT_CONTENT) || !dispatch_has_file(ctx, "folders");
+        return cli_given(&ctx->args, CLI_OPT_NO_CONTENT) || !dispatch_has_file(ctx, "folders");
     }
     if (ctx->command->handler == cmd_wait) { /* Only the owner finds out which files are missing. */
         return !cli_given(&ctx->args, CLI_OPT_CONTENT) && !cli_given(&ctx->args, CLI_OPT_RELAY) &&
@@ -465,16 +465,21 @@ static int dispatch_local(struct cli_context *ctx)
 }
 
 /* Runs in the user's process: a running node cannot see the file of 'backup - > FILE'. */
-static void dispatch_guard_backup(struct cli_context *ctx, int stream_fd)
+static int dispatch_guard_backup(struct cli_context *ctx, int stream_fd)
 {
-    char stream[32];
-    (void)snprintf(stream, sizeof stream, "/proc/self/fd/%d", stream_fd);
-    const char *file = stream_fd >= 0 ? stream : ctx->args.argv[0];
-    msy_git_hide_secret(file);
-    if (msy_wc_is_in_pushed_path(file)) {
-        cli_warn(ctx, "the backup is inside a pushed path, so the next push would publish it with "
-                      "the node's key; move it");
+    meshsync_key_info key = {.size = sizeof key};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char file[32];
+    (void)snprintf(file, sizeof file, "/proc/self/fd/%d", stream_fd);
+    const bool is_encrypted =
+        meshsync_key_inspect(ctx->dir, &key, NULL) == MESHSYNC_OK && key.is_encrypted != 0;
+    const meshsync_status status =
+        is_encrypted ? MESHSYNC_OK : msy_backup_check_place(file, &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
     }
+    msy_git_hide_secret(file);
+    return CLI_EXIT_DONE;
 }
 
 int cli_dispatch(struct cli_context *ctx)
@@ -486,13 +491,14 @@ int cli_dispatch(struct cli_context *ctx)
         msy_git_hide_own(ctx->dir);
     }
     int code = files_open(ctx, &files);
+    const bool streams_backup = ctx->command->handler == cmd_backup && process->data_fd >= 0;
+    if (code == CLI_EXIT_DONE && streams_backup) {
+        code = dispatch_guard_backup(ctx, process->data_fd);
+    }
     if (code == CLI_EXIT_DONE) {
         code = (ctx->command->flags & CLI_LOCAL) != 0  ? dispatch_local(ctx)
                : cli_given(&ctx->args, CLI_OPT_CONFIG) ? dispatch_with_config(ctx)
                                                        : dispatch_to_node(ctx, process->in_fd);
-    }
-    if (code == CLI_EXIT_DONE && ctx->command->handler == cmd_backup) {
-        dispatch_guard_backup(ctx, process->data_fd);
     }
     return files_close(ctx, &files, code);
 }

@@ -109,6 +109,13 @@ static void streams_stop(struct streams *streams)
     streams_close(&streams->out_fds[1]);
 }
 
+static uint64_t streams_flags(const struct cli_args *args)
+{
+    return (cli_given(args, CLI_OPT_CONTENT) ? MESHSYNC_ARCHIVE_CONTENT : 0U) |
+           (cli_given(args, CLI_OPT_NO_CONTENT) ? MESHSYNC_ARCHIVE_NO_CONTENT : 0U) |
+           (cli_given(args, CLI_OPT_ANYWAY) ? MESHSYNC_ARCHIVE_ANYWAY : 0U);
+}
+
 int streams_begin(struct cli_context *ctx, struct streams *streams, const char *in, const char *out)
 {
     *streams = (struct streams){.in = in,
@@ -120,9 +127,7 @@ int streams_begin(struct cli_context *ctx, struct streams *streams, const char *
                                 .options = {.size = sizeof streams->options,
                                             .progress = streams_note_progress,
                                             .user = streams,
-                                            .flags = cli_given(&ctx->args, CLI_OPT_CONTENT)
-                                                         ? MESHSYNC_ARCHIVE_CONTENT
-                                                         : 0}};
+                                            .flags = streams_flags(&ctx->args)}};
     const int code = progress_begin(&streams->progress, ctx, out != NULL ? "writing" : "storing");
     if (code != CLI_EXIT_DONE) {
         return code;

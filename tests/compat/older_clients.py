@@ -23,6 +23,12 @@ try:
 except ms.Error as error:
     print(error)
 """
+READER = """
+import sys, meshsync as ms
+with ms.open(sys.argv[1], read_only=True):
+    print("open", flush=True)
+    sys.stdin.read()
+"""
 
 
 def write(package: str, node: Node, key: str) -> str:
@@ -45,6 +51,14 @@ def test(checks: Checks, release: str) -> None:
         node.stop()
 
         node.program = MESHNODE
+        with subprocess.Popen([sys.executable, "-c", READER, node.folder], stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE,
+                              env={**os.environ, "PYTHONPATH": old}) as reader:
+            assert reader.stdout is not None and reader.stdout.readline()
+            answer = node.run("doctor")
+            checks.that(answer.code == 1 and "cannot be upgraded" in answer.out,
+                        "doctor names an earlier reader", answer)
+        checks.that("cannot be upgraded" not in node.run("doctor").out, "but none that has ended")
         assert node.start(listen=())
         error = write(old, node, "old client")
         # The store's format stops it before it reaches the socket, which test_share.c covers.

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests files in bundles and backups through meshnode: warnings, pipes, synced folders after a
-restore, and the kept files of tests/vectors/archives-1.tar.gz, which are never written again."""
+"""Tests files in bundles and backups through meshnode: defaults, pipes, lost files, places that
+would publish a backup, synced folders after a restore, and the kept files of
+tests/vectors/archives-1.tar.gz, which are never written again."""
 
 import hashlib
 import pathlib
 import subprocess
 
-from support import Place, Shapes, main, until
+from support import MESHNODE, Place, Shapes, main, until
 
 KEPT = pathlib.Path(__file__).resolve().parent.parent / "vectors" / "archives-1.tar.gz"
 LARGE = hashlib.shake_128(b"large").digest(2_500_000)
@@ -28,15 +29,14 @@ def tree(directory):
 
 
 def bundles(checks, place, a, b):
-    made = must(a, "bundle", "create", "s", "-")
-    checks.that("3 files left out; add --content" in made.err, "the default says so", made)
+    made = must(a, "bundle", "create", "s", "-", "--no-content")
+    checks.that("warning" not in made.err, "leaving files out is a choice", made)
     done = must(b, "bundle", "apply", "-", data=made.raw)
-    checks.that("3 files still missing" in done.err, "and so does the recipient", done)
+    checks.that("3 files still missing" in done.err, "the recipient says what it lacks", done)
     request = must(b, "bundle", "request", "s", "-").raw
     for running in (False, True):
         assert not running or a.start()
-        made = must(a, "bundle", "create", "s", "-", "--since", "-", "--content", "-v",
-                    data=request)
+        made = must(a, "bundle", "create", "s", "-", "--since", "-", "-v", data=request)
         checks.that("3 files included" in made.err and "writing " in made.err, "progress", made)
     cut = b.run("bundle", "apply", "-", data=made.raw[:1000])
     checks.that(cut.code != 0 and "truncated" in cut.err, "a broken pipe is noticed", cut)
@@ -50,9 +50,9 @@ def bundles(checks, place, a, b):
 
 
 def backups(checks, place, a, b, work):
-    full = must(a, "backup", "-", "--content")
-    plain = must(a, "backup", "-")
-    checks.that("3 files left out; add --content" in plain.err, "the default says so", plain)
+    full = must(a, "backup", "-")
+    plain = must(a, "backup", "-", "--no-content")
+    checks.that("warning" not in full.err + plain.err, "neither kind needs a warning", plain)
     alone, again, copy = place.node("alone"), place.node("again"), work.with_name("copy")
     must(alone, "restore", "-", "--content-path", place.path("disk"), data=full.raw)
     checks.that(any(work.with_name("disk").rglob("*.bin")), "the files are on the other disk")
@@ -79,6 +79,60 @@ def backups(checks, place, a, b, work):
     checks.that(until(lambda: tree(work) == expected and read(b, "unsynced"), 30, 0.2),
                 "the folder loses and revives nothing", sorted(tree(work)))
     checks.that({name: read(b, name) for name in expected} == expected, "nor does its peer")
+
+
+def lost_files(checks, place):
+    """The second round finds the damage recorded, in a space that has another member."""
+    node, work = place.node("loser"), pathlib.Path(place.path("unmounted"))
+    must(node, "space", "create", "s")
+    must(node, "access", "grant", "s", place.node("absent").json("init").one()["id"], "reader")
+    must(node, "collection", "s", "f", "--type", "register")
+    must(node, "put", "s", "f", "only", "--content", "--file", "-", data=LARGE)
+    must(node, "put", "s", "f", "intact", "--content", "--file", "-", data=LARGE[:1000])
+    stored = next(pathlib.Path(node.folder).rglob("*.bin"))
+    stored.chmod(0o600)
+    stored.write_bytes(LARGE[::-1])
+
+    def refuses(name):
+        for words in (("backup",), ("bundle", "create", "s")):
+            answer = node.run(*words, place.path("partial"))
+            checks.that(answer.code == 1 and name in answer.err and
+                        not pathlib.Path(place.path("partial")).exists(), f"{words} fails", answer)
+
+    refuses("s/f/only")
+    node.run("content", "verify", "s")
+    refuses("s/f/only")
+    rest = place.node("rest")
+    must(rest, "restore", "-", data=must(node, "backup", "-", "--anyway").raw)
+    checks.that(read(rest, "intact") == LARGE[:1000], "--anyway saves the rest")
+    must(node, "del", "s", "f", "only")
+    checks.equal(node.run("backup", "-").code, 0, "a deleted file is not missed")
+    work.mkdir()
+    (work / "in-place").write_bytes(LARGE[:50_000])
+    must(node, "folder", "add", "s", str(work), "--collection", "g")
+    must(node, "folder", "sync", "s")
+    work.rename(work.with_name("elsewhere"))
+    refuses("s/g/in-place")
+
+
+def places(checks, place, a, work):
+    """The node that is backed up need not be the one that publishes the directory."""
+    other, pushed = place.node("other"), pathlib.Path(place.path("pushed"))
+    (pushed / "deep").mkdir(parents=True)
+    (pushed / ".meshignore").write_text("*.private\n")
+    must(other, "push", str(pushed))
+    link = work.with_name("link")
+    link.symlink_to(work)
+    for node in (a, other):
+        for file in (work / "x", link / "x", pushed / "deep" / "x"):
+            answer = node.run("backup", str(file))
+            checks.that(answer.code == 5 and "would publish" in answer.err and not file.exists(),
+                        f"{file} is refused", answer)
+    with open(pushed / "redirected", "wb") as out:
+        done = subprocess.run([MESHNODE, "-d", a.folder, "backup", "-"], stdout=out,
+                              stderr=subprocess.PIPE, check=False)
+    checks.equal((done.returncode, (pushed / "redirected").read_bytes()), (5, b""), "a redirection")
+    checks.equal(a.run("backup", str(pushed / "deep" / "x.private")).code, 0, "an ignored file")
 
 
 def kept(checks, place):
@@ -108,7 +162,9 @@ def test(checks):
         must(a, "folder", "add", "s", str(work), "--collection", "f")
         must(a, "folder", "sync", "s")
         bundles(checks, place, a, b)
+        places(checks, place, a, work)
         backups(checks, place, a, b, work)
+        lost_files(checks, place)
         kept(checks, place)
 
 

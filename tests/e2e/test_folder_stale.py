@@ -347,6 +347,24 @@ def outdated_peer(lab: Lab) -> None:
     lab.expect("a peer that has slept proves nothing", "deleted erased", offline="new")
 
 
+def restored_with_marker_file(lab: Lab) -> None:
+    """Adding the folder again rewrites the file that dates the directory's last sync."""
+    layout = ("--work-dir", lab.place.path("work"))
+    lab.a.start()
+    lab.join()
+    lab.add(*layout)
+    third = lab.place.node("third")
+    do(third, "space", "join", do(lab.a, "space", "invite", "s").out.strip())
+    do(third, "sync")
+    lab.settle()
+    do(lab.b, "backup", lab.backup)
+    lab.b.stop()
+    lab.move_on(False)
+    write(lab.there / "offline", "new")
+    lab.lose_node("restore")
+    lab.expect("a file from after the last sync is new", "deleted erased", offline="new")
+
+
 def ignored_at_first(lab: Lab, compacts: bool) -> None:
     lab.begin()
     do(lab.b, "folder", "remove", "s")
@@ -473,7 +491,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
                               outdated_peer, renamed_while_open, dropped, name_used_again,
                               copied_before_first_pass, open_during_erasure,
-                              takeover_with_restart)),
+                              takeover_with_restart, restored_with_marker_file)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 

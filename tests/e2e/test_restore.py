@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a restored, shrunk or repaired node finds its peers again or reports that it cannot,
-and that a rejected bundle changes nothing."""
+that a restore revives no token, and that a bundle fails unless all its changes are applied."""
 
 import hashlib
 import os
 import random
+import urllib.error
+import urllib.request
 
-from support import Place, main, until
+from support import Place, Shapes, main, until
 
 ADDRESSES_AT, HEADER_BYTES = 112, 4096
 
@@ -57,7 +59,8 @@ def peers(checks, place, hub):
                 read(os.path.join(node.folder, "addresses.txt")) == addresses, "repair keeps peers")
 
     old = place.node("old")
-    answer = old.run("restore", "-", data=without_addresses(backups["stopped"]))
+    plain = laptop.run("backup", "-", "--no-content").raw
+    answer = old.run("restore", "-", data=without_addresses(plain))
     checks.that(answer.code == 0 and "knows no peer" in answer.err, "an older backup", answer)
     checks.that(old.start(listen=()) and isolated(old), "run says so too")
     old.run("peer", "add", hub.address())
@@ -78,6 +81,7 @@ def refused_bundle(checks, place, hub):
     """The erased value comes after more changes than are applied in one batch."""
     far = place.node("far")
     far.run("space", "join", hub.run("space", "invite", "s").out.strip())
+    hub.stop()
     for i in range(3):
         hub.run("put", "s", "r", f"large{i}", "--file", "-", data=random.Random(i).randbytes(2**21))
     hub.run("put", "s", "r", "secret", "x")
@@ -89,10 +93,58 @@ def refused_bundle(checks, place, hub):
                  "a bundle that needs --trust is refused as a whole")
     hub.run("put", "s", "r", "last", "1")
     late = hub.run("bundle", "create", "s", "-", "--since", "-", data=bundle).raw
-    answer = far.run("bundle", "apply", "-", data=late)
-    checks.that("1 not applied" in answer.out, "changes that are not kept", answer)
+    for state in ("stopped", "running", "running, again"):
+        assert state != "running" or far.start(listen=())
+        answer = far.run("bundle", "apply", "-", data=late)
+        checks.that(answer.code == 1 and "1 of 1 changes were not applied" in answer.err,
+                    f"a bundle that comes too early fails: {state}", answer)
+    far.stop()
     said = far.json("bundle", "apply", "-", "--trust", data=bundle).one()
     checks.that(said.get("accepted", 0) == said.get("changes") > 4, "with --trust", said)
+    checks.equal(far.run("bundle", "apply", "-", data=late).code, 0, "and then it succeeds")
+
+
+def accepted(node, secrets):
+    """The names of the tokens with which the running node answers."""
+    assert node.start(listen=(), extra=("--http", "0"))
+    url = next(said["http"] for said in node.said if "http" in said)
+    names = set()
+    for name, secret in secrets.items():
+        request = urllib.request.Request(f"{url}/v1/status",
+                                         headers={"Authorization": f"Bearer {secret}"})
+        try:
+            urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
+            names.add(name)
+        except urllib.error.HTTPError as error:
+            assert error.code == 401, error
+    node.stop()
+    return names
+
+
+def tokens_and_mailboxes(checks, place):
+    def create(node, name, *options):
+        secrets[name] = node.json("token", "create", name, "--role", "admin",
+                                  *options).one()["token"]
+
+    secrets = {}
+    first, second, third = (place.node(name) for name in ("first", "second", "third"))
+    first.run("init")
+    create(first, "revoked")
+    create(first, "wanted", "--s3")
+    first.run("relay", "create", "box", "--address", "127.0.0.1:1")
+    answer = second.run("restore", "-", data=first.run("backup", "-").raw)
+    checks.that("token enable" in answer.err and "relay create" in answer.err,
+                "a restore names what does not work yet", answer)
+    checks.equal(accepted(second, secrets), set(), "restored tokens are suspended")
+    checks.equal([line.get("suspended") for line in second.json("token", "list").lines()],
+                 [True, True], "and are listed as such")
+    checks.equal(Shapes().wrong("token-enable", second.json("token", "enable", "wanted").one()), "",
+                 "the form of the answer")
+    checks.equal(second.run("token", "enable", "unknown").code, 1, "an unknown name")
+    create(second, "new")
+    checks.equal(accepted(second, secrets), {"wanted", "new"}, "enabled and new tokens work")
+    third.run("restore", "-", data=second.run("backup", "-").raw)
+    checks.equal(accepted(third, secrets), set(), "until the next restore")
 
 
 def test(checks):
@@ -106,6 +158,7 @@ def test(checks):
         peers(checks, place, hub)
         many_peers(checks, place)
         refused_bundle(checks, place, hub)
+        tokens_and_mailboxes(checks, place)
 
 
 if __name__ == "__main__":

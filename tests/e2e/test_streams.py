@@ -50,9 +50,10 @@ class World:
         node.run("collection", "s", "m", "--type", "map")
         node.run("put", "s", "r", "large", "--file", place.write("value", LARGE))
         node.run("mset", "s", "m", "large", "f", "--content", "--file", place.path("value"))
-        self.changes = node.json("bundle", "create", "s", place.path("bundle")).one()["changes"]
+        self.changes = node.json("bundle", "create", "s", place.path("bundle"),
+                                 "--no-content").one()["changes"]
         self.export = node.json("audit", "export", "s", place.path("export")).one()
-        node.run("backup", place.path("backup"))
+        node.run("backup", place.path("backup"), "--no-content")
         place.write("rows", "".join(json.dumps({"key": f"k{i}", "value": "v" * 999}) + "\n"
                                     for i in range(100)))
         place.write("text", LARGE[:100_000])
@@ -60,10 +61,10 @@ class World:
         place.write("schema", '{"title": "any"}')
         os.mkfifo(place.path("fifo"))
         os.mkdir(place.path("folder"))
-        self.writers = {("backup", None): ["backup", FILE],
+        self.writers = {("backup", None): ["backup", FILE, "--no-content"],
                         ("get", "--file"): ["get", "s", "r", "large", "--file", FILE],
                         ("mget", "--file"): ["mget", "s", "m", "large", "f", "--file", FILE],
-                        ("bundle create", None): ["bundle", "create", "s", FILE],
+                        ("bundle create", None): ["bundle", "create", "s", FILE, "--no-content"],
                         ("audit export", None): ["audit", "export", "s", FILE],
                         ("bundle request", None): ["bundle", "request", "s", FILE]}
         self.readers = {

@@ -166,6 +166,7 @@ def cases(world):
         "relay delete": [quiet("m"), quiet(EVIL)],
         "token create": [quiet("t", "--role", "read", "--space", SPACE)],
         "token list": [Case()],
+        "token enable": [quiet("t"), quiet(EVIL)],
         "token revoke": [quiet("t"), quiet(EVIL)],
         "audit log": [Case()],
         "audit export": [Case(SPACE, EVIL.replace("/", ""))],

@@ -7,8 +7,10 @@ import logging
 import os
 from typing import NamedTuple
 
+from . import _arguments
+
 CONTENT, TRUSTED, ENCRYPT, PLAINTEXT = 65536, 131072, 262144, 524288  # enum meshsync_archive_flag
-COMPRESS = 2097152
+COMPRESS, NO_CONTENT, ANYWAY = 2097152, 4194304, 8388608
 
 
 class BackupReport(NamedTuple):
@@ -17,7 +19,7 @@ class BackupReport(NamedTuple):
     files: int
     file_bytes: int
     files_omitted: int
-    """Left out for lack of content=True."""
+    """Left out because of content=False, or because the cold tier has them."""
     files_missing: int
     """Left out because the node lacked them, or had them only as cache."""
 
@@ -29,14 +31,21 @@ class BundleReport(NamedTuple):
     accepted: int
     """The changes that were new to the applying node."""
     pending: int
-    """The changes that wait for an earlier bundle."""
+    """Always 0, because apply_bundle() raises NotFound if a change needs an earlier bundle."""
     files: int
     """Written, or newly stored. Files with equal bytes count once."""
     file_bytes: int
     files_omitted: int
-    """Left out for lack of content=True, or skipped as unreferenced or unwanted."""
+    """Left out because of content=False, or skipped as unreferenced or unwanted."""
     files_missing: int
     """Left out because the creator lacks them, or still wanted after applying."""
+
+
+def content_flags(content: bool | None, anyway: bool) -> int:
+    flags = ANYWAY if _arguments.flag("anyway", anyway) else 0
+    if content is None:
+        return flags
+    return flags | (CONTENT if _arguments.flag("content", content) else NO_CONTENT)
 
 
 def warn(count: int, text: str) -> None:
@@ -45,7 +54,6 @@ def warn(count: int, text: str) -> None:
 
 
 def warn_left_out(report: BackupReport | BundleReport) -> None:
-    warn(report.files_omitted, "left out; pass content=True to include the bytes of files")
     warn(report.files_missing, "left out, of which this node keeps no intact copy")
 
 

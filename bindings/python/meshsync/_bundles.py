@@ -13,21 +13,22 @@ from ._user_paths import expanded
 
 class BundlesMixin(SpaceBase):
     def create_bundle(self, file: str | os.PathLike[str], *,
-                      since: str | os.PathLike[str] | None = None, content: bool = False,
-                      encrypt: bool | None = None, compress: bool = False,
+                      since: str | os.PathLike[str] | None = None, content: bool | None = None,
+                      anyway: bool = False, encrypt: bool | None = None, compress: bool = False,
                       progress: Reporter = False) -> _archives.BundleReport:
         """Write changes to a new file for Node.apply_bundle().
 
         Args:
             since: A request or bundle of the recipient, or the last bundle that was sent to it.
                 The new bundle omits what the creator of that file had.
-            content: Include the bytes of files. A warning is logged if any file is left out.
+            content: False leaves out the bytes of files.
+            anyway: Leave out files that are damaged or gone, instead of raising NotFound.
             encrypt: Whether only the current members can open the file. The default is True on an
                 encrypted node, and in a space that requires a label, which refuses False.
             compress: Compress the changes. Releases before 0.5 cannot read the file.
             progress: True to print the progress, or a function that receives it.
         """
-        flags = _archives.CONTENT if _arguments.flag("content", content) else 0
+        flags = _archives.content_flags(content, anyway)
         flags |= _archives.COMPRESS if _arguments.flag("compress", compress) else 0
         if encrypt is not None:
             encrypts = _arguments.flag("encrypt", encrypt)

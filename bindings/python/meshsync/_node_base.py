@@ -241,15 +241,16 @@ class NodeBase(_core.Node):
         """
         return self._others(True)
 
-    def backup(self, file: str | os.PathLike[str], *, content: bool = False,
-               progress: Reporter = False) -> _archives.BackupReport:
-        """Write a backup of the whole node, including its identity key, to a new file.
+    def backup(self, file: str | os.PathLike[str], *, content: bool | None = None,
+               anyway: bool = False, progress: Reporter = False) -> _archives.BackupReport:
+        """Write a backup of the whole node, with its identity key and its files, to a new file.
 
         Args:
-            content: Include the bytes of files. A warning is logged if any file is left out.
+            content: False leaves out the bytes of files. True also downloads those of a cold tier.
+            anyway: Leave out files that are damaged or gone, instead of raising NotFound.
             progress: True to print the progress, or a function that receives it.
         """
-        flags = _archives.CONTENT if _arguments.flag("content", content) else 0
+        flags = _archives.content_flags(content, anyway)
         with Meter(progress=progress) as meter:
             report = _archives.BackupReport(
                 *_core.backup(self, _archives.backup_path(file, "backup"), meter.options(flags)))
@@ -259,6 +260,8 @@ class NodeBase(_core.Node):
     def apply_bundle(self, file: str | os.PathLike[str], *, trust: bool = False,
                      progress: Reporter = False) -> _archives.BundleReport:
         """Verify and apply the changes and files of a bundle. The node must have joined its space.
+
+        Raises NotFound if some changes need an earlier bundle. Apply that, and then this one again.
 
         Args:
             trust: Accept the bundle's claim that values in it were erased.
@@ -270,7 +273,7 @@ class NodeBase(_core.Node):
                 *_core.bundle_apply(self, expanded(file), meter.options(flags)))
         _archives.warn(report.files_omitted, "skipped, which this node does not reference or want")
         _archives.warn(report.files_missing, "still missing; call request_bundle() here, and "
-                       "answer it with create_bundle(since=..., content=True)")
+                       "answer it with create_bundle(since=...)")
         return report
 
     def spaces(self) -> list[str]:

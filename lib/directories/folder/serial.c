@@ -46,11 +46,30 @@ uint64_t msy_serial_read(struct msy_folder *folder)
     return msy_get_be32(serial + 8) == serial_tag(folder) ? msy_get_be64(serial) : 0;
 }
 
+/* Returns the Unix time at which the directory was last synced, or copied with its mtimes. Returns
+ * 0 if its mtimes may be those of a copy. */
+static uint64_t serial_date(struct msy_folder *folder, uint64_t serial)
+{
+    struct msy_disk_stamp stamp;
+    if (serial == 0 || msy_disk_stat(&folder->disk, serial_path(folder), &stamp) != 0) {
+        return 0;
+    }
+    const uint64_t age_ms =
+        (serial >> MSY_FOLDER_SLOT_SHIFT) - (uint64_t)(stamp.mtime_ns / 1000000);
+    return age_ms - SERIAL_BACKDATED_MS <= SERIAL_BACKDATED_MS
+               ? (uint64_t)(stamp.ctime_ns / 1000000)
+               : 0;
+}
+
 int msy_serial_put(struct msy_folder *folder, uint64_t number, bool is_new)
 {
     const bool is_marker = folder->disk.has_marker_file;
     const uint64_t ms = (number >> MSY_FOLDER_SLOT_SHIFT) - SERIAL_BACKDATED_MS;
-    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, msy_clock_timespec(ms)};
+    const bool is_added = folder->progress.store_id == 0;
+    /* The mtime of a new folder's marker is the time from which files count as new. That is now,
+     * unless the marker replaces one that dates the directory's last sync. */
+    const uint64_t mtime_ms = is_added ? serial_date(folder, number) : number != 0 ? ms : 0;
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, msy_clock_timespec(mtime_ms)};
     char text[SERIAL_TEXT_BYTES] = "";
     uint8_t serial[SERIAL_BYTES];
     int fd = -1;
@@ -68,8 +87,7 @@ int msy_serial_put(struct msy_folder *folder, uint64_t number, bool is_new)
     if (is_new && is_marker) {
         (void)fchmod(fd, 0644); /* Other users can copy the folder. */
     }
-    /* The mtime of a new folder's marker is the time at which it was added. */
-    if (number != 0 && folder->progress.store_id != 0) {
+    if (mtime_ms != 0) {
         (void)futimens(fd, times); /* After a failure, a merge only holds more files. */
     }
     result = result == 0 ? msy_fs_sync_data(fd) : result;
@@ -95,21 +113,6 @@ void msy_serial_write(struct msy_folder *folder, bool renews)
         progress->serial = progress->next_slot;
         msy_folder_put_settings(folder);
     }
-}
-
-/* Returns the Unix time at which the directory was last synced, or copied with its mtimes. Returns
- * 0 if its mtimes may be those of a copy. */
-static uint64_t serial_date(struct msy_folder *folder, uint64_t serial)
-{
-    struct msy_disk_stamp stamp;
-    if (serial == 0 || msy_disk_stat(&folder->disk, serial_path(folder), &stamp) != 0) {
-        return 0;
-    }
-    const uint64_t age_ms =
-        (serial >> MSY_FOLDER_SLOT_SHIFT) - (uint64_t)(stamp.mtime_ns / 1000000);
-    return age_ms - SERIAL_BACKDATED_MS <= SERIAL_BACKDATED_MS
-               ? (uint64_t)(stamp.ctime_ns / 1000000)
-               : 0;
 }
 
 /* Returns the Unix time after which a file must have been written to count as new. */

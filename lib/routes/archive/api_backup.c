@@ -2,6 +2,7 @@
 /* The public functions for backup and restore. backup_restore.c copies the store, and calls back
  * here for the settings and contents of each space. */
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,8 +12,10 @@
 #include <meshsync/encryption.h>
 
 #include "api/options.h"
+#include "archive/backup_place.h"
 #include "archive/backup_restore.h"
 #include "archive/content_order.h"
+#include "archive/content_select.h"
 #include "files/settings.h"
 #include "files/spaces.h"
 #include "fs/fs.h"
@@ -22,8 +25,8 @@
 static meshsync_status backup_report(struct msy_files_archive *archive, meshsync_backup_info *info)
 {
     const struct msy_files_archive_counts *counts = &archive->counts;
-    const meshsync_backup_info full = {sizeof full, counts->files, counts->bytes, counts->omitted,
-                                       counts->missing};
+    const meshsync_backup_info full = {sizeof full,     counts->files,   counts->bytes,
+                                       counts->omitted, counts->missing, archive->was_relay};
     return info != NULL
                ? msy_check_write_sized(info, &full, sizeof full, "info", &archive->call.error)
                : MESHSYNC_OK;
@@ -41,6 +44,18 @@ static void backup_seek(struct msy_files_archive *archive, const struct msy_file
 
 /* ---- Writing ---- */
 
+/* Only the references tell who wrote an absent content. */
+static meshsync_status backup_check_absent(struct msy_files_archive *archive,
+                                           struct msy_cstore *store)
+{
+    static const struct msy_vector nothing;
+    struct msy_selection selection = {.archive = archive, .space = archive->space, .store = store};
+    msy_selection_init(&selection);
+    const meshsync_status status = msy_selection_add_new(&selection, &nothing);
+    msy_selection_fini(&selection);
+    return status;
+}
+
 /* Counts the contents of a store, or writes them. Replaced ones are included, so a file that is
  * replaced during the backup is still there. */
 static meshsync_status backup_put_contents(struct msy_files_archive *archive,
@@ -49,21 +64,27 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
     static const struct msy_content_root no_base;
     struct msy_cstore_info info = {.flags = 0};
     struct msy_archive_order order;
+    const bool has_cold = (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
+    bool has_absent = false;
     meshsync_status status = MESHSYNC_OK;
     msy_archive_order_begin(&order, archive, store);
     while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &info)) == MESHSYNC_OK) {
         if (!info.is_complete || ((info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned)) {
             archive->counts.missing += info.is_live || info.is_queued ? 1 : 0;
+            has_absent = has_absent || msy_selection_is_absent(&info);
+        } else if (!archive->has_contents || (info.is_cold && !has_cold)) {
+            archive->counts.omitted += 1;
         } else if (writes) {
             status = msy_archive_order_put(&order, &info, &no_base);
-        } else if (archive->has_contents) {
+        } else {
             archive->call.progress.total_count += 1;
             archive->call.progress.total_bytes += info.root.size;
-        } else {
-            archive->counts.omitted += 1;
         }
     }
     status = msy_archive_order_end(&order, msy_files_ended(status));
+    if (status == MESHSYNC_OK && writes && has_absent) {
+        status = backup_check_absent(archive, store);
+    }
     return status == MESHSYNC_OK ? msy_files_archive_flush(archive) : status;
 }
 
@@ -112,6 +133,7 @@ static meshsync_status backup_put_spaces(struct msy_files_archive *archive, bool
     meshsync_space *space = NULL;
     meshsync_status status = MESHSYNC_OK;
     archive->counts.missing = 0;
+    archive->counts.omitted = 0;
     for (uint32_t i = 0; status == MESHSYNC_OK &&
                          (status = msy_spaces_at(archive->node, i, &space, NULL)) == MESHSYNC_OK;
          i++) {
@@ -122,11 +144,12 @@ static meshsync_status backup_put_spaces(struct msy_files_archive *archive, bool
         }
         msy_files_release(own);
     }
-    if (status != MESHSYNC_E_END || !(is_tail || frames->has_begun)) {
+    if (status != MESHSYNC_E_END || !(is_tail || frames->has_begun || archive->was_relay != 0)) {
         return msy_files_ended(status);
     }
     (void)msy_buf_append_varint(&frames->buf, archive->counts.omitted);
     (void)msy_buf_append_varint(&frames->buf, archive->counts.missing);
+    (void)msy_buf_append_varint(&frames->buf, archive->was_relay);
     status = msy_frames_put(frames, MSY_FRAME_COUNTS);
     if (status != MESHSYNC_OK) {
         return status;
@@ -152,7 +175,7 @@ static meshsync_status backup_tail(void *user, const struct msy_file *file, uint
     return status;
 }
 
-/* A failed folder must not prevent a backup. Its changed files are reported as missing. */
+/* A failed folder must not prevent a backup. Files that it has lost are noticed later. */
 static void backup_commit_folders(meshsync_node *node)
 {
     meshsync_space *space = NULL;
@@ -162,6 +185,14 @@ static void backup_commit_folders(meshsync_node *node)
     }
 }
 
+static bool backup_has_mailboxes(const meshsync_node *node)
+{
+    const int fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const bool has = fd >= 0 && msy_fs_access(fd, "mailboxes/data.mdb", F_OK) == 0;
+    msy_fs_close(fd);
+    return has;
+}
+
 meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
                                           const meshsync_content_options *options,
                                           meshsync_backup_info *info, meshsync_error *error)
@@ -169,7 +200,7 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     struct msy_files_archive archive;
     meshsync_error *inner = &archive.call.error;
     meshsync_status status =
-        msy_files_archive_begin(&archive, file, options, MESHSYNC_ARCHIVE_CONTENT);
+        msy_files_archive_begin(&archive, file, options, MSY_ARCHIVE_WRITE_FLAGS);
     const struct msy_backup_job job = {.has_tail = archive.has_contents,
                                        .settings = backup_settings,
                                        .tail = backup_tail,
@@ -180,10 +211,14 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     status = status == MESHSYNC_OK ? msy_node_may_write(node, inner) : status;
     status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "meshsync_sim_backup()", inner)
                                    : status;
+    if (status == MESHSYNC_OK && msy_node_store_key(node) == NULL) {
+        status = msy_backup_check_place(file, inner);
+    }
     status = status == MESHSYNC_OK ? msy_files_archive_enter(&archive, node) : status;
     if (status == MESHSYNC_OK && archive.has_contents) {
         backup_commit_folders(node);
     }
+    archive.was_relay = status == MESHSYNC_OK && backup_has_mailboxes(node);
     status = status == MESHSYNC_OK ? msy_backup_write(node, file, &job, inner) : status;
     status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
     return msy_files_archive_end(&archive, status, "backup", error);
@@ -289,7 +324,8 @@ static meshsync_status restore_frame(struct restore_call *call, uint8_t type, bo
         struct msy_cursor in;
         msy_cursor_init(&in, payload);
         return msy_cursor_varint(&in, &archive->counts.omitted) &&
-                       msy_cursor_varint(&in, &archive->counts.missing)
+                       msy_cursor_varint(&in, &archive->counts.missing) &&
+                       (msy_cursor_left(&in) == 0 || msy_cursor_varint(&in, &archive->was_relay))
                    ? MESHSYNC_OK
                    : MESHSYNC_E_PROTOCOL;
     }

@@ -167,6 +167,10 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     status = archive->has_contents ? msy_files_hooks.commit_folders(space, &archive->call.error)
                                    : status;
     status = status == MESHSYNC_OK ? msy_files_archive_acquire(archive, space, &own) : status;
+    /* A space without files needs no search for them, and keeps the format without contents. */
+    archive->has_contents =
+        archive->has_contents &&
+        (own != NULL || (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0);
     call->selection = (struct msy_selection){
         .archive = archive, .space = space, .store = own != NULL ? own->store : NULL};
     msy_selection_init(&call->selection);
@@ -198,7 +202,7 @@ meshsync_status meshsync_bundle_create_with(meshsync_space *space, const char *f
     struct bundle_call call = {.job.content = MSY_BUNDLE_CHANGES};
     meshsync_status status = msy_files_archive_begin(
         &call.archive, file, options,
-        MESHSYNC_ARCHIVE_CONTENT | MESHSYNC_ARCHIVE_COMPRESS | BUNDLE_SECRECY);
+        MSY_ARCHIVE_WRITE_FLAGS | MESHSYNC_ARCHIVE_COMPRESS | BUNDLE_SECRECY);
     call.job.compresses = (call.archive.call.options.flags & MESHSYNC_ARCHIVE_COMPRESS) != 0;
     call.job.secrecy = call.archive.call.options.flags & BUNDLE_SECRECY;
     if (status == MESHSYNC_OK && (call.job.secrecy & (call.job.secrecy - 1)) != 0) {
@@ -221,6 +225,7 @@ meshsync_status meshsync_bundle_request(meshsync_space *space, const char *file,
 {
     struct bundle_call call = {.job.content = MSY_BUNDLE_VECTOR_ONLY};
     const meshsync_status status = msy_files_archive_begin(&call.archive, file, NULL, 0);
+    call.archive.has_contents = false;
     return bundle_end(
         &call, status == MESHSYNC_OK ? bundle_write(&call, space, file, NULL) : status, error);
 }

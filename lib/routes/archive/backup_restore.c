@@ -17,6 +17,7 @@
 #include "node/git_ignore.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
+#include "node/restore_id.h"
 #include "secure/aead.h"
 
 enum { RESTORE_HEADERS_BYTES = 2 * MSY_BACKUP_HEADER_BYTES, BACKUP_BLOCK_BYTES = 1 << 20 };
@@ -312,7 +313,7 @@ static meshsync_status restore_new_id(struct restore *restore, bool *has_tier)
                                msy_bytes(id, sizeof id), MSY_PUT_ANY);
         if (status == MESHSYNC_OK) {
             status = msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_RESTORED),
-                                   msy_bytes("\1", 1), MSY_PUT_ANY);
+                                   msy_bytes(id, MSY_RESTORE_ID_BYTES), MSY_PUT_ANY);
         }
         if (status == MESHSYNC_OK) {
             status =

@@ -514,6 +514,14 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                           (unsigned long long)bundle.info.rejected,
                           (unsigned long long)bundle.info.accepted);
     }
+    if (status == MESHSYNC_OK && bundle.info.pending > 0) {
+        status = msy_fail_because(
+            error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_CHANGES_PENDING,
+            "%llu of %llu changes were not applied, because they need earlier ones or are dated in "
+            "the future: apply the earlier bundles, or correct the clock, then apply this one "
+            "again",
+            (unsigned long long)bundle.info.pending, (unsigned long long)bundle.info.changes);
+    }
     *info = bundle.info;
     msy_bundle_fini(&bundle);
     return status;

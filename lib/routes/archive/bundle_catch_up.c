@@ -41,6 +41,54 @@ static meshsync_status bundle_find_tips(struct msy_bundle *bundle, struct msy_st
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+static meshsync_status bundle_count_absent(meshsync_bytes list, struct msy_store_txn *txn,
+                                           uint32_t space, uint64_t *count)
+{
+    struct msy_change_header header;
+    struct msy_cursor cursor;
+    meshsync_bytes change, header_bytes, body;
+    const uint8_t *signature = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(txn);
+    msy_cursor_init(&cursor, list);
+    while (status == MESHSYNC_OK && msy_changes_next(&cursor, &change)) {
+        bool has = false;
+        if (msy_change_parse_header(change, &header, &header_bytes, &signature, &body) ==
+            MESHSYNC_OK) {
+            status = msy_history_has(txn, space, &header.actor, header.seq, &has);
+        }
+        *count += has ? 0 : 1;
+        msy_store_release(txn, mark);
+    }
+    return status;
+}
+
+/* A change that had to wait may have been released since, so only the log tells which are left. */
+static meshsync_status bundle_recount_pending(struct msy_bundle *bundle, struct msy_store_txn *txn,
+                                              uint32_t space)
+{
+    meshsync_bundle_info *info = &bundle->info;
+    meshsync_bytes content = {NULL, 0}, list;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t channel = 0, flags = 0;
+    uint64_t absent = 0;
+    uint8_t type = 0;
+    if (info->rejected > 0 || info->accepted == info->changes) {
+        return MESHSYNC_OK;
+    }
+    bundle->at = BUNDLE_HEADER_BYTES;
+    while (status == MESHSYNC_OK &&
+           (status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK) {
+        if (type == MSY_MESSAGE_CHANGES &&
+            msy_message_get_changes(content, &channel, &flags, &list)) {
+            status = bundle_count_absent(list, txn, space, &absent);
+        }
+    }
+    info->accepted += info->pending > absent ? info->pending - absent : 0;
+    info->pending = absent;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *space)
 {
     const uint8_t *header = bundle->header;
@@ -52,9 +100,9 @@ meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *spa
         return status;
     }
     status = msy_gap_read(txn, space->id, &gap);
-    if (status == MESHSYNC_OK) {
-        status = bundle_find_tips(bundle, txn, msy_space_in(txn, space->number));
-    }
+    const uint32_t number = msy_space_in(txn, space->number);
+    status = status == MESHSYNC_OK ? bundle_recount_pending(bundle, txn, number) : status;
+    status = status == MESHSYNC_OK ? bundle_find_tips(bundle, txn, number) : status;
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
         return msy_fail(bundle->error, status, "cannot compare the bundle with the log: %s",
@@ -69,9 +117,6 @@ meshsync_status msy_bundle_report(struct msy_bundle *bundle, meshsync_space *spa
     }
     if (status == MESHSYNC_E_NOT_FOUND) {
         report.source = MSY_SOURCE_AHEAD;
-    } else if (bundle->info.rejected == 0) { /* Later changes have released those that waited. */
-        bundle->info.accepted += bundle->info.pending;
-        bundle->info.pending = 0;
     }
     memcpy(report.device, bundle->info.maker, sizeof report.device);
     return msy_catch_up_report(space, &report, bundle->error);

@@ -7,9 +7,11 @@
 #include "archive/bundle_tags.h"
 #include "base/path_encoding.h"
 #include "files/ignored.h"
+#include "files/pack_hooks.h"
 #include "files/references.h"
 #include "files/rules.h"
 #include "files/series.h"
+#include "node/cold_record.h"
 
 /* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
 #define MSY_BUNDLE_CONTENTS_MAX (1u << 25)
@@ -127,6 +129,32 @@ static bool selection_is_new(const struct msy_vector *theirs, struct msy_view *v
            !covers;
 }
 
+/* Fails if this node wrote a file and is meant to keep it, but lacks it. No other node need ever
+ * have fetched it. A storage or a cold tier would have it. */
+static meshsync_status selection_check_own(const struct msy_selection *selection,
+                                           struct msy_view *view, uint32_t index,
+                                           const struct msy_cstore_place *place,
+                                           const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    meshsync_sibling sibling;
+    if (!selection->archive->has_contents || selection->store == NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_cstore_info(selection->store, root, &info);
+    if (status != MESHSYNC_OK || !msy_selection_is_absent(&info) ||
+        msy_pack_hooks.has_storage(selection->space)) {
+        return status;
+    }
+    bool has_tier = false;
+    status = msy_cold_record_find(view->txn, &has_tier);
+    status = status == MESHSYNC_OK ? msy_view_sibling(view, index, &sibling, NULL) : status;
+    return status == MESHSYNC_OK && !has_tier &&
+                   memcmp(sibling.device, selection->space->node->id, sizeof sibling.device) == 0
+               ? msy_files_archive_lost(selection->archive, place)
+               : status;
+}
+
 static meshsync_status selection_visit(void *user, struct msy_view *view,
                                        const struct msy_cstore_place *place,
                                        const meshsync_entry *entry)
@@ -140,6 +168,9 @@ static meshsync_status selection_visit(void *user, struct msy_view *view,
         bool selects = false;
         if (selection->theirs != NULL) {
             selects = selection_is_new(selection->theirs, view, index - 1);
+            status = selects
+                         ? selection_check_own(selection, view, index - 1, place, &reference.root)
+                         : status;
         } else {
             status = selection_is_missing(selection, place, &reference.root, &selects);
         }

@@ -21,6 +21,12 @@ struct msy_selection {
     const struct msy_vector *theirs; /* NULL while selecting missing contents. */
 };
 
+/* True if the node is meant to keep the content, and lacks it. */
+static inline bool msy_selection_is_absent(const struct msy_cstore_info *info)
+{
+    return !info->is_complete && (info->flags & MSY_CSTORE_KEEP) != 0;
+}
+
 /* Set the first three members before. */
 void msy_selection_init(struct msy_selection *selection);
 void msy_selection_fini(struct msy_selection *selection);
@@ -29,7 +35,8 @@ meshsync_status msy_selection_add(struct msy_selection *selection,
                                   const struct msy_content_root *root,
                                   const struct msy_content_root *base);
 /* Each of these two adds contents and then drops duplicates: the wanted ones that this node lacks,
- * or the live and tagged ones with a reference that `theirs` does not cover. */
+ * or the live and tagged ones with a reference that `theirs` does not cover. The second fails
+ * if one of those is absent and was written by this node. */
 meshsync_status msy_selection_add_missing(struct msy_selection *selection);
 meshsync_status msy_selection_add_new(struct msy_selection *selection,
                                       const struct msy_vector *theirs);

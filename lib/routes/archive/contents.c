@@ -2,8 +2,13 @@
 /* Begins and ends the calls for bundles and backups, and writes verified contents to them. */
 #include "archive/contents.h"
 
+#include <stdio.h>
+
+#include "base/path_encoding.h"
 #include "files/base_chunks.h"
+#include "files/policy.h"
 #include "files/worker.h"
+#include "node/files_hooks.h"
 #include "wire/content_codec.h"
 
 enum { ARCHIVE_FRAME_BYTES = 1 << 20 }; /* A frame ends once its records cover this much. */
@@ -32,7 +37,15 @@ meshsync_status msy_files_archive_begin(struct msy_files_archive *archive, const
     memset(archive, 0, sizeof *archive);
     msy_thread_guard_files(&archive->guard);
     const meshsync_status status = msy_content_call_init(&archive->call, options, allowed);
-    archive->has_contents = (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
+    const uint64_t flags = archive->call.options.flags;
+    const bool asks = (flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
+    if (status == MESHSYNC_OK && asks && (flags & MESHSYNC_ARCHIVE_NO_CONTENT) != 0) {
+        return msy_fail(&archive->call.error, MESHSYNC_E_INVALID,
+                        "flags: choose one of CONTENT and NO_CONTENT");
+    }
+    /* An auditor is a third party, who gets files only by choice. */
+    archive->has_contents =
+        asks || (flags & (MESHSYNC_ARCHIVE_NO_CONTENT | MESHSYNC_ARCHIVE_AUDIT)) == 0;
     return msy_content_given(&archive->call, status, file, "file");
 }
 
@@ -82,10 +95,16 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
     static const struct msy_files_request flush = {.op = MSY_FILES_FLUSH};
     meshsync_error *error = &archive->call.error;
     const meshsync_status status = msy_files_acquire(space, false, own, error);
-    /* A failed disk for files must not prevent saving the rest. */
-    const bool skips = !archive->has_contents && status != MESHSYNC_OK &&
-                       status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_NO_MEMORY &&
-                       status != MESHSYNC_E_RESOURCE && status != MESHSYNC_E_CANCELLED;
+    /* If the disk for files has failed, the rest can still be saved. */
+    const bool skips = status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND &&
+                       status != MESHSYNC_E_NO_MEMORY && status != MESHSYNC_E_RESOURCE &&
+                       status != MESHSYNC_E_CANCELLED;
+    archive->space = space;
+    if (skips && archive->has_contents) {
+        return msy_fail_from(error, status, error,
+                             "%.180s; to save the rest, leave out the files (--no-content)",
+                             error->message);
+    }
     if (skips) {
         meshsync_error warning;
         (void)msy_fail_from(&warning, status, error,
@@ -286,6 +305,62 @@ static meshsync_status archive_prepare(struct msy_files_archive *archive)
     return msy_codec_new(alloc, &archive->exporter->codec);
 }
 
+meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
+                                       const struct msy_cstore_place *place)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    char raw[96];
+    char name[sizeof raw];
+    meshsync_bytes path = place->path;
+    meshsync_bytes key = msy_key_name("");
+    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0) {
+        return MESHSYNC_OK;
+    }
+    if (path.len <= sizeof scratch) {
+        (void)msy_path_next(&path, scratch, &key);
+    }
+    (void)snprintf(raw, sizeof raw, "%s/%.*s/%.*s", archive->space->name,
+                   (int)place->collection.len, (const char *)place->collection.data, (int)key.len,
+                   (const char *)key.data);
+    msy_text_escape(raw, name, sizeof name);
+    return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
+                            MESHSYNC_REASON_FILE_UNREADABLE,
+                            "the file '%s' is damaged or gone, and may have no other copy: fetch "
+                            "it, write it again or delete it, or leave it out (--anyway)",
+                            name);
+}
+
+/* A file that a program has overwritten in its folder meanwhile is replaced, not lost. */
+static meshsync_status archive_check_unreadable(struct msy_files_archive *archive,
+                                                struct msy_cstore *store,
+                                                const struct msy_cstore_info *before)
+{
+    struct msy_files_space own = {.store = store};
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    struct msy_cstore_info info;
+    struct msy_files_state state;
+    bool is_tagged = false;
+    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0) {
+        return MESHSYNC_OK;
+    }
+    if (before->has_copies && before->is_live &&
+        msy_node_may_block(archive->node, false, NULL) == MESHSYNC_OK &&
+        msy_files_hooks.commit_folders(archive->space, &archive->call.error) == MESHSYNC_OK) {
+        (void)msy_files_archive_index(archive, archive->space, &state);
+    }
+    msy_error_clear(&archive->call.error); /* After a failure above, the file is still live. */
+    msy_buf_init(&own.row, &archive->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    meshsync_status status = msy_policy_is_tagged(&own, &before->root, &is_tagged);
+    msy_buf_fini(&own.row);
+    status = status == MESHSYNC_OK ? msy_cstore_info(store, &before->root, &info) : status;
+    if (status != MESHSYNC_OK || !(info.is_live || info.is_pinned || is_tagged)) {
+        return status;
+    }
+    status = msy_cstore_use_next(store, &info.root, &use);
+    return status == MESHSYNC_OK ? msy_files_archive_lost(archive, &use.place)
+                                 : msy_files_ended(status);
+}
+
 meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
                                       const struct msy_cstore_info *info,
                                       const struct msy_content_root *base)
@@ -309,7 +384,7 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
     archive->call.progress.done_count += 1;
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {
         archive->counts.missing += 1;
-        return MESHSYNC_OK;
+        return archive_check_unreadable(archive, store, info);
     }
     archive->counts.files += 1;
     archive->counts.bytes += info->root.size;

@@ -10,10 +10,18 @@
 #include "files/archive_import.h"
 #include "files/frames.h"
 
+/* The flags of the calls that write contents. */
+enum {
+    MSY_ARCHIVE_WRITE_FLAGS =
+        MESHSYNC_ARCHIVE_CONTENT | MESHSYNC_ARCHIVE_NO_CONTENT | MESHSYNC_ARCHIVE_ANYWAY
+};
+
 struct msy_files_archive {
     struct msy_content_call call; /* For its options, progress and error. */
     meshsync_node *node;          /* NULL in a restore. */
+    meshsync_space *space;        /* The one that was acquired last. */
     bool has_contents;            /* The caller wants them to be written. */
+    uint64_t was_relay;           /* As in meshsync_backup_info. */
     struct msy_files_archive_counts counts;
     struct msy_frames frames;
     struct msy_exporter *exporter;
@@ -41,10 +49,13 @@ meshsync_status msy_files_archive_index(struct msy_files_archive *archive, meshs
 void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_file *file,
                             uint64_t at);
 /* Writes a content, without the chunks of `base` unless its size is 0. A content whose bytes are
- * gone or damaged counts as missing. */
+ * gone or damaged counts as missing, or is a failure if it is still needed. */
 meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
                                       const struct msy_cstore_info *info,
                                       const struct msy_content_root *base);
+/* Fails because the file at `place` cannot be read, unless the caller accepts that. */
+meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
+                                       const struct msy_cstore_place *place);
 /* Ends the current DATA frame, if any. */
 meshsync_status msy_files_archive_flush(struct msy_files_archive *archive);
 /* Ends the frames, and syncs the file. */

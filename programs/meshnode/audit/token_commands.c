@@ -20,12 +20,13 @@ static json_t *token_json(const struct token *token, const char *secret)
         token_derive_s3(secret, &s3);
     }
     return json_pack(
-        "{s:s,s:s*,s:s,s:s?,s:o,s:o,s:b,s:o*,s:s*,s:s*}", "name", token->name, "token", secret,
+        "{s:s,s:s*,s:s,s:s?,s:o,s:o,s:b,s:o*,s:o*,s:s*,s:s*}", "name", token->name, "token", secret,
         "role", token_role_name(token->role), "space",
         token->space[0] != '\0' ? token->space : NULL, "created_ms", json_of_u64(token->created_ms),
         "expires_ms", token->expires_ms != 0 ? json_of_u64(token->expires_ms) : json_null(),
         "expired", token_expired(token), "space_erased", token->orphaned ? json_true() : NULL,
-        "access_key_id", shows_s3 ? s3.id : NULL, "secret_access_key", shows_s3 ? s3.secret : NULL);
+        "suspended", token->suspended ? json_true() : NULL, "access_key_id",
+        shows_s3 ? s3.id : NULL, "secret_access_key", shows_s3 ? s3.secret : NULL);
 }
 
 /* Returns false if out of memory. */
@@ -135,7 +136,7 @@ static void token_print(struct cli_context *ctx, const struct token *token)
     if (token->expires_ms != 0) {
         print_timestamp(ctx, token->expires_ms << 16);
     }
-    io_text(&ctx->io, "\n");
+    io_text(&ctx->io, token->suspended ? ", suspended by a restore\n" : "\n");
 }
 
 int cmd_token_list(struct cli_context *ctx, int argc, char **argv)
@@ -155,6 +156,15 @@ int cmd_token_list(struct cli_context *ctx, int argc, char **argv)
     }
     free(tokens);
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+int cmd_token_enable(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = token_enable(ctx->node, argv[0], &error);
+    return status == MESHSYNC_OK ? print_result(ctx, "enabled", argv[0], "enabled")
+                                 : cli_error(ctx, status, &error);
 }
 
 int cmd_token_revoke(struct cli_context *ctx, int argc, char **argv)

@@ -11,6 +11,7 @@
 
 #include "audit/local.h"
 #include "daemon/daemon.h"
+#include "node/restore_id.h"
 
 #define TOKENS_SPACE "_local"
 #define TOKENS_BY_HASH "tokens"
@@ -25,6 +26,9 @@ enum {
     TOKEN_NAMED_BYTES = TOKEN_HEAD_BYTES + 2 * (MESHSYNC_NAME_BYTES_MAX + 1),
     TOKEN_BYTES = TOKEN_NAMED_BYTES + MESHSYNC_SPACE_ID_BYTES,
     TOKEN_WITH_S3_BYTES = TOKEN_BYTES + TOKEN_HASH_BYTES,
+    /* A restored node adds the id of that restore, and leaves the hash zero without S3. A backup
+     * cannot know of later revocations, so the tokens of any other restore are suspended. */
+    TOKEN_WITH_RESTORE_BYTES = TOKEN_WITH_S3_BYTES + MSY_RESTORE_ID_BYTES,
     TOKEN_FILE_BYTES_MIN = 16,  /* A shorter secret could be guessed. */
     TOKEN_FILE_BYTES_MAX = 512, /* A longer text is probably the wrong file. */
     TOKENS_COUNT_MAX = 4096,    /* Creating a token reads all others. */
@@ -145,7 +149,11 @@ static meshsync_status token_locate_space(meshsync_node *node, struct token *tok
 static meshsync_status token_decode(meshsync_node *node, meshsync_snapshot *snapshot,
                                     meshsync_bytes bytes, struct token *token)
 {
-    meshsync_status status = MESHSYNC_OK;
+    uint8_t restore[MSY_RESTORE_ID_BYTES];
+    meshsync_status status = msy_node_restore_id(node, restore);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     if (bytes.len < TOKEN_NAMED_BYTES || bytes.data[0] < TOKEN_READ ||
         bytes.data[0] > TOKEN_ADMIN) {
         return MESHSYNC_E_STORE_CORRUPT;
@@ -156,7 +164,11 @@ static meshsync_status token_decode(meshsync_node *node, meshsync_snapshot *snap
     memcpy(token->name, bytes.data + TOKEN_HEAD_BYTES, MESHSYNC_NAME_BYTES_MAX);
     memcpy(token->space, bytes.data + TOKEN_HEAD_BYTES + sizeof token->name,
            MESHSYNC_NAME_BYTES_MAX);
-    token->has_s3 = bytes.len >= TOKEN_WITH_S3_BYTES;
+    token->suspended = bytes.len >= TOKEN_WITH_RESTORE_BYTES
+                           ? memcmp(bytes.data + TOKEN_WITH_S3_BYTES, restore, sizeof restore) != 0
+                           : !sodium_is_zero(restore, sizeof restore);
+    token->has_s3 = bytes.len >= TOKEN_WITH_S3_BYTES &&
+                    !sodium_is_zero(bytes.data + TOKEN_BYTES, sizeof token->s3_hash);
     if (token->has_s3) {
         memcpy(token->s3_hash, bytes.data + TOKEN_BYTES, sizeof token->s3_hash);
     }
@@ -249,7 +261,8 @@ meshsync_status token_check(meshsync_node *node, const uint8_t hash[TOKEN_HASH_B
     const meshsync_status status =
         provisioned ? MESHSYNC_OK
                     : token_find(node, (meshsync_bytes){hash, TOKEN_HASH_BYTES}, token);
-    return status == MESHSYNC_E_NOT_FOUND || token_expired(token) || token->orphaned
+    return status == MESHSYNC_E_NOT_FOUND || token_expired(token) || token->orphaned ||
+                   token->suspended
                ? MESHSYNC_E_AUTH
                : status;
 }
@@ -401,6 +414,15 @@ static meshsync_status token_delete(meshsync_node *node, const char *name, bool 
     return status == MESHSYNC_E_CONFLICT ? MESHSYNC_E_NOT_FOUND : status;
 }
 
+/* The message omits the name, which may be a secret that was given by mistake. */
+static meshsync_status token_explain(meshsync_status status, meshsync_error *error)
+{
+    return status == MESHSYNC_E_NOT_FOUND
+               ? daemon_fail(error, status,
+                             "no token has this name; 'meshnode token list' shows the names")
+               : status;
+}
+
 meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_error *error)
 {
     if (strcmp(name, TOKENS_PROVISIONED) == 0) {
@@ -409,11 +431,61 @@ meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_err
                            "and run 'meshnode reload'");
     }
     const meshsync_status status = token_delete(node, name, false, error);
-    /* The message omits the argument, which may be a secret that was given by mistake. */
-    return status == MESHSYNC_E_NOT_FOUND
-               ? daemon_fail(error, status,
-                             "no token has this name; 'meshnode token list' shows the names")
-               : status;
+    return token_explain(status, error);
+}
+
+/* Returns the length of the record. */
+static size_t token_encode(const struct token *token, const uint8_t restore[MSY_RESTORE_ID_BYTES],
+                           uint8_t bytes[TOKEN_WITH_RESTORE_BYTES])
+{
+    memset(bytes, 0, TOKEN_WITH_RESTORE_BYTES);
+    bytes[0] = (uint8_t)token->role;
+    local_put_u64(bytes + 1, token->created_ms);
+    local_put_u64(bytes + 9, token->expires_ms);
+    memcpy(bytes + TOKEN_HEAD_BYTES, token->name, strlen(token->name) + 1);
+    memcpy(bytes + TOKEN_HEAD_BYTES + sizeof token->name, token->space, strlen(token->space) + 1);
+    memcpy(bytes + TOKEN_NAMED_BYTES, token->space_id, sizeof token->space_id);
+    memcpy(bytes + TOKEN_BYTES, token->s3_hash, sizeof token->s3_hash);
+    memcpy(bytes + TOKEN_WITH_S3_BYTES, restore, MSY_RESTORE_ID_BYTES);
+    return !sodium_is_zero(restore, MSY_RESTORE_ID_BYTES) ? TOKEN_WITH_RESTORE_BYTES
+           : token->has_s3                                ? TOKEN_WITH_S3_BYTES
+                                                          : TOKEN_BYTES;
+}
+
+meshsync_status token_enable(meshsync_node *node, const char *name, meshsync_error *error)
+{
+    const meshsync_bytes key = meshsync_bytes_of(name);
+    uint8_t restore[MSY_RESTORE_ID_BYTES];
+    uint8_t bytes[TOKEN_WITH_RESTORE_BYTES];
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_txn *txn = NULL;
+    meshsync_entry named, stored;
+    const meshsync_path hash = {&named.value.bytes, 1};
+    struct token token = {.name = ""};
+    meshsync_status status = msy_node_restore_id(node, restore);
+    status = status == MESHSYNC_OK ? tokens_space(node, &space) : status;
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_get(snapshot, TOKENS_BY_NAME, &(meshsync_path){&key, 1}, &named, error)
+                 : status;
+    status = status == MESHSYNC_OK ? meshsync_get(snapshot, TOKENS_BY_HASH, &hash, &stored, error)
+                                   : status;
+    status =
+        status == MESHSYNC_OK ? token_decode(node, snapshot, stored.value.bytes, &token) : status;
+    if (status == MESHSYNC_OK && token.suspended) {
+        /* The condition keeps this from undoing a revocation at the same moment. */
+        const meshsync_condition unchanged = {.context = stored.context,
+                                              .kind = MESHSYNC_IF_CONTEXT};
+        const meshsync_value value =
+            meshsync_value_bytes(bytes, token_encode(&token, restore, bytes));
+        status = meshsync_txn_begin(space, &txn, error);
+        status = status == MESHSYNC_OK
+                     ? meshsync_txn_put(txn, TOKENS_BY_HASH, &hash, &value, &unchanged, error)
+                     : status;
+    }
+    meshsync_snapshot_close(snapshot);
+    return token_explain(txn != NULL ? tokens_commit(space, txn, status, error) : status, error);
 }
 
 /* Deletes the expired tokens, and checks that another one fits. */
@@ -442,25 +514,24 @@ static meshsync_status token_store(meshsync_space *space, const struct token *to
                                    const char *secret, meshsync_error *error)
 {
     uint8_t hash[TOKEN_HASH_BYTES];
-    uint8_t bytes[TOKEN_WITH_S3_BYTES] = {(uint8_t)token->role};
+    uint8_t restore[MSY_RESTORE_ID_BYTES];
+    uint8_t bytes[TOKEN_WITH_RESTORE_BYTES];
+    meshsync_status status = msy_node_restore_id(meshsync_space_node(space), restore);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     token_hash(secret, hash);
-    local_put_u64(bytes + 1, token->created_ms);
-    local_put_u64(bytes + 9, token->expires_ms);
-    memcpy(bytes + TOKEN_HEAD_BYTES, token->name, strlen(token->name) + 1);
-    memcpy(bytes + TOKEN_HEAD_BYTES + sizeof token->name, token->space, strlen(token->space) + 1);
-    memcpy(bytes + TOKEN_NAMED_BYTES, token->space_id, sizeof token->space_id);
-    memcpy(bytes + TOKEN_BYTES, token->s3_hash, sizeof token->s3_hash);
     const char *const collections[] = {TOKENS_BY_NAME, TOKENS_BY_HASH, TOKENS_BY_S3};
     const meshsync_bytes keys[] = {meshsync_bytes_of(token->name),
                                    {hash, sizeof hash},
                                    {token->s3_hash, sizeof token->s3_hash}};
     const meshsync_value values[] = {
         meshsync_value_bytes(hash, sizeof hash),
-        meshsync_value_bytes(bytes, token->has_s3 ? sizeof bytes : TOKEN_BYTES),
+        meshsync_value_bytes(bytes, token_encode(token, restore, bytes)),
         meshsync_value_bytes(hash, sizeof hash)};
     const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
     meshsync_txn *txn = NULL;
-    meshsync_status status = meshsync_txn_begin(space, &txn, error);
+    status = meshsync_txn_begin(space, &txn, error);
     for (int i = 0; i < (token->has_s3 ? 3 : 2) && status == MESHSYNC_OK; i++) {
         status = meshsync_txn_put(txn, collections[i], &(meshsync_path){&keys[i], 1}, &values[i],
                                   &absent, error);

@@ -25,8 +25,9 @@ struct token {
     char space[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the only permitted space, or "" for all. */
     uint8_t space_id[MESHSYNC_SPACE_ID_BYTES]; /* Identifies that space, whatever its name. */
     bool orphaned;                             /* True if the node no longer has that space. */
-    bool has_s3;                               /* The node accepts its credentials for S3. */
-    uint8_t s3_hash[TOKEN_HASH_BYTES];         /* Of their key id. */
+    bool suspended; /* The node was restored since the token was created or enabled. */
+    bool has_s3;    /* The node accepts its credentials for S3. */
+    uint8_t s3_hash[TOKEN_HASH_BYTES]; /* Of their key id. */
     enum token_role role;
     uint64_t created_ms;
     uint64_t expires_ms; /* Unix time, or 0 for never. */
@@ -34,8 +35,8 @@ struct token {
 
 void token_hash(const char *secret, uint8_t hash[TOKEN_HASH_BYTES]);
 /* Looks up the hash of a secret with one read, so a revocation applies at once. Returns E_AUTH if
- * the secret is unknown (token->name is then ""), has expired or is orphaned. Other errors are the
- * store's. */
+ * the secret is unknown (token->name is then ""), has expired, or is orphaned or suspended. Other
+ * errors are the store's. */
 meshsync_status token_check(meshsync_node *node, const uint8_t hash[TOKEN_HASH_BYTES],
                             struct token *token);
 
@@ -51,6 +52,8 @@ meshsync_status token_create(meshsync_node *node, struct token *token,
                              char secret[TOKEN_SECRET_BYTES], meshsync_error *error);
 /* Returns E_NOT_FOUND if no stored token has the name. */
 meshsync_status token_revoke(meshsync_node *node, const char *name, meshsync_error *error);
+/* Ends the suspension of a token. Returns E_NOT_FOUND if no stored token has the name. */
+meshsync_status token_enable(meshsync_node *node, const char *name, meshsync_error *error);
 /* Gets all tokens in order of name. The caller frees *tokens, even on failure. */
 meshsync_status token_list(meshsync_node *node, struct token **tokens, size_t *count,
                            meshsync_error *error);

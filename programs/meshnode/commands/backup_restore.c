@@ -53,7 +53,6 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     char bytes[32];
     backup_warn_of_rules(ctx);
     cold_tier_after_backup(ctx);
-    archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
     archive_warn(ctx, info.files_missing,
                  space_storage_any(ctx->node)
                      ? "left out, which only a storage or other nodes keep; back up the storage too"
@@ -78,8 +77,7 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     return archive_print_json(ctx, &info, line);
 }
 
-/* Warns of the local state that has returned, such as a token that was revoked after the backup.
- * Returns true if the node had a cold tier. */
+/* Names the local state that does not work yet. Returns true if the node had a cold tier. */
 static bool restore_warn_of_state(struct cli_context *ctx, bool *has_storage)
 {
     meshsync_options options;
@@ -90,8 +88,8 @@ static bool restore_warn_of_state(struct cli_context *ctx, bool *has_storage)
     options.mode = MESHSYNC_MODE_READ;
     if (cli_node_open(&options, &node, NULL) == MESHSYNC_OK &&
         token_list(node, &tokens, &count, NULL) == MESHSYNC_OK && count > 0) {
-        cli_warn(ctx, "the API tokens in the backup are valid again, even if they were revoked "
-                      "since; check them with 'meshnode token list'");
+        cli_warn(ctx, "the API tokens are suspended; 'meshnode token list' lists them, and "
+                      "'meshnode token enable NAME' resumes each");
     }
     free(tokens);
     *has_storage = node != NULL && space_storage_any(node);
@@ -127,6 +125,11 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
         cli_warn(ctx,
                  "the restored node knows no peer; unless peers connect to it, start it with 'run "
                  "--peer ADDR:PORT' or 'run --lan all'");
+    }
+    if (info.was_relay != 0) {
+        cli_warn(ctx, "the node was a relay, and a backup has no mailboxes; run 'meshnode relay "
+                      "create NAME' for each, and have an administrator of its space add the "
+                      "ticket");
     }
     char folders[MESHSYNC_FILE_PATH_BYTES_MAX];
     if (snprintf(folders, sizeof folders, "%s/folders", ctx->dir) < (int)sizeof folders &&

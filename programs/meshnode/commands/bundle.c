@@ -82,7 +82,6 @@ int cmd_bundle_create(struct cli_context *ctx, int argc, char **argv)
     }
     char bytes[32];
     const meshsync_backup_info files = bundle_files(&info);
-    archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
     archive_warn(ctx, info.files_missing,
                  "left out, of which this node has no intact copy; fetch them first, or create the "
                  "bundle on another node");
@@ -182,7 +181,7 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     archive_warn(ctx, info.files_omitted, "skipped, which this node does not reference or want");
     archive_warn(ctx, info.files_missing,
                  "still missing; run 'bundle request' here, and answer it with 'bundle create "
-                 "--content --since'");
+                 "--since'");
     if (ctx->json) {
         return archive_print_json(ctx, &files, bundle_counts(&info));
     }
@@ -190,18 +189,7 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
         io_printf(&ctx->io, "%" PRIu64 " signed snapshot%s: %" PRIu64 " installed; ",
                   info.snapshots, plural_s(info.snapshots), info.installed);
     }
-    io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present",
+    io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present\n",
               info.changes, plural_s(info.changes), info.accepted, info.duplicate);
-    if (info.pending > 0) {
-        /* Changes whose dependencies are missing are kept only in memory. Unless a node is running,
-         * they are lost when this command exits. */
-        io_printf(&ctx->io,
-                  ctx->running ? "; %" PRIu64 " pending until earlier changes arrive; pending "
-                                 "changes are dropped when the node stops"
-                               : "; %" PRIu64 " not applied because earlier changes are missing: "
-                                 "apply the earlier bundles, then this one again",
-                  info.pending);
-    }
-    io_text(&ctx->io, "\n");
     return archive_print(ctx, &files, "stored");
 }

@@ -15,6 +15,7 @@
 #include "http/server.h"
 #include "lookup.h"
 #include "share/sharing.h"
+#include "store/earlier_readers.h"
 
 struct doctor {
     struct cli_context *ctx;
@@ -105,6 +106,18 @@ static bool doctor_check_writing(struct doctor *doctor)
     }
     report_evidence(&doctor->report, "%s", error.message);
     return status != MESHSYNC_E_STATE;
+}
+
+/* A running node has been upgraded, so no earlier release can have it open. */
+static void doctor_check_upgrade(struct doctor *doctor)
+{
+    const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
+    if (!doctor->subject.running && msy_store_has_earlier_readers(doctor->ctx->dir)) {
+        report_add(&doctor->report, &origin, FINDING_RESTART_NEEDED, NULL,
+                   "a program of a release before 0.6 has the node open, so it cannot be upgraded");
+        report_evidence(&doctor->report, "end that program, and start it with this release; "
+                                         "'fuser -v' on the node's data.mdb names it");
+    }
 }
 
 static void doctor_check_journal(struct doctor *doctor)
@@ -306,6 +319,7 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     doctor_check_process(&doctor);
+    doctor_check_upgrade(&doctor);
     doctor_check_journal(&doctor);
     if (space == NULL || !http_is_request(ctx)) { /* A token for one space must see no others. */
         doctor_check_expiries(&doctor);

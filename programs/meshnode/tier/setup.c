@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "bucket/bucket.h"
+#include "commands.h"
 #include "tier/location.h"
 
 #define TIER_OFF "off"
@@ -78,6 +79,8 @@ bool cold_tier_is_needed(const struct cli_context *ctx)
     const uint32_t flags = ctx->command->flags;
     return ((flags & CLI_CONTENTS) != 0 || cli_given(&ctx->args, CLI_OPT_STORED) ||
             cli_given(&ctx->args, CLI_OPT_CONTENT) ||
+            (ctx->command->handler == cmd_bundle_create &&
+             !cli_given(&ctx->args, CLI_OPT_NO_CONTENT)) ||
             ((flags & CLI_WRITES) != 0 && cli_given(&ctx->args, CLI_OPT_FILE))) &&
            cold_location_exists(ctx->dir);
 }

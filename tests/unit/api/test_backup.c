@@ -161,9 +161,9 @@ static void test_damaged(void **state)
         assert_int_equal(access(copy, F_OK), -1);
         backup_break(file, at, false);
     }
-    backup_break(file, test_encrypted() ? 18 : 19, false); /* Its version. */
+    backup_break(file, 18, false); /* Its version. */
     API_FAILS(MESHSYNC_E_STORE_VERSION, test_restore(file, copy, &error));
-    backup_break(file, test_encrypted() ? 18 : 19, false);
+    backup_break(file, 18, false);
     backup_break(file, info.st_size - 5000, true);
     API_FAILS(MESHSYNC_E_STORE_CORRUPT, test_restore(file, copy, &error));
     backup_break(file, 100, true);
