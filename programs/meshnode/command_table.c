@@ -636,6 +636,8 @@ static const struct cli_command commands[] = {
      cmd_token_create},
     {"token list", "", "List the API tokens, without their secrets", NULL, 0, CLI_PRINTS, 0, 0,
      cmd_token_list},
+    {"token enable", "NAME", "Resume an API token that a restore has suspended", NULL, 0,
+     CLI_WRITES, 1, 1, cmd_token_enable},
     {"token revoke", "NAME", "Revoke an API token at once", NULL, 0, CLI_WRITES, 1, 1,
      cmd_token_revoke},
     {"audit log", "", "Show who accessed this node, newest first", NULL,

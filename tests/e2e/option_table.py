@@ -452,12 +452,14 @@ COMMANDS = {
     "digest": Command("digest s"),
     "verify": Command("verify s"),
     "backup": Command("backup out", {
-        "content": ARCHIVED, "plaintext": Option(shown_by="tests/s3/test_backup.py"),
+        "content": Option(shown_by="tests/s3/test_objects.py"), "no-content": ARCHIVED,
+        "anyway": ARCHIVED, "plaintext": Option(shown_by="tests/s3/test_backup.py"),
         "verbose": PROGRESS}),
     "bundle create": Command("bundle create s out", {
         "compress": Option(shown_by="tests/e2e/test_compressed_envelopes.py"),
         "encrypt": FLAG, "plaintext": Option(shown_by="tests/e2e/test_encrypted_bundles.py"),
-        "since": Option("request", "five", "five"), "content": ARCHIVED, "verbose": PROGRESS}),
+        "since": Option("request", "five", "five"), "content": ARCHIVED, "no-content": ARCHIVED,
+        "anyway": ARCHIVED, "verbose": PROGRESS}),
     "bundle request": Command("bundle request s out"),
     "bundle apply": Command("bundle apply request", {
         "trust": Option(shown_by="tests/e2e/test_erase.py"), "verbose": PROGRESS}),
@@ -504,6 +506,7 @@ COMMANDS = {
         "space": Option("s", "v1", "missing", shown_by=AUDIT),
         "expires": replace(SPAN, shown_by=AUDIT)}),
     "token list": Command("token list"),
+    "token enable": Command("token enable t"),
     "token revoke": Command("token revoke t"),
     "audit log": Command("audit log", {
         name: replace(option, shown_by=AUDIT) for name, option in {
@@ -512,7 +515,7 @@ COMMANDS = {
     "audit export": Command("audit export s out", {
         "label": replace(GRANTED_LABEL, base="audit export eu out --label eu"),
         "since": Option("request", "five", "five"), "content": Option(shown_by=EXPORT),
-        "verbose": PROGRESS}),
+        "anyway": ARCHIVED, "verbose": PROGRESS}),
     "audit verify": Command("audit verify request", {
         name: replace(option, shown_by=EXPORT) for name, option in {
             "space": Option("0" * 32, "1" * 32, "s"), "digest": Option("0" * 64, "1" * 64, "0"),

@@ -37,7 +37,10 @@ class Tokens(Feature):
         if step == "backup":
             self.backed_up[device] = list(self.valid[device])
         elif step == "restore":
-            self.valid[device] = list(self.backed_up[device])
+            self.valid[device] = [name for name in self.backed_up[device]
+                                  if name in self.valid[device]]
+            for name in self.valid[device]:
+                device.cli(f"token enable {name}")
         elif step == "repair":
             self.valid[device] = []
         elif step == "leave --erase" and self.world.chance(0.4):

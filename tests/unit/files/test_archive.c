@@ -15,6 +15,10 @@ static meshsync_bundle_info info = {.size = sizeof info};
 static meshsync_backup_info saved = {.size = sizeof saved};
 static const meshsync_content_options whole = {.size = sizeof whole,
                                                .flags = MESHSYNC_ARCHIVE_CONTENT};
+static const meshsync_content_options bare = {.size = sizeof bare,
+                                              .flags = MESHSYNC_ARCHIVE_NO_CONTENT};
+static const meshsync_content_options anyway = {.size = sizeof anyway,
+                                                .flags = MESHSYNC_ARCHIVE_ANYWAY};
 
 static int setup(void **state)
 {
@@ -83,13 +87,13 @@ static void put_two(void)
     site_put_random(0, "b", 2, LARGE, &b);
 }
 
-static void a_request_names_what_a_default_bundle_left_out(void **state)
+static void a_request_names_what_a_bare_bundle_left_out(void **state)
 {
     (void)state;
     join_offline(1);
     put_two();
     site_put_random(0, "same", 1, 5000, &a);
-    create("plain", NULL, NULL);
+    create("plain", NULL, &bare);
     COUNTS(info, 0, 2, 0);
     assert_int_equal(LAYOUT("plain"), 1);
     API_OK(apply(1, "plain"));
@@ -130,10 +134,10 @@ static void a_one_way_link_carries_tags_and_each_content_once(void **state)
     COUNTS(info, 2, 0, 0);
     assert_int_equal(info.snapshots, 1);
     site_put(0, "zeros", memset(sites_bytes(3, 1), 0, 8 * MIB), 8 * MIB, &c);
-    create("second", "first", &whole);
+    create("second", "first", NULL);
     COUNTS(info, 1, 0, 0);
     assert_true(info.bytes < 10 * KIB);
-    API_OK(apply(1, "second")); /* Too early: nothing references its content yet. */
+    API_FAILS(MESHSYNC_E_NOT_FOUND, apply(1, "second")); /* Nothing references its content yet. */
     COUNTS(info, 0, 1, 0);
     API_OK(apply(1, "first"));
     API_OK(apply(1, "second"));
@@ -185,7 +189,12 @@ static void damage_and_a_full_disk_are_reported(void **state)
     SAYS(MESHSYNC_E_STORE_CORRUPT, "truncated", apply(1, "all"));
     site_check(1, &b, 2, LARGE);
     site_damage(0, &b);
-    create("rest", NULL, &whole);
+    SAYS(MESHSYNC_E_NOT_FOUND, "s/r/b",
+         meshsync_bundle_create(sites[0].space, sites_scratch("rest"), NULL, NULL, &error));
+    SAYS(MESHSYNC_E_NOT_FOUND, "s/r/b",
+         meshsync_node_backup(sites[0].node, sites_scratch("rest"), &error));
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_FILE_UNREADABLE);
+    create("rest", NULL, &anyway);
     COUNTS(info, 1, 0, 1);
     API_OK(apply(1, "rest"));
 }
@@ -281,11 +290,11 @@ static void reopen_with_settings(int site)
     assert_true(site_has(site, &a) && !site_has(site, &b));
 }
 
-static void a_default_backup_keeps_rules_and_pins(void **state)
+static void a_bare_backup_keeps_rules_and_pins(void **state)
 {
     (void)state;
     pin_on_demand();
-    API_OK(meshsync_node_backup_with(sites[1].node, sites_scratch("plain"), NULL, &saved, &error));
+    API_OK(meshsync_node_backup_with(sites[1].node, sites_scratch("plain"), &bare, &saved, &error));
     COUNTS(saved, 0, 1, 1);
     assert_int_equal(LAYOUT("plain"), 1);
     site_close(1);
@@ -351,13 +360,13 @@ static void a_cancelled_call_leaves_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ARCHIVE_TEST(a_request_names_what_a_default_bundle_left_out),
+        ARCHIVE_TEST(a_request_names_what_a_bare_bundle_left_out),
         ARCHIVE_TEST(a_one_way_link_carries_tags_and_each_content_once),
         ARCHIVE_TEST(rules_and_erasure_decide_what_is_stored),
         ARCHIVE_TEST(damage_and_a_full_disk_are_reported),
         ARCHIVE_TEST(a_valid_checksum_does_not_make_wrong_bytes_valid),
         ARCHIVE_TEST(a_backup_with_contents_needs_no_peer),
-        ARCHIVE_TEST(a_default_backup_keeps_rules_and_pins),
+        ARCHIVE_TEST(a_bare_backup_keeps_rules_and_pins),
         ARCHIVE_TEST(rules_and_pins_outlive_the_index),
         ARCHIVE_TEST(a_cancelled_call_leaves_nothing),
     };
