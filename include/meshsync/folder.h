@@ -76,6 +76,7 @@ typedef struct meshsync_folder_options {
  *                             overlaps another folder or the node's own directory, or belongs to
  *                             another node.
  * @retval MESHSYNC_E_TYPE     The collection is not a register collection.
+ * @retval MESHSYNC_E_REFUSED  A home directory or the top of a Git work tree has no .meshignore.
  * @retval MESHSYNC_E_INVALID  An option or the name of the collection is invalid, or a client and
  *                             the owner see different directories at the path.
  * @threads Any. Blocks on the disk.
