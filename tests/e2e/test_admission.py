@@ -62,9 +62,9 @@ def access(node, device):
 
 
 def warned(answer):
-    """The tickets in the JSON warnings, each with the removed device that used it."""
-    warnings = [json.loads(line)["warning"] for line in answer.err.splitlines()]
-    return {one["ticket"]["id"]: one["used_by"] for one in warnings if "ticket" in one}
+    """The first digits of the tickets that the JSON warnings name as withdrawn."""
+    messages = [json.loads(line)["warning"]["message"] for line in answer.err.splitlines()]
+    return {one.split()[1] for one in messages if one.startswith("ticket ")}
 
 
 def revoking(mesh):
@@ -90,22 +90,19 @@ def revoking(mesh):
                  f"{guest[:16]} would be removed from 's': invited by {ben_id[:16]}",
                  f"ticket {shared_id[:16]} would be withdrawn"):
         checks.that(line in text.out.splitlines(), line, text)
-    checks.that(f"on {id_of(anna)[:16]}, run" in text.err, "who can withdraw Anna's ticket", text)
     dry = founder.json(*revoke, "--dry-run")
     checks.equal({line["id"]: (line.get("invited_by"), line.get("admitted_by"))
                   for line in dry.lines()},
                  {ben_id: (None, None), guest: (ben_id, None), puppet: (None, ben_id)}, "who goes")
-    checks.equal(warned(dry), {shared_id: ben_id, limited_id: None, annas_id: None},
-                 "open tickets are named, but not used ones or Ben's")
+    checks.equal(warned(dry), {shared_id[:16]}, "by default, only the ticket that Ben used")
     checks.equal(open_tickets(founder), before, "a dry run withdraws nothing")
     refused = anna.run("access", "revoke", "s", id_of(founder), "--dry-run")
     checks.that(refused.code == 5 and "outranks" in refused.err, "a dry run needs rank", refused)
 
     done = founder.json(*revoke, "--withdraw-tickets")
     checks.equal({line["ticket"] for line in done.lines() if line.get("withdrawn")},
-                 {shared_id, limited_id}, "the founder's tickets are withdrawn")
-    checks.equal((set(warned(done)), open_tickets(founder)), ({annas_id}, {annas_id}),
-                 "Anna's ticket stays open")
+                 {shared_id, limited_id, annas_id}, "the tickets of all issuers are withdrawn")
+    checks.equal(open_tickets(founder), set(), "none stays open")
     checks.equal([access(founder, one)["reason"] for one in (ben_id, guest, puppet)],
                  ["removed"] * 3, "Ben and his guests are removed")
     checks.equal(founder.run("access", "revoke", "s", ben_id, "--dry-run").code, 1,
@@ -113,7 +110,7 @@ def revoking(mesh):
 
     _, spare_id = invite(founder)
     replaced = founder.json("access", "replace", "s", id_of(anna), "cd" * 32)
-    checks.equal(set(warned(replaced)), {spare_id}, "replace names open tickets")
+    checks.equal((replaced.code, open_tickets(founder)), (0, {spare_id}), "an unused ticket stays")
     recovered = founder.json("access", "recover", "s", "cd" * 32, "--withdraw-tickets",
                              data=mesh.key)
     checks.equal(recovered.lines()[1:], [{"ticket": spare_id, "withdrawn": True}],

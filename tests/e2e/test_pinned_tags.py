@@ -238,7 +238,7 @@ def test(checks):
         checks.that(converged([hub, edge, late], "lab", 60), "all have the edge's write")
         checks.equal(hub.stop(), 0, "the hub stops")
         write(checks, edge, put("revoked", "unseen"))
-        must(checks, hub, "access", "revoke", "lab", edge_id)
+        must(checks, hub, "access", "revoke", "lab", edge_id, "--offline")
         checks.equal(late.stop(), 0, "the last node stops")
         checks.that(late.start(peers=[edge.address()]) and converged([edge, late], "lab", 60),
                     "it gets a write that the revocation will exclude")

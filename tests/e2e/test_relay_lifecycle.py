@@ -88,7 +88,8 @@ def announced_by_a_member(scene: Scene, checks: Checks) -> None:
     sync(gone)
     hub.process.send_signal(signal.SIGSTOP)
     answer = a.run("access", "revoke", "s", id_of(phone), seconds=SECONDS)
-    checks.that(answer.code == 0 and "cannot fetch" in answer.err, "it needs no relay", answer)
+    checks.that(answer.code == 3 and "cannot read the relay" in answer.err, "a refusal", answer)
+    do(a, "access", "revoke", "s", id_of(phone), "--offline")
     hub.process.send_signal(signal.SIGCONT)
     scene.carry(a, b)
     b.run("sync", seconds=SECONDS)
@@ -196,7 +197,7 @@ def lost_mailbox(scene: Scene, checks: Checks) -> None:
     for name in "box", "other":
         replace_mailboxes(hub)
         if name == "box":
-            do(a, "access", "revoke", "s", id_of(thief))
+            do(a, "access", "revoke", "s", id_of(thief), "--offline")
         do(a, "relay", "add", "s", do(hub, "relay", "create", name)["ticket"])
         checks.equal(a.run("sync", seconds=SECONDS).err, "", "no visits are asked for")
     sync(admin, rotated, reader, a, admin)

@@ -49,8 +49,8 @@ def closed_later(scene, checks):
     ticket = newest_ticket(a)["id"]
     y = scene.join(inviter, "y", "--uses", "1")
     sync(inviter, a, x, y)
-    do(a, "space", "invite", "s", "--withdraw", ticket)
-    do(a, "access", "revoke", "s", id_of(inviter))
+    do(a, "space", "invite", "s", "--withdraw", ticket, "--offline")  # A sync would admit y.
+    do(a, "access", "revoke", "s", id_of(inviter), "--offline")
     sync(a, b)
     for node, reason in (x, "withdrawn"), (y, "may not invite"):
         told = node.run("sync").err

@@ -144,7 +144,7 @@ def kept_sample(place, checks):
                       for key in ("secret", "file")], [VALUE, CONTENT * 100], "the data is whole")
         do(node, "verify", "s")
     refused(checks, founder.run("access", "grant", "s", id_of(guest), "writer"), "pass --label")
-    do(founder, "access", "grant", "s", id_of(member), "reader")  # It has the label.
+    do(founder, "access", "grant", "s", id_of(member), "reader", "--offline")  # It has the label.
 
 
 def test(checks):

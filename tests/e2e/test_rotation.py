@@ -112,7 +112,7 @@ def a_founder_and_a_reader_at_once(place, checks):
     invitation = do(founder, "space", "invite", "s", "--list")[0]["id"]
     for node in (founder, reader, reader):
         rotate(node)
-    do(founder, "space", "invite", "s", "--withdraw", invitation)
+    do(founder, "space", "invite", "s", "--withdraw", invitation, "--offline")
     checks.that(not do(founder, "space", "invite", "s", "--list")[0]["open"], "an old ticket")
     connect(founder, reader)
     checks.that(shows(founder, reader.id, "let in"), "two new keys recognize each other")

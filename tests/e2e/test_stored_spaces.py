@@ -415,9 +415,9 @@ def revocation(scene, checks):
     do(b, "put", "s", "c", "last", "kept")
     sync(b)
     revoke = "access", "revoke", "s", id_of(b)
-    checks.that("opens new data" in a.run(*revoke, "--dry-run").err, "open tickets are named")
-    answer = a.run(*revoke, "--withdraw-tickets")
-    checks.that(f"credentials for {disk}" in answer.err and "ticket" not in answer.err,
+    checks.that("be withdrawn" in a.run(*revoke, "--dry-run").err, "open tickets are named")
+    answer = a.run(*revoke)
+    checks.that(f"credentials for {disk}" in answer.err and "is withdrawn" in answer.err,
                 "the owner's part", answer)
     checks.equal(value(a, "last"), "kept", "revoking visits first")
     do(a, "put", "s", "c", "k", "secret")
@@ -454,7 +454,8 @@ def configured(scene, checks):
 
     a, b = scene.founder(), scene.place.node("b")
     start(a, "")
-    Path(scene.place.path("ticket")).write_text(do(a, "space", "invite", "s")["ticket"])
+    ticket = do(a, "space", "invite", "s", "--expires", "never")["ticket"]
+    Path(scene.place.path("ticket")).write_text(ticket)
     do(a, "put", "s", "c", "k", "v")
     assert until(lambda: status(a)["unsent"] == 0, SECONDS, 0.2)
     a.stop()

@@ -390,7 +390,7 @@ class AccessMixin(SpaceBase):
             The revoked devices, with the tickets that were withdrawn and those that remain open.
 
         Raises:
-            Unreachable: This node may lack writes of the device. Nothing was changed.
+            Refused: This node may lack writes of the device, or does not outrank it.
         """
         with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
         what = _REVOKE_INVITED * with_invited | _REVOKE_STOLEN * flag("stolen", stolen)

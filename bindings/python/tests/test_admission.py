@@ -51,14 +51,14 @@ def test_revoke_names_and_withdraws_open_tickets(nodes, caplog):
     assert [one.device for one in plan] == [ben.node.id, puppet]
     assert plan[1].admitted_by == ben.node.id and plan[1].ticket is None
     assert plan[0].ticket in founders and not plan[0].withdrawn_ticket
-    assert (ids(plan.withdrawn), ids(plan.open_tickets)) == (founders, carls)
+    assert (ids(plan.withdrawn), ids(plan.open_tickets)) == (founders | carls, set())
     assert all(one.open for one in home.invitations())
 
     gone = home.revoke(ben.node.id, with_invited=True)
     assert len(gone) == 2 and not any(gone)
-    assert ids(gone.open_tickets) == founders | carls and not gone.withdrawn
-    assert all(one[:16] in caplog.text for one in founders | carls)
+    assert ids(gone.withdrawn) == {plan[0].ticket}
+    assert ids(gone.open_tickets) == (founders | carls) - {plan[0].ticket}
 
     replaced = home.replace(carl.node.id, "cd" * 32, withdraw_tickets=True)
-    assert ids(replaced.withdrawn) == founders and not replaced.open_tickets
+    assert ids(replaced.withdrawn) == founders - {plan[0].ticket} and not replaced.open_tickets
     assert not any(one.open for one in home.invitations())

@@ -66,7 +66,7 @@ def recover(hub, tickets, retired):
     exec(f"{retire}\n{loops}", {"hub": hub, "tickets": tickets, "retired": retired})
 
 
-def test_a_restored_hub_repeats_a_retirement_and_warns_of_the_lost_rows(tmp_path, caplog):
+def test_a_restored_hub_repeats_a_retirement_that_excludes_the_lost_rows(tmp_path, caplog):
     with ms.open(tmp_path / "pump") as device:
         with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
             address = hub.addresses[0]
@@ -79,15 +79,13 @@ def test_a_restored_hub_repeats_a_retirement_and_warns_of_the_lost_rows(tmp_path
         with ms.open(tmp_path / "restored", network=False) as hub:
             hub.space("device-pump").revoke(device.id, dry_run=True)
             assert "has not caught up since it was restored" in caplog.text
+            with pytest.raises(ms.Refused, match="has not caught up"):
+                hub.space("device-pump").revoke(device.id)
             for _ in range(2):
                 recover(hub, {}, {"pump": device.id, "unknown": "ab" * 32})
             assert hub.spaces() == ["device-pump"]
             assert not hub.space("device-pump").explain(device.id, "read")
-            deadline = time.monotonic() + 30
-            while "excludes writes that the node had acknowledged" not in caplog.text:
-                assert time.monotonic() < deadline
-                time.sleep(0.05)
-            hub.space("device-pump").grant(device.id, "writer")  # The remedy in the warning.
+            hub.space("device-pump").grant(device.id, "writer")
         with ms.open(tmp_path / "restored", listen=address) as hub:
             hub.space("device-pump").wait(own.version, timeout=60)
             assert dict(hub.space("device-pump").table("readings")) == {"08:00": 21.5}

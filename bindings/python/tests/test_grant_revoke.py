@@ -89,7 +89,9 @@ def test_writes_of_a_revoked_device_are_excluded(mesh, fleet):
     carl.node.close()
     assert [one.device for one in fleet.revoke(removed[:12], dry_run=True)] == [removed]
     assert fleet.explain(removed, "write")
-    (gone,) = fleet.revoke(removed[:12])
+    with pytest.raises(ms.Refused, match="no peer answered.*offline=True"):
+        fleet.revoke(removed[:12])
+    (gone,) = fleet.revoke(removed[:12], offline=True)
     assert (gone.device, gone.reason, gone.rights, gone.decided_by) == (removed, "removed", set(),
                                                                         founder)
     fleet.table("notes")["secret"] = "not for Ben"
@@ -149,11 +151,14 @@ def test_invitations_expire_and_can_be_withdrawn(fleet):
     fleet.invite()
     fleet.invite(mine=True)
     plain, mine = sorted(fleet.invitations(), key=lambda one: one.mine)
-    assert (plain.uses, plain.expires, plain.rights) == (None, None, ALL)
+    assert (plain.uses, plain.rights) == (None, ALL)
+    assert timedelta(hours=23) < plain.expires - plain.made <= timedelta(hours=24)
     assert mine.uses == 1 and mine.expires - mine.made <= timedelta(minutes=10)
     fleet.withdraw(plain)
     fleet.withdraw(mine.id[:12])
     assert not any(one.open for one in fleet.invitations())
+    fleet.invite(expires="never")
+    assert [one.expires for one in fleet.invitations() if one.open] == [None]
     with pytest.raises(ms.NotFound, match="no invitation"):
         fleet.withdraw("x")
     with pytest.raises(ms.NotFound):

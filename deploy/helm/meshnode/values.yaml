@@ -8,6 +8,7 @@ image:
 replicas: 3
 
 # The spaces that each pod joins. Each Secret holds a ticket under the key "ticket".
+# Make it with "meshnode space invite SPACE --expires never", because later pods join with it too.
 #   - name: lab
 #     ticketSecret: lab-ticket
 #     requireLabel: eu # Optional. See docs/guides/residency.md.
