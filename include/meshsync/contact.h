@@ -18,11 +18,15 @@ MESHSYNC_BEGIN_DECLS
 typedef struct meshsync_contact {
     size_t size; /**< The library sets this to the sizeof of the struct. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The device's node id. */
-    uint64_t changed_ms; /**< The time of its last change, by its own clock, or 0 if unknown. */
-    uint64_t session_ms; /**< When it last synced directly with this node, or 0 if unknown. This
+    uint64_t changed_ms;  /**< The time of its last change, by its own clock, or 0 if unknown. */
+    uint64_t session_ms;  /**< When it last synced directly with this node, or 0 if unknown. This
                               can lag during a session, and for a minute afterwards. */
-    int32_t departed;    /**< 1 if its last change announced that it left the space. */
-    int32_t reserved;    /**< Always 0. */
+    int32_t departed;     /**< 1 if its last change announced that it left the space. */
+    int32_t reserved;     /**< Always 0. */
+    uint64_t lag_changes; /**< For a device that has stopped or is unreachable: the number of this
+                               node's changes that it has not acknowledged. UINT64_MAX for any other
+                               device, and for one that has not synced directly with this node since
+                               the node started. Since 0.6. */
 } meshsync_contact;
 
 /** Receives one contact, which is valid during the call. It must not call the library. */

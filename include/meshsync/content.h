@@ -534,6 +534,10 @@ typedef struct meshsync_content_peer {
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The peer. */
     int32_t reported;                       /**< 1 once it has reported what it lacks. */
     int32_t wants_all;                      /**< 1 if its rules want every content. */
+    int32_t lacks_room; /**< 1 if it has no room for the missing contents. Peers of earlier releases
+                             do not report this. Since 0.6. */
+    int32_t folder_blocked; /**< 1 if one of its folders has stopped, holds back deletions, or has
+                                 paths that cannot be synced. Since 0.6, like `lacks_room`. */
 } meshsync_content_peer;
 
 /**

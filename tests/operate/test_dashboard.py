@@ -50,16 +50,11 @@ def put_all(node, collection, pairs):
         for key, value in pairs))
 
 
-class Scene:
-    """Three nodes behind a proxy, and a page that shows the first."""
+class Viewer:
+    """A page that shows the dashboard at `origin`."""
 
-    def __init__(self, checks, place, mesh, page):
-        self.checks, self.place, self.mesh, self.page = checks, place, mesh, page
-        self.nodes = {name: place.node(name) for name in ("amber", "birch", "cedar")}
-        self.amber, self.birch, self.cedar = self.nodes.values()
-        self.fronts = {name: mesh.add(name) for name in self.nodes}
-        # A link whose dialer the proxy fails to identify could not be cut, so it is refused.
-        mesh.only = {frozenset((a, b)) for a in self.nodes for b in self.nodes}
+    def __init__(self, checks, place, page):
+        self.checks, self.place, self.page, self.origin = checks, place, page, ""
         self.main = page.locator("main")
         self.requests, self.errors = [], []
         self.axe = (web_tools.node_modules() / "axe-core" / "axe.min.js").read_text()
@@ -69,18 +64,6 @@ class Scene:
         page.on("pageerror", lambda error: self.errors.append(error.stack))
         page.on("console", lambda message: "Failed to load resource" in message.text
                 or message.type != "error" or self.errors.append(message.text))
-        self.start("amber", "--http", "0", "--config", place.write("amber.conf", "[node]\n"))
-        self.url = do(self.amber, "ui")["url"]
-        self.origin = self.url.split("/#")[0]
-
-    def start(self, name, *extra):
-        node, socket = self.nodes[name], self.place.path(name + ".sock")
-        assert node.start(["unix:" + socket], extra=["--exchange", "none", *extra])
-        self.mesh.processes[name] = node.process.pid
-        self.mesh.hide(name, socket)
-        for other, front in self.fronts.items():
-            if other < name:
-                do(node, "peer", "add", front)
 
     def go(self, address):
         self.page.goto(f"{self.origin}/#/{address}")
@@ -100,9 +83,9 @@ class Scene:
         for _ in range(count):
             self.page.wait_for_event("response", lambda response: response.url.endswith("/spaces"))
 
-    def download(self):
+    def download(self, name="Download"):
         with self.page.expect_download() as download:
-            self.press("Download", "button")
+            self.press(name, "button")
         return Path(download.value.path()).read_bytes()
 
     def inspect(self, name):
@@ -130,6 +113,31 @@ class Scene:
             }"""), [], f"{title} is accessible")
             self.checks.that(page.evaluate("document.documentElement.scrollWidth <= innerWidth"),
                              f"{title} fits the screen")
+
+
+class Scene(Viewer):
+    """Three nodes behind a proxy, and a page that shows the first."""
+
+    def __init__(self, checks, place, mesh, page):
+        super().__init__(checks, place, page)
+        self.mesh = mesh
+        self.nodes = {name: place.node(name) for name in ("amber", "birch", "cedar")}
+        self.amber, self.birch, self.cedar = self.nodes.values()
+        self.fronts = {name: mesh.add(name) for name in self.nodes}
+        # A link whose dialer the proxy fails to identify could not be cut, so it is refused.
+        mesh.only = {frozenset((a, b)) for a in self.nodes for b in self.nodes}
+        self.start("amber", "--http", "0", "--config", place.write("amber.conf", "[node]\n"))
+        self.url = do(self.amber, "ui")["url"]
+        self.origin = self.url.split("/#")[0]
+
+    def start(self, name, *extra):
+        node, socket = self.nodes[name], self.place.path(name + ".sock")
+        assert node.start(["unix:" + socket], extra=["--exchange", "none", *extra])
+        self.mesh.processes[name] = node.process.pid
+        self.mesh.hide(name, socket)
+        for other, front in self.fronts.items():
+            if other < name:
+                do(node, "peer", "add", front)
 
 
 def empty_states(scene):
@@ -534,7 +542,7 @@ def outlook(scene):
     Path(node.folder, "outlook").write_bytes(outlook_file.busy_week())
     assert node.start(extra=["--http", "0", "--metered", "notes", "--syncs-per-day", "24"])
     scene.go("overview?space=lab")
-    scene.shows("Outlook", "BacklogNone")
+    scene.shows("Outlook", "BacklogNone with connected peers")
     own = scene.page
     scene.page = own.context.browser.new_page(viewport=WIDE)
     scene.page.goto(do(node, "ui")["url"])
@@ -670,8 +678,7 @@ def transfers(scene):
     assert filecmp.cmp(download.value.path(), large, shallow=False)
     assert download.value.url.startswith(scene.origin + "/download/")  # Not from memory.
     scene.press("Clients")
-    scene.shows(f"AWS_ENDPOINT_URL={scene.origin}", f"HF_ENDPOINT={scene.origin}/hf",
-                "s3://lab/now/", "s3://lab/.tags/ALIAS")
+    scene.shows(f"AWS_ENDPOINT_URL={scene.origin}", "s3://lab/now/inbox/", "has no tag")
     scene.inspect("clients")
 
 

@@ -313,6 +313,16 @@ def diverged(scene, _):
     scene.healthy(a, b)  # The node repairs itself.
 
 
+def full_peer(scene, checks):
+    a = scene.founder()
+    b = scene.member(a, "b")
+    do(a, "put", "s", "c", "large", "--file", "-", "--content", data=os.urandom(2_000_000))
+    assert a.start() and b.start(peers=[a.address()], extra=["--content-bytes-max", "1MiB"])
+    checks.equal(scene.finds(a, "peer-full", says="lacks 1 file")["peer"], id_of(b), "who is full")
+    do(a, "del", "s", "c", "large")
+    scene.healthy(a)
+
+
 def files(scene, checks):
     a = scene.founder()
     b = scene.member(a, "b")
@@ -333,6 +343,7 @@ def files(scene, checks):
     os.rename(b.folder + "-files", b.folder + "-gone")
     b.run("folder", "sync", "s")
     own = scene.finds(b, "folder-blocked")
+    checks.equal(scene.finds(a, "peer-folder-blocked")["peer"], id_of(b), "its peer names it")
     checks.equal(scene.finds(a, "folder-blocked", "--mesh", *PATIENT), own, "a remote finding")
 
 
@@ -370,7 +381,7 @@ def wrong_from_the_start(scene, checks):
 def test(checks):
     scenarios = (partition, busy, repeated_surveys, silent_nodes, full_store, metered, paused, slow,
                  clocks, missing_causes, redial, member_left, large_space, damage, diverged, files,
-                 frozen, wrong_from_the_start)
+                 full_peer, frozen, wrong_from_the_start)
     run_scenes(checks, *[one for one in scenarios if one.__name__ in sys.argv or not sys.argv[1:]])
 
 

@@ -450,7 +450,9 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     if (totals.queued_count > 0 || msy_follower_is_idle(own)) {
         const struct msy_transfer_summary summary = {
             totals.queued_count, totals.queued_bytes,
-            !own->has_ignored && msy_rules_want_all(msy_buf_bytes(&own->rules))};
+            !own->has_ignored && msy_rules_want_all(msy_buf_bytes(&own->rules)),
+            totals.queued_count > 0 && msy_files_is_full(msy_fetch_queue_failure(own)),
+            msy_folder_hooks.is_blocked != NULL && msy_folder_hooks.is_blocked(own->space)};
         msy_transfer_summarize(own->files->transfer, own->space->number, &summary);
     }
     if (status == MESHSYNC_OK && totals.queued_count == 0 && queue->has_fetched &&

@@ -555,6 +555,8 @@ static meshsync_status call_peer_at(struct call *call)
     out->sent_bytes = peer.sent_bytes;
     out->reported = peer.has_summary ? 1 : 0;
     out->wants_all = peer.summary.wants_all ? 1 : 0;
+    out->lacks_room = peer.summary.lacks_room ? 1 : 0;
+    out->folder_blocked = peer.summary.is_blocked ? 1 : 0;
     memcpy(out->device, peer.device, sizeof out->device);
     return MESHSYNC_OK;
 }

@@ -212,6 +212,8 @@ static bool transfer_on_summary(struct xfer_peer *peer, struct msy_cursor *in)
     }
     in->at = in->end; /* Later releases may append fields. */
     summary.wants_all = (flags & 1) != 0;
+    summary.lacks_room = (flags & 8) != 0;
+    summary.is_blocked = (flags & 16) != 0;
     peer->info.summary = summary;
     peer->info.has_summary = true;
     msy_xfer_on_news(peer, (uint8_t)(flags >> 1 & 3));
@@ -362,7 +364,9 @@ static void transfer_send_summary(struct xfer_peer *peer)
     struct msy_buf *out = msy_xfer_record(peer, MSY_CONTENT_SUMMARY);
     (void)msy_buf_append_varint(out, summary->missing_contents);
     (void)msy_buf_append_varint(out, summary->missing_bytes);
-    (void)msy_buf_append_varint(out, (uint64_t)peer->news_distance << 1 | summary->wants_all);
+    (void)msy_buf_append_varint(out, (uint64_t)summary->is_blocked << 4 |
+                                         (uint64_t)summary->lacks_room << 3 |
+                                         (uint64_t)peer->news_distance << 1 | summary->wants_all);
     peer->news_distance = 0;
     peer->needs_summary = false;
     peer->summary_us = transfer->now_us + TRANSFER_SUMMARY_US;
@@ -644,6 +648,8 @@ void msy_transfer_summarize(struct msy_transfer *transfer, uint32_t space,
 {
     struct xfer_space *found = transfer_space(transfer, space);
     if (found == NULL || (found->has_summary && found->summary.wants_all == summary->wants_all &&
+                          found->summary.lacks_room == summary->lacks_room &&
+                          found->summary.is_blocked == summary->is_blocked &&
                           found->summary.missing_contents == summary->missing_contents &&
                           found->summary.missing_bytes == summary->missing_bytes)) {
         return;

@@ -74,6 +74,8 @@ struct msy_transfer_progress {
 struct msy_transfer_summary {
     uint64_t missing_contents, missing_bytes;
     bool wants_all;
+    bool lacks_room; /* It cannot store them. */
+    bool is_blocked; /* One of its folders cannot be synced completely. */
 };
 struct msy_transfer_peer {
     uint8_t device[32];

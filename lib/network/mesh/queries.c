@@ -91,6 +91,20 @@ meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync
     return msy_presence_address_at(mesh, index, info);
 }
 
+static meshsync_status query_gone_peer(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                                       uint32_t index, meshsync_space_peer *peer)
+{
+    const struct msy_vector *durable = NULL;
+    uint32_t at = 0;
+    while ((durable = msy_acks_cached_next(mesh, space->number, &at, peer->id)) != NULL) {
+        if (msy_presence_is_gone(mesh, peer->id) &&
+            msy_session_with(mesh, peer->id, NULL) == NULL && index-- == 0) {
+            return msy_sync_lag_of(mesh, space, durable, &peer->lag_changes);
+        }
+    }
+    return MESHSYNC_E_END;
+}
+
 meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, uint32_t index,
                                        meshsync_space_peer *peer)
 {
@@ -98,6 +112,9 @@ meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, ui
     struct msy_mesh_link *link = NULL;
     const struct msy_channel *channel = NULL;
     uint32_t at = 0;
+    if (own != NULL && index >= MSY_MESH_GONE_PEERS) {
+        return query_gone_peer(mesh, own, index - MSY_MESH_GONE_PEERS, peer);
+    }
     while (own != NULL &&
            (channel = msy_channel_next(mesh, own->number, MSY_DIR_BOTH, &at, &link)) != NULL) {
         if (!channel->read_key && msy_session_with(mesh, link->device, NULL) == link &&

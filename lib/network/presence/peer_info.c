@@ -208,3 +208,8 @@ meshsync_status msy_presence_member_at(struct msy_mesh *mesh, uint32_t index,
     show_addresses(mesh, member, info);
     return MESHSYNC_OK;
 }
+
+bool msy_presence_is_gone(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    return msy_swim_is_gone(&mesh->presence->swim, device);
+}

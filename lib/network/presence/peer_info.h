@@ -14,5 +14,7 @@ void msy_presence_dialled(const struct msy_mesh *mesh, const struct msy_mesh_lin
                           meshsync_peer_info *info);
 meshsync_status msy_presence_member_at(struct msy_mesh *mesh, uint32_t index,
                                        meshsync_member_info *info);
+/* Returns true if the device is dead or has stopped. */
+bool msy_presence_is_gone(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
 
 #endif

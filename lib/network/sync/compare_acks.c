@@ -213,6 +213,20 @@ struct msy_known_space *msy_acks_cached(struct msy_mesh *mesh, const struct msy_
     return known != NULL ? known_find_space(known, space) : NULL;
 }
 
+const struct msy_vector *msy_acks_cached_next(const struct msy_mesh *mesh, uint32_t space,
+                                              uint32_t *at, uint8_t device[MSY_DEVICE_BYTES])
+{
+    while (*at < mesh->compare->known_count) {
+        const struct msy_known *known = mesh->compare->known[(*at)++];
+        const struct msy_known_space *found = known_find_space(known, space);
+        if (found != NULL && found->durable.count > 0) {
+            memcpy(device, known->device, MSY_DEVICE_BYTES);
+            return &found->durable;
+        }
+    }
+    return NULL;
+}
+
 void msy_acks_cache(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                     const struct msy_channel *channel)
 {

@@ -42,6 +42,9 @@ void msy_acks_free(struct msy_mesh *mesh);
  * a missing entry and returns NULL only if out of memory. */
 struct msy_known_space *msy_acks_cached(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                                         uint32_t space, bool make);
+/* Returns a space's next cached vector in the order of the devices, or NULL. *at starts at 0. */
+const struct msy_vector *msy_acks_cached_next(const struct msy_mesh *mesh, uint32_t space,
+                                              uint32_t *at, uint8_t device[MSY_DEVICE_BYTES]);
 /* Counts the peers that are known to store a tip durably. If `peer` is not NULL, only that device
  * is counted. */
 meshsync_status msy_acks_count(struct msy_mesh *mesh, uint32_t space, const struct msy_tip *tip,

@@ -69,7 +69,7 @@ static bool lag_is_none(const struct msy_vector *own, const struct msy_vector *t
 
 /* Adds to *lacks the number of local changes that the peer has not acknowledged. */
 static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
-                                 struct msy_mesh_space *space, const struct msy_channel *channel,
+                                 struct msy_mesh_space *space, const struct msy_vector *durable,
                                  uint64_t *lacks)
 {
     const struct msy_vector *own = query->cached ? &space->vector : &query->own;
@@ -77,17 +77,27 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
     meshsync_status status = query->cached
                                  ? msy_space_vector(mesh, query->txn, space)
                                  : msy_history_vector(query->txn, space->number, &query->own);
-    if (status != MESHSYNC_OK || lag_is_none(own, &channel->durable)) {
+    if (status != MESHSYNC_OK || lag_is_none(own, durable)) {
         return status;
     }
     /* Count the changes that we would stream if the peer requested everything. */
     msy_stream_init(&stream, mesh->alloc);
     stream.gaps = MSY_GAPS_CUT;
-    status = msy_stream_plan(&stream, query->txn, space->number, &channel->durable, own->tips,
-                             own->count);
+    status = msy_stream_plan(&stream, query->txn, space->number, durable, own->tips, own->count);
     *lacks += stream.changes_left + stream.changes_lost;
     query->first_lsn = stream.count > 0 ? stream.segments[0].next_lsn : 0;
     msy_stream_fini(&stream);
+    return status;
+}
+
+meshsync_status msy_sync_lag_of(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                                const struct msy_vector *durable, uint64_t *lag)
+{
+    struct lag_query query;
+    *lag = 0;
+    meshsync_status status = lag_begin(mesh, &query);
+    status = status == MESHSYNC_OK ? lag_lacks(mesh, &query, space, durable, lag) : status;
+    lag_end(&query);
     return status;
 }
 
@@ -103,7 +113,8 @@ uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link)
         if (space != NULL && channel->state != MSY_CHANNEL_REFUSED) {
             bool known = channel->vector_known && channel->state == MSY_CHANNEL_OPEN;
             spaces += 1;
-            status = known ? lag_lacks(mesh, &query, space, channel, &lag) : MESHSYNC_E_NOT_FOUND;
+            status = known ? lag_lacks(mesh, &query, space, &channel->durable, &lag)
+                           : MESHSYNC_E_NOT_FOUND;
         }
     }
     lag_end(&query);
@@ -136,7 +147,7 @@ meshsync_status msy_sync_backlog(struct msy_mesh *mesh, struct msy_mesh_space *s
     /* An idle hub may never see a commit. At worst, one estimate misses the first. */
     query.cached = query.cached || mesh->committed_lsn == 0;
     if (status == MESHSYNC_OK && channel->vector_known) {
-        status = lag_lacks(mesh, &query, space, channel, &peer->lag_changes);
+        status = lag_lacks(mesh, &query, space, &channel->durable, &peer->lag_changes);
     }
     lag_end(&query);
     return status;
@@ -172,7 +183,7 @@ meshsync_status msy_sync_progress(struct msy_mesh *mesh, struct msy_mesh_space *
     msy_vector_init(&query.own, mesh->alloc);
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
     if (status == MESHSYNC_OK) {
-        status = lag_lacks(mesh, &query, space, channel, &peer->lag_changes);
+        status = lag_lacks(mesh, &query, space, &channel->durable, &peer->lag_changes);
     }
     if (status == MESHSYNC_OK && peer->lag_changes > 0) {
         peer->lag_since_ms = lag_written_ms(mesh, query.txn, query.first_lsn);

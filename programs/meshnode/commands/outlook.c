@@ -103,7 +103,7 @@ static void outlook_print_sync(struct cli_context *ctx, const meshsync_outlook *
 {
     const uint64_t backlog = outlook->backlog_changes;
     if (backlog == 0) {
-        io_text(&ctx->io, "sync   no backlog\n");
+        io_text(&ctx->io, "sync   no backlog with the connected peers\n");
     } else if (backlog != MESHSYNC_OUTLOOK_UNKNOWN) {
         io_printf(&ctx->io, "sync   backlog of %" PRIu64 " change%s", backlog, plural_s(backlog));
         if (outlook->caught_up_ms < MESHSYNC_OUTLOOK_NEVER) {

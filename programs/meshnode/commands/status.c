@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'status' and 'peers' commands, which report the state of this node and its peers. */
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -290,6 +291,52 @@ static bool status_outdated(struct cli_context *ctx, const meshsync_space_info *
            json_put(object, "peer", json_of_hex(info->outdated_peer, sizeof info->outdated_peer));
 }
 
+static meshsync_status status_note_behind(const meshsync_contact *contact, void *all)
+{
+    if (contact->departed != 0 || contact->lag_changes == 0 || contact->lag_changes == UINT64_MAX) {
+        return MESHSYNC_OK;
+    }
+    json_t *one = json_pack("{s:o,s:o}", "id", json_of_hex(contact->device, sizeof contact->device),
+                            "lacks", json_of_u64(contact->lag_changes));
+    return json_array_append_new(all, one) == 0 ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+static bool status_may_read(meshsync_space *space, const char *id)
+{
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    meshsync_access access = {.size = sizeof access};
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = device, .action = MESHSYNC_ACTION_READ};
+    return sodium_hex2bin(device, sizeof device, id, strlen(id), NULL, NULL, NULL) == 0 &&
+           meshsync_access_explain(space, &question, &access, NULL) == MESHSYNC_OK &&
+           access.allowed != 0;
+}
+
+/* Reports the members that lack changes, and that the list of peers does not show. */
+static bool status_away(struct cli_context *ctx, meshsync_space *space, json_t *item)
+{
+    json_t *all = json_array();
+    bool good = !ctx->running ||
+                meshsync_contact_list(space, status_note_behind, all, NULL) != MESHSYNC_E_NO_MEMORY;
+    for (size_t i = 0; i < json_array_size(all);) {
+        const json_t *one = json_array_get(all, i);
+        const char *id = json_string_value(json_object_get(one, "id"));
+        const uint64_t lacks = (uint64_t)json_integer_value(json_object_get(one, "lacks"));
+        if (!status_may_read(space, id)) {
+            (void)json_array_remove(all, i);
+            continue;
+        }
+        if (!ctx->json) {
+            io_printf(&ctx->io, "  %.16s is away and behind by %" PRIu64 " change%s\n", id, lacks,
+                      plural_s(lacks));
+        }
+        i++;
+    }
+    good = good && (json_array_size(all) == 0 || json_put(item, "away", json_incref(all)));
+    json_decref(all);
+    return good;
+}
+
 static int status_spaces(struct cli_context *ctx, json_t *array)
 {
     for (uint32_t i = 0;; i++) {
@@ -345,7 +392,7 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         }
         const bool good = catch_up_report(ctx, &state, item) && status_install(ctx, &info, item) &&
                           status_previous(ctx, &info, item) && status_outdated(ctx, &info, item) &&
-                          space_relay_report(ctx, space, item) &&
+                          status_away(ctx, space, item) && space_relay_report(ctx, space, item) &&
                           space_storage_report(ctx, space, item) &&
                           rules_report(ctx, space, info.id, item) &&
                           status_compaction(ctx, space, item) && summary_of_space(ctx, space, item);

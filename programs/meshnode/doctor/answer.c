@@ -77,13 +77,17 @@ json_t *answer_new(struct probe *probe)
             report_append(probe->report, peers, answer_peer(probe, &probe->devices[i]));
         }
     }
+    const meshsync_content_status *files = &probe->contents;
+    const bool knows_files = files->size != 0 && files->stall != MESHSYNC_STALL_INDEXING;
     json_t *answer =
-        json_pack("{s:I,s:s,s:o,s:I,s:o,s:b,s:o,s:o,s:O}", "time_ms", answer_count(probe_age_ms(0)),
-                  "release", meshsync_version(), "version",
+        json_pack("{s:I,s:s,s:o,s:I,s:o,s:o,s:b,s:b,s:o,s:o,s:O}", "time_ms",
+                  answer_count(probe_age_ms(0)), "release", meshsync_version(), "version",
                   probe->version.len > 0 ? json_of_token(&probe->version) : json_null(), "changes",
                   answer_count(probe->info.changes), "digest", json_of_hex(digest, sizeof digest),
-                  "truncated", truncated, "collections", collections, "peers", peers, "findings",
-                  probe->report->findings);
+                  "missing_files",
+                  knows_files ? json_integer(answer_count(files->missing_count)) : json_null(),
+                  "no_room", files->stall == MESHSYNC_STALL_NO_SPACE, "truncated", truncated,
+                  "collections", collections, "peers", peers, "findings", probe->report->findings);
     if (answer == NULL) {
         report_fail(probe->report, MESHSYNC_E_NO_MEMORY, NULL);
     }
@@ -92,8 +96,9 @@ json_t *answer_new(struct probe *probe)
 
 json_t *answer_blank(void)
 {
-    return json_pack("{s:n,s:n,s:n,s:n,s:n,s:b,s:[],s:[],s:[]}", "time_ms", "release", "version",
-                     "changes", "digest", "truncated", false, "collections", "peers", "findings");
+    return json_pack("{s:n,s:n,s:n,s:n,s:n,s:n,s:b,s:b,s:[],s:[],s:[]}", "time_ms", "release",
+                     "version", "changes", "digest", "missing_files", "no_room", false, "truncated",
+                     false, "collections", "peers", "findings");
 }
 
 /* ---- The stored form ---- */
@@ -122,6 +127,9 @@ static const struct member answer_members[] = {{"time_ms", MEMBER_COUNT, false},
                                                {"digest", MEMBER_HEX, false},
                                                {"truncated", MEMBER_BOOLEAN, false},
                                                {.name = NULL}};
+/* The answers of releases before 0.6 lack these. */
+static const struct member file_members[] = {
+    {"missing_files", MEMBER_COUNT, true}, {"no_room", MEMBER_BOOLEAN, false}, {.name = NULL}};
 static const struct member collection_members[] = {{"name", MEMBER_TEXT, false},
                                                    {"entries", MEMBER_COUNT, false},
                                                    {"digest", MEMBER_HEX, false},
@@ -204,7 +212,11 @@ static bool answer_pick_list(const json_t *from, const char *name, const struct 
 static json_t *answer_pick_all(const json_t *from)
 {
     json_t *to = answer_pick(from, answer_members);
-    if (!answer_pick_list(from, "collections", collection_members, ANSWER_ITEMS_MAX, to) ||
+    json_t *files = json_object_get(from, "missing_files") != NULL
+                        ? answer_pick(from, file_members)
+                        : json_pack("{s:n,s:b}", "missing_files", "no_room", false);
+    if (json_object_update_new(to, files) != 0 ||
+        !answer_pick_list(from, "collections", collection_members, ANSWER_ITEMS_MAX, to) ||
         !answer_pick_list(from, "peers", peer_members, ANSWER_ITEMS_MAX, to) ||
         !answer_pick_list(from, "findings", finding_members, ANSWER_FINDINGS_MAX, to)) {
         json_decref(to);

@@ -16,6 +16,7 @@ enum {
     CHECK_FREE_BYTES_MIN = 8 << 20, /* With less, a commit of the largest value may fail. */
     CHECK_FREE_SHARE = 8,     /* A small disk or store needs only this fraction of its size. */
     CHECK_RESERVE_SHARE = 20, /* The store keeps this fraction of its limit for deletes. */
+    CHECK_NAMED_MAX = 3,      /* More notes about absent members would bury the findings. */
     CHECK_CLOCK_OFFSET_MS_MAX = 30000 /* As in the alert ClockSkew. */
 };
 
@@ -226,6 +227,28 @@ static void check_backlog(struct probe *probe, const struct device *device, cons
     check_describe_backlog(report, &device->link);
 }
 
+static void check_peer_files(struct probe *probe, const struct device *device, const char *label)
+{
+    const meshsync_content_peer *files = &device->files;
+    char text[32];
+    if (files->folder_blocked != 0) {
+        report_add(probe->report, &probe->origin, FINDING_PEER_FOLDER_BLOCKED, device->id,
+                   "%s cannot sync a folder completely", label);
+        report_evidence(probe->report,
+                        "'meshnode doctor' on that node names the cause, such as a full disk");
+    }
+    if (files->lacks_room == 0) {
+        return;
+    }
+    report_add(probe->report, &probe->origin, FINDING_PEER_FULL, device->id,
+               "%s has no room for files", label);
+    report_evidence(probe->report,
+                    "it lacks %" PRIu64 " file%s (%s); on that node, free disk space or raise "
+                    "--content-bytes-max",
+                    files->missing_count, plural_s(files->missing_count),
+                    show_bytes(files->missing_bytes, text));
+}
+
 static void check_session(struct probe *probe, const struct device *device)
 {
     char label[PROBE_LABEL_BYTES];
@@ -233,6 +256,7 @@ static void check_session(struct probe *probe, const struct device *device)
     if (device->lags || device->leads) {
         check_backlog(probe, device, label);
     }
+    check_peer_files(probe, device, label);
     if (device->link.agreement == MESHSYNC_AGREEMENT_DIFFERENT) {
         report_add(probe->report, &probe->origin, FINDING_DIGESTS_DIFFER, device->id,
                    "%s has different data", label);
@@ -274,6 +298,27 @@ static void check_folder(struct probe *probe, const meshsync_folder_info *folder
         report_add(report, &probe->origin, FINDING_FOLDER_CONFLICTS, NULL,
                    "files in the folder '%s' were edited concurrently", folder->collection);
         report_evidence(report, "conflict copies: %" PRIu64, folder->conflicts);
+    }
+}
+
+/* Absence may be no fault, but a report without findings must not imply that all have the data. */
+static void check_absent_lag(struct probe *probe)
+{
+    char label[PROBE_LABEL_BYTES];
+    size_t behind = 0;
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        const struct device *device = &probe->devices[i];
+        const uint64_t lag = device->absent_lag;
+        if (!device->departed && lag > 0 && lag != UINT64_MAX && behind++ < CHECK_NAMED_MAX) {
+            report_note(probe->report, "space '%s': %s is away and behind by %" PRIu64 " change%s",
+                        probe->info.name, probe_label(probe, device->id, label), lag,
+                        plural_s(lag));
+        }
+    }
+    if (behind > CHECK_NAMED_MAX) {
+        report_note(probe->report,
+                    "space '%s': %zu members are away and behind; 'meshnode status' lists them",
+                    probe->info.name, behind);
     }
 }
 
@@ -347,6 +392,7 @@ void check_space(struct probe *probe)
         for (size_t i = 0; i < probe->devices_count; i++) {
             check_session(probe, &probe->devices[i]);
         }
+        check_absent_lag(probe);
         check_files(probe);
     }
     check_conflicts(probe);

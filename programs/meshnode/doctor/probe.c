@@ -90,7 +90,7 @@ static struct device *probe_add_device(struct probe *probe, const uint8_t *id)
         probe->devices = grown;
     }
     struct device *device = &probe->devices[probe->devices_count++];
-    *device = (struct device){.writes = true};
+    *device = (struct device){.writes = true, .absent_lag = UINT64_MAX};
     memcpy(device->id, id, sizeof device->id);
     return device;
 }
@@ -125,6 +125,18 @@ static void probe_sessions(struct probe *probe)
             device->lags = link.lag_changes > 0;
             device->leads = link.behind_changes > 0;
             probe->connected_count++;
+        }
+    }
+}
+
+static void probe_files_of_peers(struct probe *probe)
+{
+    meshsync_content_peer peer = {.size = sizeof peer};
+    for (uint32_t i = 0;
+         probe_ok(probe, meshsync_content_peer_at(probe->space, i, &peer, &probe->error)); i++) {
+        struct device *device = probe_device(probe, peer.device);
+        if (device != NULL && device->connected) {
+            device->files = peer;
         }
     }
 }
@@ -199,6 +211,7 @@ static meshsync_status probe_contact(const meshsync_contact *contact, void *user
     struct device *device = probe_device(user, contact->device);
     if (device != NULL) {
         device->departed = contact->departed != 0 && !device->connected;
+        device->absent_lag = contact->lag_changes;
         device->met = contact->session_ms != 0 || device->state != 0;
         device->contact_ms =
             contact->session_ms > contact->changed_ms ? contact->session_ms : contact->changed_ms;
@@ -246,6 +259,7 @@ void probe_init(struct probe *probe, const struct subject *subject, meshsync_spa
         .report = report,
         .origin = {.node = subject->id, .dir = subject->dir, .space = name, .its_space = name},
         .space = space,
+        .self.absent_lag = UINT64_MAX,
         .stats.size = sizeof probe->stats,
         .info.size = sizeof probe->info,
         .refusal.size = sizeof probe->refusal};
@@ -271,6 +285,7 @@ void probe_init(struct probe *probe, const struct subject *subject, meshsync_spa
         probe->self.state = MESHSYNC_MEMBER_ALIVE;
         probe->pending = probe->stats.changes_pending > 0 && probe->stats.changes_held == 0;
         probe->stalled = probe_is_stalled(probe, &probe->contents);
+        probe_files_of_peers(probe);
     }
     probe_absence(probe);
 }

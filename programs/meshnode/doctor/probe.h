@@ -41,14 +41,16 @@ struct device {
     bool signs;      /* It is a named signer. */
     bool configured; /* This node was given an address of it. */
     bool departed;
-    bool met;                 /* It has had a session with this node. */
-    bool away;                /* It is absent, and that is no fault. */
-    uint64_t contact_ms;      /* When it was last heard of, or 0. */
-    bool connected;           /* It syncs the space with this node, and `link` is set. */
-    meshsync_space_peer link; /* The last sample. A backlog that has cleared counts as 0. */
-    uint64_t behind_first;    /* link.behind_changes at the first sample. */
-    bool lags;                /* It still lacks changes that this node had at the first sample. */
-    bool leads;               /* The reverse. */
+    bool met;                    /* It has had a session with this node. */
+    bool away;                   /* It is absent, and that is no fault. */
+    uint64_t contact_ms;         /* When it was last heard of, or 0. */
+    uint64_t absent_lag;         /* As meshsync_contact.lag_changes. */
+    meshsync_content_peer files; /* Its report, if `files.size` is not 0. */
+    bool connected;              /* It syncs the space with this node, and `link` is set. */
+    meshsync_space_peer link;    /* The last sample. A backlog that has cleared counts as 0. */
+    uint64_t behind_first;       /* link.behind_changes at the first sample. */
+    bool lags;     /* It still lacks changes that this node had at the first sample. */
+    bool leads;    /* The reverse. */
     bool unshared; /* It has had a session since the first sample, but not for this space. */
     bool sampled;  /* The current sample includes it. */
 };

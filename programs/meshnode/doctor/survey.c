@@ -138,6 +138,9 @@ static json_t *survey_agrees(const struct device *device, const json_t *fresh, c
         probe_age_ms(link->lag_since_ms) > PROBE_SETTLE_MS) {
         return json_false();
     }
+    if (device->absent_lag > 0 && device->absent_lag != UINT64_MAX) {
+        return json_false();
+    }
     if (device->state != MESHSYNC_MEMBER_ALIVE || device->leads) {
         return json_null();
     }
@@ -152,6 +155,16 @@ static json_t *survey_agrees(const struct device *device, const json_t *fresh, c
     return json_null();
 }
 
+/* Overrides an answer with what a peer reports now. A space without files has no such reports. */
+static bool survey_put_files(json_t *row, const meshsync_content_peer *files)
+{
+    const bool known = files->size == 0 || files->reported != 0;
+    return json_put(row, "missing_files",
+                    known ? json_of_u64(files->missing_count) : json_null()) &&
+           json_put(row, "no_room", json_boolean(files->lacks_room != 0)) &&
+           (files->folder_blocked == 0 || json_put(row, "folder_blocked", json_true()));
+}
+
 /* Takes the reference to `answer`. */
 static json_t *survey_row(const struct device *device, const char *kind, const char *reason,
                           json_t *agrees, json_t *answer)
@@ -164,6 +177,10 @@ static json_t *survey_row(const struct device *device, const char *kind, const c
         states[known ? device->state : 0], "answer", kind, "reason",
         reason != NULL ? json_of_text(reason) : json_null(), "agrees", agrees, "seen_by");
     if (json_object_update(row, answer) != 0 ||
+        (device->connected && !survey_put_files(row, &device->files)) ||
+        (device->absent_lag != UINT64_MAX &&
+         !json_put(row, "lacks", json_of_u64(device->absent_lag))) ||
+        (device->departed && !json_put(row, "departed", json_true())) ||
         (device->away && !json_put(row, "away", json_true()))) {
         json_decref(row);
         row = NULL;
@@ -242,7 +259,8 @@ json_t *survey_result(struct probe *probe, const struct inquiry *inquiry)
         survey_mark_seen(report, json_array_get(nodes, i), nodes);
     }
     json_t *result = json_pack(
-        "{s:s,s:o,s:o,s:o,s:o,s:o}", "space", probe->origin.space, "id",
+        "{s:s,s:o,s:o,s:o,s:o,s:o,s:o}", "space", probe->origin.space, "dir",
+        json_of_bytes(meshsync_bytes_of(probe->origin.dir)), "id",
         json_of_hex(probe->self.id, sizeof probe->self.id), "time_ms", json_of_u64(probe_age_ms(0)),
         "asked_ms", request != 0 ? json_of_u64(request >> 16) : json_null(), "not_asked",
         inquiry->not_asked[0] != '\0' ? json_of_text(inquiry->not_asked) : json_null(), "nodes",

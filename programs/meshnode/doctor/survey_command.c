@@ -36,6 +36,18 @@ static void survey_print_node(struct io *io, const json_t *node, bool self)
               : json_is_null(agrees) ? "data not compared"
               : json_is_true(agrees) ? "same data"
                                      : "different data");
+    const uint64_t changes = survey_number(node, "lacks");
+    const uint64_t files = survey_number(node, "missing_files");
+    if (changes > 0) {
+        io_printf(io, "  away and behind by %" PRIu64 " change%s\n", changes, plural_s(changes));
+    }
+    if (json_is_true(json_object_get(node, "folder_blocked"))) {
+        io_text(io, "  a folder is blocked\n");
+    }
+    if (files > 0) {
+        io_printf(io, "  lacks %" PRIu64 " file%s%s\n", files, plural_s(files),
+                  json_is_true(json_object_get(node, "no_room")) ? ", and has no room" : "");
+    }
     if (json_text_at(node, "reason")[0] != '\0') {
         io_printf(io, "  silent: %s\n", json_text_at(node, "reason"));
         for (size_t i = 0; i < json_array_size(seen_by); i++) {

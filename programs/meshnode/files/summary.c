@@ -92,18 +92,21 @@ static bool summary_of_link(struct cli_context *ctx, const char *space,
     char text[2][32];
     if (ctx->json) {
         return summary_append(object, "contents",
-                              json_pack("{s:s,s:o,s:o,s:b,s:o,s:o}", "space", space, "missing",
-                                        json_of_u64(peer->missing_count), "missing_bytes",
-                                        json_of_u64(peer->missing_bytes), "wants_all",
-                                        peer->wants_all, "received_bytes",
+                              json_pack("{s:s,s:o,s:o,s:b,s:b,s:b,s:o,s:o}", "space", space,
+                                        "missing", json_of_u64(peer->missing_count),
+                                        "missing_bytes", json_of_u64(peer->missing_bytes),
+                                        "wants_all", peer->wants_all, "no_room", peer->lacks_room,
+                                        "folder_blocked", peer->folder_blocked, "received_bytes",
                                         json_of_u64(peer->received_bytes), "sent_bytes",
                                         json_of_u64(peer->sent_bytes)));
     }
     io_printf(&ctx->io, "  contents of %s: wants %s, ", space,
               peer->wants_all != 0 ? "all" : "only some");
     summary_print_missing(&ctx->io, peer->missing_count, peer->missing_bytes);
-    io_printf(&ctx->io, "; %s sent to it, %s received\n", show_bytes(peer->sent_bytes, text[0]),
-              show_bytes(peer->received_bytes, text[1]));
+    io_printf(&ctx->io, "%s%s; %s sent to it, %s received\n",
+              peer->lacks_room != 0 ? ", and it has no room" : "",
+              peer->folder_blocked != 0 ? ", but a folder is blocked" : "",
+              show_bytes(peer->sent_bytes, text[0]), show_bytes(peer->received_bytes, text[1]));
     return true;
 }
 

@@ -77,6 +77,7 @@ static bool parameter_apply(struct request *request, const struct http_parameter
                  {"page", ROUTE_LIST | ROUTE_MAY_LIST, &request->page.token},
                  {"page_size", ROUTE_LIST | ROUTE_MAY_LIST, &request->page.size_text},
                  {"field", ROUTE_FIELD, &request->field},
+                 {"id", ROUTE_BY_ID, &request->content_id},
                  {"source", ROUTE_SOURCE, &positions->from},
                  {"from", ROUTE_VERSIONS | ROUTE_SOURCES | ROUTE_PUSHED, &positions->from},
                  {"to", ROUTE_VERSIONS | ROUTE_SOURCES | ROUTE_PUSHED, &positions->to}};

@@ -84,6 +84,75 @@ const char *download_content_range(const struct download *download)
     return download->range;
 }
 
+static bool download_has_id(const meshsync_value *value, const char *wanted)
+{
+    char id[LISTING_ID_BYTES];
+    if (value->type != MESHSYNC_VALUE_CONTENT ||
+        !listing_is_file(&(meshsync_entry){.value = *value, .kind = ENTRY_VALUE})) {
+        return false;
+    }
+    listing_file_id(value, id);
+    return strcmp(id, wanted) == 0;
+}
+
+/* This and the next two functions return E_END if they find no file with the requested id. */
+static meshsync_status download_take(struct request *request, const meshsync_value *value)
+{
+    return !download_has_id(value, request->content_id) ? MESHSYNC_E_END
+           : request_set_etag(request, request->content_id) && download_new(request, value)
+               ? MESHSYNC_OK
+               : MESHSYNC_E_NO_MEMORY;
+}
+
+static meshsync_status download_take_sibling(struct request *request, struct reading *reading,
+                                             const meshsync_path *path)
+{
+    meshsync_entry entry;
+    meshsync_sibling sibling;
+    meshsync_status status =
+        meshsync_get(reading->snapshot, request->argv[1], path, &entry, &reading->error);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < entry.siblings_count; i++) {
+        status = meshsync_sibling_at(reading->snapshot, i, &sibling, &reading->error);
+        if (status == MESHSYNC_OK && download_has_id(&sibling.value, request->content_id)) {
+            return download_take(request, &sibling.value);
+        }
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+}
+
+static meshsync_status download_take_earlier(struct request *request, struct reading *reading,
+                                             const meshsync_path *path)
+{
+    meshsync_history *history = NULL;
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_status taken = MESHSYNC_E_END;
+    meshsync_status status =
+        meshsync_history_open(reading->space, request->argv[1], path, &history, &reading->error);
+    while (status == MESHSYNC_OK && taken == MESHSYNC_E_END && io_alive(&request->ctx.io)) {
+        status = meshsync_history_next(history, &change, &reading->error);
+        for (size_t i = 0; status == MESHSYNC_OK && taken == MESHSYNC_E_END && i < change.ops_count;
+             i++) {
+            taken = download_take(request, &change.ops[i].value);
+        }
+    }
+    meshsync_history_close(history);
+    return status == MESHSYNC_OK ? taken : status;
+}
+
+/* A current value may have no history, and a replaced one has nothing else. */
+static int download_get_by_id(struct request *request, struct reading *reading,
+                              const meshsync_path *path)
+{
+    meshsync_status status = download_take_sibling(request, reading, path);
+    status = status == MESHSYNC_E_END ? download_take_earlier(request, reading, path) : status;
+    if (status == MESHSYNC_E_END) {
+        return cli_fail(&request->ctx, MESHSYNC_E_NOT_FOUND,
+                        "'%s' has no file with this id, now or in the history that this node keeps",
+                        request->argv[2]);
+    }
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : reading_fail(reading, status);
+}
+
 static int download_get(struct request *request, struct reading *reading, struct field_path *fields)
 {
     struct cli_context *ctx = &request->ctx;
@@ -94,6 +163,9 @@ static int download_get(struct request *request, struct reading *reading, struct
         return cli_usage(ctx, "field '%s' %s", field, problem);
     }
     const meshsync_path path = field_path_get(fields);
+    if (request->content_id != NULL) {
+        return download_get_by_id(request, reading, &path);
+    }
     meshsync_entry entry;
     const meshsync_status status =
         field != NULL

@@ -188,6 +188,8 @@ static const struct {
     {ROUTE_AFTER, false, "timeout", "query",
      "seconds to wait, or a duration (default: 30 s without progress)"},
     {ROUTE_FIELD, false, "field", "query", "a field of a map, as FIELD[.FIELD...]"},
+    {ROUTE_BY_ID, false, "id", "query",
+     "the content ID of a concurrent or earlier file of the key"},
     {ROUTE_VERSIONS, true, "from", "query", "the earlier version: a tag, a token or a time"},
     {ROUTE_VERSIONS, false, "to", "query", "the later version (default: the current one)"},
     {ROUTE_PUSHED, false, "from", "query", "the earlier version (default: the first parent of to)"},

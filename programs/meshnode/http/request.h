@@ -92,7 +92,7 @@ struct request {
 
     struct cli_context ctx;
     char *argv[6];
-    char *field, *after;
+    char *field, *after, *content_id;
     char option_text[2 * MESHSYNC_CURSOR_BYTES_MAX]; /* A default --from or --limit. */
     bool unlimited;                                  /* A scan without ?limit. */
     struct idempotency *idempotency;                 /* NULL without an Idempotency-Key. */

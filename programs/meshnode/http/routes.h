@@ -29,6 +29,7 @@ enum route_flag {
     ROUTE_MAY_LIST = 8192, /* The response is a list if the key holds a set. */
     ROUTE_TEXT = 32768,    /* The body is a text in UTF-8. */
     ROUTE_PUSHED = 65536,  /* May take two versions of a pushed path, as ?from and ?to. */
+    ROUTE_BY_ID = 131072,  /* Takes ?id, which selects one of a key's files. */
     ROUTE_QUERY = 16384    /* The body is an SQL query. */
 };
 

@@ -414,13 +414,13 @@ static void summaries_are_combined_and_the_last_one_arrives(void **state)
     start(2, 5000);
     for (uint64_t i = 1; i <= 100; i++) {
         msy_transfer_summarize(tnet.nodes[0].transfer, TNET_SPACE,
-                               &(struct msy_transfer_summary){i, 2 * i, true});
+                               &(struct msy_transfer_summary){i, 2 * i, true, i == 100, i == 100});
         tnet_run(1);
     }
     tnet_run(500);
     assert_true(msy_transfer_peer(tnet.nodes[1].transfer, TNET_SPACE, 0, &peer));
     assert_true(peer.summary.missing_contents == 100 && peer.summary.missing_bytes == 200 &&
-                peer.summary.wants_all);
+                peer.summary.wants_all && peer.summary.lacks_room && peer.summary.is_blocked);
     assert_false(msy_transfer_peer(tnet.nodes[1].transfer, TNET_SPACE, 1, &peer));
     assert_int_equal(tnet.nodes[0].to[1].messages[MSY_CONTENT_SUMMARY - MSY_CONTENT_GET], 2);
     tnet_stop();

@@ -35,7 +35,7 @@ static void twenty_nodes_share_the_work_of_one_seed(void **state)
 static void nodes_also_share_the_work_of_many_contents(void **state)
 {
     (void)state;
-    const struct msy_transfer_summary summary = {8, 16 * MIB, true};
+    const struct msy_transfer_summary summary = {8, 16 * MIB, true, false, false};
     uint64_t ms = 0;
     tnet_start(7, 1);
     tnet_connect_all();
@@ -67,7 +67,8 @@ static uint64_t spread_small_contents(uint32_t count, size_t size)
         left = 0;
         for (unsigned i = 0; i < tnet.count; i++) {
             uint32_t missing = i == 0 ? 0 : count - tnet.nodes[i].completed;
-            const struct msy_transfer_summary summary = {missing, missing * size, true};
+            const struct msy_transfer_summary summary = {missing, missing * size, true, false,
+                                                         false};
             msy_transfer_summarize(tnet.nodes[i].transfer, TNET_SPACE, &summary);
             left += missing;
         }

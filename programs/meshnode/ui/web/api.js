@@ -28,22 +28,58 @@ export const session = {
   redraw: () => {},
 };
 
-/** @param {string} path @param {RequestInit} options */
-export async function request(path, options = {}) {
+const noResponse = () => new ApiError(0, "the node did not respond");
+
+/** @param {number} status @param {{error?: {message: string}} | null} body @param {string} token */
+function refusal(status, body, token) {
+  session.refused ||= status === 401 && token === session.token;
+  return new ApiError(status, body?.error?.message ?? `HTTP status ${status}`);
+}
+
+/** @param {string} path */
+function address(path) {
   if (/\/\.\.?\//.test(path)) { // The browser would request another route.
     throw new ApiError(400, 'a browser cannot address the names "." and ".."; use meshnode');
   }
+  return `v1/${path}`;
+}
+
+/** @param {string} path @param {RequestInit} options */
+export async function request(path, options = {}) {
   const token = session.token;
-  const response = await fetch(`v1/${path}`,
+  const response = await fetch(address(path),
     { ...options, cache: "no-store",
-      headers: { ...options.headers, Authorization: `Bearer ${token}` } });
-  if (response.ok) {
+      headers: { ...options.headers, Authorization: `Bearer ${token}` } }).catch(() => null);
+  if (response?.ok) {
     return response;
   }
-  session.refused ||= response.status === 401 && token === session.token;
-  const body = await response.json().catch(() => null);
-  throw new ApiError(response.status, body?.error?.message ?? `HTTP status ${response.status}`);
+  throw response ? refusal(response.status, await response.json().catch(() => null), token)
+    : noResponse();
 }
+
+/**
+ * Puts a file, and returns the error, if any. Unlike fetch(), XMLHttpRequest reports progress.
+ * @param {string} path @param {File} file @param {Record<string, string>} headers
+ * @param {(bytes: number) => void} onprogress @param {AbortSignal} signal
+ * @returns {Promise<ApiError | undefined>}
+ */
+export const send = (path, file, headers, onprogress, signal) => new Promise((resolve) => {
+  const token = session.token;
+  const call = new XMLHttpRequest();
+  const abort = () => call.abort();
+  call.open("PUT", address(path));
+  call.responseType = "json";
+  Object.entries({ ...headers, Authorization: `Bearer ${token}` })
+    .forEach(([name, value]) => call.setRequestHeader(name, value));
+  call.upload.onprogress = ({ loaded }) => onprogress(loaded);
+  call.onloadend = () => {
+    signal.removeEventListener("abort", abort);
+    resolve(call.status === 0 ? noResponse()
+      : call.status < 300 ? undefined : refusal(call.status, call.response, token));
+  };
+  signal.addEventListener("abort", abort);
+  call.send(file);
+});
 
 /**
  * @typedef {object} Bounds Where to stop reading a list.
@@ -88,8 +124,8 @@ export async function read(path, options = {}, control = new AbortController()) 
     }
     return { lines, more: false };
   } catch (error) {
-    throw error instanceof ApiError ? error : new ApiError(0,
-      error instanceof SyntaxError ? "the response is not JSON" : "the node did not respond");
+    throw error instanceof ApiError ? error
+      : error instanceof SyntaxError ? new ApiError(0, "the response is not JSON") : noResponse();
   } finally {
     clearTimeout(timer);
   }

@@ -23,7 +23,7 @@ function conflictCard(page, conflict) {
       badge("warn", count((alternatives ?? conflict.siblings)?.length ?? 0, "value"))),
     conflict.partial === true && muted("Removed words may be missing."),
     alternatives ? h("ul.siblings", {}, alternatives.map((value) => h("li", {}, full({ value }))))
-      : siblings(page, conflict));
+      : siblings(page, collection, conflict));
 }
 
 /** @param {Page} page */

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // The data browser: the collections of a space, and their keys page by page.
 import { use } from "./api.js";
+import { useCounts } from "./counts.js";
 import { h } from "./dom.js";
-import { count, encode, label, number, query, quote, span } from "./format.js";
+import { count, encode, label, query, quote, span } from "./format.js";
 import { isObject, stringify } from "./json.js";
 import { keyPage } from "./key.js";
 import { uploadCard } from "./upload.js";
@@ -19,6 +20,14 @@ const PAGE_CHARACTERS = 2e6;
 
 /** @param {Collection} collection */
 const kind = (collection) => (collection.columns ? "table" : collection.type);
+
+/** @param {Page} page @param {Collection} collection */
+function extent(page, { name, type, columns }) {
+  const { lines, error } = useCounts(page);
+  const counts = !error?.status && lines.find((line) => line.name === name);
+  return counts && count(counts.keys, columns ? "row"
+    : type === "register" && counts.files > 0 && counts.files === counts.keys ? "file" : "key");
+}
 
 /** @param {Page} page @param {Collection} collection @param {Entry[]} entries */
 function keyTable(page, collection, entries) {
@@ -46,7 +55,7 @@ function keyTable(page, collection, entries) {
     entries.map((entry) => [encode(entry.key), h("div.line.tight", {},
       h("a.key", { id: `key-${encode(entry.key)}`,
         href: page.link("data", { ...page.params, collection: name, key: entry.key }) },
-      shorten(label(entry.key))),
+      label(entry.key)),
       entry.conflict && badge("warn", "Conflict")), ...cells(entry)]),
     columns?.flatMap(({ type }, index) => (/^[iuf]\d$|^decimal/.test(type) ? [index + 1] : [])));
 }
@@ -83,7 +92,7 @@ function keyList(page, collection, path, version) {
     collection.clashes && notice("warn", "Conflicting column types:",
       collection.clashes.map(label).join(", ")),
     h("div.pager.sticky", {},
-      muted([kind(collection), count(collection.entries, "entry", "entries"),
+      muted([kind(collection), extent(page, collection),
         collection.ttl_ms && `TTL ${span(collection.ttl_ms)}`].filter(Boolean).join(" · ")),
       step("first", "First", (hasPrevious || (backward && !rows[0])) && link({})),
       step("previous", "Previous", hasPrevious && !!rows[0] && link({ before: rows[0].key })),
@@ -115,7 +124,7 @@ export function data(page) {
         h("a", { key: collection.name, href: page.link("data", { collection: collection.name }),
           "aria-current": collection === current },
         h("strong", {}, label(collection.name)),
-        muted(`${kind(collection)} · ${number(collection.entries)}`)))),
+        muted([kind(collection), extent(page, collection)].filter(Boolean).join(" · "))))),
       !current ? h("div.card", {}, empty("data", "No such collection",
         `This space has no collection named ${label(name)}.`))
         : key === undefined

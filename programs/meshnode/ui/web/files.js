@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The file transfers view: what this node and its peers still lack, and the synced folders.
 import { use } from "./api.js";
+import { total } from "./counts.js";
 import { h } from "./dom.js";
 import { count, encode, label, number, query, quote, size, span } from "./format.js";
 import {
-  badge, card, command, empty, figures, loaded, muted, notice, sentence, table, tag,
+  badge, card, command, empty, figures, loaded, muted, notice, progress, sentence, table, tag,
 } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Cold, Contents, Folder, Page} from "./shapes.js" */
@@ -12,10 +13,6 @@ import {
 /** The list of pending files has no paging, so a long one is not requested. */
 const PENDING_READ_MAX = 2000;
 const PENDING_SHOWN_MAX = 20;
-
-/** @param {string} name @param {number} done @param {number} left */
-const progress = (name, done, left) =>
-  h("progress", { "aria-label": name, value: left > 0 ? done / (done + left) : 1 });
 
 /** The node reports only what is missing, so progress counts from the most that the page saw. */
 let transfer = { path: "", bytes: 0 };
@@ -86,22 +83,24 @@ function folderItem(page, folder) {
     progress(label(collection), folder.bytes, folder.pending_bytes),
     muted(totals.filter(Boolean).join(" · ")), folder.reason && h("p", {}, sentence(folder.reason)),
     items.length > 0 && table(`Files of ${label(collection)}`, ["File", "State", "Detail", "Size"],
-      items.map((item) => [item.kind + encode(item.path), h("code", {}, label(item.path)),
+      items.map((item) => [item.kind + encode(item.path), h("code.wrap", {}, label(item.path)),
         tag(item.kind), item.detail && h("span.wrap", {}, label(item.detail)), size(item.bytes)]),
       [3]));
 }
 
 /** @param {Page} page */
 function peerCard(page) {
-  const rows = (page.status?.peers ?? []).flatMap(({ id, contents = [] }) => contents
+  const rows = (page.status?.peers ?? []).flatMap(({ id, lag, contents = [] }) => contents
     .filter(({ space }) => space === page.space.name)
-    .map((each) => ({ ...each, id: id ?? "", name: page.nameOf(id ?? "") })))
+    .map((each) => ({ ...each, lag, id: id ?? "", name: page.nameOf(id ?? "") })))
     .sort((a, b) => a.name.localeCompare(b.name));
   return rows.length > 0 && card("Peers", muted("Since each connected"), table("Peers",
     ["Peer", "State", "Wants", "Still needs", "Sent to it", "Received from it"],
     rows.map((row) => [row.id, h("strong", {}, row.name),
-      row.missing > 0 ? badge("busy", `Lacks ${count(row.missing, "file")}`)
-        : badge("good", "Up to date"),
+      row.no_room ? badge("warn", `No room for ${count(row.missing, "file")}`)
+        : row.folder_blocked ? badge("warn", "Folder blocked")
+          : row.missing > 0 ? badge("busy", `Lacks ${count(row.missing, "file")}`)
+            : row.lag === 0 ? badge("good", "Up to date") : badge("busy", "Syncing"),
       row.wants_all ? "all files" : "some files",
       size(row.missing_bytes), size(row.sent_bytes), size(row.received_bytes)]), [3, 4, 5]));
 }
@@ -113,14 +112,16 @@ export function files(page) {
   /** @type {Resource<{folders: Folder[]}>} */
   const list = use(`${page.path}/folders`);
   const hasFolders = list.error ? list.error.status !== 404 : list.lines[0]?.folders.length > 0;
+  const [all, bytes] = [total(page, "files"), total(page, "file_bytes")];
   return loaded(totals, ([contents]) => {
-    if (contents.count + contents.missing + contents.stored_bytes === 0 && !hasFolders) {
+    if (all === 0 && contents.missing + contents.stored_bytes === 0 && !hasFolders) {
       return h("div.card", {}, empty("files", "No files on this node", "To sync a directory, run:",
         command(`meshnode folder add ${quote(page.space.name)} DIRECTORY`)));
     }
     return [
       figures([
-        ["Files here", number(contents.count), `${size(contents.stored_bytes)} outside folders`],
+        ["Files", all === undefined ? "–" : number(all), [bytes !== undefined && `${size(bytes)}; `,
+          `the store here holds ${size(contents.stored_bytes)}`]],
         ["To fetch", size(contents.missing_bytes), count(contents.missing, "file")],
         ["Received", size(contents.received_bytes), "since the node started"],
         ["Sent", size(contents.sent_bytes), "since the node started"],

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 // The page of one key in the data browser: its current value and its history.
-import { request, session, use } from "./api.js";
+import { use } from "./api.js";
 import { h } from "./dom.js";
+import { fileButton, fileName, save } from "./download.js";
 import { count, encode, hlcTime, label, query, time, visible } from "./format.js";
 import { stringify } from "./json.js";
-import { brief, describe, full, save, saveLink, siblings } from "./values.js";
-import { badge, card, empty, loaded, muted, pager, sentence, tag } from "./widgets.js";
+import { brief, describe, full, siblings, valueButton } from "./values.js";
+import { badge, card, empty, loaded, muted, pager, tag } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
+/** @import {Content} from "./dom.js" */
 /** @import {Bytes, Change, Collection, Entry, Op, Page} from "./shapes.js" */
 
 const PAGE_CHANGES = 20;
@@ -14,42 +16,17 @@ const PAGE_ELEMENTS = 200;
 const INLINE_CHARACTERS_MAX = 26;
 const CHANGE_OPS_MAX = 100;
 
-/** The latest download of a file. */
-let download = { url: "", busy: false, error: "" };
-
-/** A first request finds any error, and gets a link from which the browser saves the file itself.
- * @param {string} url @param {string} name */
-async function fetchFile(url, name) {
-  const mine = { url, busy: true, error: "" };
-  download = mine;
-  session.redraw();
-  try {
-    const { headers, body } = await request(url, { headers: { "Meshsync-Link": "1" } });
-    await body?.cancel();
-    saveLink(name, `download/${headers.get("Meshsync-Link")}`);
-  } catch (error) {
-    mine.error = sentence(`the download failed: ${/** @type {Error} */ (error).message}`);
-  }
-  mine.busy = false;
-  session.redraw();
-}
-
-/** @param {Collection} collection @param {Entry} entry @param {string} url */
-function downloadButton(collection, entry, url) {
-  const name = label(entry.key).replace(/.*\//, "");
+/** @param {Page} page @param {Collection} collection @param {Entry} entry */
+function downloadButton(page, collection, entry) {
   const { type, data } = describe(entry);
   // The page reformats these types, so their exact bytes come from the node.
-  if (collection.type === "map" || collection.columns || !/^(file|json|msgpack)$/.test(type)) {
-    return h("button.button", { onclick: () => save(name, data) }, "Download");
-  }
-  const { busy, error } = download.url === url ? download : { busy: false, error: "" };
-  return [h("span.failure", { role: "alert" }, error),
-    h("button.button", { "aria-disabled": busy, onclick: () => busy || fetchFile(url, name) },
-      busy ? "Starting…" : "Download")];
+  return collection.type !== "map" && !collection.columns && /^(file|json|msgpack)$/.test(type)
+    ? fileButton(page, { collection: collection.name, key: entry.key })
+    : h("button.button", { onclick: () => save(fileName(entry.key), data) }, "Download");
 }
 
-/** @param {Op} op */
-function opLine(op) {
+/** @param {Op} op @param {Content} button */
+function opLine(op, button) {
   const head = [tag(op.op), op.field && h("code", {}, op.field.map(label).join("."),
     "value" in op && muted(" =")),
     op.delta !== undefined && h("code", {}, `${Number(op.delta) < 0 ? "" : "+"}${op.delta}`)];
@@ -58,12 +35,13 @@ function opLine(op) {
   }
   const { data } = describe(op);
   const fits = typeof data === "string" && data.length <= INLINE_CHARACTERS_MAX;
-  return fits ? h("div.line", {}, head, brief(op))
-    : h("details", {}, h("summary.line.tight", {}, head, brief(op)), full(op));
+  return fits ? h("div.line", {}, head, brief(op), button)
+    : h("div", {}, h("details", {}, h("summary.line.tight", {}, head, brief(op)), full(op)),
+      h("div.line", {}, button));
 }
 
-/** @param {Page} page @param {Change} change */
-function changeItem(page, change) {
+/** @param {Page} page @param {{collection: string, key: Bytes}} place @param {Change} change */
+function changeItem(page, place, change) {
   const { job, run, inputs, notes, ops } = change;
   const lineage = Object.entries({ job, run, inputs, notes }).filter(([, value]) => value);
   const author = change.device_name ? label(change.device_name) : page.nameOf(change.device);
@@ -71,16 +49,17 @@ function changeItem(page, change) {
     h("div.line", {}, h("strong", {}, author), muted(hlcTime(change.hlc)),
       change.excluded && badge("bad", "Excluded: its author was not authorized")),
     change.why && h("p", {}, h("q", {}, visible(change.why))),
-    ops.slice(0, CHANGE_OPS_MAX).map(opLine),
+    ops.slice(0, CHANGE_OPS_MAX).map((op) =>
+      opLine(op, valueButton(page, place, op, `the version of ${hlcTime(change.hlc)}`))),
     ops.length > CHANGE_OPS_MAX && muted(count(ops.length - CHANGE_OPS_MAX, "more operation")),
     lineage.length > 0 && h("p.muted", {},
       visible(lineage.map(([name, value]) => `${name} ${stringify(value)}`).join(" · "))));
 }
 
-/** @param {Page} page @param {Entry} entry */
-function currentValue(page, entry) {
+/** @param {Page} page @param {Collection} collection @param {Entry} entry */
+function currentValue(page, collection, entry) {
   const writer = entry.siblings?.[0];
-  return entry.conflict ? siblings(page, entry) : h("div.padded", {},
+  return entry.conflict ? siblings(page, collection.name, entry) : h("div.padded", {},
     h("div.line", {}, entry.conflicts === undefined && tag(describe(entry).type),
       writer && muted(`Written by ${page.nameOf(writer.device)}, ${hlcTime(writer.hlc)}`),
       !!entry.due_ms && badge("plain", `Expires ${time(entry.due_ms)}`),
@@ -115,16 +94,17 @@ export function keyPage(page, collection, key, path, version) {
   return h("div.stack", { key: `${path} ${encode(key)}` },
     h("a.back", { href: link({ key: undefined, skip: undefined, older: undefined }),
       "data-focus": true }, `← Keys of ${label(collection.name)}`),
-    card(label(key), entry && downloadButton(collection, entry, url("files")),
+    card(label(key), entry && downloadButton(page, collection, entry),
       value.error?.status === 404
         ? empty("plain", "No current value", "The key was deleted, has expired or never existed.")
-        : loaded(value, (lines) => (entry ? currentValue(page, entry)
+        : loaded(value, (lines) => (entry ? currentValue(page, collection, entry)
           : lines.length === 0 ? empty("plain", "No elements", "This set is empty.")
             : h("ul.elements", { "aria-label": "Elements" }, lines.map(({ element = "" }) =>
               h("li", { key: encode(element) }, h("code", {}, label(element))))))),
       pager("elements", value, skip, (to) => link({ skip: to }))),
     card("History", muted("Newest first"),
       history.error?.status === 404 ? noHistory : loaded(history, (lines) => (lines.length === 0
-        ? noHistory : h("ol.history", {}, lines.map((change) => changeItem(page, change))))),
+        ? noHistory : h("ol.history", {}, lines.map((change) =>
+          changeItem(page, { collection: collection.name, key }, change))))),
       pager("history", history, older, (to) => link({ older: to }))));
 }

@@ -2,7 +2,7 @@
 // The lag matrix: for each pair of connected nodes, the changes that one has and the other lacks.
 import { h } from "./dom.js";
 import { number, quote } from "./format.js";
-import { isLost, linkOf, membersOf, reported, surveyTools } from "./mesh.js";
+import { drawnOf, isLost, linkOf, membersOf, reported, surveyTools } from "./mesh.js";
 import { badge, card, command, empty, loaded, scroller } from "./widgets.js";
 /** @import {Member, Page} from "./shapes.js" */
 
@@ -17,8 +17,11 @@ function cell(self, from, to) {
   if (from === to) {
     return h("td.same", { key: to.id });
   }
+  if (from === self && to.lacks !== undefined) {
+    return show(to.lacks > 0 ? "warn" : "plain", number(to.lacks), "no contact");
+  }
   if (isLost(self, from) || isLost(self, to)) {
-    return show("bad", "?", "no contact");
+    return show(from.away || to.away ? "plain" : "bad", "?", "no contact");
   }
   // Both ends report on a connection. The more recent report counts.
   const source = from !== self && (to === self || (to.time_ms ?? 0) > (from.time_ms ?? 0))
@@ -39,7 +42,7 @@ function cell(self, from, to) {
 /** @param {Page} page */
 export function lag(page) {
   return loaded(page.survey, ([survey]) => {
-    const members = membersOf(page, survey);
+    const members = drawnOf(membersOf(page, survey));
     if (members.length === 1) {
       return h("div.card", {}, empty("lag", "No other nodes", "Invite one to compare with:",
         command(`meshnode space invite ${quote(page.space.name)}`)));

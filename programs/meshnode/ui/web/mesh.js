@@ -10,6 +10,8 @@ import { muted, sentence } from "./widgets.js";
 
 /** Longer than the 10 s between a node's answers, and shorter than the timeout of a request. */
 const SURVEY_SECONDS = 12;
+/** A share can have thousands of past clones, which would make a diagram unreadable. */
+const DRAWN_MAX = 16;
 
 /** @param {Member} from @param {Member} to */
 export const linkOf = (from, to) => from.peers.find((peer) => peer.id === to.id);
@@ -19,11 +21,14 @@ export const linkOf = (from, to) => from.peers.find((peer) => peer.id === to.id)
 export const isLost = (self, member) => member !== self && member.state !== "alive"
   && (member.state !== "unknown" || !linkOf(self, member));
 
-/** This node, and then by name the others that are not away.
+/** This node, the members that should be online, and those that are away, each by name.
  * @param {Page} page @param {Survey} survey */
-export const membersOf = (page, { nodes: [self, ...others] }) => [self, ...others.filter(
-  ({ away }) => !away).sort(
-  (a, b) => page.nameOf(a.id).localeCompare(page.nameOf(b.id), "en", { numeric: true }))];
+export const membersOf = (page, { nodes: [self, ...others] }) => [self, ...others
+  .filter(({ departed }) => !departed).sort((a, b) => Number(!!a.away) - Number(!!b.away)
+    || page.nameOf(a.id).localeCompare(page.nameOf(b.id), "en", { numeric: true }))];
+
+/** Returns the members that a diagram shows. @param {Member[]} members */
+export const drawnOf = (members) => members.filter(({ away }, index) => !away || index < DRAWN_MAX);
 
 /** @param {Tone} tone @param {string} text @returns {Condition} */
 const is = (tone, text, detail = "") => ({ tone, text, detail });
@@ -44,29 +49,59 @@ export function linkCondition(link) {
     link.digests === "agree" ? "Digests agree" : "Same changes; digests not yet compared");
 }
 
+/** Returns undefined if the member has all files that it wants. @param {Member} member */
+function fileCondition({ missing_files: missing, no_room, folder_blocked }) {
+  if (folder_blocked && !no_room) {
+    return is("warn", "Folder blocked", "Its directory is incomplete; run meshnode doctor there");
+  }
+  if (missing === null) {
+    return is("plain", "Files not compared", "It has not reported which files it lacks");
+  }
+  return no_room ? is("warn", "No room for files", `It lacks ${count(missing, "file")}`)
+    : missing > 0 ? is("busy", "Fetching files", `It lacks ${count(missing, "file")}`) : undefined;
+}
+
+/** @param {Member} member */
+function absence({ away, state, lacks }) {
+  const behind = lacks ? `It lacks ${count(lacks, "change")}` : "";
+  if (away) {
+    return behind ? is("warn", "Away and behind", behind) : is("plain", "Away",
+      lacks === 0 ? "It has received all changes" : "It may lack changes");
+  }
+  const { tone, text, detail } = {
+    suspect: is("warn", "Not responding", "Other nodes are probing it"),
+    dead: is("bad", "Unreachable", "Down, or behind a partition"),
+    left: is("warn", "Stopped", "It shut down in an orderly way"),
+  }[state] ?? is("warn", "Offline", "No recent contact");
+  return behind ? is(tone, `${text} and behind`, `${detail}. ${behind}`) : is(tone, text, detail);
+}
+
 /** Says how a member stands in relation to this node.
- * @param {Member} self @param {Member} member */
+ * @param {Member} self @param {Member} member @returns {Condition} */
 export function condition(self, member) {
   const link = linkOf(self, member);
+  const files = fileCondition(member);
   if (member === self) {
-    return is("good", "This node");
+    return files ?? is("good", "This node");
   }
   if (isLost(self, member)) {
-    return {
-      suspect: is("warn", "Not responding", "Other nodes are probing it"),
-      dead: is("bad", "Unreachable", "Down, or behind a partition"),
-      left: is("warn", "Stopped", "It shut down in an orderly way"),
-    }[member.state] ?? is("warn", "Offline", "No recent contact");
+    return absence(member);
   }
   if (link) {
-    return linkCondition(link);
+    const changes = linkCondition(link);
+    const isWorse = changes.tone === "good" || (changes.tone === "busy" && files?.tone === "warn");
+    return (isWorse && files) || changes;
   }
   if (self.peers.length === 0) {
     return is("warn", "Disconnected", "This node syncs the space with no peer");
   }
-  return member.agrees === null ? is("plain", "Not compared", "No direct connection; run a survey")
-    : member.agrees ? is("good", "In sync", "At the last survey")
-      : is("warn", "Different data", "At the last survey");
+  if (member.agrees === null) {
+    return is("plain", "Not compared", "No direct connection; run a survey");
+  }
+  const { tone, text } = !member.agrees ? is("warn", "Different data")
+    : member.findings.some(({ code }) => code === "folder-blocked") ? is("warn", "Folder blocked")
+      : files ?? is("good", "In sync");
+  return is(tone, text, "At the last survey");
 }
 
 /** @param {Member} member */

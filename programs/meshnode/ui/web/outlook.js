@@ -39,7 +39,7 @@ function storeText({ full_ms, full_recent_ms, free_bytes, file_free_bytes }) {
 
 /** @param {Outlook} outlook */
 function backlogText({ backlog, caught_up_ms: left }) {
-  return backlog === null ? "Unknown without a peer" : backlog === 0 ? "None"
+  return backlog === null ? "Unknown without a peer" : backlog === 0 ? "None with connected peers"
     : count(backlog, "change")
       + (left === null ? "" : left === "never" ? ", not decreasing" : `, caught up ${when(left)}`);
 }

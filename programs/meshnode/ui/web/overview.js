@@ -2,6 +2,7 @@
 // The overview: whether the nodes agree, and the findings of 'meshnode doctor'.
 import { use } from "./api.js";
 import { useConflicts } from "./conflicts.js";
+import { total } from "./counts.js";
 import { h } from "./dom.js";
 import { count, number, quote, size, span, visible } from "./format.js";
 import { condition, isLost, linkOf, membersOf, reported, roundTrip, surveyTools } from "./mesh.js";
@@ -14,15 +15,16 @@ import {
 /** @import {Connector, Diagnosis, Finding, Member, Page} from "./shapes.js" */
 /** @import {Tone} from "./widgets.js" */
 
-/** @param {Page} page @param {Member[]} members @param {Finding[]} findings
+/** @param {Page} page @param {Member[]} members @param {Resource<Diagnosis>} doctor
  * @returns {[Tone, string, Content]} */
-function verdict(page, [self, ...others], findings) {
-  const all = others.map((member) => ({ ...condition(self, member), id: member.id }));
+function verdict(page, members, doctor) {
+  const findings = doctor.lines[0]?.findings ?? [];
+  const all = members.map((member) => ({ ...condition(members[0], member), id: member.id }));
   const open = ["bad", "warn", "busy", "plain"].flatMap(
     (worst) => all.filter(({ tone }) => tone === worst));
   const text = open.slice(0, 4).map((each) => `${page.nameOf(each.id)}: ${each.text.toLowerCase()}`)
     .join(" · ") + (open.length > 4 ? ` · and ${open.length - 4} more` : "");
-  const share = `${all.length - open.length + 1} of ${all.length + 1} nodes`;
+  const share = `${all.length - open.length} of ${all.length} nodes`;
   /** @param {Tone} tone */
   const any = (tone) => open.some((each) => each.tone === tone);
   const error = findings.find(({ severity }) => severity === "error");
@@ -40,17 +42,18 @@ function verdict(page, [self, ...others], findings) {
   if (error) {
     return ["bad", "This node needs attention", visible(error.summary)];
   }
-  if (all.length === 0 && page.survey.lines[0].nodes.length > 1) {
-    return ["plain", "No other node is online", ["The others are away or have left. See ",
-      command(`meshnode access ${quote(page.space.name)}`)]];
-  }
-  if (all.length === 0) {
+  if (all.length === 1) {
     return ["plain", "This is the only node", ["To add another, create a ticket with ",
       command(`meshnode space invite ${quote(page.space.name)}`)]];
   }
-  return any("busy") ? ["busy", "Syncing", text]
-    : any("plain") ? ["plain", `${share} known to be in sync`, text]
-      : ["good", `All ${all.length + 1} nodes are in sync`, "They all have the same changes."];
+  if (open.length > 0) {
+    return any("busy") ? ["busy", "Syncing", text]
+      : ["plain", `${share} known to be in sync`, text];
+  }
+  return doctor.loadedMs
+    ? ["good", `All ${all.length} nodes are in sync`,
+      "They all have the same changes, and the files that they want."]
+    : ["plain", "Checking this node", "The other nodes are in sync with it."];
 }
 
 /** @param {Page} page @param {Finding} finding @param {Member} [origin] Another node. */
@@ -120,10 +123,11 @@ export function overview(page) {
   /** @type {Resource<Connector>} */
   const connectors = use(`${page.path}/connectors`);
   const conflicts = useConflicts(page);
+  const keys = total(page, "keys");
   const stats = page.status?.stats;
   const members = page.survey.lines[0] ? membersOf(page, page.survey.lines[0]) : [];
   const summary = loaded(page.survey, ([survey]) => {
-    const [tone, title, text] = verdict(page, members, doctor.lines[0]?.findings ?? []);
+    const [tone, title, text] = verdict(page, members, doctor);
     const reachable = members.filter((member) => !isLost(members[0], member));
     return [
       h(`div.verdict.${tone}`, { key: "verdict" }, h("span.disc", {}, icon(tone)),
@@ -132,7 +136,8 @@ export function overview(page) {
       figures([
         ["Nodes reachable", `${reachable.length} of ${members.length}`,
           count(members[0].peers.length, "direct connection")],
-        ["Entries", number(page.space.entries), `from ${count(page.space.changes, "change")}`],
+        ["Keys and rows", keys === undefined ? "–" : number(keys),
+          `from ${count(page.space.changes, "change")}`],
         ["Conflicts",
           conflicts.loadedMs ? conflicts.lines.length + (conflicts.more ? "+" : "") : "–",
           conflicts.lines.length > 0 ? h("a", { href: page.link("conflicts") }, "Compare values")

@@ -16,10 +16,12 @@
  *   excluded?: boolean, why?: string, job?: string, run?: string, inputs?: string[],
  *   notes?: object, ops: Op[]}} Change
  * @typedef {{name: string, type: string}} Column
- * @typedef {{name: string, type: string, entries: number, digest: string, key?: Column[],
+ * @typedef {{name: string, type: string, digest: string, key?: Column[],
  *   columns?: Column[], clash?: string, clashes?: string[], ttl_ms?: number}} Collection
  * @typedef {{name: string, id: string, changes: number, entries: number, left: boolean}} Space
- * @typedef {{name: string, hlc: string}} Tag
+ * @typedef {{name: string, hlc: string, of?: string, clash: boolean}} Tag
+ * @typedef {{name: string, internal: boolean, keys: number, files: number,
+ *   file_bytes: number}} Counts
  * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string,
  *   reason: string,
  *   distance: number | null, margin: number | null, null_shares: (number | null)[],
@@ -27,7 +29,7 @@
  * @typedef {{passed: boolean, unjudged: number, threshold: number, rows: number[],
  *   columns: DriftColumn[]}} Drift
  *
- * @typedef {{count: number, stored_bytes: number, bytes_max: number, missing: number,
+ * @typedef {{stored_bytes: number, bytes_max: number, missing: number,
  *   missing_bytes: number, received_bytes: number, sent_bytes: number, bytes_per_s: number,
  *   sources: number, reason: string, cold?: Cold}} Contents
  * @typedef {{state: string, reason: string, count: number, bytes: number, pending_bytes: number,
@@ -38,8 +40,10 @@
  *   problems: number, items: {kind: string, path: Bytes, detail: Bytes, bytes: number}[]}} Folder
  * @typedef {{id: string | null, address: string, state: string, outbound: boolean,
  *   bytes_in: number, bytes_out: number, last_heard_ms: number, error: {message: string} | null,
+ *   lag: number | null,
  *   contents?: {space: string, missing: number, missing_bytes: number, wants_all: boolean,
- *   received_bytes: number, sent_bytes: number}[]}} Peer
+ *   no_room: boolean, folder_blocked: boolean, received_bytes: number,
+ *   sent_bytes: number}[]}} Peer
  * @typedef {{name: string, role: string, driver: string, state: string, error: string | null,
  *   owner: string | null, processed: number, lag_ms: number, dead_letters: number}} Connector
  * @typedef {{id: string, up_ms: number, stats: Record<string, number>, peers: Peer[],
@@ -63,9 +67,11 @@
  *   behind: number, digests: string}} Link
  * @typedef {{id: string, name: string | null, state: string, answer: string,
  *   reason: string | null, time_ms: number | null, release: string | null,
- *   away?: boolean,
+ *   away?: boolean, departed?: boolean, lacks?: number,
+ *   missing_files: number | null, no_room: boolean, folder_blocked?: boolean,
  *   agrees: boolean | null, truncated: boolean, peers: Link[], findings: Finding[]}} Member
- * @typedef {{asked_ms: number | null, not_asked: string | null, nodes: Member[]}} Survey
+ * @typedef {{dir: Bytes, asked_ms: number | null, not_asked: string | null,
+ *   nodes: Member[]}} Survey
  */
 
 /**

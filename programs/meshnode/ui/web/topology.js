@@ -3,7 +3,7 @@
 import { h } from "./dom.js";
 import { ago, size, visible } from "./format.js";
 import {
-  condition, isLost, linkCondition, linkOf, membersOf, reported, roundTrip, surveyTools,
+  condition, drawnOf, isLost, linkCondition, linkOf, membersOf, reported, roundTrip, surveyTools,
 } from "./mesh.js";
 import { badge, card, facts, glyph, loaded, muted, table } from "./widgets.js";
 /** @import {Member, Page, Peer} from "./shapes.js" */
@@ -110,7 +110,8 @@ export function topology(page) {
     return [
       h("div.split", {},
         card("Mesh", surveyTools(page, survey),
-          h("div.canvas", {}, ring(page, members, chosen)), h("ul.legend", {}, legend)),
+          h("div.canvas", {}, ring(page, drawnOf(members), chosen)),
+          h("ul.legend", {}, legend)),
         details(page, members[0], chosen)),
       peers.length > 0
         && card("Connections of this node", muted("All spaces"), connections(page, peers)),

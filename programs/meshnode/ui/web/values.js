@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows stored values of every type, briefly in lists and at length on a key's page.
 import { h } from "./dom.js";
+import { fileButton, fileName, save } from "./download.js";
 import { decode, hex, hlcTime, number, size, visible } from "./format.js";
 import { isObject, stringify } from "./json.js";
 import { unpack } from "./msgpack.js";
@@ -73,16 +74,16 @@ function dump(bytes) {
   return lines.join("\n");
 }
 
-/** Lets the browser download an address. @param {string} name @param {string} href */
-export function saveLink(name, href) {
-  Object.assign(document.createElement("a"), { href, download: name }).click();
-}
-
-/** Hands data to the browser as a download. @param {string} name @param {BlobPart} data */
-export function save(name, data) {
-  const href = URL.createObjectURL(new Blob([data], { type: "application/octet-stream" }));
-  saveLink(name, href);
-  URL.revokeObjectURL(href);
+/** Offers one of a key's concurrent or earlier values, if it can be a file.
+ * @param {Page} page @param {{collection: string, key: Bytes}} place @param {Valued} item
+ * @param {string} name Tells it from the other values. */
+export function valueButton(page, { collection, key }, item, name) {
+  const { type, data } = describe(item);
+  if (type === "file" && isObject(item.value)) {
+    return fileButton(page, { collection, key, id: String(item.value.content) }, name);
+  }
+  return /^(bytes|text)$/.test(type) && [h("button.link",
+    { "aria-label": `Download ${name}`, onclick: () => save(fileName(key), data) }, "Download")];
 }
 
 /** Shows a value at length. @param {Valued} item */
@@ -102,8 +103,9 @@ export function full(item) {
       h("button.link", { onclick: () => save("value", data) }, "Download all")));
 }
 
-/** Shows concurrent values side by side. @param {Page} page @param {Entry} entry */
-export function siblings(page, entry) {
+/** Shows concurrent values side by side.
+ * @param {Page} page @param {string} collection @param {Entry} entry */
+export function siblings(page, collection, entry) {
   const all = entry.siblings ?? [];
   /** @param {Valued} item */
   const text = (item) => `${item.type} ${stringify(item.value ?? null)}`;
@@ -112,5 +114,7 @@ export function siblings(page, entry) {
     h("li", { key: sibling.actor + sibling.hlc },
       h("div.line", {}, h("strong", {}, page.nameOf(sibling.device)), tag(describe(sibling).type),
         index === chosen && badge("good", "Returned by reads")),
-      muted(hlcTime(sibling.hlc)), full(sibling))));
+      h("div.line", {}, muted(hlcTime(sibling.hlc)), valueButton(page,
+        { collection, key: entry.key }, sibling, `the value of ${page.nameOf(sibling.device)}`)),
+      full(sibling))));
 }

@@ -2,13 +2,15 @@
 // The versions view: the versions of a pushed path, and the files that differ between two of them.
 import { use } from "./api.js";
 import { h } from "./dom.js";
+import { fileButton } from "./download.js";
 import { encode, label, number, query, size, time } from "./format.js";
 import {
   badge, card, command, empty, loaded, muted, notice, pager, select, table, tag,
 } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
-/** @import {FileChange, Page, Pushed} from "./shapes.js" */
+/** @import {Bytes, FileChange, Page, Pushed} from "./shapes.js" */
 
+const PUSHED_COLLECTION = "files";
 const VERSIONS_SHOWN = 8;
 const FILES_SHOWN = 100;
 /** The node reads both listings before it answers, and each may have a million files. */
@@ -47,13 +49,17 @@ function changedFiles(page, from, to) {
   /** @type {Resource<FileChange>} */
   const list = use(`${page.path}/version-diff${query({ from, to })}`, page.space.changes,
     { lines: FILES_SHOWN, skip, waitMs: COMPARING_MS_MAX });
+  /** @param {Bytes} key @param {string} at @param {number} bytes */
+  const file = (key, at, bytes) => h("div.line.end", {}, size(bytes),
+    fileButton(page, { collection: PUSHED_COLLECTION, key, at }, `${label(key)} of ${at}`));
   return loaded(list, (lines) => [
     lines.length === 0
       ? empty("good", `No ${skip ? "more " : ""}differences`, !skip && "The files are the same.")
-      : table("Changed files", ["File", "Change", "Size before", "Size after"],
+      : table("Changed files", ["File", "Change", "Before", "After"],
         lines.map(({ path, change, bytes_before: before, bytes }) => [encode(path),
-          h("code.wrap", {}, label(path)), tag(change), change !== "added" && size(before),
-          change !== "removed" && size(bytes)]), [2, 3]),
+          h("code.wrap", {}, label(path)), tag(change),
+          change !== "added" && file(path, from, before),
+          change !== "removed" && file(path, to, bytes)]), [2, 3]),
     pager("files", list, skip, (next) => linkWith(page, { from, to, skip: next })),
   ]);
 }

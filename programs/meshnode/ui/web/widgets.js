@@ -45,6 +45,10 @@ export const muted = (...content) => h("span.muted", {}, ...content);
 /** @param {string} text */
 export const command = (text) => h("code.command", {}, visible(text));
 
+/** @param {string} name @param {number} done @param {number} left */
+export const progress = (name, done, left) =>
+  h("progress", { "aria-label": name, value: left > 0 ? done / (done + left) : 1 });
+
 /** Turns one of the node's messages into a sentence. @param {string} text */
 export const sentence = (text) =>
   visible(text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : "."));

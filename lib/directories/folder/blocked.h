@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the folders whose directories stay out of sync, which the node reports to its peers. */
+#ifndef MSY_FOLDER_BLOCKED_H
+#define MSY_FOLDER_BLOCKED_H
+
+#include "folder/thread.h"
+
+/* A file that is being written is no obstacle, since it is synced once it is closed. */
+bool msy_folder_is_blocked(const meshsync_folder_info *info);
+/* Implements the hook `is_blocked`. */
+bool msy_folders_any_blocked(meshsync_space *space);
+
+#endif
