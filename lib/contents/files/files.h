@@ -35,6 +35,8 @@ struct msy_folder_hooks {
     /* Removes the old files of the space's folders, and adds them to the report. */
     meshsync_status (*clean)(meshsync_space *space, meshsync_content_report *report,
                              meshsync_error *error);
+    /* True if a folder cannot be synced completely. Runs on the worker, like `completed`. */
+    bool (*is_blocked)(meshsync_space *space);
     /* Scans the space's folders, and commits their changes. `risks` is NULL except for a tag. */
     meshsync_status (*commit)(meshsync_space *space, struct msy_tag_risks *risks,
                               meshsync_error *error);

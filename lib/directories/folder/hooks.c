@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How the node and the content worker reach the folders, which lie above them. */
+#include "folder/blocked.h"
 #include "folder/capture.h"
 #include "folder/commands.h"
 #include "folder/old.h"
@@ -209,6 +210,7 @@ static bool hooks_has(meshsync_space *space, const char *collection)
 }
 
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
+                                                  .is_blocked = msy_folders_any_blocked,
                                                   .close = msy_folders_stop,
                                                   .leave = hooks_leave,
                                                   .erase = hooks_erase,

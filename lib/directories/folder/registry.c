@@ -105,6 +105,7 @@ static void registry_drop(struct msy_folders *folders, struct msy_folder_slot *s
     }
     folders->count = kept;
     (void)pthread_mutex_unlock(&folders->lock);
+    msy_files_check_queue(folders->node); /* The peers may know the folder as blocked. */
     registry_free(folders, slot);
 }
 

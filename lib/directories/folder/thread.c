@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
+#include "folder/blocked.h"
 #include "folder/follow.h"
 #include "folder/registry.h"
 #include "folder/step.h"
@@ -55,6 +56,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     const struct msy_folder_totals *totals = &folder->saved.totals;
     meshsync_folder_info *info = &slot->info;
     (void)pthread_mutex_lock(&folders->lock);
+    const bool was_blocked = msy_folder_is_blocked(info);
     slot->step_ms = 0;
     atomic_store(&slot->folder->work_done_bytes, atomic_load(&slot->folder->work_total_bytes));
     info->size = sizeof *info;
@@ -83,7 +85,11 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
         slot->outcome = folder->reason;
         (void)pthread_cond_broadcast(&folders->changed);
     }
+    const bool has_news = msy_folder_is_blocked(info) != was_blocked;
     (void)pthread_mutex_unlock(&folders->lock);
+    if (has_news) {
+        msy_files_check_queue(folders->node); /* It reports to the peers. */
+    }
 }
 
 static void thread_run_job(struct msy_folders *folders)

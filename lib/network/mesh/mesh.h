@@ -40,7 +40,10 @@ meshsync_status msy_mesh_lacking(struct msy_mesh *mesh, uint32_t space, const st
 void msy_mesh_outdated(struct msy_mesh *mesh, uint32_t space, struct msy_outdated *outdated);
 /* Gets information about the peer at `index`. Returns E_END after the last peer. */
 meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync_peer_info *info);
-/* Like msy_mesh_peer_at(), for the devices that sync one space. *peer must be zeroed. */
+/* Like msy_mesh_peer_at(), for the devices that sync one space. *peer must be zeroed. The indexes
+ * from MSY_MESH_GONE_PEERS on list, by id, the devices that synced it and are now dead or stopped.
+ * These have only `id` and `lag_changes`. */
+#define MSY_MESH_GONE_PEERS (UINT32_C(1) << 31)
 meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, uint32_t index,
                                        meshsync_space_peer *peer);
 /* Fills in only lag_changes and behind_changes for the next session of a space, which is cheap

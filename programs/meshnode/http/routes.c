@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "http/counts.h"
 #include "http/pushed.h"
 
 #define ROUTE(method, path) method, path, method " " path
@@ -35,7 +36,7 @@ const struct http_route http_routes[] = {
      "List the changes of a key, newest first", "history", "history", TOKEN_READ,
      ROUTE_READS | ROUTE_FIELD, CLI_OPTIONS(CLI_OPT_LIMIT)},
     {ROUTE("GET", COLLECTION "/files/{key}"), "download", "Read the bytes of a file or value",
-     "get", "", TOKEN_READ, ROUTE_ENTRY | ROUTE_FILE | ROUTE_AFTER | ROUTE_WAITS,
+     "get", "", TOKEN_READ, ROUTE_ENTRY | ROUTE_FILE | ROUTE_BY_ID | ROUTE_AFTER | ROUTE_WAITS,
      CLI_OPTIONS(CLI_OPT_AT)},
     {ROUTE("PUT", COLLECTION "/files/{key}"), "upload", "Store a file of any size", "put", "write",
      TOKEN_WRITE, ROUTE_ENTRY | ROUTE_FILE | ROUTE_BODY | ROUTE_WAITS,
@@ -64,6 +65,8 @@ const struct http_route http_routes[] = {
      CLI_OPTIONS(CLI_OPT_FROM_CURSOR, CLI_OPT_COLLECTION, CLI_OPT_LIMIT)},
     {ROUTE("GET", SPACE "/collections"), "collections", "List the collections", "collection list",
      "collection", TOKEN_READ, ROUTE_READS, NULL},
+    {ROUTE("GET", SPACE "/counts"), "counts", "Count the keys and files of each collection",
+     "counts", "counts", TOKEN_READ, ROUTE_READS, CLI_OPTIONS(CLI_OPT_AT)},
     {ROUTE("GET", SPACE "/conflicts"), "conflicts", "List the keys that have concurrent values",
      "conflicts", "conflicts", TOKEN_READ, ROUTE_READS, CLI_OPTIONS(CLI_OPT_AT)},
     {ROUTE("GET", SPACE "/diff"), "diff", "List the differences between two versions", "diff",
@@ -166,6 +169,9 @@ bool http_route_has_key(const struct http_route *route)
 
 const struct cli_command *http_command(const char *name)
 {
+    if (strcmp(name, http_counts_command.name) == 0) {
+        return &http_counts_command;
+    }
     for (size_t i = 0;; i++) {
         const struct cli_command *command = cli_command_at(i);
         if (command == NULL || (command->name[0] == name[0] && strcmp(command->name, name) == 0)) {
