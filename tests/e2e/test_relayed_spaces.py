@@ -86,9 +86,7 @@ def unfetched_writes(scene, checks):
     do(c, "put", "s", "c", "file", "--file", "-", "--content", data="text" * 50000)
     out = c.run("sync").out
     checks.that("in sync" in out and "peer" not in out, "the relay is not called a peer", out)
-    for options, remedy in (["--dry-run"], "--relay' first"), ([], "access grant"):
-        answer = a.run("access", "revoke", "s", id_of(c), "--with-invited", *options)
-        checks.that(remedy in answer.err, "revoking warns of unfetched writes", answer)
+    do(a, "access", "revoke", "s", id_of(c), "--offline")
     sync(a, b, a)
     checks.equal(value(a, "k"), "", "they are excluded")
     checks.equal(c.run("sync").code, 5, "the device is refused")
@@ -100,8 +98,8 @@ def unfetched_writes(scene, checks):
     checks.equal(status(c)["problem"], None, "a successful sync clears the refusal")
     do(c, "put", "s", "c", "k", "last")
     sync(c)
-    do(a, "wait", "s", "--relay")
-    do(a, "access", "revoke", "s", id_of(c))
+    do(a, "access", "revoke", "s", id_of(c), "--with-invited")
+    checks.that("revoked" in c.run("sync").err, "the revocation reaches the relay at once")
     sync(a, b, a, b)
     for node in a, b:
         checks.equal(value(node, "k"), "last", "fetching first keeps a write")
