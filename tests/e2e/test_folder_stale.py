@@ -359,10 +359,14 @@ def restored_with_marker_file(lab: Lab) -> None:
     lab.settle()
     do(lab.b, "backup", lab.backup)
     lab.b.stop()
+    write(lab.there / "unsent", "new")
+    do(lab.b, "folder", "sync", "s")
     lab.move_on(False)
     write(lab.there / "offline", "new")
     lab.lose_node("restore")
-    lab.expect("a file from after the last sync is new", "deleted erased", offline="new")
+    lab.expect("a file from after the last sync is new", "deleted erased unsent", offline="new")
+    do(lab.b, "folder", "approve", "s", "--publish")
+    lab.expect("publishing undoes no deletion", "deleted erased", offline="new", unsent="new")
 
 
 def ignored_at_first(lab: Lab, compacts: bool) -> None:
@@ -392,7 +396,7 @@ def renamed_while_asleep(lab: Lab, commits: bool) -> None:
     lab.settle()
     do(lab.b, "erase", "s")
     lab.expect("the erasure follows the rename", "renamed")
-    do(lab.b, "folder", "approve", "s", "--publish")
+    do(lab.b, "folder", "approve", "s", "renamed", "--publish")
     lab.settle()
     do(lab.a, "erase", "s", "f", "deleted")
     lab.expect("an approval lasts", "", renamed="second")
@@ -428,7 +432,7 @@ def kept_holds(lab: Lab, sample: int) -> None:
     subprocess.run(["tar", "-xzf", archive, "-C", lab.place.folder], check=True)
     node = lab.place.node("kept/node")
     do(node, "folder", "add", "s", lab.place.path("kept/data"))
-    lab.equal(do(node, "--json", "folder", "approve", "s", "--publish").one()["count"], 2,
+    lab.equal(do(node, "--json", "folder", "approve", "s", "*", "--publish").one()["count"], 2,
               "the stored holds last")
 
 

@@ -458,6 +458,8 @@ def outdated(checks, place):
     node.stop()
     shutil.rmtree(node.folder)
     assert node.run("restore", place.path("backup")).code == 0
+    for token in node.json("token", "list").lines():
+        assert node.run("token", "enable", token["name"]).code == 0
     assert node.start(extra=("--http", "0"))
     client = Gateway.of(node)
     checks.equal(statuses(), [200] + [503] * 6, "a restored node serves only tags")

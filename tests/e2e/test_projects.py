@@ -107,12 +107,12 @@ def replayed(ada):
 def backups(ada):
     ada.push(ONE, path="p/data/d")
     ada.commit()
-    says(ada, "publish", "backup", "my [1].backup", "--content", expected=False)
+    says(ada, "publish", "backup", "my [1].backup", expected=False)
     with open(ada.home / "p/data/piped", "wb") as out:
         subprocess.run([MESHNODE, "backup", "-"], cwd=ada.home, env=ada.env, stdout=out,
                        stderr=subprocess.DEVNULL, check=True, timeout=60)
     ada.checks.equal(ada.git("status", "-s"), "", "Git sees no backup")
-    says(ada, "publish", "backup", "data/d/backup")
+    says(ada, "publish", "backup", "data/d/backup", code=5)
     ada.push({"new": noise(2)}, path="p/data/d")
     shutil.rmtree(ada.home / "meshnode-data")
     ada.must("restore", "my [1].backup", cwd="p")

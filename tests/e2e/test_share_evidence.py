@@ -98,7 +98,8 @@ def restored(checks, a, b):
     a.write("model", os.urandom(50_000).hex())
     file = a.share("model")
     b.must("clone", folder)
-    checks.that("says tar" in a.must("backup", "nightly.tar").err, "a backup takes any name")
+    checks.that("says tar" in a.must("backup", "nightly.tar", "--no-content").err,
+                "a backup takes any name")
     sharer.stop()
     shutil.rmtree(a.home / "meshnode-data")
     a.must("restore", "nightly.tar")

@@ -85,6 +85,9 @@ static void write_content(meshsync_space *space, const char *key, size_t len)
     kit_must(meshsync_content_pin(space, "pin", &reference.value, 1, NULL) == MESHSYNC_OK);
 }
 
+static const meshsync_content_options bare = {.size = sizeof bare,
+                                              .flags = MESHSYNC_ARCHIVE_NO_CONTENT};
+
 static void prepare_contents(const struct place *place)
 {
     static const char *const names[] = {"delta", "full", "request", "settings", "changes", "asker"};
@@ -100,10 +103,11 @@ static void prepare_contents(const struct place *place)
     kit_must(meshsync_content_set_rules(place->space, &rule, 1, NULL) == MESHSYNC_OK);
     write_content(place->space, "large", 2 * MSY_CHUNK_BYTES_MAX + 100);
     kit_must(meshsync_node_backup_with(place->node, paths[1], &whole, NULL, NULL) == MESHSYNC_OK);
-    kit_must(meshsync_node_backup(place->node, paths[3], NULL) == MESHSYNC_OK);
+    kit_must(meshsync_node_backup_with(place->node, paths[3], &bare, NULL, NULL) == MESHSYNC_OK);
     write_content(place->space, "large", 2 * MSY_CHUNK_BYTES_MAX + 200);
     write_content(place->space, "small", 200);
-    kit_must(meshsync_bundle_create(place->space, paths[4], NULL, NULL, NULL) == MESHSYNC_OK);
+    kit_must(meshsync_bundle_create_with(place->space, paths[4], NULL, &bare, NULL, NULL) ==
+             MESHSYNC_OK);
     kit_must(meshsync_restore(paths[1], paths[5], NULL) == MESHSYNC_OK);
     kit_must(place_open(paths[5], &node) == MESHSYNC_OK);
     kit_must(meshsync_space_find(node, "s", &space, NULL) == MESHSYNC_OK);
@@ -136,7 +140,8 @@ static void prepare(void)
         write_value(place->space, i);
         if (i == VALUE_BACKED) {
             place_path("backup", path);
-            kit_must(meshsync_node_backup(place->node, path, NULL) == MESHSYNC_OK);
+            kit_must(meshsync_node_backup_with(place->node, path, &bare, NULL, NULL) ==
+                     MESHSYNC_OK);
         }
     }
     read_file(path, &fuzz.backup);

@@ -67,18 +67,25 @@ def test_directories_and_terminals_are_named(node, tmp_path):
     os.close(terminal)
 
 
-def test_a_backup_has_files_only_on_request(node, space, tmp_path, caplog):
+def test_a_backup_has_files_by_default(node, space, tmp_path, caplog):
     space.files("f").write("model", data := os.urandom(1_500_000))
-    assert node.backup(tmp_path / "plain").files_omitted == 1
-    assert "1 file left out; pass content=True" in caplog.text
+    assert node.backup(tmp_path / "plain", content=False).files_omitted == 1
+    assert "left out" not in caplog.text
     seen = []
-    assert node.backup(tmp_path / "full", content=True, progress=seen.append).files == 1
+    assert node.backup(tmp_path / "full", progress=seen.append).files == 1
     assert seen[0].done_bytes < seen[-1].done_bytes == len(data)
     with pytest.raises(ZeroDivisionError):
         ms.restore(tmp_path / "full", tmp_path / "restored", progress=lambda _: 1 / 0)
     assert ms.restore(tmp_path / "full", tmp_path / "restored").file_bytes == len(data)
     with ms.open(tmp_path / "restored", network=False) as restored:
         assert restored.space("lab").files("f").read("model") == data
+
+
+def test_a_backup_is_refused_where_it_would_be_published(node, space, tmp_path):
+    space.add_folder(tmp_path / "data").sync()
+    with pytest.raises(ms.Refused, match="would publish"):
+        node.backup(tmp_path / "data" / "monday")
+    assert not (tmp_path / "data" / "monday").exists()
 
 
 def test_a_stranger_adopts_bundles(tmp_path):
@@ -99,10 +106,10 @@ def test_bundles_carry_files_between_offline_nodes(tmp_path, caplog):
         ours = a.space("lab")
         ours.files("f").write("model", data := os.urandom(5000))
         theirs = b.join(ours.invite())
-        assert ours.create_bundle(tmp_path / "1").files_omitted == 1
+        assert ours.create_bundle(tmp_path / "1", content=False).files_omitted == 1
         assert b.apply_bundle(tmp_path / "1").files_missing == 1
         assert "1 file still missing" in caplog.text
         theirs.request_bundle(tmp_path / "request")
-        ours.create_bundle(tmp_path / "2", since=tmp_path / "request", content=True)
+        ours.create_bundle(tmp_path / "2", since=tmp_path / "request")
         assert b.apply_bundle(tmp_path / "2") == (0, 0, 0, 1, len(data), 0, 0)
         assert theirs.files("f").read("model") == data

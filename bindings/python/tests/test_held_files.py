@@ -20,6 +20,7 @@ def test_only_publishing_commits_a_held_file(space: ms.Space, tmp_path: Path, cl
         with pytest.warns(match="publish=True"):
             assert folder.sync().problems == 1
         assert folder.approve() == 0
-        assert folder.approve(publish=True) == 1
+        assert folder.approve(publish=True) == 0, "an erased file must be named"
+        assert folder.approve("x", publish=True) == 1
         status = folder.sync()
         assert (status.files, status.problems, status.reason) == (1, 0, "")
