@@ -356,7 +356,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_approve(meshsync
  * Commit files that are held because they may be stale: they were, or may have been, deleted,
  * replaced or erased elsewhere. Held files are listed as problems, and the `reason` of an idle
  * folder has their number. A file whose key has another value becomes a conflict. Held deletions
- * stay held.
+ * stay held. So does a file whose key the history shows as deleted or erased, unless @p pattern
+ * selects it.
  *
  * @param[out] count  Receives the number of files. May be NULL.
  *

@@ -209,7 +209,7 @@ def downloads(lab: Lab, route: str, rules: str = "") -> None:
             for node in (lab.b, lab.a, lab.b):
                 node.run("sync", "--timeout", "3")
         else:
-            for flags in ((), ("--content",)):
+            for flags in (("--no-content",), ()):
                 for path in (lab.old, lab.backup):
                     path.unlink(missing_ok=True)
                 do(lab.b, "bundle", "request", "s", lab.old)

@@ -199,7 +199,7 @@ def pruned_and_erased(ada):
 
 def restored_node(ada):
     ada.push(ONE)
-    ada.must("backup", "without-files")
+    ada.must("backup", "without-files", "--no-content")
     remove(ada.home / "meshnode-data")
     ada.must("restore", "without-files")
     ada.refuses("has lost ('a')", "--only", "sub")

@@ -154,7 +154,7 @@ class Bundles(Route):
         for name in ("request", "bundle"):
             self.world.shell.remove(name)
         receiver.cli("bundle request lab request")
-        content = "--content" if files else ""
+        content = "" if files else "--no-content"
         sender.cli(f"bundle create lab bundle --since request {content} {plain}")
         if not receiver.process:
             self.world.try_killed(receiver, "bundle apply bundle --trust")

@@ -142,7 +142,12 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     }
     while (msy_folder_next(folder, &row)) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
-        const bool applies = msy_file_path_is_selected(pattern, entry->record.path) &&
+        /* Publishing the files that are in doubt must not also undo deletions and erasures. */
+        const bool needs_name =
+            command == MSY_FOLDER_PUBLISH && pattern == NULL &&
+            (entry->record.hold == MSY_HOLD_DELETED || entry->record.hold == MSY_HOLD_ERASED);
+        const bool applies = !needs_name &&
+                             msy_file_path_is_selected(pattern, entry->record.path) &&
                              commands_mark(folder, command, &entry->record);
         if (applies && command == MSY_FOLDER_PUBLISH) {
             msy_private_approve(folder, entry->record.path, pattern);

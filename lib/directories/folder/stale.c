@@ -13,6 +13,7 @@
 #include "state/erasure_list.h"
 
 #define STALE_CONFLICT_LABEL " (conflict 2"
+#define STALE_NAME_TEXT "or name it in 'meshnode folder approve --publish'"
 #define STALE_ALL_KEYS "/"
 
 /* ---- The history of the collection ---- */
@@ -430,14 +431,14 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
             ? "held, as it is in a node's directory: move that out of the folder, "
               "or add it to " MSY_FOLDER_IGNORE_FILE
         : hold == MSY_HOLD_DELETED
-            ? "held, as it was deleted elsewhere: delete it, " MSY_FOLDER_PUBLISH_TEXT
+            ? "held, as it was deleted elsewhere: delete it, " STALE_NAME_TEXT
         : hold == MSY_HOLD_ERASED && record->origin != NULL
             ? "held, as it was erased under another name: delete it and erase this key "
-              "too, " MSY_FOLDER_PUBLISH_TEXT
+              "too, " STALE_NAME_TEXT
         : hold == MSY_HOLD_ERASED
-            ? "held, as it may contain erased data: delete it, " MSY_FOLDER_PUBLISH_TEXT
-            : "held, as it may have been deleted or replaced elsewhere: delete "
-              "it, " MSY_FOLDER_PUBLISH_TEXT;
+            ? "held, as it may contain erased data: delete it, " STALE_NAME_TEXT
+            : "held, as it is either new, or was deleted or replaced elsewhere: move it "
+              "away, " MSY_FOLDER_PUBLISH_TEXT;
     record->subject = found->content.root;
     record->wait = MSY_WAIT_OUTDATED;
     record->wait_time = (uint64_t)found->stamp.mtime_ns;

@@ -118,21 +118,3 @@ meshsync_status msy_wc_lookup_here(bool or_in_project, struct msy_wc_lookup *fou
     msy_free(&alloc, search.found, sizeof *search.found);
     return search.status;
 }
-
-bool msy_wc_is_in_pushed_path(const char *file)
-{
-    struct msy_alloc alloc;
-    char outer[MSY_WC_SHOWN_BYTES];
-    bool is_in = false;
-    msy_alloc_init(&alloc, NULL, NULL, 0);
-    char *path = msy_new(&alloc, PATH_MAX);
-    struct msy_wc_place *place = msy_new(&alloc, sizeof *place);
-    if (path != NULL && place != NULL && msy_fs_realpath(file, path) != NULL) {
-        is_in = msy_wc_place_open(place, &alloc, path, NULL) == MESHSYNC_OK &&
-                msy_wc_find_outer(place, outer);
-        msy_wc_place_close(place);
-    }
-    msy_free(&alloc, place, sizeof *place);
-    msy_free(&alloc, path, PATH_MAX);
-    return is_in;
-}

@@ -22,7 +22,5 @@ meshsync_status msy_wc_lookup(const char *path, const char *given, struct msy_wc
  * use several nodes. */
 meshsync_status msy_wc_lookup_here(bool or_in_project, struct msy_wc_lookup *found,
                                    meshsync_error *error);
-/* True if the next push of a directory around the file would include it. */
-bool msy_wc_is_in_pushed_path(const char *file);
 
 #endif
