@@ -118,7 +118,7 @@ class Lab:
             os.truncate(Path(self.b.folder, "data.mdb"), 10000)
             do(self.b, "repair")
         else:
-            do(self.b, "space", "leave", "s", "--erase")
+            do(self.b, "space", "leave", "s", "--erase", "--force")
         if event != "restore":
             self.join(*options)
         if event != "repair":
