@@ -4,6 +4,7 @@
  * the real one does on a node without files, tables, relays or storages. */
 #include "node/files_conversion.h"
 #include "node/files_hooks.h"
+#include "node/only_copy.h"
 #include "node/relay_hooks.h"
 #include "node/services.h"
 #include "node/storage_hooks.h"
@@ -90,3 +91,4 @@ const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks;
+const struct msy_only_copy_hooks msy_only_copy_hooks;

@@ -159,6 +159,16 @@ def syncs_every_space(scene, checks):
     do(job, "sync")
 
 
+def syncs_every_file(scene, checks):
+    hub = scene.founder()
+    assert hub.start(extra=("--content-bytes-max", "1MiB"))
+    writer, reader = job_of(scene, hub, "writer"), job_of(scene, hub, "reader")
+    add_file(scene, writer, "large", 3_000_000)
+    for node, what in (writer, "a peer without room"), (reader, "a file without a source"):
+        answer = node.run("sync", seconds=SECONDS)
+        checks.that(answer.code == 1 and 'files of "s" are not in sync' in answer.err, what, answer)
+
+
 def waits_for_bytes(scene, checks):
     hub = scene.founder()
     assert hub.start()
@@ -178,4 +188,4 @@ def waits_for_bytes(scene, checks):
 if __name__ == "__main__":
     main(lambda checks: run_scenes(checks, leaves_to_a_peer, leaves_offline, leaves_alone,
                                    leaves_to_a_relay, leaves_to_a_storage, removes_a_storage,
-                                   syncs_every_space, waits_for_bytes))
+                                   syncs_every_space, syncs_every_file, waits_for_bytes))

@@ -70,8 +70,38 @@ static meshsync_status sole_await_files(meshsync_space *space, struct msy_kept_f
     return msy_content_call_end(&call, status, "delivering the files", error);
 }
 
+static bool sole_has_waiting_peer(meshsync_space *space)
+{
+    struct msy_files *files = space->node->files;
+    struct msy_transfer_peer peer;
+    bool waits = false;
+    msy_files_take_turn(files);
+    for (uint32_t i = 0; !waits && msy_transfer_peer(files->transfer, space->number, i, &peer);
+         i++) {
+        waits = peer.summary.missing_contents > 0;
+    }
+    msy_files_end_turn(files);
+    return waits;
+}
+
+static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout_ms,
+                                         meshsync_error *error)
+{
+    enum { SETTLE_MS = 1000 }; /* For the last bytes of the round to be stored. */
+    const meshsync_content_options options = {
+        .size = sizeof options, .timeout_ms = timeout_ms, .stall_ms = SETTLE_MS};
+    if (!msy_files_space_exists(space)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = meshsync_content_wait(space->handle, NULL, 0, &options, error);
+    return status == MESHSYNC_OK && sole_has_waiting_peer(space)
+               ? meshsync_content_wait_sent(space->handle, NULL, 1, &options, error)
+               : status;
+}
+
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.is_folder = sole_is_folder,
-                                                        .await_files = sole_await_files};
+                                                        .await_files = sole_await_files,
+                                                        .check_synced = sole_check_synced};
 
 meshsync_status meshsync_content_wait_sent(meshsync_space *space, const meshsync_token *token,
                                            uint32_t k, const meshsync_content_options *options,

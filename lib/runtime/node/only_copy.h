@@ -22,6 +22,10 @@ struct msy_only_copy_hooks {
      * Returns E_TIMEOUT if that makes no progress. */
     meshsync_status (*await_files)(meshsync_space *space, struct msy_kept_files_query query,
                                    meshsync_error *error);
+    /* After a sync round in the owner, fails if this node lacks a file that it wants, or has the
+     * only copy of one that a peer wants. */
+    meshsync_status (*check_synced)(meshsync_space *space, uint64_t timeout_ms,
+                                    meshsync_error *error);
 };
 extern const struct msy_only_copy_hooks msy_only_copy_hooks;
 

@@ -8,6 +8,7 @@
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "node/node_status.h"
+#include "node/only_copy.h"
 #include "node/other_members.h"
 #include "node/space_info.h"
 #include "node/storage_hooks.h"
@@ -478,37 +479,81 @@ static meshsync_status round_explain_rest(meshsync_node *node, meshsync_error *e
     return round_incomplete(error, "changes or files remain to be transferred; sync again");
 }
 
+/* A round ends when nothing moves, even if a wanted file has no source or no room. */
+static meshsync_status round_check_files(meshsync_node *node, const struct msy_deadline *deadline,
+                                         meshsync_error *error)
+{
+    enum { CHECK_MS_MIN = 2000 }; /* A late round still gets an answer. */
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        meshsync_error why = {.status = MESHSYNC_OK};
+        const uint64_t now_ms = msy_clock_mono_ms();
+        const uint64_t left_ms =
+            deadline->at_ms > now_ms + CHECK_MS_MIN ? deadline->at_ms - now_ms : CHECK_MS_MIN;
+        if ((msy_wait_refusal(node, space->number, &refusal) != MESHSYNC_OK ||
+             refusal.reason != MESHSYNC_REFUSAL_LEFT) &&
+            msy_only_copy_hooks.check_synced(space, deadline->stall_ms == 0 ? left_ms : 0, &why) !=
+                MESHSYNC_OK) {
+            return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                                    "files of \"%.40s\" are not in sync: %s", space->name,
+                                    why.message);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* One attempt of round_complete(). Sets *may_finish if another could complete the sync. */
+static meshsync_status round_attempt(meshsync_node *node, struct msy_mesh_event event,
+                                     struct msy_pace_round *total, bool *may_finish,
+                                     meshsync_error *error)
+{
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), event.lsn_last);
+    struct msy_pace_round round = {0};
+    meshsync_error why = {.status = MESHSYNC_OK};
+    const meshsync_status status = round_once(node, MSY_ROUND_CALLER, event, &round, &why);
+    total->in_bytes += round.in_bytes;
+    total->out_bytes += round.out_bytes;
+    total->peers = round.peers > total->peers ? round.peers : total->peers;
+    total->more = true;
+    *may_finish = false;
+    if (status != MESHSYNC_OK || (round.more && round.peers > 0 &&
+                                  msy_error_reason(&why) == MESHSYNC_REASON_SYNC_INCOMPLETE)) {
+        return msy_fail_from(error, status != MESHSYNC_OK ? status : why.status, &why, "%s",
+                             why.message);
+    }
+    if (total->peers == 0) {
+        return MESHSYNC_OK; /* The caller explains that. */
+    }
+    *may_finish = round.in_bytes + round.out_bytes > 0;
+    if (round.more || round.peers == 0) {
+        return round_explain_rest(node, error);
+    }
+    total->more = round_check_files(node, &deadline, error) != MESHSYNC_OK;
+    return total->more ? MESHSYNC_E_TIMEOUT : MESHSYNC_OK;
+}
+
 /* Without a budget, the caller has asked for everything. What arrives in one round can let the next
  * one finish. */
 static meshsync_status round_complete(meshsync_node *node, struct msy_mesh_event event,
                                       struct msy_pace_round *total, meshsync_error *error)
 {
     struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), event.lsn_last);
-    meshsync_error why = {.status = MESHSYNC_OK};
-    meshsync_status status = round_once(node, MSY_ROUND_CALLER, event, total, &why);
-    bool has_moved = total->in_bytes + total->out_bytes > 0;
-    for (int i = 1; i < ROUND_ATTEMPTS_MAX && status == MESHSYNC_OK && total->more && has_moved &&
-                    why.status == MESHSYNC_OK && !msy_node_is_late(node, 0, &deadline);
+    bool may_finish = false;
+    meshsync_status status = round_attempt(node, event, total, &may_finish, error);
+    for (int i = 1; i < ROUND_ATTEMPTS_MAX && status != MESHSYNC_OK && may_finish &&
+                    !msy_node_is_late(node, 0, &deadline);
          i++) {
-        struct msy_pace_round round = {0};
         const uint64_t now_ms = msy_clock_mono_ms();
         if (deadline.stall_ms == 0) {
             event.lsn_last = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 1;
         }
-        status = round_once(node, MSY_ROUND_CALLER, event, &round, &why);
-        status = msy_error_reason(&why) == MESHSYNC_REASON_NO_PEER ? MESHSYNC_OK : status;
-        has_moved = round.in_bytes + round.out_bytes > 0;
-        total->in_bytes += round.in_bytes;
-        total->out_bytes += round.out_bytes;
-        total->more = round.more || round.peers == 0;
+        status = round_attempt(node, event, total, &may_finish, error);
     }
-    if (status == MESHSYNC_OK && (!total->more || total->peers == 0)) {
-        return MESHSYNC_OK;
-    }
-    return status != MESHSYNC_OK || msy_error_reason(&why) == MESHSYNC_REASON_SYNC_INCOMPLETE
-               ? msy_fail_from(error, status != MESHSYNC_OK ? status : why.status, &why, "%s",
-                               why.message)
-               : round_explain_rest(node, error);
+    return status != MESHSYNC_OK && total->peers > 0 &&
+                   msy_error_reason(error) == MESHSYNC_REASON_NO_PEER
+               ? round_explain_rest(node, error)
+               : status;
 }
 
 /* ---- Running a round ---- */
