@@ -75,8 +75,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_remove(meshsync
                                                                         meshsync_error *error);
 
 /**
- * Like meshsync_storage_remove(), but download nothing, as for a storage that is lost. The data that
- * only the storage has is unreadable until meshsync_storage_add() adds it again.
+ * Like meshsync_storage_remove(), but download nothing, as for a storage that is lost. The data
+ * that only the storage has is unreadable until meshsync_storage_add() adds it again.
  *
  * @threads Any except the network thread. Blocks on the storage.
  * @since 0.6

@@ -95,9 +95,11 @@ def hand_over(tier):
     do(hub, "content", "clean", "s", "--replaced")
     hub.stop()
     tier.proxy.rule = lambda request: request.method == "DELETE" and error(403, "Locked") or None
-    tier.fails(hub.run("space", "leave", "s", "--erase", "--force"), "keeps trying", "a refused deletion")
+    tier.fails(hub.run("space", "leave", "s", "--erase", "--force"),
+               "keeps trying", "a refused deletion")
     tier.finds(hub, "cold-erased-space")
-    tier.fails(hub.run("space", "leave", "s", "--erase", "--force"), "of an erased space", "a second attempt")
+    tier.fails(hub.run("space", "leave", "s", "--erase", "--force"),
+               "of an erased space", "a second attempt")
     checks.that("of an erased space" in hub.run("backup", tier.place.path("backup")).err,
                 "a backup lacks the pending deletion, and says so")
     tier.fails(hub.run("init", "--cold-tier", "off"), "of an erased space", "the tier stays")
@@ -304,7 +306,8 @@ def rehearsal(tier):
         tier.reads(copy, "in a rehearsal", ["older"])
         for line in ("content clean s --replaced", "erase s c older"):
             tier.fails(copy.run(*line.split()), "another copy of this node", line)
-    tier.fails(copied.run("space", "leave", "s", "--erase", "--force"), "another copy of this node", "leaving")
+    tier.fails(copied.run("space", "leave", "s", "--erase", "--force"),
+               "another copy of this node", "leaving")
     checks.equal(tier.objects(), before, "the copies change no object")
     tier.reads(hub, "after the rehearsal")
     do(hub, "erase", "s", "c", "newer")

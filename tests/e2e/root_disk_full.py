@@ -123,7 +123,8 @@ def one(checks, place, kind):
     checks.that(node.start(), f"{kind}: it starts on the full disk")
     taken += refused(checks, node, kind, "second")
     goes_on(checks, node, taken, kind, "after a kill")
-    checks.equal(node.run("space", "leave", "t", "--erase", "--force").code, 0, f"{kind}: it erases a space")
+    checks.equal(node.run("space", "leave", "t", "--erase", "--force").code,
+                 0, f"{kind}: it erases a space")
     with open(node.log, encoding="utf-8") as log:
         checks.that("is full" in log.read(), f"{kind}: the log says so")
     os.unlink(filler)

@@ -87,7 +87,7 @@ def rounds_with_a_label(place, checks):
     checks.that(sync(laptop, hub) and gets(hub, "second"), "and a member that lacks our grant")
     keys = do(laptop, "key", "rotate")[0]
     do(hub, "put", "s", "r", "third", "x")
-    checks.that(sync(laptop, hub) and shows(hub, keys["id"], "unlabelled")
+    checks.that(not sync(laptop, hub) and shows(hub, keys["id"], "unlabelled")
                 and not has(laptop, "third"), "a new key announces itself, and receives nothing")
     assert sync(founder, hub)
     do(founder, "access", "replace", "s", keys["previous"], keys["id"][:16], "--label", "eu")

@@ -137,8 +137,9 @@ def budget(scene, checks):
 def manual_during_timed(scene, checks):
     a, b = backlog_of(scene, 40)
     assert b.start(peers=[a.address()], extra=[*TIMED, "--rate", "20kB", "-v"]) and arrives(a, "0")
-    report = do(b, "sync", "--timeout", "5")
-    checks.that(report["peers"] == 1 and report["more"], "a manual sync runs at once", report)
+    answer = b.run("sync", "--timeout", "5")
+    checks.that(answer.code == 1 and "with 1 peer; more changes remain" in answer.out,
+                "a manual sync runs at once, and fails at its timeout", answer)
     checks.that(logs(b, "replaced by a manual sync"), "and ends the timed one")
 
 

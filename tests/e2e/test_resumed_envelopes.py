@@ -141,7 +141,8 @@ def withdrawn(scene, checks):
     checks.that(stored and not any(opens(data, revoked) for data in stored),
                 "an upload to a revoked device is not finished")
     write(scene, a)
-    for node, words in ((b, ("space", "leave", "s", "--erase", "--force")), (a, ("erase", "s", "c", "k"))):
+    for node, words in ((b, ("space", "leave", "s", "--erase", "--force")),
+                        (a, ("erase", "s", "c", "k"))):
         assert advance(node) and partial(node)
         do(node, *words)
         checks.equal(partial(node), [], "erasing removes the part")

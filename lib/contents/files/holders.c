@@ -231,7 +231,8 @@ static bool holders_selects(const struct msy_cstore_info *info, uint64_t flags)
             (info->flags & MSY_CSTORE_OWN_COPY) != 0);
 }
 
-/* Returns the number of copies that a COPIES request needs. */
+/* Returns the number of copies that a COPIES request needs. With MSY_FILES_WANTED, a peer that
+ * selects its files and lacks none counts as one. */
 static uint64_t holders_needed(struct msy_files_space *own, const struct msy_files_request *request)
 {
     struct msy_transfer_peer peer;

@@ -7,6 +7,7 @@
 #include "files/files.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "node/node_status.h"
 
 static bool sole_is_folder(meshsync_space *space, const char *collection)
 {
@@ -70,18 +71,22 @@ static meshsync_status sole_await_files(meshsync_space *space, struct msy_kept_f
     return msy_content_call_end(&call, status, "delivering the files", error);
 }
 
+/* Asking about every file costs traffic, so the peers' own reports suffice if they lack nothing. A
+ * peer that has just learned of its first file has not reported yet. */
 static bool sole_has_waiting_peer(meshsync_space *space)
 {
     struct msy_files *files = space->node->files;
+    meshsync_space_peer connected = {.size = sizeof connected};
     struct msy_transfer_peer peer;
-    bool waits = false;
+    bool lacks = false, has_report = false;
     msy_files_take_turn(files);
-    for (uint32_t i = 0; !waits && msy_transfer_peer(files->transfer, space->number, i, &peer);
-         i++) {
-        waits = peer.summary.missing_contents > 0;
+    for (uint32_t i = 0; msy_transfer_peer(files->transfer, space->number, i, &peer); i++) {
+        lacks = lacks || peer.summary.missing_contents > 0;
+        has_report = has_report || peer.has_summary;
     }
     msy_files_end_turn(files);
-    return waits;
+    return lacks || (!has_report && msy_node_space_peer_at(space->node, space->number, 0,
+                                                           &connected) == MESHSYNC_OK);
 }
 
 static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout_ms,

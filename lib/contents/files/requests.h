@@ -62,8 +62,7 @@ enum msy_files_request_flag {
     MSY_FILES_HINT = 256,     /* DEMAND: fetch in the background, like bytes that are read ahead. */
     MSY_FILES_RETAINED = 512, /* COPIES: only contents that this node retains outside folders. */
     MSY_FILES_PROMISED = 1024, /* With RETAINED: only those that it has added or taken over. */
-    MSY_FILES_WANTED =
-        2048 /* COPIES: only contents that are here. A peer that selects its files and lacks none counts as a copy. */
+    MSY_FILES_WANTED = 2048    /* COPIES: only contents that are here, and that peers want. */
 };
 
 struct msy_files_added {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Syncs with a storage for the last time, and then looks for files that no node is known to keep. */
+/* Syncs with a storage for the last time, and looks for files that no node is known to keep. */
 #include "storage/evacuate.h"
 
 #include "base/internal_collections.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tries the storage, the peers and the relay of a space in turn, until one has all its data. If none
- * answers, earlier sessions may still prove that nothing would be lost. */
+/* Tries the storage, the peers and the relay of a space in turn, until one has all its data. If
+ * none answers, earlier sessions may still prove that nothing would be lost. */
 #include "node/only_copy.h"
 
 #include <meshsync/validator.h>
@@ -8,6 +8,7 @@
 
 #include "base/internal_collections.h"
 #include "base/interrupt.h"
+#include "node/node.h"
 #include "node/node_status.h"
 #include "node/other_members.h"
 #include "node/space_info.h"
@@ -128,7 +129,8 @@ static meshsync_status deliver_send(struct delivery *own, meshsync_error *error)
     meshsync_space *space = own->space;
     meshsync_space_peer peer = {.size = sizeof peer};
     meshsync_sync_report report = {.size = sizeof report};
-    own->has_peers = msy_sync_round_await_peer(space) &&
+    own->has_peers = msy_node_may_wait(space->node, true, NULL) == MESHSYNC_OK &&
+                     msy_sync_round_await_peer(space) &&
                      msy_node_space_peer_at(space->node, space->number, 0, &peer) == MESHSYNC_OK;
     if (!own->has_peers) {
         return MESHSYNC_OK;

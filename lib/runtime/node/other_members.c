@@ -2,8 +2,8 @@
 /* Lists the other members of a space, and reads how far each was last known to be in sync. */
 #include "node/other_members.h"
 
-#include "access/last_change.h"
 #include "node/device_keys.h"
+#include "state/state.h"
 
 enum { MEMBERS_BYTES_MAX = 32 << 20 }; /* A million devices. */
 

@@ -10,7 +10,6 @@
 #include "node/node_status.h"
 #include "node/only_copy.h"
 #include "node/other_members.h"
-#include "node/space_info.h"
 #include "node/storage_hooks.h"
 #include "node/sync_backlog.h"
 #include "node/wait_replication.h"
@@ -30,7 +29,7 @@ enum { ROUND_STORE_MS = 5000, ROUND_CLOCK_MS = 15000 };
 /* How long a space without a peer waits for one: while a dial is under way, and for a peer that
  * dials this node or is still opening its spaces. */
 enum { ROUND_PEER_DIAL_MS = 10000, ROUND_PEER_GRACE_MS = 1000 };
-/* Rounds in one call without a budget. An admission takes two, and so does a tag through a relay. */
+/* Rounds in one call without a budget. An admission, for example, takes two. */
 enum { ROUND_ATTEMPTS_MAX = 3 };
 
 static const char round_no_peer[] =
@@ -392,7 +391,6 @@ bool msy_sync_round_await_peer(meshsync_space *space)
 {
     meshsync_node *node = space->node;
     return (node->client != NULL || msy_network_started(node->network)) &&
-           msy_node_may_wait(node, true, NULL) == MESHSYNC_OK &&
            round_await_peer(space, msy_clock_mono_ms(), UINT64_MAX);
 }
 
@@ -400,13 +398,14 @@ bool msy_sync_round_await_peer(meshsync_space *space)
 static bool round_has_missed(meshsync_space *space, uint64_t first)
 {
     meshsync_space_relay relay = {.size = sizeof relay};
-    meshsync_space_info info = {.size = sizeof info};
+    meshsync_refusal refusal = {.size = sizeof refusal};
     char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
     return msy_network_space_round(space->node->network, space->number) < first &&
            msy_courier_hooks.describe(space, &relay) != MESHSYNC_OK &&
            msy_storage_hooks.url(space, url, NULL) == MESHSYNC_OK && url[0] == '\0' &&
-           msy_admin_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
-           (info.joined == 0 || msy_other_members_exist(space));
+           msy_wait_refusal(space->node, space->number, &refusal) == MESHSYNC_OK &&
+           refusal.reason != MESHSYNC_REFUSAL_LEFT &&
+           (refusal.reason != MESHSYNC_REFUSAL_NONE || msy_other_members_exist(space));
 }
 
 /* A round ends with the last connected peer, so it may have missed a space whose peer connects
@@ -556,6 +555,20 @@ static meshsync_status round_complete(meshsync_node *node, struct msy_mesh_event
                : status;
 }
 
+/* With a budget, a rest is no failure as long as rounds make progress. */
+static meshsync_status round_partial(meshsync_node *node, struct msy_mesh_event event,
+                                     struct msy_pace_round *round, meshsync_error *error)
+{
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), event.lsn_last);
+    meshsync_status status = round_once(node, MSY_ROUND_CALLER, event, round, error);
+    if (status != MESHSYNC_OK || round->more || round->peers == 0) {
+        return status;
+    }
+    status = round_check_files(node, &deadline, error);
+    round->more = status != MESHSYNC_OK;
+    return round->in_bytes + round->out_bytes > 0 ? MESHSYNC_OK : status;
+}
+
 /* ---- Running a round ---- */
 
 /* A caller does not wait out a timed round, whose budget and timeout are not the caller's. */
@@ -609,9 +622,9 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
     const bool runs = round_acquire(node, owner);
     meshsync_error why = {.status = MESHSYNC_OK};
     if (runs) {
-        status = owner == MSY_ROUND_CALLER && bytes_max == 0
-                     ? round_complete(node, event, &round, &why)
-                     : round_once(node, owner, event, &round, &why);
+        status = owner != MSY_ROUND_CALLER ? round_once(node, owner, event, &round, &why)
+                 : bytes_max != 0          ? round_partial(node, event, &round, &why)
+                                           : round_complete(node, event, &round, &why);
     }
     if (status != MESHSYNC_OK) {
         (void)msy_fail_from(error, status, &why, "%s", why.message);

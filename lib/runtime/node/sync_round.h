@@ -17,7 +17,8 @@ enum msy_round_owner {
     MSY_ROUND_YIELDING /* Still the timer, which must end its round for a waiting caller. */
 };
 
-/* Runs one sync round and blocks until it ends. A bytes_max of 0 means no limit, and then anything that remains is an E_TIMEOUT with MESHSYNC_REASON_SYNC_INCOMPLETE. */
+/* Runs one sync round and blocks until it ends. A bytes_max of 0 means no limit, and then
+ * anything that remains is an E_TIMEOUT with MESHSYNC_REASON_SYNC_INCOMPLETE. */
 meshsync_status msy_sync_round_run(meshsync_node *node, uint64_t bytes_max, uint64_t timeout_ms,
                                    meshsync_sync_report *report, meshsync_error *error);
 /* The same for a timed round. Returns E_BUSY if it has given way to msy_sync_round_run(). */

@@ -283,21 +283,21 @@ static meshsync_status space_note_session(const meshsync_contact *contact, void 
     return MESHSYNC_OK;
 }
 
-/* Starts a stopped node that is about to discard a space, so that it can announce its departure. That
- * must neither publish writes that the user is discarding, nor sync a folder or another space. */
+/* True if going online would sync nothing but the space's own values. */
+static bool space_stands_alone(struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_folder_info folder = {.size = sizeof folder};
+    meshsync_space *other = NULL;
+    return meshsync_space_at(ctx->node, 1, &other) == MESHSYNC_E_END &&
+           meshsync_folder_at(space, 0, &folder, NULL) == MESHSYNC_E_END;
+}
+
+/* Starts a stopped node so that it can announce its departure, without publishing the writes that
+ * the user is discarding. */
 static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *space)
 {
     enum { CONNECT_MS = 3000 };
     meshsync_space_relay relay = {.size = sizeof relay};
-    meshsync_folder_info folder = {.size = sizeof folder};
-    meshsync_space_info info = {.size = sizeof info};
-    meshsync_space *other = NULL;
-    if (ctx->running || ctx->beside || meshsync_space_at(ctx->node, 1, &other) != MESHSYNC_E_END ||
-        meshsync_folder_at(space, 0, &folder, NULL) != MESHSYNC_E_END ||
-        meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK || info.left != 0 ||
-        info.space_version < 2) {
-        return;
-    }
     bool met = false;
     if (meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK && relay.unsent_changes == 0 &&
         relay.unsent_files == 0) {
@@ -311,15 +311,33 @@ static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *spa
     }
 }
 
-/* A stopped node can deliver its data only if it is started. */
-static void space_connect_to_deliver(struct cli_context *ctx, meshsync_space *space)
+/* A stopped node goes online to announce its departure only if that syncs nothing else, and to
+ * deliver data in any case. */
+static meshsync_status space_erase(struct cli_context *ctx, meshsync_space *space,
+                                   meshsync_error *error)
 {
     meshsync_space_info info = {.size = sizeof info};
-    if (!ctx->running && !ctx->beside &&
-        meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
-        (info.members > 1 || info.joined == 0)) {
+    const bool may_start = !ctx->running && !ctx->beside &&
+                           meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK &&
+                           info.left == 0;
+    const bool departs = may_start && info.space_version >= 2 && space_stands_alone(ctx, space);
+    if (cli_given(&ctx->args, CLI_OPT_FORCE_DISCARD)) {
+        if (departs) {
+            space_connect_to_depart(ctx, space);
+        }
+        return meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, error);
+    }
+    if (!departs) {
+        const meshsync_status status = meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error);
+        if (status == MESHSYNC_OK || !may_start ||
+            meshsync_error_reason(error) != MESHSYNC_REASON_ONLY_COPY) {
+            return status;
+        }
+    }
+    if (info.members > 1 || info.joined == 0) {
         (void)!meshsync_node_start(ctx->node, NULL); /* The library refuses if that matters. */
     }
+    return meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error);
 }
 
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
@@ -342,16 +360,9 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     tokens_migrate(ctx->node);
-    const meshsync_leave what = !erase ? MESHSYNC_LEAVE_KEEP
-                                : cli_given(&ctx->args, CLI_OPT_FORCE_DISCARD)
-                                    ? MESHSYNC_LEAVE_DISCARD
-                                    : MESHSYNC_LEAVE_ERASE;
-    if (erase) {
-        (what == MESHSYNC_LEAVE_ERASE ? space_connect_to_deliver : space_connect_to_depart)(ctx,
-                                                                                            space);
-    }
     meshsync_error error = {.status = MESHSYNC_OK};
-    const meshsync_status status = meshsync_space_leave(space, what, &error);
+    const meshsync_status status = erase ? space_erase(ctx, space, &error)
+                                         : meshsync_space_leave(space, MESHSYNC_LEAVE_KEEP, &error);
     if (status != MESHSYNC_OK) {
         return only_copy_error(ctx, status, &error);
     }

@@ -240,6 +240,12 @@ static bool sync_folders(struct progress *progress, bool warns)
     return synced;
 }
 
+/* An incomplete round has still made progress, which the command goes on to use. */
+static bool sync_has_failed(meshsync_status status, const meshsync_error *error)
+{
+    return status != MESHSYNC_OK && meshsync_error_reason(error) != MESHSYNC_REASON_SYNC_INCOMPLETE;
+}
+
 /* A node that runs only for this command finishes its uploads to the cold tier, and then fetches
  * the files for which it had no room. */
 static meshsync_status sync_exchange(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms,
@@ -249,14 +255,14 @@ static meshsync_status sync_exchange(struct cli_context *ctx, uint64_t budget, u
     const uint64_t until_ms = deadline.stall_ms != 0 ? UINT64_MAX : deadline.at_ms;
     uint64_t uploaded = 0;
     meshsync_status status = MESHSYNC_OK;
-    for (bool repeats = true; repeats && status == MESHSYNC_OK;) {
+    for (bool repeats = true; repeats;) {
         const meshsync_sync_report before = *report;
         const uint64_t uploaded_before = uploaded;
         status = meshsync_node_sync(ctx->node, budget, timeout_ms, report, error);
         report->in_bytes += before.in_bytes;
         report->out_bytes += before.out_bytes;
-        const bool is_flushed =
-            status != MESHSYNC_OK || ctx->running || cold_tier_flush(ctx, until_ms, &uploaded);
+        const bool is_flushed = sync_has_failed(status, error) || ctx->running ||
+                                cold_tier_flush(ctx, until_ms, &uploaded);
         report->more = report->more != 0 || !is_flushed;
         repeats =
             is_flushed && uploaded > uploaded_before && budget == 0 && monotonic_ms() < until_ms;
@@ -326,7 +332,7 @@ static int sync_round(struct cli_context *ctx, uint64_t begin_ms, uint64_t budge
         status =
             confirmations_sync(&progress, budget == 0 ? begin_ms : 0, &report, &differs, &error);
     }
-    if (status != MESHSYNC_OK && meshsync_error_reason(&error) != MESHSYNC_REASON_SYNC_INCOMPLETE) {
+    if (sync_has_failed(status, &error)) {
         return cli_error(ctx, status, &error);
     }
     const bool is_partial = status == MESHSYNC_OK && budget != 0 && report.more != 0;
