@@ -71,7 +71,7 @@ MAY_INCLUDE = {
             "ipc/server.h", "node/keep_lineage.h", "net/proxy.h", "bucket/bucket.h",
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
             "node/report_record.h", "node/storage_hooks.h", "node/table_hooks.h",
-            "state/feed_resume.h", "state/cache_facts.h", "state/read_set.h"),
+            "state/feed_resume.h", "state/cache_facts.h", "state/read_set.h", "node/only_copy.h"),
     "content": TOOLS,
     "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "store/resident.h",
                       "store/health.h", "store/lmdb_map_size.h", "content/content.h",
