@@ -373,7 +373,7 @@ static void write_revoked(struct mesh_node *nodes, const struct workload *load)
     mesh_wait(&nodes[1], &nodes[0]);
     kit_ok(meshsync_peer_add(nodes[2].node, nodes[1].address, &error), &error, "peer");
     mesh_offline(&nodes[0]);
-    kit_ok(meshsync_access_revoke(nodes[0].space, id, MESHSYNC_REVOKE_DEVICE, &error), &error,
+    kit_ok(meshsync_access_revoke(nodes[0].space, id, MESHSYNC_REVOKE_OFFLINE, &error), &error,
            "revoke");
     write_pass(&nodes[1], load, 3, false);
     mesh_wait(&nodes[2], &nodes[1]);

@@ -50,6 +50,7 @@ collection_ensure:merge_name txn_commit_queued:options transact:options transact
 txn_retry:message error_reason:error
 space_create_with:plan space_create_with:key access_recover:instead
 access_recover_with:instead access_recover_with:label access_replace_with:label
+access_recover_flags:instead access_recover_flags:label access_replace_flags:label
 space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
 table_stream:options table_drop_column:lineage table_drop_column:token table_add_column:lineage

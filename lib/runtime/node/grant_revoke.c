@@ -412,8 +412,9 @@ static meshsync_status decide_next_ticket(struct decide *decide, const struct de
         .revoked = msy_buf_bytes(&decide->revoked),
         .unlimited = call->has_storage,
         .all = (call->flags & MESHSYNC_REVOKE_ALL_TICKETS) != 0};
-    if ((decide->revoked.len == 0 && !closing.all) ||
-        (call->flags & MESHSYNC_REVOKE_KEEP_TICKETS) != 0) {
+    /* All nodes of a simulation join with one ticket, which its caller cannot replace. */
+    const bool closes = decide->revoked.len > 0 && decide->space->node->simulation == NULL;
+    if ((!closes && !closing.all) || (call->flags & MESHSYNC_REVOKE_KEEP_TICKETS) != 0) {
         return MESHSYNC_E_END;
     }
     const meshsync_status status = msy_invites_close_next(&closing, id, request);
@@ -469,10 +470,11 @@ static meshsync_status decide_build(struct decide *decide, struct decide_call *c
                                     meshsync_error *error)
 {
     char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
-    call->has_storage =
-        call->revoked != NULL &&
-        (msy_storage_hooks.url(call->space, url, NULL) != MESHSYNC_OK || url[0] != 0);
-    const meshsync_status status = decide_init(decide, call->space, call->author, error);
+    meshsync_status status =
+        call->revoked != NULL ? msy_storage_hooks.url(call->space, url, error) : MESHSYNC_OK;
+    call->has_storage = url[0] != '\0';
+    *decide = (struct decide){.space = call->space};
+    status = status == MESHSYNC_OK ? decide_init(decide, call->space, call->author, error) : status;
     return status == MESHSYNC_OK ? call->build(decide, call) : status;
 }
 

@@ -230,13 +230,15 @@ static void test_tickets_that_are_on_record(void **state)
     meshsync_invite invite = {.size = sizeof invite};
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
-    int found = 0;
+    int found = 0, closed = 0;
     (void)state;
     API_OK(meshsync_invite_create(world.spaces[0], &wish, ticket, &error));
     assert_memory_equal(ticket, "mst2", 4);
     API_OK(meshsync_invite_create(world.spaces[0], &mine, ticket, &error));
     while (meshsync_invite_next(world.spaces[0], &invite, &error) == MESHSYNC_OK) {
-        assert_int_equal(invite.open, 1);
+        /* Earlier tests have revoked two of the three devices that used the other tickets. */
+        closed += invite.open == 0 ? 1 : 0;
+        assert_true(invite.open == 1 || invite.uses == 0);
         if (invite.uses == 3) {
             assert_int_equal(invite.rights, MESHSYNC_ROLE_READER);
             memcpy(id, invite.id, sizeof id);
@@ -254,13 +256,16 @@ static void test_tickets_that_are_on_record(void **state)
     }
     assert_int_equal(error.status, MESHSYNC_E_END);
     assert_int_equal(found, 311);
+    assert_int_equal(closed, 2);
     bring(0, 2);
     API_FAILS(MESHSYNC_E_REFUSED, meshsync_invite_withdraw(world.spaces[2], id, &error));
     API_OK(meshsync_invite_withdraw(world.spaces[0], id, &error));
     memset(invite.id, 0, sizeof invite.id);
     while (meshsync_invite_next(world.spaces[0], &invite, &error) == MESHSYNC_OK) {
-        assert_int_equal(invite.open, invite.uses != 3);
+        assert_true(invite.uses == 0 || invite.open == (invite.uses != 3));
+        closed -= invite.uses == 0 && invite.open == 0 ? 1 : 0;
     }
+    assert_int_equal(closed, 0);
     id[0] ^= 1;
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_invite_withdraw(world.spaces[0], id, &error));
 }
@@ -334,7 +339,7 @@ static void test_arguments_without_sense(void **state)
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ROLE_MEMBER, 1, &error));
     API_FAILS(MESHSYNC_E_INVALID, grant(0, 1, MESHSYNC_ROLE_MEMBER, 16, &error));
     API_FAILS(MESHSYNC_E_INVALID,
-              meshsync_access_revoke(world.spaces[0], world.ids[1], (meshsync_revoke)4, &error));
+              meshsync_access_revoke(world.spaces[0], world.ids[1], (meshsync_revoke)64, &error));
     API_FAILS(MESHSYNC_E_INVALID,
               meshsync_access_revoke(world.spaces[0], NULL, MESHSYNC_REVOKE_DEVICE, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_invite_create(world.spaces[0], &wish, ticket, &error));

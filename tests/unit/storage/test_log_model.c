@@ -176,7 +176,9 @@ static void administer(void)
     } else { /* This replaces the key. */
         API_OK(meshsync_access_grant(space, &grant, &error));
         team.at[0].requests_left = draw(24);
-        API_OK(meshsync_access_revoke(space, grant.device, MESHSYNC_REVOKE_DEVICE, &error));
+        API_OK(meshsync_access_revoke(
+            space, grant.device,
+            (meshsync_revoke)(MESHSYNC_REVOKE_OFFLINE | MESHSYNC_REVOKE_KEEP_TICKETS), &error));
         team.at[0].requests_left = -1;
     }
     model.is_busy[0] = false;
