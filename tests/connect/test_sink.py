@@ -309,7 +309,7 @@ def revocation(checks, place, lagging=False):
     else:
         tap.until(op="put", key="extra")
     checks.equal(tap.table()["k"], {"value": "bad"}, "the replica has the write")
-    admin.must("access", "revoke", "s", thief.must("id").one()["id"])
+    admin.must("access", "revoke", "s", thief.must("id").one()["id"], "--offline")
     admin.start(peers=[node.listen])
     wait(lambda: node.values("c") == {"k": "good"})
     tap.until(op="reset.end")
@@ -335,7 +335,7 @@ def revocation_in_crash(checks, place):
     while tap.line().get("data", {}).get("current") != {"value": "bad"}:
         pass
     node.kill()
-    admin.must("access", "revoke", "s", thief.must("id").one()["id"])
+    admin.must("access", "revoke", "s", thief.must("id").one()["id"], "--offline")
     admin.start()
     node.configure().start()
     wait(lambda: node.values("c") == {"k": "good"})

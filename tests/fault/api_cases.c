@@ -833,7 +833,9 @@ const struct api_case api_cases[] = {
      "meshsync_access_invited meshsync_access_replace meshsync_access_recover "
      "meshsync_access_replace_with meshsync_access_recover_with meshsync_rotation_step_at "
      "meshsync_access_previous_at meshsync_access_inherited_at meshsync_access_current "
-     "meshsync_access_next_key meshsync_invite_next_open "
+     "meshsync_access_next_key meshsync_invite_next_open meshsync_access_next_ticket "
+     "meshsync_access_next_excluded meshsync_access_replace_flags meshsync_access_recover_flags "
+     "meshsync_invite_withdraw_flags "
      "meshsync_decision_next meshsync_invite_create meshsync_invite_next meshsync_invite_withdraw",
      case_decide},
     {"meshsync_space_upgrade meshsync_space_upgrade_to meshsync_access_set_name "

@@ -151,6 +151,16 @@ static meshsync_status decide_about(struct api_world *world, meshsync_space *spa
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
     if (status == MESHSYNC_OK) {
+        uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+        uint64_t changes = 0;
+        status =
+            meshsync_access_next_ticket(space, second, MESHSYNC_REVOKE_DEVICE, id, &world->error);
+        if (status == MESHSYNC_E_END) {
+            status = meshsync_access_next_excluded(space, id, &changes, &world->error);
+        }
+        status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    if (status == MESHSYNC_OK) {
         status = meshsync_access_revoke(space, second, MESHSYNC_REVOKE_INVITED, &world->error);
     }
     return status == MESHSYNC_OK ? meshsync_decision_next(space, &decision, &world->error) : status;

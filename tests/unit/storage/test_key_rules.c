@@ -134,7 +134,9 @@ static void an_excluded_erasure_does_not_stand_in_for_the_next(void **state)
     SYNC(1);
     erase(1, "other");
     SYNC(2);
-    API_OK(meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_STOLEN, &error));
+    API_OK(meshsync_access_revoke(
+        SPACE(0), team.at[1].id,
+        (meshsync_revoke)(MESHSYNC_REVOKE_STOLEN | MESHSYNC_REVOKE_KEEP_TICKETS), &error));
     SYNC(2);
     erase(2, "person");
     SYNC(0);
@@ -160,7 +162,11 @@ static void a_reader_awaits_the_last_search_of_the_packs(void **state)
     erase(0, "person");
     SYNC(2);
     team.at[0].requests_left = 0;
-    API_OK(meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_DEVICE, &error));
+    API_FAILS(MESHSYNC_E_UNREACHABLE,
+              meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_DEVICE, &error));
+    API_OK(meshsync_access_revoke(
+        SPACE(0), team.at[1].id,
+        (meshsync_revoke)(MESHSYNC_REVOKE_OFFLINE | MESHSYNC_REVOKE_KEEP_TICKETS), &error));
     team.at[0].requests_left = -1;
     API_OK(team_sync(0, MESHSYNC_STORAGE_NO_FILES, &error));
     API_OK(meshsync_erase(SPACE(2), NULL, &report, &error));
@@ -212,7 +218,9 @@ static struct shelf_object *withhold_a_value(bool overwrites)
     API_OK(team_sync(1, MESHSYNC_STORAGE_COMPACT, &error));
     withholds = false;
     struct shelf_object *forged = shelf_last("log/");
-    API_OK(meshsync_access_revoke(SPACE(0), team.at[1].id, MESHSYNC_REVOKE_STOLEN, &error));
+    API_OK(meshsync_access_revoke(
+        SPACE(0), team.at[1].id,
+        (meshsync_revoke)(MESHSYNC_REVOKE_STOLEN | MESHSYNC_REVOKE_KEEP_TICKETS), &error));
     forged->is_present = true;
     return forged;
 }

@@ -37,7 +37,9 @@ static void invite(int member, meshsync_invite wish)
 
 static void revoke_device(int member, meshsync_revoke how)
 {
-    API_OK(meshsync_access_revoke(SPACE(0), team.at[member].id, how, &error));
+    /* Later members join with the team's ticket too. */
+    API_OK(meshsync_access_revoke(SPACE(0), team.at[member].id,
+                                  (meshsync_revoke)(how | MESHSYNC_REVOKE_KEEP_TICKETS), &error));
 }
 
 static void members_never_meet(void **state)
