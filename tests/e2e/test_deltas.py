@@ -82,7 +82,7 @@ def events(checks: support.Checks, pair: Pair, bundle: str) -> None:
 
     pair.b.stop()
     pair.put("model-3", edited(data, b"post"))
-    do(pair.a, "bundle", "create", "s", f"{bundle}.keys")
+    do(pair.a, "bundle", "create", "s", f"{bundle}.keys", "--no-content")
     do(pair.b, "bundle", "apply", f"{bundle}.keys")
     do(pair.b, "bundle", "request", "s", f"{bundle}.request")
     do(pair.a, "bundle", "create", "s", bundle, "--since", f"{bundle}.request", "--content")

@@ -119,7 +119,7 @@ def with_a_secret(place, checks):
     checks.that(VALUE.encode() not in piped(node, *create, "--encrypt"), "a protected key signs")
     do(node, "encrypt", *unlock)
     checks.that(VALUE.encode() not in piped(node, *create), "an encrypted node encrypts by default")
-    plain = piped(node, *create, "--plaintext")
+    plain = piped(node, *create, "--plaintext", "--no-content")
     checks.that(VALUE.encode() in plain, "unless it is told not to")
     with subprocess.Popen([MESHNODE, "-d", node.folder, "bundle", "apply", "-", *unlock],
                           stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as process:

@@ -61,7 +61,7 @@ class Machine:
         """Sends the changes in a bundle, which has no bytes of files unless the options say so."""
         bundle = self.data.parent / "bundle"
         self("folder", "sync", "lab")
-        self("bundle", "create", "lab", bundle, *options)
+        self("bundle", "create", "lab", bundle, *(options or ["--no-content"]))
         other("bundle", "apply", bundle, "--trust")
         bundle.unlink()
 

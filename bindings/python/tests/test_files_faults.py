@@ -176,9 +176,9 @@ def test_a_broken_content_store_does_not_prevent_a_backup(tmp_path):
     data.touch()
     with ms.open(tmp_path / "n", network=False) as node:
         with pytest.raises(ms.Error, match="content store"):
-            node.backup(tmp_path / "backup", content=True)
-        node.backup(tmp_path / "backup")
-    meshnode(tmp_path / "n", "bundle", "create", "lab", tmp_path / "bundle")
+            node.backup(tmp_path / "backup")
+        node.backup(tmp_path / "backup", content=False)
+    meshnode(tmp_path / "n", "bundle", "create", "lab", tmp_path / "bundle", "--no-content")
     ms.restore(tmp_path / "backup", tmp_path / "restored")
     with ms.open(tmp_path / "restored", network=False) as node:
         assert list(node.space("lab").files("t")) == ["f"]

@@ -319,7 +319,9 @@ static void test_restoring_what_a_lost_machine_replaced(void **state)
     user_write_sized(B, "tiny", "5", 0);
     host_open(B);
     host_sync(B);
-    API_OK(meshsync_bundle_create(hosts[B].space, bundle, NULL, NULL, &error));
+    const meshsync_content_options bare = {.size = sizeof bare,
+                                           .flags = MESHSYNC_ARCHIVE_NO_CONTENT};
+    API_OK(meshsync_bundle_create_with(hosts[B].space, bundle, NULL, &bare, NULL, &error));
     host_close(B);
     user_write(A, "y", "6");
     host_open(A);
