@@ -686,7 +686,7 @@ def test_a_reinstated_erasure_empties_a_folder(tmp_path, exchange):
 
 def test_a_wait_for_files_skips_a_tagged_file_whose_erasure_is_unfinished(tmp_path):
     def send(source, node):
-        source.create_bundle(tmp_path / "bundle")
+        source.create_bundle(tmp_path / "bundle", content=False)
         node.apply_bundle(tmp_path / "bundle")
         (tmp_path / "bundle").unlink()
 
