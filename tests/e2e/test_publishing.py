@@ -161,6 +161,10 @@ def unreachable(ada, ben):
     for words in ((), ("--at", "v1"), ("--at", "main", "--offline")):
         ben.pulls(one, *words, *brief)
     ada.pulls(one, "--at", "main")
+    ada.must("backup", "saved")
+    remove(ada.home / "meshnode-data")
+    ada.must("restore", "saved")
+    refuses(ada, "--offline", "pull", "d", "--at", "main", *brief, code=3)
     for more in ((), ("--detach",)):
         ben.add(two)
         refuses(ben, "only on this machine", "push", "d", *more, *brief)

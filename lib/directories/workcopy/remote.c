@@ -282,8 +282,17 @@ static bool remote_is_founder(const struct msy_wc_call *call)
 
 bool msy_wc_may_be_behind(const struct msy_wc_call *call)
 {
-    if (call->has_synced || msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE)) {
+    meshsync_catch_up gap = {.size = sizeof gap};
+    if (call->has_synced || msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) ||
+        (remote_is_founder(call) && remote_is_alone(call) &&
+         call->storage.problem.status == MESHSYNC_OK)) {
         return false;
+    }
+    meshsync_space_info info = {.size = sizeof info};
+    /* A member may have the versions that a restore or repair has lost. */
+    if (meshsync_space_catch_up_get(call->space, &gap, NULL) == MESHSYNC_OK && !gap.caught_up &&
+        meshsync_space_get_info(call->space, &info, NULL) == MESHSYNC_OK && info.members > 1) {
+        return true;
     }
     /* Without a relay or a storage, the members deliver their pushes to the path's owner. */
     return !msy_wc_is_keeper(call) || !remote_is_founder(call) || remote_relay_state(call) >= 0 ||
