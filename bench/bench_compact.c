@@ -155,7 +155,7 @@ static void erase_some(struct own_store *own, uint64_t keys, const struct kit_op
         kit_key(0, round * keys / options->rounds, key);
         const meshsync_bytes part = meshsync_bytes_of(key);
         const meshsync_erasure erasure = {sizeof erasure, "data", &(meshsync_path){&part, 1}, 1,
-                                          NULL};
+                                          NULL,           0};
         meshsync_erase_report report = {.size = sizeof report};
         meshsync_error error = {0};
         const double start_s = kit_now_s();

@@ -3,7 +3,7 @@
  * @file dependents.h
  * @brief Finding the copies that an erasure does not reach, and the state that outlives a drop.
  *
- * These functions only read, and are in libmeshsync-ml. See docs/guides/dependent-state.md.
+ * These functions are in libmeshsync-ml. See docs/guides/dependent-state.md.
  *
  * Threads: the functions in this header may be called from any thread except the network thread.
  */
@@ -23,7 +23,7 @@ typedef struct meshsync_dependent {
     meshsync_path path;     /**< The path to erase. It has no parts for a setting. */
     const char *reason;     /**< Why it is listed, as a sentence. */
     const char *command;    /**< The command that removes it, quoted for a POSIX shell. It is
-                                 empty for a "source". */
+                                 empty if there is none. */
 } meshsync_dependent;
 
 /** Receives a result. Returns 0 to continue, or else cancels the call. */
@@ -36,6 +36,8 @@ typedef struct meshsync_dependents_options {
     meshsync_dependent_fn found;     /**< Receives each result. Required. */
     meshsync_interrupt_fn interrupt; /**< Can cancel the call, or NULL. */
     void *user;                      /**< Passed to both functions. */
+    uint64_t dismiss;                /**< 1 to make meshsync_erase_with_copies() accept the copies
+                                          that remain, and never list them again. Since 0.6. */
 } meshsync_dependents_options;
 
 /**
@@ -54,6 +56,39 @@ typedef struct meshsync_dependents_options {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
                         const meshsync_dependents_options *options, meshsync_error *error);
+
+/**
+ * Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because
+ * it cannot search for values that are destroyed. The callback also runs if the erasure fails.
+ *
+ * Besides the kinds of meshsync_erasure_copies(), "file" is a file in a pushed path, and
+ * "unsearched" a search that failed.
+ *
+ * @param erasure  The data to erase, or NULL to list the copies that earlier calls have left. The
+ *                 report then has MESHSYNC_HELD_BY_COPY until each is removed or dismissed.
+ *
+ * @threads Any, but not in a callback. Blocks on the disk.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_erase_with_copies(meshsync_space *space, const meshsync_erasure *erasure,
+                           const meshsync_dependents_options *options,
+                           meshsync_erase_report *report, meshsync_error *error);
+
+/**
+ * Get the version whose table encodes the typed keys of an erasure. For a table that was dropped,
+ * that is its last readable version.
+ *
+ * @param[out] version  A buffer of 2 * MESHSYNC_TOKEN_BYTES_MAX bytes. Receives a text for
+ *                      meshsync_snapshot_open_at(), or "" for the current state.
+ *
+ * @threads Any. Reads the store, and for a dropped table the log since the drop.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erasure_key_version(meshsync_space *space,
+                                                                             const char *collection,
+                                                                             char *version,
+                                                                             meshsync_error *error);
 
 /**
  * List the state that refers to a collection by name, and stays when the collection is dropped. The

@@ -25,6 +25,20 @@
 
 MESHSYNC_BEGIN_DECLS
 
+/** Bits of meshsync_erasure.flags. */
+typedef enum meshsync_erase_flag {
+    MESHSYNC_ERASE_IF_PRESENT = 1, /**< Also accept a path of which this node has no trace. */
+    MESHSYNC_ERASE_ONLY_HERE = 2   /**< Spare the related branches. */
+} meshsync_erase_flag;
+
+/** A value of meshsync_erase_report.held_by: a snapshot from before the erasure is still open, in
+ * this or another process, so the data file cannot be overwritten yet. */
+#define MESHSYNC_HELD_BY_READER 101
+/** Another value: the node's folder has a file that a repair set aside. The report names it. */
+#define MESHSYNC_HELD_BY_DAMAGED_FILE 102
+/** Another value, which only meshsync_erase_with_copies() reports: the listed copies remain. */
+#define MESHSYNC_HELD_BY_COPY 103
+
 /**
  * Selects the data to erase. Set unused members to zero. The struct is used only during the call.
  */
@@ -35,6 +49,7 @@ typedef struct meshsync_erasure {
                                      descendants. */
     size_t paths_count;         /**< Number of paths. */
     const char *why;            /**< The reason to record in the history, or NULL. */
+    uint64_t flags;             /**< Bits of enum meshsync_erase_flag. Since 0.6. */
 } meshsync_erasure;
 
 /** The progress of erasures on this node. */
@@ -45,7 +60,8 @@ typedef struct meshsync_erase_report {
                                  if none was written. */
     int32_t held_by; /**< MESHSYNC_HELD_BY_NOTHING if all erasures of the space are complete on this
                           node. MESHSYNC_HELD_BY_ADMINISTRATOR if an erasure awaits an
-                          administrator's acknowledgement. */
+                          administrator's acknowledgement. The other values are defined above,
+                          and in storage.h. */
     uint8_t device[MESHSYNC_NODE_ID_BYTES]; /**< The administrator whose acknowledgement is missing,
                                                  or zeros. */
     char name[MESHSYNC_NAME_BYTES_MAX + 1]; /**< That administrator's name in the space, or "". */
@@ -57,25 +73,29 @@ typedef struct meshsync_erase_report {
  * this node and on every node that receives the change. Concurrent writes to the keys survive.
  * The limits on mass deletion (meshsync_policy) do not apply.
  *
+ * Each path must occur in this node's history, or have been erased before. A key that ends in a
+ * slash, and has never had a value itself, stands for all keys that begin with it. The paths are
+ * also erased in the collection's branches and sources, including deleted branches.
+ *
  * From space version 2 on the device needs all rights, and in a strict space it must be an
  * administrator. The keys are deleted immediately. Their values are destroyed once every
  * administrator has acknowledged the change. If a peer is connected, the call waits up to 3 seconds
  * for the acknowledgements. After that, the node completes the erasure in the background.
  *
  * Each node also deletes the derived files in its folder: frozen tables of the collection,
- * checkouts, old journal records, and the dead letters of the keys. To find
- * copies under other keys, first call meshsync_erasure_copies().
- *
- * Freed pages of the store file keep their old bytes until they are reused or meshsync_shrink() is
- * called.
+ * checkouts, old journal records, and the dead letters of the keys. It then overwrites the unused
+ * parts of its data file, which reads the whole file, so erase many keys with one call. To find
+ * copies under other keys too, use meshsync_erase_with_copies().
  *
  * @param erasure  The data to erase, or NULL to continue earlier erasures and report whether any is
  *                 still pending.
  * @param report   Written only on success. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID      An argument is missing or malformed. Nothing was erased.
- * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist.
+ * @retval MESHSYNC_E_INVALID      An argument is missing or malformed, or a key names a directory
+ *                                 without the slash (MESHSYNC_REASON_DIRECTORY). Nothing was erased.
+ * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist, or a path matches nothing
+ *                                 (MESHSYNC_REASON_NO_MATCH). Nothing was erased.
  * @retval MESHSYNC_E_TYPE         The collection is a counter or a set, or a path into a register
  *                                 has more than one part.
  * @retval MESHSYNC_E_REFUSED      This device is not allowed to erase.
@@ -89,6 +109,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *s
                                                                const meshsync_erasure *erasure,
                                                                meshsync_erase_report *report,
                                                                meshsync_error *error);
+
+/** Receives a collection and a path. Returns 0 to continue, or else cancels the call. */
+typedef int32_t (*meshsync_erasure_path_fn)(void *user, const char *collection,
+                                            const meshsync_path *path);
+
+/**
+ * List the paths that meshsync_erase() would erase, including the files of directories and the
+ * paths in branches. Fails as that function does if the erasure is invalid or matches nothing.
+ *
+ * @threads Any, but not in a callback. Reads the history of each path.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_erasure_paths(meshsync_space *space, const meshsync_erasure *erasure,
+                       meshsync_erasure_path_fn callback, void *user, meshsync_error *error);
 
 /**
  * Get the version of the last erasure that this node had completed when the snapshot was opened. An

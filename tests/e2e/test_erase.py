@@ -8,7 +8,9 @@ it."""
 import json
 import os
 import random
+import subprocess
 import tempfile
+from pathlib import Path
 
 from support import ENCRYPTED, Place, Shapes, converged, digests, main, until
 
@@ -17,9 +19,9 @@ ERASED = [f"k{i}" for i in range(0, KEYS, 15)]
 
 
 def text(key, number):
-    """Short values lie in the state too, long ones only in the log."""
+    """Short values lie in the state too, long ones only in the log, some on overflow pages."""
     word = "SECRET" if key in ERASED else "public"
-    return f"{word}-{key}-{number}-" + "x" * random.Random(key).choice((0, 40, 400))
+    return f"{word}-{key}-{number}-" + "x" * random.Random(key).choice((0, 40, 400, 9000))
 
 
 def writes(checks, place, node, number):
@@ -46,12 +48,8 @@ def ops(node, key):
 
 
 def on_disk(folder, word):
-    found = []
-    for name in os.listdir(folder):
-        if os.path.isfile(os.path.join(folder, name)):
-            with open(os.path.join(folder, name), "rb") as file:
-                found += [name] if word in file.read() else []
-    return found
+    return [path.name for path in Path(folder).rglob("*")
+            if path.is_file() and word in path.read_bytes()]
 
 
 def redacted(node, key):
@@ -69,7 +67,6 @@ def at_tag(node):
 
 def is_clean(checks, node, name):
     checks.equal(node.run("verify", "home").code, 0, f"{name} is sound")
-    checks.equal(node.run("shrink").code, 0, f"{name} shrinks")
     checks.equal(on_disk(node.folder, b"SECRET"), [], f"no file of {name} has an erased value")
     checks.equal(bool(on_disk(node.folder, b"public-k1-0-")), not ENCRYPTED,
                  f"{name} has the others of the first import")
@@ -108,6 +105,8 @@ def everywhere(checks):
         for node in nodes[:4]:
             checks.that(until(lambda one=node: redacted(one, ERASED[-1]), 30), "by itself")
             checks.that(until(lambda one=node: at_tag(one) == KEYS - len(ERASED), 30), "tags too")
+        for node in nodes[:4]:
+            checks.that(until(lambda one=node: not on_disk(one.folder, b"SECRET"), 30), "on disk")
             checks.equal(node.stop(), 0, "it ends")
         for node in nodes:
             is_clean(checks, node, os.path.basename(node.folder))
@@ -154,7 +153,69 @@ def with_administrators(checks):
         checks.that(until(lambda: redacted(member, "last"), 60), "it asks by itself")
 
 
+def what_matches(checks):
+    with Place("erase-match") as place:
+        node = place.node("node")
+        node.run("space", "create", "crm")
+        node.run("collection", "crm", "people", "--key", "id:i8", "--columns", "note:str")
+        for key in "789":
+            node.run("put", "crm", "people", key, json.dumps({"note": f"SECRET{key}"}))
+        for branch in "kept", "gone":
+            checks.equal(node.run("branch", "crm", "people", branch).code, 0, "a branch")
+        checks.equal(node.run("branch", "crm", "gone", "--delete").code, 0, "one is deleted")
+        answer = node.run("erase", "crm", "people", "7", "70")
+        checks.that(answer.code and "--if-present" in answer.err, "a mistyped key", answer)
+        checks.equal(node.run("get", "crm", "people", "7").code, 0, "stops the whole erasure")
+        for more in ["70", "--if-present"], []:
+            checks.equal(node.run("erase", "crm", "people", "7", *more).code, 0, "also repeated")
+        checks.equal(on_disk(node.folder, b"SECRET7"), [], "no branch has the value")
+        checks.equal(node.run("erase", "crm", "people", "8", "--only-here").code, 0, "only here")
+        checks.equal(node.run("get", "crm", "kept", "8").code, 0, "spares the branch")
+        checks.equal(node.run("erase", "crm").code, 0, "on purpose")
+        node.run("branch", "crm", "kept", "--delete")
+        checks.equal(node.run("collection", "crm", "people", "--drop").code, 0, "a drop")
+        for _ in range(2):
+            checks.equal(node.run("erase", "crm", "people", "8", "9").code, 0, "keeps the key type")
+        checks.equal(on_disk(node.folder, b"SECRET"), [], "of a dropped table")
+        place.write("node/data.mdb.damaged-1", "")
+        told = node.json("erase", "crm")
+        checks.equal((told.code, told.one()["held_by"], told.one()["name"]),
+                     (1, "damaged", "data.mdb.damaged-1"), "a damaged store may have values")
+        checks.equal(Shapes().wrong("erase", told.one()), "", "as documented")
+
+
+def other_copies(checks):
+    with Place("erase-copies") as place:
+        node, scans = place.node("node"), Path(place.path("work/scans"))
+        (scans / "p7/sub").mkdir(parents=True)
+        files = {"p7/a": "SECRET-a", "p7/sub/b": "SECRET-b" * 9000, "p7/old": "SECRET-old" * 50,
+                 "p70": "public", "twin": "SECRET-b" * 9000}
+        for name, data in files.items():
+            (scans / name).write_text(data)
+        checks.equal(node.run("push", scans, "--tag", "v1").code, 0, "a push")
+        (scans / "p7/old").unlink()
+        checks.equal(node.run("push", scans).code, 0, "and one without a file")
+        answer = node.run("erase", "scans", "files", "p7")
+        checks.that(answer.code == 2 and "directory" in answer.err, "a directory", answer)
+        checks.equal(node.json("erase", "scans", "files", "p7/").one()["values"], 3, "with a slash")
+        told = node.json("erase", "scans")
+        copies = told.one()["copies"]
+        checks.equal((told.code, told.one()["held_by"], sorted(one["kind"] for one in copies)),
+                     (1, "copy", ["copy", "file", "file"]), "the list is kept")
+        for one in copies:
+            if one["kind"] == "file":
+                subprocess.run(one["command"], shell=True, check=True)
+        node.run("erase", "scans", "files", "twin")
+        checks.equal(on_disk(node.folder, b"SECRET"), [], "the node has none of the files")
+        checks.equal(on_disk(scans, b"SECRET"), ["twin"], "the path still has one")
+        for words, code in ((), 1), (("--dismiss",), 0), ((), 0):
+            checks.equal(node.run("erase", "scans", *words).code, code, "until it is dismissed")
+        checks.equal(node.run("get", "scans", "files", "p70").out.strip(), "public", "others stay")
+
+
 def test(checks):
+    what_matches(checks)
+    other_copies(checks)
     everywhere(checks)
     with_administrators(checks)
 

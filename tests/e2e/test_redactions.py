@@ -48,6 +48,11 @@ def from_a_bundle(scene: Scene, checks: Checks) -> None:
     version = lacks.json("put", "s", "c", "own", "v").one()["version"]
     waited = lacks.run("wait", "s", "--version", version, "--timeout", "0.1")
     checks.that(waited.code and CAUSE in waited.err, "a wait fails", waited)
+    for words in ("get", "s", "c", "first"), ("scan", "s", "c"):
+        read = lacks.run(*words)
+        checks.that(read.code > 1 and CAUSE in read.err, "a withheld value is not absent", read)
+    checks.equal([lacks.run("get", "s", "c", key).code for key in ("erased", "none", "other")],
+                 [1, 1, 0], "the other keys are read as usual")
     must(holder, "bundle", "create", "s", scene.place.path("full"))
     must(lacks, "bundle", "apply", scene.place.path("full"), "--trust")
     must(lacks, "wait", "s", "--version", version)

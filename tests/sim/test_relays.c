@@ -239,7 +239,8 @@ static void erase(uint32_t at, const char *key)
 {
     meshsync_bytes parts[2];
     const meshsync_path path = api_path(parts, key, NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure,           "r", &path, 1, NULL,
+                                      MESHSYNC_ERASE_IF_PRESENT};
     API_OK(meshsync_erase(sites[at].space, &erasure, NULL, &error));
 }
 

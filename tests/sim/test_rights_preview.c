@@ -182,7 +182,7 @@ static void a_transfer_that_ends_before_the_erasure_is_reported(void **state)
     (void)state;
     meshsync_bytes parts[2];
     const meshsync_path path = api_path(parts, "secret", NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
     api_put(spaces[FOUNDER], "secret", "v");
     const uint64_t written = read_log(FOUNDER, UINT64_MAX);
     API_OK(meshsync_erase(spaces[FOUNDER], &erasure, NULL, &error));

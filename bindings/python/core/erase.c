@@ -13,7 +13,8 @@ static int32_t erase_collect(void *user, const meshsync_dependent *one)
 {
     struct erase_search *search = user;
     PyEval_RestoreThread(search->state);
-    PyObject *item = Py_BuildValue("ssssN", one->kind, one->space, one->collection, one->reason,
+    PyObject *item = Py_BuildValue("sssNN", one->kind, one->space, one->collection,
+                                   PyUnicode_DecodeFSDefault(one->reason),
                                    PyUnicode_DecodeFSDefault(one->command));
     const int failed = item == NULL || PyList_Append(search->found, item) != 0;
     Py_XDECREF(item);
@@ -21,38 +22,29 @@ static int32_t erase_collect(void *user, const meshsync_dependent *one)
     return failed;
 }
 
-/* Appends the copies of the paths to `found`, or without paths the collection's dependents. */
-static PyObject *erase_find(struct core_space *space, const meshsync_erasure *erasure,
-                            const char *folder, PyObject *found)
+static meshsync_dependents_options erase_options(struct erase_search *search, const char *folder)
 {
-    struct erase_search search = {.found = found};
-    const meshsync_dependents_options options = {.size = sizeof options,
-                                                 .folder = folder,
-                                                 .found = erase_collect,
-                                                 .interrupt = core_signal_poll,
-                                                 .user = &search};
+    return (meshsync_dependents_options){.size = sizeof(meshsync_dependents_options),
+                                         .folder = folder,
+                                         .found = erase_collect,
+                                         .interrupt = core_signal_poll,
+                                         .user = search};
+}
+
+static PyObject *erase_paths(struct core_space *space, const meshsync_erasure *erasure,
+                             const meshsync_dependents_options *options)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
+    struct erase_search *search = options->user;
+    meshsync_erase_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
-    search.state = core_release_gil(space->node);
-    const meshsync_status status =
-        erasure->paths_count > 0 || erasure->collection == NULL
-            ? meshsync_erasure_copies(space->handle, erasure, &options, &error)
-            : meshsync_collection_dependents(space->handle, erasure->collection, &options, &error);
-    core_acquire_gil(space->node, search.state);
+    search->state = core_release_gil(space->node);
+    const meshsync_status status = meshsync_erase_with_copies(
+        space->handle, erasure->collection != NULL ? erasure : NULL, options, &report, &error);
+    core_acquire_gil(space->node, search->state);
     if (PyErr_Occurred() != NULL) {
         return NULL;
     }
-    return status != MESHSYNC_OK ? core_raise(status, &error) : Py_BuildValue("");
-}
-
-static PyObject *erase_paths(struct core_space *space, const meshsync_erasure *erasure)
-{
-    char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
-    meshsync_erase_report report = {.size = sizeof report};
-    meshsync_error error = {.status = 0};
-    PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_erase(
-        space->handle, erasure->collection != NULL ? erasure : NULL, &report, &error);
-    core_acquire_gil(space->node, state);
     if (report.version.len > 0) {
         meshsync_token_format(&report.version, version);
     }
@@ -63,9 +55,8 @@ static PyObject *erase_paths(struct core_space *space, const meshsync_erasure *e
                                report.name);
 }
 
-/* Converts the keys. Erases them, unless `found` asks for a search. */
 static PyObject *erase_with_keys(struct core_space *space, meshsync_erasure erasure, PyObject *keys,
-                                 const char *folder, PyObject *found)
+                                 const meshsync_dependents_options *options)
 {
     const size_t count = (size_t)PyTuple_Size(keys);
     struct core_path *kept = (struct core_path *)PyMem_Calloc(count + 1, sizeof *kept);
@@ -79,9 +70,7 @@ static PyObject *erase_with_keys(struct core_space *space, meshsync_erasure eras
             paths[*done] = kept[*done].path;
         }
         erasure.paths = paths;
-        result = *done != count  ? NULL
-                 : found != NULL ? erase_find(space, &erasure, folder, found)
-                                 : erase_paths(space, &erasure);
+        result = *done == count ? erase_paths(space, &erasure, options) : NULL;
         for (size_t i = 0; i < *done; i++) {
             core_path_release(&kept[i]);
         }
@@ -91,38 +80,75 @@ static PyObject *erase_with_keys(struct core_space *space, meshsync_erasure eras
     return result;
 }
 
-/* erase(space, table or None, tuple of keys, why) -> (values, version, held_by, device, name) */
+/* erase(space, table or None, tuple of keys, why, flags, dismiss, folder, list for the copies)
+ * -> (values, version, held_by, device, name) */
 static PyObject *erase_run(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
+    struct erase_search search = {.found = NULL};
     PyObject *keys = NULL;
     meshsync_erasure erasure = {.size = sizeof erasure};
+    const char *folder = NULL;
+    unsigned flags = 0;
+    int dismiss = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!zO!z", core.space, &space, &erasure.collection, &PyTuple_Type,
-                          &keys, &erasure.why) ||
+    if (!PyArg_ParseTuple(args, "O!zO!zIpyO!", core.space, &space, &erasure.collection,
+                          &PyTuple_Type, &keys, &erasure.why, &flags, &dismiss, &folder,
+                          &PyList_Type, &search.found) ||
         core_check(space->node) != 0) {
         return NULL;
     }
-    return erase_with_keys(space, erasure, keys, NULL, NULL);
+    meshsync_dependents_options options = erase_options(&search, folder);
+    options.dismiss = dismiss != 0;
+    erasure.flags = flags;
+    return erase_with_keys(space, erasure, keys, &options);
 }
 
-/* dependents(space, table, tuple of keys, folder, list for the results) */
+/* dependents(space, table, folder, list for the results) */
 static PyObject *erase_dependents(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
-    PyObject *keys = NULL, *found = NULL;
-    const char *folder = NULL;
-    meshsync_erasure erasure = {.size = sizeof erasure};
+    struct erase_search search = {.found = NULL};
+    const char *table = NULL, *folder = NULL;
+    meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!zO!yO!", core.space, &space, &erasure.collection, &PyTuple_Type,
-                          &keys, &folder, &PyList_Type, &found) ||
+    if (!PyArg_ParseTuple(args, "O!syO!", core.space, &space, &table, &folder, &PyList_Type,
+                          &search.found) ||
         core_check(space->node) != 0) {
         return NULL;
     }
-    return erase_with_keys(space, erasure, keys, folder, found);
+    const meshsync_dependents_options options = erase_options(&search, folder);
+    search.state = core_release_gil(space->node);
+    const meshsync_status status =
+        meshsync_collection_dependents(space->handle, table, &options, &error);
+    core_acquire_gil(space->node, search.state);
+    if (PyErr_Occurred() != NULL) {
+        return NULL;
+    }
+    return status != MESHSYNC_OK ? core_raise(status, &error) : Py_BuildValue("");
+}
+
+/* key_version(space, table) -> version, or "" for the current one */
+static PyObject *erase_key_version(PyObject *module, PyObject *args)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    struct core_space *space = NULL;
+    const char *table = NULL;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &table) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status =
+        meshsync_erasure_key_version(space->handle, table, version, &error);
+    core_acquire_gil(space->node, state);
+    return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(version);
 }
 
 static PyMethodDef erase_methods[] = {
+    {"key_version", erase_key_version, METH_VARARGS, NULL},
     {"dependents", erase_dependents, METH_VARARGS, NULL},
     {"erase", erase_run, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -18,13 +18,16 @@ from ._escape import escaped
 from ._log import warn_unless_caught_up
 
 _WARNED_MAX = 10
+_IF_PRESENT, _ONLY_HERE = 1, 2  # enum meshsync_erase_flag
+_HOLDERS = {101: "reader", 102: "damaged", 103: "copy"}  # MESHSYNC_HELD_BY_READER and so on.
 
 
 class Dependent(NamedTuple):
     """A copy that an erasure does not reach."""
 
     kind: str
-    """Is "branch", "copy", "dropped", "profile", "letter", "published", "source" or "damaged"."""
+    """Is "branch", "copy", "dropped", "profile", "letter", "published", "source", "damaged",
+    "file" or "unsearched"."""
     space: str
     """The name of its space."""
     table: str
@@ -32,7 +35,7 @@ class Dependent(NamedTuple):
     reason: str
     """Why it is listed."""
     command: str
-    """The shell command that removes it. It is empty for a source."""
+    """The shell command that removes it. It is empty if there is none."""
 
 
 class _Progress(NamedTuple):
@@ -41,10 +44,12 @@ class _Progress(NamedTuple):
     version: str
     """The version of the erasure, for space.wait(). "" if no keys were given."""
     waits_for: str | None
-    """The ID of an administrator whose confirmation is missing, or None if this node is done. A
-    storage awaits every device that can write."""
+    """None if no file of this node holds an erased value. Otherwise the ID of an administrator
+    whose confirmation is missing, or of a device that a storage awaits. It is "reader" while an
+    earlier snapshot is open, "damaged" while a file that a repair set aside exists, and, without
+    keys, "copy" while copies remain."""
     name: str
-    """The name of that administrator's device."""
+    """The name of that administrator's device, or of the damaged file."""
 
 
 class Erased(_Progress):
@@ -58,20 +63,16 @@ def _note(one: Dependent) -> str:
     return f"{one.reason}; to remove that, run: {one.command}" if one.command else one.reason
 
 
-def dependents(space: Any, table: str | None,
-               *keys: Any) -> tuple[tuple[Dependent, ...], list[str]]:
-    """Return the copies of keys, or else the state that names a table, and sentences about them."""
+def dependents(space: Any, table: str) -> tuple[tuple[Dependent, ...], list[str]]:
+    """Return the state that names a table, and sentences about it."""
     rows: list[tuple[str, str, str, str, str]] = []
     failure = []
     try:
-        _core.dependents(space, table, keys, os.fsencode(space.node.path), rows)
-    except Error as error:  # A failed search must not prevent an erasure.
+        _core.dependents(space, table, os.fsencode(space.node.path), rows)
+    except Error as error:  # A failed search must not prevent a drop.
         failure = [f"more may remain, because the search failed: {error}"]
     found = tuple(Dependent(*row) for row in rows)
-    notes = [_note(one) for one in found]
-    if keys and len(notes) > _WARNED_MAX:
-        notes[_WARNED_MAX:] = [f"`copies` of the result lists all {len(found)} copies"]
-    return found, notes + failure
+    return found, [_note(one) for one in found] + failure
 
 
 def log_notes(notes: list[str]) -> None:
@@ -81,7 +82,7 @@ def log_notes(notes: list[str]) -> None:
 
 
 def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Replace the long paths of files by their keys, and warn of directories and links."""
+    """Replace the long paths of files by their keys, and warn of links."""
     found = list(keys)
     paths = {key for key in keys if isinstance(key, str)}
     with contextlib.suppress(Error, ValueError):  # Not every table can hold files.
@@ -92,10 +93,6 @@ def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]
             key = _core.file_key(encoded(path))
             if key not in (None, path) and (path in files or next(files._table.history(key), None)):
                 found[at] = key
-            first = next(files._below(path.removesuffix("/")), None)
-            if first is not None and first.content is not None:
-                warn(f"{path!r} is a directory, and its files are not erased: pass the path of "
-                     "each file")
             with contextlib.suppress(Error):  # The text of a long link may not be here.
                 target = None if key is None else files._links(0).resolve(path)
                 if target is not None and not target.error and target.path not in paths:
@@ -104,21 +101,37 @@ def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]
     return tuple(found)
 
 
+def _stored_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Encode keys with the table's type of key, which a dropped table has in earlier versions."""
+    version = _core.key_version(space, table)
+    with contextlib.ExitStack() as stack:
+        earlier = _core.Snapshot(space, version) if version else None
+        if earlier is not None:
+            stack.callback(earlier.close)
+        of = converter(space, table, earlier)
+        return tuple(of._pack(key, True) for key in _file_keys(space, table, keys))
+
+
 class ErasureMixin(_core.Space):
     """Adds erase() to Space."""
 
-    def erase(self, table: str | None = None, *keys: Any, why: str | None = None) -> Erased:
+    def erase(self, table: str | None = None, *keys: Any, why: str | None = None,
+              if_present: bool = False, only_here: bool = False, dismiss: bool = False) -> Erased:
         """Delete keys and irreversibly destroy all their past values, on all nodes.
 
-        The values also disappear from histories and tags. Without arguments, the call only reports
-        whether an erasure is still waiting for an administrator. The result's `copies` lists the
-        branches, renamed files, profiles and published copies that still have the values. Without
-        arguments, it lists the copies of files that were made concurrently with an erasure.
+        The values also disappear from histories, tags and related branches. The result's `copies`
+        lists the renamed files, profiles and published copies that still have the values. Without
+        arguments, the call reports whether earlier erasures are complete on this node, and lists
+        the copies that they have left.
 
         Args:
             table: The name of the table.
-            *keys: The keys to erase. A tuple selects a field of a map.
+            *keys: The keys to erase. A tuple selects a field of a map. A directory's path with a
+                final slash selects every file that it has ever held.
             why: The reason, stored with the erasure.
+            if_present: Accept keys of which this node has no trace, instead of raising NotFound.
+            only_here: Spare the related branches.
+            dismiss: Without keys, accept the copies that remain, and never list them again.
         """
         if table is None and keys:
             raise Invalid("keys were given without a table: name the table to erase them from")
@@ -128,28 +141,27 @@ class ErasureMixin(_core.Space):
             raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
         if table:
             warn_unless_caught_up(self)
-            of = converter(self, table)
-            keys = tuple(of._pack(key, True) for key in _file_keys(self, table, keys))
-        found, notes = dependents(self, table, *keys) if table else ((), [])
+            keys = _stored_keys(self, table, keys)
+        rows: list[tuple[str, str, str, str, str]] = []
+        flags = (_IF_PRESENT if if_present else 0) | (_ONLY_HERE if only_here else 0)
         _core.sweep()  # An open snapshot would keep the erased pages.
         try:
-            values, version, held_by, device, name = _core.erase(self, table, keys, why)
-        except BaseException:  # The values may be gone, so a second search would find less.
-            log_notes([_note(one) for one in found])
+            values, version, held_by, device, name = _core.erase(
+                self, table, keys, why, flags, dismiss, os.fsencode(self.node.path), rows)
+        except BaseException:
+            log_notes([_note(Dependent(*row)) for row in rows])
             raise
         _core.purge_views()
-        if table is None:
-            found, notes = dependents(self, None)
-        related = _core.branches(self, table) if table else []
-        if copies := sorted({one for branch in related for one in branch[:2]} - {table}):
-            warn("an erasure does not reach the copies that branching made: erase the keys also in "
-                 + ", ".join(map(repr, copies)))
+        found = tuple(Dependent(*row) for row in rows)
+        notes = [_note(one) for one in found]
+        if len(notes) > _WARNED_MAX:
+            notes[_WARNED_MAX:] = [f"`copies` of the result lists all {len(found)} copies"]
         if _core.storage_get(self) is not None:
             notes.append("the owner of the storage must delete any backups, snapshots and replicas")
-            if held_by:
+            if held_by and held_by not in _HOLDERS:
                 notes.append(f"the storage may hold the data until device {device[:16]} has synced "
                              "or is revoked; then call space.erase() again")
         log_notes(notes)
-        erased = Erased(values, version, device if held_by else None, name)
+        erased = Erased(values, version, _HOLDERS.get(held_by, device) if held_by else None, name)
         erased.copies = found
         return erased

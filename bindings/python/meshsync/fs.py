@@ -787,7 +787,7 @@ class MeshFileSystem(PlansReads):
         if parts is None:
             raise _missing(at)
         # The manifests go last, because repeating an interrupted call needs them.
-        values = space.erase(at.table, *parts, why=why).values if parts else 0
+        values = space.erase(at.table, *parts, why=why, if_present=True).values if parts else 0
         erased = space.erase(at.table, at.stored_key, why=why)
         total = erased._replace(values=erased.values + values)
         total.copies = erased.copies

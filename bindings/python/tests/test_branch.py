@@ -298,15 +298,12 @@ def test_a_writer_merges_within_the_guard_but_cannot_branch(pair):
     assert there.merge("b", mass=True).changes == 4 and set(there.tables()) == {"t", "b"}
 
 
-def test_erase_names_the_branches_and_a_merge_restores_nothing(space):
+def test_erase_reaches_the_branches_and_a_merge_restores_nothing(space):
     space.table("t")["person"] = space.table("u")["person"] = 1
     space.branch("t", "b"), space.branch("b", "c"), space.branch("u", "unrelated")
-    with pytest.warns(ms.ArgumentWarning, match="also in 'b', 'c'$"):
-        space.erase("t", "person")
+    assert not space.erase("c", "person").copies
     space.merge("b")
-    assert read(space, "t") == {}
-    with pytest.warns(ms.ArgumentWarning, match="also in 'b', 't'$"):
-        space.erase("c", "person")
+    assert [len(read(space, name)) for name in ("t", "b", "c", "unrelated")] == [0, 0, 0, 1]
 
 
 def test_a_killed_copy_or_merge_is_completed_by_a_rerun(tmp_path):

@@ -66,9 +66,8 @@ def test_no_store_bundle_or_backup_keeps_an_erased_category(sites, pa, tmp_path)
     space.tag("before")
     sites.sync()
     space = sites.spaces[0]
-    with pytest.warns(ms.ArgumentWarning, match="branching"):
-        for name in (*ways, "branch"):
-            assert all(copy.kind == "branch" for copy in space.erase(name, 0).copies)
+    for name in ways:
+        assert not space.erase(name, 0).copies
     space.create_bundle(tmp_path / "bundle", encrypt=False)
     space.node.backup(tmp_path / "backup")
     sites.sync()

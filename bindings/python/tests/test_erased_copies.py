@@ -6,6 +6,7 @@ import json
 import pickle
 import shutil
 import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -19,10 +20,10 @@ pytestmark = [pytest.mark.filterwarnings("ignore::meshsync.ArgumentWarning"),
               pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")]
 
 
-def cli(folder, *words):
+def cli(folder, *words, code=0):
     done = subprocess.run(["meshnode", "-d", folder, *words], capture_output=True, text=True,
                           timeout=120)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == code, done.stderr
     return done
 
 
@@ -51,8 +52,6 @@ def until(condition):
 
 
 def assert_clean(folder):
-    assert marked(folder) <= {"data.mdb"}  # Its free pages need a shrink.
-    ms.shrink(folder)
     assert not marked(folder)
 
 
@@ -142,16 +141,42 @@ def test_a_handled_erasure_deletes_nothing_later(node, space):
     assert all(path.exists() for path in kept)
 
 
-def test_a_store_that_was_set_aside_is_listed_and_kept(node, space, caplog):
+def test_a_store_that_was_set_aside_is_listed_and_kept(node, space):
     fill(space)
     files = [Path(node.path, name) for name in ("data.mdb.damaged-1", "journal.damaged-1")]
     for file in files:
         file.write_text(MARK)
     copies = space.erase("people", "ann").copies
-    until(lambda: "data.mdb.damaged-1 in the node's folder may hold" in caplog.text)
+    assert space.erase().waits_for == "damaged"
     assert all(file.exists() for file in files)
     shell(*(one.command for one in copies if one.kind == "damaged"))
-    assert not any(file.exists() for file in files)
+    assert not any(file.exists() for file in files) and space.erase().waits_for is None
+
+
+@pytest.mark.parametrize("end", ["erase", "close", "reopen"])
+def test_a_reader_in_another_process_keeps_its_snapshot(node, space, end):
+    values = {"small": MARK, "large": MARK * 1000}
+    space.table("t").update(values)
+    node.close()
+    code = """if True:
+        import sys, meshsync as ms
+        with ms.open(sys.argv[1], read_only=True) as node, node.space("lab").snapshot() as old:
+            input("open\\n")
+            print(len(old["t"]["small"]), old["t"]["large"].count(sys.argv[2]))"""
+    with subprocess.Popen([sys.executable, "-c", code, node.path, MARK], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader, \
+            ms.open(node.path, network=False) as owner:
+        assert reader.stdout.readline() == "open\n"
+        assert owner.space("lab").erase("t", *values).waits_for == "reader"
+        if end == "reopen":
+            owner.close()
+        assert reader.communicate("\n", 120)[0] == f"{len(MARK)} 1000\n"
+        assert marked(node.path) == {"data.mdb"}
+        if end == "erase":
+            assert owner.space("lab").erase().waits_for is None and not marked(node.path)
+    if end == "reopen":
+        ms.open(node.path, network=False).close()
+    assert_clean(node.path)
 
 
 def test_an_erasure_that_arrives_again_at_a_replaced_store(pair, tmp_path):
@@ -256,13 +281,13 @@ def test_a_copy_from_an_offline_device_is_reported(pair, caplog, renames, repeat
         space = node.space("lab")
         space.wait(here.version, timeout=120)
         here.wait(space.version, timeout=120)
-        until(lambda: space.erase().waits_for is None)
+        until(lambda: space.erase().waits_for == "copy")
         until(lambda: repeats == 1 or "a copy of an erased file remains" in caplog.text)
         assert len(space.erase().copies) == 1
-    (command,) = printed(cli(folder, "erase", "lab"))
+    (command,) = printed(cli(folder, "erase", "lab", code=1))
     assert command.endswith(" erase lab docs new")
-    assert len(here.erase().copies) == renames
-    here.erase("docs", "new")
+    assert len(here.erase().copies) == 1 + renames  # The known copy is still listed.
+    here.erase("docs", "new", "known copy")
     with ms.open(folder) as node:
         space = node.space("lab")
         space.wait(here.version, timeout=120)
@@ -275,7 +300,7 @@ def test_the_kept_note_of_a_copy(tmp_path):
     """Never write the archive again."""
     kept = Path(__file__).parents[3] / "tests/vectors/contents-erased-1.tar.gz"
     subprocess.run(["tar", "-xzf", kept, "-C", tmp_path], check=True)
-    (command,) = printed(cli(tmp_path / "node", "erase", "lab"))
+    (command,) = printed(cli(tmp_path / "node", "erase", "lab", code=1))
     assert command.endswith(" erase lab docs new")
 
 
@@ -377,7 +402,8 @@ def test_a_checkout_goes_while_its_erasure_waits(pair):
 
 @pytest.mark.parametrize("compacted", [False, True])
 @pytest.mark.parametrize("key", [None, {"id": "i8"}, {"id": "i8", "site": str}])
-def test_the_commands_reach_all_branches(node, space, compacted, key):
+@pytest.mark.parametrize("spares", [False, True])
+def test_an_erasure_reaches_all_branches(node, space, compacted, key, spares):
     ann = "-7" if key is None else -7 if len(key) == 1 else (-7, "a")
     space.table("people", {"address": str}, key=key)[ann] = {"address": MARK}
     space.table("unrelated", {"address": str}, key=key)[ann] = {"address": "elsewhere"}
@@ -389,11 +415,13 @@ def test_the_commands_reach_all_branches(node, space, compacted, key):
     if compacted:
         space.compact()
     node.close()
-    done = cli(node.path, "erase", "--json", "lab", "b", "--", "-7/a" if ann == (-7, "a") else "-7")
+    done = cli(node.path, "erase", "--json", *["--only-here"] * spares, "lab", "b", "--",
+               "-7/a" if ann == (-7, "a") else "-7")
     report = json.loads(done.stdout)
-    assert [one["collection"] for one in report["copies"]] == ["c", "gone", "people"]
+    assert [one["collection"] for one in report["copies"]] == ["c", "gone", "people"] * spares
     assert report["searched_all"]
     shell(*(one["command"] for one in report["copies"]))
+    assert "elsewhere" in cli(node.path, "scan", "lab", "unrelated").stdout
     assert_clean(node.path)
 
 
@@ -414,10 +442,11 @@ def test_a_copy_that_only_a_peer_remembers(pair, end):
         here.table("b")["other"] = 1
     there.wait(here.version, timeout=120)
     here.compact(keep=0, force=True)
-    (copy,) = here.erase("people", "ann").copies
-    assert (copy.kind, copy.table) == ("dropped" if end == "reused" else "branch", "b")
-    assert MARK in cli(there.node.path, "history", "lab", "b", "ann").stdout
-    assert not here.erase("b", "ann").copies
+    copies = here.erase("people", "ann", if_present=end == "undone").copies
+    assert [(one.kind, one.table) for one in copies] == [("dropped", "b")] * (end == "reused")
+    if copies:
+        assert MARK in cli(there.node.path, "history", "lab", "b", "ann").stdout
+        assert not here.erase("b", "ann", if_present=True).copies
     there.wait(here.version, timeout=120)
     until(lambda: there.erase().waits_for is None)
     there.node.close()
@@ -432,28 +461,34 @@ def test_a_reused_branch_name_relates_no_sources(space, compacted):
         space.delete_branch("trial")
     if compacted:
         space.compact(keep=0, force=True)
-    assert [one.table for one in space.erase("people", "1").copies] == ["trial"]
+    assert not space.erase("people", "1").copies and space.table("orders")["1"] == "orders"
 
 
 def test_a_key_is_listed_again_after_new_writes(space):
+    def spare():
+        return space.erase("people", "ann", if_present=True, only_here=True)
+
     space.table("people")
     space.branch("people", "b")
     for _ in range(2):
         space.table("b")["ann"] = MARK
         del space.table("b")["ann"]
         space.compact(keep=0, force=True)
-        assert [one.table for one in space.erase("people", "ann").copies] == ["b"]
-        space.erase("b", "ann")
-        assert not space.erase("people", "ann").copies
+        assert [one.table for one in spare().copies] == ["b"]
+        space.erase("b", "ann", if_present=True)
+        assert not spare().copies
 
 
-def test_a_dropped_table_with_a_typed_key(node, space):
+@pytest.mark.parametrize("compacted", [False, True])
+def test_a_dropped_table_with_a_typed_key(node, space, compacted):
     space.table("t", {"address": str}, key={"id": "i8"})[7] = {"address": MARK}
+    space.tag("v1")
     space.drop("t")
-    node.close()
-    assert "the same --key" in cli(node.path, "erase", "lab", "t", "7").stderr
-    cli(node.path, "collection", "lab", "t", "--key", "id:i8")
-    cli(node.path, "erase", "lab", "t", "7")
+    if compacted:
+        space.compact(keep=0, force=True)
+    with pytest.raises(ms.NotFound, match="nowhere"):
+        space.erase("t", 8)
+    space.erase("t", 7)
     assert_clean(node.path)
 
 
@@ -466,10 +501,10 @@ def test_awkward_keys_and_fields(tmp_path, caplog):
         space.table("t").update(dict.fromkeys(keys, MARK))
         space.maps("m")["k"] = {"a.b": MARK, "-x y": MARK, "kept": 1}
         space.branch("t", "t2"), space.branch("m", "m2")
-        erased = space.erase("t", *keys)
+        erased = space.erase("t", *keys, only_here=True)
         assert all(one.command in caplog.text for one in erased.copies)
         assert len(erased) == 4 and pickle.loads(pickle.dumps(erased)).copies == erased.copies
-        copies = erased.copies + space.erase("m", *fields).copies
+        copies = erased.copies + space.erase("m", *fields, only_here=True).copies
     assert len(copies) == len(keys + fields) and all(one.command.isprintable() for one in copies)
     shell(*(one.command for one in copies))
     assert_clean(folder)
@@ -600,7 +635,6 @@ def test_dead_letters(node, space, tmp_path):
     with ms.open(shutil.copytree(folder, tmp_path / "copy"), network=False) as alone:
         copies = alone.space("lab").erase("people", 8).copies
     assert [one.kind for one in copies] == ["letter"]
-    ms.shrink(alone.path)
     assert b"of ripe age" not in Path(alone.path, "data.mdb").read_bytes()
     shell(*(one.command for one in copies))
     assert not cli(alone.path, "connector", "dead-letters", "--json").stdout

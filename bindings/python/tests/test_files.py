@@ -452,7 +452,7 @@ def test_erasure_spares_the_checkouts_of_other_directories(space, files, directo
     for name in ("model", directory):
         files.write(f"{name}/config.json", b"{}")
     kept, erased = files.checkout("model"), files.checkout(directory)
-    with pytest.warns(ms.ArgumentWarning, match="directory"):
+    with pytest.raises(ms.Invalid, match="directory"):
         space.erase("t", "model")
     files.delete(f"{directory}/config.json")
     assert space.erase("t", f"{directory}/config.json").values == 1

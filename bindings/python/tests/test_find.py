@@ -379,7 +379,8 @@ def test_an_erased_vector_leaves_the_memory_of_an_idle_client(tmp_path, run):
             with ms.open(sys.argv[1], client=True) as node:
                 table = node.space("lab").table("t")
                 assert table.nearest("v", [1] * 32) and in_memory()
-                ms._core.erase(table.space, "t", ("k",), None)  # Like a peer, it tells no view.
+                # Like a peer, it tells no view.
+                ms._core.erase(table.space, "t", ("k",), None, 0, False, b".", [])
                 while in_memory():
                     time.sleep(0.7)
                 assert not table.nearest("v", [1] * 32)

@@ -153,7 +153,7 @@ class Mesh:
         table, path = self.table(i, kind), k if kind in ("counter", "register") else (k, "f")
         if op == "erase":
             self.note(key, op, i)
-            space.erase(kind, path if choice % 2 else k)
+            space.erase(kind, path if choice % 2 else k, if_present=True)
         elif op == "undo":
             commits = [e for e in self.events[key] if e.version is not None]
             if commits:

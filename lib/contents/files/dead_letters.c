@@ -31,8 +31,8 @@ static meshsync_status dead_check(struct dead_search *at, meshsync_bytes stored,
 
 static meshsync_status dead_flush(struct dead_search *at)
 {
-    const meshsync_erasure erasure = {sizeof erasure, MSY_CONNECTOR_STATE, at->paths, at->count,
-                                      NULL};
+    const meshsync_erasure erasure = {
+        sizeof erasure, MSY_CONNECTOR_STATE, at->paths, at->count, NULL, MESHSYNC_ERASE_IF_PRESENT};
     at->count = 0;
     return erasure.paths_count > 0 ? meshsync_erase(at->local, &erasure, NULL, &at->error)
                                    : MESHSYNC_OK;

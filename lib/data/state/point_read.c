@@ -11,6 +11,7 @@
 #include "state/merge_rules.h"
 #include "state/read_error.h"
 #include "state/read_set.h"
+#include "state/redaction_proof.h"
 #include "state/rewind.h"
 #include "state/rules_filter.h"
 #include "wire/value.h"
@@ -378,6 +379,21 @@ meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,
     return status == MESHSYNC_OK ? view_at(view, path, entry, error) : status;
 }
 
+/* Fails the read of a path without a value. A redacted value leaves a row, as a delete does. */
+__attribute__((noinline)) static meshsync_status view_missing(const struct msy_view *view,
+                                                              meshsync_error *error)
+{
+    uint8_t end[MSY_KEY_BYTES_MAX];
+    size_t end_len = view->key_len;
+    const meshsync_status status =
+        !view->absent && msy_key_after(memcpy(end, view->key, end_len), &end_len)
+            ? msy_redactions_check(view, msy_bytes(view->key, view->key_len),
+                                   msy_bytes(end, end_len), error)
+            : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_fail(error, MESHSYNC_E_NOT_FOUND, "no value at this path")
+                                 : status;
+}
+
 __attribute__((flatten)) meshsync_status msy_view_get(struct msy_view *view,
                                                       meshsync_bytes collection,
                                                       meshsync_bytes path, meshsync_entry *entry,
@@ -408,8 +424,7 @@ __attribute__((flatten)) meshsync_status msy_view_get(struct msy_view *view,
         }
         status = status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
-    return status == MESHSYNC_E_NOT_FOUND ? msy_fail(error, status, "no value at this path")
-                                          : status;
+    return status == MESHSYNC_E_NOT_FOUND ? view_missing(view, error) : status;
 }
 
 meshsync_status msy_view_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling,

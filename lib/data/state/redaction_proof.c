@@ -2,9 +2,11 @@
 /* Replays the history of each redacted path, to find redacted values that are still live. */
 #include "state/redaction_proof.h"
 
+#include "base/error.h"
 #include "leaf/control.h"
 #include "secure/crypto.h"
 #include "state/rewind.h"
+#include "state/state.h"
 
 enum { PROOF_SEEN_SLOTS = 8192, PROOF_SEEN_BYTES = 16 };
 
@@ -12,8 +14,9 @@ struct proof {
     struct msy_rewind rewind;
     struct msy_change change;
     struct msy_leaf leaf;
-    uint64_t end;   /* The first unproven change found so far, or the end of the range. */
-    uint8_t *marks; /* If not NULL, one byte for each op of the range's only change. */
+    uint64_t end;             /* The first unproven change found so far, or the end of the range. */
+    uint8_t *marks;           /* If not NULL, one byte for each op of the range's only change. */
+    meshsync_bytes low, high; /* Unless `high` is empty, the keys to check, without that one. */
     /* Hashes of replayed keys. One replay covers all values of a key. */
     uint8_t seen[PROOF_SEEN_SLOTS][PROOF_SEEN_BYTES];
 };
@@ -28,6 +31,10 @@ static meshsync_status proof_replay(struct proof *proof, meshsync_bytes key)
     struct msy_leaf *leaf = &proof->leaf;
     meshsync_bytes value = {NULL, 0};
     uint8_t hash[PROOF_SEEN_BYTES];
+    if (proof->high.len > 0 &&
+        (msy_bytes_compare(key, proof->low) < 0 || msy_bytes_compare(key, proof->high) >= 0)) {
+        return MESHSYNC_OK;
+    }
     msy_hash(hash, sizeof hash, &key, 1);
     uint8_t *seen = proof->seen[msy_get_be32(hash) % PROOF_SEEN_SLOTS];
     if (memcmp(seen, hash, sizeof hash) == 0) {
@@ -78,7 +85,8 @@ static meshsync_status proof_visit(struct proof *proof, uint64_t lsn, meshsync_b
 }
 
 static meshsync_status proof_run(struct msy_alloc *alloc, struct msy_store_txn *txn,
-                                 struct msy_unproven *range, uint8_t *marks)
+                                 struct msy_unproven *range, uint8_t *marks, meshsync_bytes low,
+                                 meshsync_bytes high)
 {
     struct proof *proof = msy_new(alloc, sizeof *proof);
     if (proof == NULL) {
@@ -94,6 +102,8 @@ static meshsync_status proof_run(struct msy_alloc *alloc, struct msy_store_txn *
     rewind->user = rewind;
     rewind->redacted_too = true;
     proof->marks = marks;
+    proof->low = low;
+    proof->high = high;
     proof->end = range->last + 1;
     const uint32_t mark = msy_store_mark(txn);
     for (uint64_t lsn = rewind->from; status == MESHSYNC_OK && lsn < proof->end; lsn++) {
@@ -119,12 +129,34 @@ static meshsync_status proof_run(struct msy_alloc *alloc, struct msy_store_txn *
 meshsync_status msy_redactions_prove(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                      struct msy_unproven *range)
 {
-    return proof_run(alloc, txn, range, NULL);
+    return proof_run(alloc, txn, range, NULL, msy_bytes(NULL, 0), msy_bytes(NULL, 0));
 }
 
 meshsync_status msy_redactions_mark(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                     uint32_t space, uint64_t lsn, uint8_t *marks)
 {
     struct msy_unproven range = {space, lsn, lsn};
-    return proof_run(alloc, txn, &range, marks);
+    return proof_run(alloc, txn, &range, marks, msy_bytes(NULL, 0), msy_bytes(NULL, 0));
+}
+
+meshsync_status msy_redactions_check(const struct msy_view *view, meshsync_bytes low,
+                                     meshsync_bytes high, meshsync_error *error)
+{
+    struct msy_space_row_descriptor row;
+    struct msy_unproven range = {.first = 0};
+    meshsync_status status = msy_space_descriptor(view->txn, view->space, &row);
+    status = status == MESHSYNC_OK ? msy_unproven_read(view->txn, row.id, &range) : status;
+    if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && range.space != view->space)) {
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK && range.first != 0) {
+        status = proof_run(view->alloc, view->txn, &range, NULL, low, high);
+    }
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "cannot check the redactions: %s",
+                        meshsync_strerror(status));
+    }
+    return range.first == 0 ? MESHSYNC_OK
+                            : msy_fail_because(error, MESHSYNC_E_BUSY, MESHSYNC_REASON_UNPROVEN,
+                                               MSY_UNPROVEN_MESSAGE);
 }

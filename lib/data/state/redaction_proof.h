@@ -15,4 +15,10 @@ enum { MSY_REDACTION_UNPROVEN = 0xff };
 meshsync_status msy_redactions_mark(struct msy_alloc *alloc, struct msy_store_txn *txn,
                                     uint32_t space, uint64_t lsn, uint8_t *marks);
 
+/* Returns E_BUSY if a state key from `low` up to before `high` has an unproven redaction, whose
+ * value must not read as absent. */
+struct msy_view;
+meshsync_status msy_redactions_check(const struct msy_view *view, meshsync_bytes low,
+                                     meshsync_bytes high, meshsync_error *error);
+
 #endif

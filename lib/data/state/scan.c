@@ -12,6 +12,7 @@
 #include "state/merge_rules.h"
 #include "state/read_error.h"
 #include "state/read_set.h"
+#include "state/redaction_proof.h"
 #include "state/rules_filter.h"
 
 /* One step may pass over any number of keys, such as all that were written after a tag. It polls
@@ -284,6 +285,11 @@ meshsync_status msy_scanner_open(struct msy_scanner *walk, struct msy_view *view
     walk->high_len = walk->low_len;
     if (!scan_bounds(walk, options)) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "a scan bound is too long");
+    }
+    status = msy_redactions_check(view, msy_bytes(walk->low, walk->low_len),
+                                  msy_bytes(walk->high, walk->high_len), error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     status = scan_iters(walk);
     if (status != MESHSYNC_OK) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Validates every B-tree in the data file, reading pages with pread(). Optionally passes the
- * validated pages to callbacks that copy them. */
+ * validated pages to callbacks that copy them, or their unused bytes to ones that zero them. */
 #include "store/lmdb_check_file.h"
 
 #include <errno.h>
@@ -55,6 +55,8 @@ struct check {
     uint64_t value_pages;             /* Page count of the last overflow value checked. */
     uint64_t copied;                  /* New page number of the page that was copied last. */
     uint64_t copied_roots[CHECK_TABLES_MAX];
+    struct msy_lmdb_unused unused;
+    uint64_t freed_by; /* The commit whose free list is being checked. */
 };
 
 static meshsync_status check_bad(struct check *at, uint64_t page, const char *what)
@@ -158,6 +160,14 @@ static meshsync_status check_take(struct check *at, uint64_t page, uint64_t coun
     return MESHSYNC_OK;
 }
 
+static meshsync_status check_slack(struct check *at, uint64_t from, uint64_t end,
+                                   const uint8_t *bytes)
+{
+    return at->unused.slack != NULL && from < end
+               ? at->unused.slack(at->unused.user, from, end - from, bytes)
+               : MESHSYNC_OK;
+}
+
 static meshsync_status check_key(struct check *at, uint64_t page, meshsync_bytes key,
                                  bool separator)
 {
@@ -189,7 +199,7 @@ static meshsync_status check_key(struct check *at, uint64_t page, meshsync_bytes
 /* ---- Leaf entries ---- */
 
 /* Checks the list of pages that one commit freed: a count, then page numbers in descending
- * order. */
+ * order. The list has `len` bytes at the file offset `from`. */
 static meshsync_status check_free_words(struct check *at, uint64_t page, const uint8_t *inline_data,
                                         uint64_t from, uint64_t len)
 {
@@ -223,20 +233,27 @@ static meshsync_status check_free_words(struct check *at, uint64_t page, const u
                                    : check_bad(at, page, "a free list is out of order");
             at->free_words = false;
             before = word;
+            if (status == MESHSYNC_OK && at->unused.freed != NULL) {
+                at->unused.freed(at->unused.user, at->freed_by, word);
+            }
         }
     }
-    return status;
+    return status == MESHSYNC_OK ? check_slack(at, from + (count + 1) * 8, from + len, NULL)
+                                 : status;
 }
 
 static meshsync_status check_free_entry(struct check *at, uint64_t page,
-                                        const struct msy_page_node *node, uint64_t overflow)
+                                        const struct msy_page_node *node, const uint8_t *bytes)
 {
     uint64_t txn_id = msy_page_u64(node->key.data);
     if (txn_id == 0 || txn_id > at->file.txn_id) {
         return check_bad(at, page, "a free list has an invalid commit number");
     }
-    return check_free_words(at, page, overflow == 0 ? node->data : NULL,
-                            overflow * at->file.page_bytes + MSY_PAGE_HEAD_BYTES, node->data_len);
+    const bool is_inline = node->overflow == 0;
+    const uint64_t from = is_inline ? page * at->file.page_bytes + (uint64_t)(node->data - bytes)
+                                    : node->overflow * at->file.page_bytes + MSY_PAGE_HEAD_BYTES;
+    at->freed_by = txn_id;
+    return check_free_words(at, page, is_inline ? node->data : NULL, from, node->data_len);
 }
 
 static meshsync_status check_roots_entry(struct check *at, uint64_t page,
@@ -284,7 +301,11 @@ static meshsync_status check_overflow(struct check *at, uint64_t page,
     }
     at->found.overflow_pages += count;
     at->value_pages = count;
-    return check_take(at, node->overflow, count);
+    status = check_take(at, node->overflow, count);
+    const uint64_t from = node->overflow * at->file.page_bytes;
+    return status == MESHSYNC_OK ? check_slack(at, from + MSY_PAGE_HEAD_BYTES + node->data_len,
+                                               from + count * at->file.page_bytes, NULL)
+                                 : status;
 }
 
 /* Copies an entry's overflow pages, if any. If the entry refers to overflow pages or to a table's
@@ -321,7 +342,7 @@ static meshsync_status check_entry(struct check *at, uint64_t page, uint8_t *byt
         status = check_overflow(at, page, &node);
     }
     if (status == MESHSYNC_OK && at->kind == CHECK_FREE) {
-        status = check_free_entry(at, page, &node, node.overflow);
+        status = check_free_entry(at, page, &node, bytes);
     } else if (status == MESHSYNC_OK && at->kind == CHECK_ROOTS) {
         status = check_roots_entry(at, page, &node);
     }
@@ -354,7 +375,8 @@ static uint8_t *check_page_at(struct check *at, uint32_t level)
 static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t level, bool leaf)
 {
     uint8_t *bytes = check_page_at(at, level);
-    meshsync_status status = msy_interrupt_poll(at->error);
+    meshsync_status status =
+        at->unused.is_free_list_only ? MESHSYNC_OK : msy_interrupt_poll(at->error);
     if (status == MESHSYNC_OK) {
         status = check_take(at, page, 1);
     }
@@ -371,7 +393,12 @@ static meshsync_status check_enter(struct check *at, uint64_t page, uint32_t lev
     }
     at->levels[level].page = page;
     at->levels[level].next = 0;
-    return wrong == NULL ? MESHSYNC_OK : check_bad(at, page, wrong);
+    if (wrong != NULL) {
+        return check_bad(at, page, wrong);
+    }
+    const uint64_t from = page * at->file.page_bytes;
+    const size_t gap = MSY_PAGE_HEAD_BYTES + 2 * (size_t)msy_page_count(bytes);
+    return check_slack(at, from + gap, from + msy_page_entries_at(bytes), bytes + gap);
 }
 
 /* Copies a page whose descendants are already copied, and stores the new page number in its
@@ -483,20 +510,23 @@ static meshsync_status check_older(struct check *at, const struct msy_page_root 
     return MESHSYNC_OK;
 }
 
-static meshsync_status check_run(struct check *at, const struct msy_page_root roots[2])
+static meshsync_status check_trees(struct check *at, const struct msy_page_root *root)
 {
-    meshsync_status status = check_older(at, &roots[1]);
-    memset(at->used, 0, at->used_size);
-    if (status == MESHSYNC_OK) {
-        status = check_tree(at, "tables", CHECK_ROOTS, &roots[0].tables);
-    }
+    meshsync_status status = at->unused.is_free_list_only
+                                 ? MESHSYNC_OK
+                                 : check_tree(at, "tables", CHECK_ROOTS, &root->tables);
     for (uint32_t i = 0; i < at->tables_count && status == MESHSYNC_OK; i++) {
         status = check_tree(at, at->tables[i].name, CHECK_TABLE, &at->tables[i].tree);
     }
-    if (status == MESHSYNC_OK) {
-        status = check_tree(at, "free list", CHECK_FREE, &roots[0].free_list);
-    }
-    return status;
+    return status == MESHSYNC_OK ? check_tree(at, "free list", CHECK_FREE, &root->free_list)
+                                 : status;
+}
+
+static meshsync_status check_run(struct check *at, const struct msy_page_root roots[2])
+{
+    const meshsync_status status = check_older(at, &roots[1]);
+    memset(at->used, 0, at->used_size);
+    return status == MESHSYNC_OK ? check_trees(at, &roots[0]) : status;
 }
 
 /* Frees the checker. Its buffers may be NULL. */
@@ -590,9 +620,11 @@ static meshsync_status check_run_copy(struct check *at, const struct msy_page_ro
     return status == MESHSYNC_OK ? check_tree(at, "tables", CHECK_ROOTS, all) : status;
 }
 
-meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
+/* Copies the commit if there is a sink, and otherwise visits its unused bytes. */
+static meshsync_status check_commit(struct msy_alloc *alloc, int fd,
                                     const struct msy_page_root *root,
-                                    const struct msy_lmdb_sink *sink, meshsync_error *error)
+                                    const struct msy_lmdb_sink *sink,
+                                    const struct msy_lmdb_unused *unused, meshsync_error *error)
 {
     struct msy_lmdb_file file = {
         .page_bytes = root->page_bytes, .pages_count = root->last_page + 1, .txn_id = root->txn_id};
@@ -601,9 +633,24 @@ meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
     }
     struct check *at = check_new(alloc, fd, &file, error);
     if (at == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory to copy the data");
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory to check the data");
     }
-    meshsync_status status = check_run_copy(at, root, sink);
+    at->unused = *unused;
+    meshsync_status status = sink != NULL ? check_run_copy(at, root, sink) : check_trees(at, root);
     check_free(at);
     return status;
+}
+
+meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
+                                    const struct msy_page_root *root,
+                                    const struct msy_lmdb_sink *sink, meshsync_error *error)
+{
+    return check_commit(alloc, fd, root, sink, &(struct msy_lmdb_unused){.user = NULL}, error);
+}
+
+meshsync_status msy_lmdb_check_unused(struct msy_alloc *alloc, int fd,
+                                      const struct msy_page_root *root,
+                                      const struct msy_lmdb_unused *unused, meshsync_error *error)
+{
+    return check_commit(alloc, fd, root, NULL, unused, error);
 }

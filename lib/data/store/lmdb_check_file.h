@@ -52,6 +52,20 @@ meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
                                     const struct msy_page_root *root,
                                     const struct msy_lmdb_sink *sink, meshsync_error *error);
 
+/* Receives the parts of the file that a commit does not use. The callbacks may be NULL. */
+struct msy_lmdb_unused {
+    void *user;
+    /* Receives a range of a used page that belongs to no entry. `bytes` has it, or is NULL. */
+    meshsync_status (*slack)(void *user, uint64_t from, uint64_t len, const uint8_t *bytes);
+    /* Receives a free page, and the commit under which LMDB lists it. */
+    void (*freed)(void *user, uint64_t commit, uint64_t page);
+    bool is_free_list_only; /* Skips the tables, and never polls the interrupt handler. */
+};
+/* Checks the trees of one commit, whose pages writers must not reuse during the call. */
+meshsync_status msy_lmdb_check_unused(struct msy_alloc *alloc, int fd,
+                                      const struct msy_page_root *root,
+                                      const struct msy_lmdb_unused *unused, meshsync_error *error);
+
 /* True if the lock file has a clean-shutdown marker that still matches the data file. The last
  * writer leaves this marker when it closes the store cleanly. */
 bool msy_lmdb_mark_read(int lock_fd, const struct msy_lmdb_file *file);

@@ -219,6 +219,9 @@ int msy_lmdb_commit_checked(struct msy_lmdb_txn *txn);
 int msy_lmdb_root_restore(struct msy_lmdb_store *store);
 /* Makes LMDB accept transactions again after it has failed to write a meta page. */
 void msy_lmdb_clear_panic(struct msy_lmdb_store *store);
+/* lmdb_page_buffers.c. Zeroes LMDB's spare page buffers. Needs a write transaction without changes.
+ * Returns false if LMDB's structures are not the expected ones. */
+bool msy_lmdb_wipe_buffers(struct msy_lmdb_store *store);
 /* Records the data file's state after the writer has opened or changed it. */
 void msy_lmdb_remember_file(struct msy_lmdb_store *store, uint64_t commit);
 /* True if another program has changed that state. Safe on any thread, and reads no mapped page.

@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/internal_collections.h"
 
+#define MSY_BRANCHES_NOTE "branch of " /* The note of its tags, before the name of the source. */
 #define MSY_BRANCHES_COPY "copy"
 #define MSY_BRANCHES_BASE "base"
 #define MSY_BRANCHES_DELETED "/deleted" /* A first part that no branch has as its name. */

@@ -120,7 +120,7 @@ static bool command_key(meshsync_space *space, const meshsync_dependent *copy, c
 }
 
 void msy_command_erase(struct msy_command *command, meshsync_space *space,
-                       const meshsync_dependent *copy)
+                       const meshsync_dependent *copy, bool is_unseen)
 {
     const meshsync_bytes *parts = copy->path.parts;
     char key[COMMAND_WORD_BYTES], field[COMMAND_WORD_BYTES];
@@ -134,6 +134,7 @@ void msy_command_erase(struct msy_command *command, meshsync_space *space,
         field[len++] = '.';
     }
     msy_command_verb(command, is_text ? "erase" : "erase --hex");
+    msy_command_raw(command, is_unseen ? " --if-present" : "");
     if (!is_text) {
         len = 0;
         for (size_t i = 0; i < copy->path.parts_count; i++) {

@@ -32,9 +32,9 @@ void msy_command_option(struct msy_command *command, const char *flag, const cha
 /* Appends the positional arguments, of which the last ones may be NULL. */
 void msy_command_arguments(struct msy_command *command, const char *space, const char *collection,
                            const char *last);
-/* Appends the whole command that erases a copy in `space`. */
+/* Appends the whole command that erases a copy in `space`, of which it may have no trace. */
 void msy_command_erase(struct msy_command *command, meshsync_space *space,
-                       const meshsync_dependent *copy);
+                       const meshsync_dependent *copy, bool is_unseen);
 /* Reports a dependent with the text so far, and empties the text. */
 meshsync_status msy_command_report(struct msy_command *command, meshsync_dependent dependent);
 

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Searches for copies of the values that an erasure will destroy. Erasing cannot be undone, so a
  * collection that merely has the same key is not listed. */
+#include "ml/dependents/copies.h"
+
 #include <dirent.h>
+#include <limits.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include <meshsync/profile.h>
+#include <meshsync/workcopy.h>
 
 #include "ml/dependents/letters.h"
 #include "ml/dependents/published.h"
@@ -198,7 +202,8 @@ static meshsync_status copies_report(struct copies *search)
         if (copy.kind != NULL && copy.space != NULL &&
             (i == 0 || hit[-1].collection != hit->collection ||
              copies_path_order(&hit[-1].path, &hit->path) != 0)) {
-            msy_command_erase(&search->call, hit->collection->space, &copy);
+            msy_command_erase(&search->call, hit->collection->space, &copy,
+                              hit->kind == COPIES_UNSEEN);
             status = msy_command_report(&search->call, copy);
         }
     }
@@ -501,8 +506,8 @@ static meshsync_status copies_find_profiles(struct copies *search)
 
 /* ---- Stores that a repair set aside ---- */
 
-static meshsync_status copies_report_damaged(struct msy_command *call, const char *space,
-                                             const char *collection)
+meshsync_status msy_copies_report_damaged(struct msy_command *call, const char *space,
+                                          const char *collection)
 {
     meshsync_status status = MESHSYNC_OK;
     DIR *folder = opendir(call->options.folder);
@@ -527,6 +532,37 @@ static meshsync_status copies_report_damaged(struct msy_command *call, const cha
     }
     (void)closedir(folder);
     return status;
+}
+
+/* ---- Pushed paths ---- */
+
+struct copies_pushed {
+    struct msy_command call;
+    const char *space;
+};
+
+static int32_t copies_visit_pushed(void *user, const char *path)
+{
+    struct copies_pushed *at = user;
+    char reason[PATH_MAX + MSY_REASON_BYTES];
+    (void)snprintf(reason, sizeof reason, "a pushed path still has the erased file %s", path);
+    msy_command_raw(&at->call, "rm -f");
+    msy_command_option(&at->call, "-- ", path);
+    return msy_command_report(&at->call, (meshsync_dependent){.kind = "file",
+                                                              .space = at->space,
+                                                              .collection = "files",
+                                                              .reason = reason}) != MESHSYNC_OK;
+}
+
+meshsync_status msy_copies_of_pushed(meshsync_space *space,
+                                     const meshsync_dependents_options *options,
+                                     meshsync_error *error)
+{
+    struct copies_pushed at = {{.options = *options, .error = error}, meshsync_space_name(space)};
+    const meshsync_status status =
+        meshsync_workcopy_erased_files(space, copies_visit_pushed, &at, error);
+    free(at.call.text);
+    return at.call.status != MESHSYNC_OK ? at.call.status : status;
 }
 
 /* ---- The search ---- */
@@ -608,8 +644,8 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
         status = msy_ml_check_name(full.collection, "collection", error);
         status = status == MESHSYNC_OK ? copies_search(search, space, &full) : status;
         if (status == MESHSYNC_OK && search->call.options.folder != NULL) {
-            status =
-                copies_report_damaged(&search->call, meshsync_space_name(space), full.collection);
+            status = msy_copies_report_damaged(&search->call, meshsync_space_name(space),
+                                               full.collection);
         }
         if (status == MESHSYNC_OK) {
             status = msy_letters_report(&search->call, space, full.collection);

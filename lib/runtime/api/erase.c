@@ -4,6 +4,7 @@
 #include <meshsync/erase.h>
 
 #include "api/check_arguments.h"
+#include "api/erase_targets.h"
 #include "base/branch_records.h"
 #include "base/internal_collections.h"
 #include "node/storage_hooks.h"
@@ -12,40 +13,6 @@
 _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, reserved) +
                                                     sizeof(((meshsync_erase_report *)0)->reserved),
                "no padding at the end");
-
-static meshsync_status erase_append(struct msy_buf *keys, meshsync_bytes path)
-{
-    const size_t start = msy_buf_begin(keys);
-    (void)msy_buf_append_be16(keys, (uint16_t)path.len);
-    (void)msy_buf_append(keys, path.data, path.len);
-    return msy_buf_end(keys, start);
-}
-
-/* Validates all paths and appends each to `keys`, preceded by its length as a 16-bit big-endian
- * number. All paths are checked first, so that nothing is erased if any path is invalid. */
-static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure *erasure,
-                                   struct msy_buf *keys, meshsync_error *error)
-{
-    int32_t type = 0;
-    meshsync_status status = msy_check_name(erasure->collection, "collection name", error);
-    if (status == MESHSYNC_OK && erasure->paths_count > 0) {
-        status = msy_check_given(erasure->paths, "paths", error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_erasure_type(space, erasure->collection, &type, error);
-    }
-    for (size_t i = 0; i < erasure->paths_count && status == MESHSYNC_OK; i++) {
-        uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
-        meshsync_bytes path;
-        status = msy_check_path(&erasure->paths[i], encoded, &path, error);
-        if (status == MESHSYNC_OK && type != MESHSYNC_MAP && erasure->paths[i].parts_count > 1) {
-            status = msy_fail(error, MESHSYNC_E_TYPE, "\"%s\" is a register: only maps have fields",
-                              erasure->collection);
-        }
-        status = status == MESHSYNC_OK ? erase_append(keys, path) : status;
-    }
-    return status;
-}
 
 /* Returns E_NOT_FOUND unless the collection may ever have been merged as a branch. */
 static meshsync_status erase_find_merges(struct msy_store_txn *txn, uint32_t space,
@@ -76,8 +43,10 @@ static meshsync_status erase_find_merges(struct msy_store_txn *txn, uint32_t spa
 
 /* Merges record hashes of a branch's values, from which a short value could be guessed. */
 static meshsync_status erase_merges(meshsync_space *space, meshsync_erasure erasure,
-                                    meshsync_error *error)
+                                    meshsync_bytes paths, meshsync_error *error)
 {
+    struct msy_erase_path next;
+    struct msy_cursor cursor;
     meshsync_erase_report report = {.size = sizeof report};
     struct msy_store_txn *txn = NULL;
     struct msy_buf keys;
@@ -91,13 +60,14 @@ static meshsync_status erase_merges(meshsync_space *space, meshsync_erasure eras
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
     msy_buf_init(&keys, &space->node->alloc, SIZE_MAX / 2);
-    for (size_t i = 0; i < erasure.paths_count && status == MESHSYNC_OK; i++) {
+    msy_cursor_init(&cursor, paths);
+    while (status == MESHSYNC_OK && msy_erase_keys_next(&cursor, &next)) {
         struct msy_branches_path records;
         uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
         meshsync_bytes path;
-        msy_branches_path(&records, erasure.collection, &erasure.paths[i]);
+        msy_branches_path(&records, erasure.collection, &next.path);
         status = msy_check_path(&records.path, encoded, &path, error);
-        status = status == MESHSYNC_OK ? erase_append(&keys, path) : status;
+        status = status == MESHSYNC_OK ? msy_erase_keys_add(&keys, path) : status;
     }
     erasure.collection = MSY_BRANCHES;
     if (status == MESHSYNC_OK) {
@@ -125,26 +95,96 @@ static meshsync_status erase_categories(meshsync_space *space, meshsync_erase_re
     return status;
 }
 
+/* Commits the erasures of the branches and of their records, whose values the report does not
+ * count. A repeated call finds whatever an interrupted one has left. */
+static meshsync_status erase_related(meshsync_space *space, meshsync_erasure erasure,
+                                     const struct msy_erase_targets *targets, meshsync_error *error)
+{
+    meshsync_token version;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < targets->count && status == MESHSYNC_OK; i++) {
+        const meshsync_bytes keys = msy_buf_bytes(&targets->items[i].keys);
+        erasure.collection = targets->items[i].collection.name;
+        status = keys.len > 0 ? erase_merges(space, erasure, keys, error) : status;
+        if (status == MESHSYNC_OK && keys.len > 0 && i > 0) {
+            status = msy_erasure_begin(space, &erasure, keys, &version, error);
+        }
+    }
+    return status;
+}
+
 static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *given,
                                  meshsync_erase_report *report, meshsync_error *error)
 {
     meshsync_erasure erasure = {.size = sizeof erasure};
-    struct msy_buf keys;
+    struct msy_erase_targets targets = {.count = 0};
     meshsync_status status = MESHSYNC_OK;
-    msy_buf_init(&keys, &space->node->alloc, SIZE_MAX / 2);
     if (given != NULL) {
         status = msy_check_read_sized(given, &erasure, sizeof erasure, "erasure", error);
     }
     if (given != NULL && status == MESHSYNC_OK) {
-        status = erase_paths(space, &erasure, &keys, error);
-        status = status == MESHSYNC_OK ? erase_merges(space, erasure, error) : status;
+        status = msy_erase_targets_find(space, &erasure, &targets, error);
+        status = status == MESHSYNC_OK ? erase_related(space, erasure, &targets, error) : status;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), report, error);
+        const meshsync_bytes keys =
+            given != NULL ? msy_buf_bytes(&targets.items[0].keys) : msy_bytes(NULL, 0);
+        status = msy_erasure_run(space, &erasure, keys, report, error);
     }
-    msy_buf_fini(&keys);
+    msy_erase_targets_fini(space, &targets);
     status = status == MESHSYNC_OK ? erase_categories(space, report, error) : status;
-    return status == MESHSYNC_OK ? msy_storage_hooks.erase(space, report, error) : status;
+    /* The storage may be unreachable, which must not keep the values on this node. */
+    status = status == MESHSYNC_OK ? msy_erasure_check_files(space, report, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_erase_report here = *report;
+    const bool is_held_here =
+        here.held_by == MESHSYNC_HELD_BY_READER || here.held_by == MESHSYNC_HELD_BY_DAMAGED_FILE;
+    report->held_by = is_held_here ? MESHSYNC_HELD_BY_NOTHING : here.held_by;
+    status = msy_storage_hooks.erase(space, report, error);
+    *report = is_held_here ? here : *report;
+    return status;
+}
+
+static meshsync_status erase_list(const struct msy_erase_targets *targets,
+                                  meshsync_erasure_path_fn callback, void *user,
+                                  meshsync_error *error)
+{
+    struct msy_erase_path next;
+    struct msy_cursor cursor;
+    for (uint32_t i = 0; i < targets->count; i++) {
+        msy_cursor_init(&cursor, msy_buf_bytes(&targets->items[i].keys));
+        while (msy_erase_keys_next(&cursor, &next)) {
+            if (callback(user, targets->items[i].collection.name, &next.path) != 0) {
+                return msy_fail(error, MESHSYNC_E_CANCELLED, "the callback cancelled the list");
+            }
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_erasure_paths(meshsync_space *space, const meshsync_erasure *erasure,
+                                       meshsync_erasure_path_fn callback, void *user,
+                                       meshsync_error *error)
+{
+    meshsync_erasure full = {.size = sizeof full};
+    struct msy_erase_targets targets = {.count = 0};
+    meshsync_error inner;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(erasure, "erasure", error) : status;
+    status = status == MESHSYNC_OK && callback == NULL ? msy_check_given(NULL, "callback", error)
+                                                       : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_check_read_sized(erasure, &full, sizeof full, "erasure", error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_erase_targets_find(space, &full, &targets, msy_check_inner(&inner));
+    status = status == MESHSYNC_OK ? erase_list(&targets, callback, user, &inner) : status;
+    msy_erase_targets_fini(space, &targets);
+    return msy_check_forward(status, &inner, "erasing", error);
 }
 
 meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *erasure,

@@ -15,6 +15,7 @@
 #include "base/logging.h"
 #include "log/log.h"
 #include "net/net.h"
+#include "node/erasure_scrub.h"
 #include "node/handle_table.h"
 #include "node/health.h"
 #include "node/notifications.h"
@@ -77,6 +78,7 @@ struct meshsync_node {
     struct msy_spaces spaces;
     struct msy_writer writer;
     struct msy_node_health health;
+    struct msy_node_scrub scrub;
     struct msy_network *network; /* Owned. */
     struct msy_files *files;     /* Owned by lib/contents/files. See node/files_hooks.h. */
     struct msy_folders *folders; /* Owned by lib/directories/folder, or NULL. */

@@ -16,7 +16,7 @@
 #include "node/envelope_file.h"
 #include "store/journal_wipe.h"
 
-#define DERIVED_LIST "erasures"
+#define DERIVED_LIST MSY_ERASURES_FILE
 #define DERIVED_HEX "0123456789abcdef"
 enum { DERIVED_ID_BYTES = 8, DERIVED_PATH_BYTES = 400, DERIVED_DIGEST_CHARS = 32 };
 
@@ -92,21 +92,7 @@ static int derived_remove_frozen(const meshsync_space *space, meshsync_bytes tab
     return msy_fs_each(space->node->folder_fd, "frozen", derived_visit_frozen, &frozen);
 }
 
-/* A damaged store cannot be redacted, and may be the only copy of other data. */
-static int derived_visit_aside(void *user, int dir_fd, const char *name)
-{
-    meshsync_node *node = user;
-    (void)dir_fd;
-    if (strstr(name, ".damaged-") != NULL) {
-        msy_log_write(&node->log, MSY_LOG_WARN, "erasure",
-                      "%.60s in the node's folder may hold erased values: save any data that you "
-                      "still need from it, and delete it",
-                      name);
-    }
-    return 0;
-}
-
-/* An old index of the synced folders, in contrast, holds nothing of its own. */
+/* Unlike a damaged store, an old index of the synced folders holds nothing of its own. */
 static int derived_visit_index(void *user, int dir_fd, const char *name)
 {
     (void)user;
@@ -118,18 +104,18 @@ static meshsync_status derived_status(int result)
     return result == 0 ? MESHSYNC_OK : msy_fs_status(result);
 }
 
-static meshsync_status derived_clean_stores(const meshsync_space *space)
+static meshsync_status derived_clean_stores(const meshsync_space *space, bool scrubs)
 {
     meshsync_node *node = space->node;
     int result = 0;
     if (!space->local) { /* Programs erase local spaces routinely, to discard their history. */
         result = msy_envelope_files_remove(space);
-        result =
-            result == 0 ? msy_fs_each(node->folder_fd, ".", derived_visit_aside, node) : result;
         result = result == 0 ? msy_fs_each(node->folder_fd, "folders", derived_visit_index, NULL)
                              : result;
     }
     const meshsync_status status = msy_store_wipe_journal(node->store);
+    const int requested = scrubs ? msy_scrub_request(node) : 0;
+    result = result != 0 ? result : requested;
     return result != 0 ? derived_status(result) : status;
 }
 
@@ -150,7 +136,8 @@ meshsync_status msy_derived_remove_space(meshsync_space *space, bool is_final,
         return MESHSYNC_OK;
     }
     const int result = space->local ? 0 : derived_remove_frozen(space, msy_bytes(NULL, 0));
-    const meshsync_status status = is_final ? derived_clean_stores(space) : MESHSYNC_OK;
+    const meshsync_status status =
+        is_final ? derived_clean_stores(space, !space->local) : MESHSYNC_OK;
     return derived_explain(result != 0 ? derived_status(result) : status, error);
 }
 
@@ -248,7 +235,8 @@ static void derived_sweep_space(meshsync_space *space)
     meshsync_error error;
     msy_buf_init(&round.ids, &space->node->alloc, SIZE_MAX / 2);
     meshsync_status status = derived_follow(space, &round);
-    status = status == MESHSYNC_OK && round.has_finished ? derived_clean_stores(space) : status;
+    status =
+        status == MESHSYNC_OK && round.has_finished ? derived_clean_stores(space, true) : status;
     status = status == MESHSYNC_OK ? derived_status(round.failure) : status;
     if (status == MESHSYNC_OK && round.has_new) {
         memcpy(space->derived_lsns, round.lsns, sizeof round.lsns);
@@ -273,12 +261,40 @@ void msy_derived_sweep(meshsync_node *node)
     }
 }
 
+static meshsync_status derived_keep_waiting(const void *user)
+{
+    (void)user;
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_derived_check(meshsync_space *space, meshsync_error *error)
 {
     if (space->node->client != NULL) {
-        struct msy_client_call call = {
-            .request = {.code = MSY_SHARE_CHECK, .space = space->number}};
+        struct msy_client_call call = {.request = {.code = MSY_SHARE_CHECK, .space = space->number},
+                                       .poll = derived_keep_waiting};
         return msy_client_call(space->node, &call, error);
     }
-    return derived_explain((meshsync_status)atomic_load(&space->derived_status), error);
+    const meshsync_status status =
+        derived_explain((meshsync_status)atomic_load(&space->derived_status), error);
+    /* A local space is erased on behalf of another one, whose check follows. */
+    return status == MESHSYNC_OK && !space->local ? msy_scrub_finish(space->node, error) : status;
+}
+
+static int derived_visit_aside(void *user, int dir_fd, const char *name)
+{
+    (void)dir_fd;
+    if (strstr(name, ".damaged-") != NULL) {
+        (void)snprintf(user, MESHSYNC_NAME_BYTES_MAX + 1, "%s", name);
+    }
+    return 0;
+}
+
+meshsync_status msy_derived_find_damaged(const meshsync_node *node,
+                                         char name[MESHSYNC_NAME_BYTES_MAX + 1],
+                                         meshsync_error *error)
+{
+    name[0] = '\0';
+    const int result =
+        node->simulation == NULL ? msy_fs_each(node->folder_fd, ".", derived_visit_aside, name) : 0;
+    return result == 0 ? MESHSYNC_OK : msy_fs_fail("the node's folder", result, "listing", error);
 }

@@ -177,12 +177,35 @@ meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *e
                 msy_compact_wait(space->node, &waited_ms);
     }
     status = status == MESHSYNC_OK ? msy_files_hooks.erase(space, error) : status;
-    status = status == MESHSYNC_OK ? msy_derived_check(space, error) : status;
     atomic_store(&space->has_new_erasure, false);
     report->values = answer.received.accepted - before;
     return status == MESHSYNC_OK && answer.received.pending != 0
                ? erasure_report_blocker(space, report, error)
                : status;
+}
+
+meshsync_status msy_erasure_check_files(meshsync_space *space, meshsync_erase_report *report,
+                                        meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    uint64_t newest = 0;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_erased_newest(txn, &space->node->alloc, msy_space_in(txn, space->number), &newest);
+    msy_node_end_read(txn);
+    status = status == MESHSYNC_OK ? msy_derived_check(space, error) : status;
+    const bool is_read = status == MESHSYNC_E_BUSY;
+    if ((status != MESHSYNC_OK && !is_read) || newest == 0 || space->local ||
+        report->held_by != MESHSYNC_HELD_BY_NOTHING) {
+        return is_read ? MESHSYNC_OK : status;
+    }
+    status = msy_derived_find_damaged(space->node, report->name, error);
+    report->held_by = report->name[0] != '\0' ? MESHSYNC_HELD_BY_DAMAGED_FILE
+                      : is_read               ? MESHSYNC_HELD_BY_READER
+                                              : MESHSYNC_HELD_BY_NOTHING;
+    return status;
 }
 
 static void erasure_settle_space(meshsync_space *space)
@@ -224,5 +247,6 @@ void msy_erasure_settle(meshsync_node *node)
             erasure_settle_space(space);
         }
     }
+    msy_scrub_try(node, true);
     msy_progress_leave(&node->progress);
 }

@@ -21,6 +21,9 @@ meshsync_status msy_erasure_steps(meshsync_space *space, struct msy_answer *answ
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
                                 meshsync_bytes keys, meshsync_erase_report *report,
                                 meshsync_error *error);
+/* Then removes the values from the node's files, and reports a file that still has them. */
+meshsync_status msy_erasure_check_files(meshsync_space *space, meshsync_erase_report *report,
+                                        meshsync_error *error);
 /* Only commits an erasure. The next msy_erasure_run() completes it. */
 meshsync_status msy_erasure_begin(meshsync_space *space, const meshsync_erasure *erasure,
                                   meshsync_bytes keys, meshsync_token *version,

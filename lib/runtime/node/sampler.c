@@ -288,6 +288,7 @@ static void *sampler_main(void *user)
             sampler_run_round(node);
         }
         sampler_follow_erasures(node);
+        msy_scrub_try(node, false);
     }
     if (sampler->unsaved > 0 || node->options.syncs_per_day != 0) {
         sampler_save(node);
@@ -308,6 +309,7 @@ meshsync_status msy_sampler_open(meshsync_node *node, meshsync_error *error)
     }
     sampler->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
     node->sampler = sampler;
+    msy_scrub_open(node);
     return MESHSYNC_OK;
 }
 

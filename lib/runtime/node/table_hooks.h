@@ -16,6 +16,9 @@ struct msy_table_hooks {
     /* msy_letter_is_erased(), which needs the types of a table's key. */
     meshsync_status (*is_letter_erased)(meshsync_space *space, struct msy_letter *letter,
                                         bool *is_erased, meshsync_error *error);
+    /* msy_letter_find(). */
+    meshsync_status (*find_letter)(meshsync_space *space, const char *collection,
+                                   meshsync_bytes key, bool *is_found, meshsync_error *error);
 };
 extern const struct msy_table_hooks msy_table_hooks;
 

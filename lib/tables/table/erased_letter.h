@@ -9,5 +9,8 @@
  * the application's handle of the letter's space, or NULL if the node has erased that space. */
 meshsync_status msy_letter_is_erased(meshsync_space *space, struct msy_letter *letter,
                                      bool *is_erased, meshsync_error *error);
+/* Sets *is_found if this node has or had a letter for a key, which no history shows. */
+meshsync_status msy_letter_find(meshsync_space *space, const char *collection, meshsync_bytes key,
+                                bool *is_found, meshsync_error *error);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "base/internal_collections.h"
 #include "commands.h"
 #include "commands/space_storage.h"
@@ -14,24 +15,32 @@
 #include "print.h"
 #include "tables/tables.h"
 
+static const char *erase_holder(int32_t held_by)
+{
+    switch (held_by) {
+    case MESHSYNC_HELD_BY_STORAGE: return "storage";
+    case MESHSYNC_HELD_BY_READER: return "reader";
+    case MESHSYNC_HELD_BY_DAMAGED_FILE: return "damaged";
+    case MESHSYNC_HELD_BY_COPY: return "copy";
+    default: return "administrator";
+    }
+}
+
 static json_t *erase_json(const meshsync_erase_report *report, const struct dependents *copies)
 {
     const bool held = report->held_by != MESHSYNC_HELD_BY_NOTHING;
     json_t *line = json_object();
-    bool good =
-        json_put(line, "values", json_of_u64(report->values)) &&
-        json_put(line, "version",
-                 report->version.len > 0 ? json_of_token(&report->version) : json_null()) &&
-        json_put(line, "held_by",
-                 held ? json_string(report->held_by == MESHSYNC_HELD_BY_STORAGE ? "storage"
-                                                                                : "administrator")
-                      : json_null()) &&
-        (copies->list == NULL ||
-         (json_put(line, "copies", json_incref(copies->list)) &&
-          json_put(line, "searched_all", json_boolean(copies->status == MESHSYNC_OK)))) &&
-        (!held || json_put(line, "device", json_of_hex(report->device, sizeof report->device))) &&
-        (report->name[0] == '\0' ||
-         json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name))));
+    bool good = json_put(line, "values", json_of_u64(report->values)) &&
+                json_put(line, "version",
+                         report->version.len > 0 ? json_of_token(&report->version) : json_null()) &&
+                json_put(line, "held_by",
+                         held ? json_string(erase_holder(report->held_by)) : json_null()) &&
+                json_put(line, "copies", json_incref(copies->list)) &&
+                json_put(line, "searched_all", json_boolean(!copies->is_partial)) &&
+                (!held || report->held_by >= MESHSYNC_HELD_BY_READER ||
+                 json_put(line, "device", json_of_hex(report->device, sizeof report->device))) &&
+                (report->name[0] == '\0' ||
+                 json_put(line, "name", json_of_bytes(meshsync_bytes_of(report->name))));
     if (!good) {
         json_decref(line);
         return NULL;
@@ -46,6 +55,17 @@ static void erase_print(struct cli_context *ctx, const meshsync_erase_report *re
         io_text(&ctx->io, "erased here, but the storage awaits device ");
         print_hex(ctx, report->device, 8);
         io_text(&ctx->io, "; " STORAGE_ERASURE_REMEDY "\n");
+    } else if (report->held_by == MESHSYNC_HELD_BY_READER) {
+        io_text(&ctx->io, "erased, but the data file keeps the bytes for a program that still "
+                          "reads an earlier snapshot; end that read, and run 'erase SPACE'\n");
+    } else if (report->held_by == MESHSYNC_HELD_BY_DAMAGED_FILE) {
+        io_text(&ctx->io, "erased, but ");
+        print_bytes(ctx, meshsync_bytes_of(report->name));
+        io_text(&ctx->io, " in the node's folder may hold the values; delete it once your data is "
+                          "back\n");
+    } else if (report->held_by == MESHSYNC_HELD_BY_COPY) {
+        io_text(&ctx->io, "erased, but the listed copies remain; remove them, or accept them with "
+                          "--dismiss\n");
     } else if (report->held_by != MESHSYNC_HELD_BY_NOTHING) {
         io_text(&ctx->io, "deleted; the values will be erased once administrator ");
         print_hex(ctx, report->device, 4);
@@ -60,17 +80,10 @@ static void erase_print(struct cli_context *ctx, const meshsync_erase_report *re
     }
 }
 
-/* A drop also removes the type of the key, without which the arguments name other keys. */
-static void erase_warn_if_dropped(struct cli_context *ctx, const char *collection)
+static uint64_t erase_flags(const struct cli_args *args)
 {
-    meshsync_collection_info info = {.size = sizeof info};
-    if (!cli_given(&ctx->args, CLI_OPT_HEX) &&
-        meshsync_collection_find(ctx->space, collection, &info, NULL) == MESHSYNC_E_NOT_FOUND) {
-        cli_warn(ctx,
-                 "\"%s\" was dropped; if it had a typed key, nothing was erased: create it with "
-                 "the same --key, and erase again",
-                 collection);
-    }
+    return (cli_given(args, CLI_OPT_IF_PRESENT) ? (uint64_t)MESHSYNC_ERASE_IF_PRESENT : 0) |
+           (cli_given(args, CLI_OPT_ONLY_HERE) ? (uint64_t)MESHSYNC_ERASE_ONLY_HERE : 0);
 }
 
 static int erase_run(struct cli_context *ctx, const char *name, const meshsync_erasure *erasure)
@@ -84,18 +97,11 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     }
     struct dependents copies = {.ctx = ctx};
     const bool reports = erasure != NULL && strcmp(erasure->collection, MSY_ROLLOUTS) == 0;
-    if (erasure != NULL && !reports) {
-        dependents_find(ctx, erasure->collection, erasure, &copies);
-    }
-    const meshsync_status status = copies.status == MESHSYNC_E_CANCELLED && !io_alive(&ctx->io)
-                                       ? copies.status
-                                       : meshsync_erase(space, erasure, &report, &error);
-    if (erasure == NULL && status == MESHSYNC_OK) {
-        dependents_find(ctx, NULL, &(meshsync_erasure){.size = sizeof *erasure}, &copies);
-    }
-    /* A failed erasure may have destroyed the values, so a second search would find less. */
-    if (status == MESHSYNC_OK || json_array_size(copies.list) > 0) {
-        dependents_warn(&copies);
+    const meshsync_status status = dependents_erase(ctx, erasure, &copies, &report, &error);
+    dependents_warn(&copies);
+    if (status != MESHSYNC_OK && meshsync_error_reason(&error) == MESHSYNC_REASON_NO_MATCH) {
+        const meshsync_error cause = error;
+        (void)msy_fail_from(&error, status, &cause, "%.225s, or add --if-present", cause.message);
     }
     if (status != MESHSYNC_OK) {
         ctx->error_members =
@@ -109,9 +115,6 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     if (reports) {
         cli_warn(ctx, "a reader's report stays in each node's log until that reader has reported "
                       "again and the node has run 'space compact'");
-    }
-    if (erasure != NULL && report.values == 0) {
-        erase_warn_if_dropped(ctx, erasure->collection);
     }
     if (space_storage_exists(space)) {
         cli_warn(ctx,
@@ -162,7 +165,8 @@ static int erase_hex(struct cli_context *ctx, size_t count, char **argv)
                                       .collection = argv[1],
                                       .paths = paths,
                                       .paths_count = count,
-                                      .why = cli_text(&ctx->args, CLI_OPT_WHY)};
+                                      .why = cli_text(&ctx->args, CLI_OPT_WHY),
+                                      .flags = erase_flags(&ctx->args)};
     const bool allocated = stored != NULL && paths != NULL;
     int code = allocated ? CLI_EXIT_DONE : no_memory(ctx);
     for (size_t i = 0; allocated && i < count && code == CLI_EXIT_DONE; i++) {
@@ -187,6 +191,18 @@ static void erase_long_path(const char *text, struct table_key *key)
     }
 }
 
+/* A drop also removes the type of the key, so an earlier version must tell it. */
+static meshsync_status erase_open_keys(struct tables *tables, const char *collection)
+{
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    const meshsync_status status =
+        meshsync_erasure_key_version(tables->space, collection, version, &tables->error);
+    return status == MESHSYNC_OK && version[0] != '\0'
+               ? meshsync_snapshot_open_at(tables->space, version, &tables->snapshot,
+                                           &tables->error)
+               : status;
+}
+
 /* Erases every combination of a key and a field path. */
 static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
                       struct field_path *fields, size_t fields_count)
@@ -202,21 +218,27 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
                                       .collection = argv[1],
                                       .paths = paths,
                                       .paths_count = count,
-                                      .why = cli_text(&ctx->args, CLI_OPT_WHY)};
+                                      .why = cli_text(&ctx->args, CLI_OPT_WHY),
+                                      .flags = erase_flags(&ctx->args)};
     struct table_key *keys = calloc(keys_count, sizeof *keys);
     meshsync_space *space = NULL;
     const bool allocated = paths != NULL && parts != NULL && keys != NULL;
     int code = allocated ? find_space(ctx, argv[0], &space) : no_memory(ctx);
-    for (size_t i = 0; allocated && i < keys_count && code == CLI_EXIT_DONE; i++) {
-        code = key_argument(ctx, argv[1], argv[2 + i], KEY_WHOLE, &keys[i]);
+    struct tables tables = {.space = space};
+    meshsync_status status =
+        code == CLI_EXIT_DONE ? erase_open_keys(&tables, argv[1]) : MESHSYNC_OK;
+    for (size_t i = 0; i < keys_count && code == CLI_EXIT_DONE && status == MESHSYNC_OK; i++) {
+        status = key_from_text(&tables, argv[1], cli_bytes(&ctx->args, argv[2 + i]), KEY_WHOLE,
+                               &keys[i]);
         erase_long_path(argv[2 + i], &keys[i]);
         links_warn_of_erasure(ctx, argv[1], argv[2 + i]);
     }
-    struct tables tables = {.space = space};
+    code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &tables.error);
     for (size_t i = 0; i < fields_count && code == CLI_EXIT_DONE; i++) {
         code = tables_field(&tables, argv[1], false, &fields[i]) == NULL ? code : no_memory(ctx);
     }
     tables_close(&tables);
+    meshsync_snapshot_close(tables.snapshot);
     meshsync_bytes *own = parts;
     for (size_t i = 0; i < count && allocated; i++) {
         const struct field_path *below = &fields[i % fields_count];
@@ -236,8 +258,11 @@ int cmd_erase(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
     if (argc == 1 && !cli_given(args, CLI_OPT_HEX) && !cli_given(args, CLI_OPT_FIELD) &&
-        !cli_given(args, CLI_OPT_WHY)) {
+        !cli_given(args, CLI_OPT_WHY) && erase_flags(args) == 0) {
         return erase_run(ctx, argv[0], NULL);
+    }
+    if (cli_given(args, CLI_OPT_DISMISS)) {
+        return cli_usage(ctx, "--dismiss takes only the space");
     }
     if (argc < 3) {
         return cli_usage(ctx, "too few arguments: give the collection and the keys to erase");

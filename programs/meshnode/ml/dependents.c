@@ -12,7 +12,8 @@
 
 static int32_t dependents_add(void *user, const meshsync_dependent *one)
 {
-    const struct dependents *found = user;
+    struct dependents *found = user;
+    found->is_partial = found->is_partial || strcmp(one->kind, "unsearched") == 0;
     if (strcmp(one->kind, "letter") == 0) {
         return 0; /* The command deals with dead letters itself. */
     }
@@ -27,22 +28,40 @@ static int32_t dependents_interrupted(void *user)
     return !io_alive(&((struct dependents *)user)->ctx->io);
 }
 
-void dependents_find(struct cli_context *ctx, const char *collection,
-                     const meshsync_erasure *erasure, struct dependents *found)
+/* Returns the folder for the options, which the caller frees. */
+static char *dependents_begin(struct cli_context *ctx, struct dependents *found,
+                              meshsync_dependents_options *options)
 {
     /* A running node may have another working directory than its client. */
     char *folder = path_resolve(ctx->dir);
-    const meshsync_dependents_options options = {.size = sizeof options,
-                                                 .folder = folder != NULL ? folder : ctx->dir,
-                                                 .found = dependents_add,
-                                                 .interrupt = dependents_interrupted,
-                                                 .user = found};
+    *options = (meshsync_dependents_options){.size = sizeof *options,
+                                             .folder = folder != NULL ? folder : ctx->dir,
+                                             .found = dependents_add,
+                                             .interrupt = dependents_interrupted,
+                                             .user = found};
     *found = (struct dependents){.ctx = ctx, .list = json_array()};
-    found->status =
-        erasure != NULL
-            ? meshsync_erasure_copies(ctx->space, erasure, &options, &found->error)
-            : meshsync_collection_dependents(ctx->space, collection, &options, &found->error);
+    return folder;
+}
+
+void dependents_find(struct cli_context *ctx, const char *collection, struct dependents *found)
+{
+    meshsync_dependents_options options;
+    char *folder = dependents_begin(ctx, found, &options);
+    found->status = meshsync_collection_dependents(ctx->space, collection, &options, &found->error);
     free(folder);
+}
+
+meshsync_status dependents_erase(struct cli_context *ctx, const meshsync_erasure *erasure,
+                                 struct dependents *found, meshsync_erase_report *report,
+                                 meshsync_error *error)
+{
+    meshsync_dependents_options options;
+    char *folder = dependents_begin(ctx, found, &options);
+    options.dismiss = cli_given(&ctx->args, CLI_OPT_DISMISS);
+    const meshsync_status status =
+        meshsync_erase_with_copies(ctx->space, erasure, &options, report, error);
+    free(folder);
+    return status;
 }
 
 void dependents_warn(const struct dependents *found)

@@ -142,7 +142,7 @@ int declare_drop(struct cli_context *ctx, const char *name)
     meshsync_token token = {.len = 0};
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     struct dependents left;
-    dependents_find(ctx, name, NULL, &left);
+    dependents_find(ctx, name, &left);
     meshsync_status status = meshsync_table_drop(ctx->space, name, &options, &token, &error);
     if (status == MESHSYNC_OK) {
         dependents_warn(&left);

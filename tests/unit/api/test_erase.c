@@ -5,10 +5,13 @@
  */
 #include "unit/api/api_kit.h"
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "node/common.h"
 
 static char folder[API_PATH_BYTES_MAX];
 static meshsync_node *node;
@@ -139,7 +142,7 @@ static void test_values_leave_tags_and_histories(void **state)
     api_put(space, "7", "a new life");
     assert_int_equal(erase("r", "8", NULL), 1);
     assert_int_equal(erase("r", "8", NULL), 0);
-    assert_int_equal(erase("r", "never there", NULL), 0);
+    API_FAILS(MESHSYNC_E_NOT_FOUND, erase_in("r", "never there", NULL, NULL, &error));
     assert_true(shows(NULL, "r", "7", NULL));
 }
 
@@ -194,6 +197,7 @@ static void test_a_snapshot_names_its_last_erasure(void **state)
     meshsync_snapshot *snapshots[2];
     meshsync_token version;
     (void)state;
+    api_put(space, "k", "v");
     API_OK(meshsync_snapshot_open(space, &snapshots[0], &error));
     API_OK(erase_in("r", "k", NULL, &report, &error));
     API_OK(meshsync_snapshot_open(space, &snapshots[1], &error));
@@ -264,6 +268,97 @@ static void test_what_is_refused(void **state)
     API_FAILS(MESHSYNC_E_UNSUPPORTED, erase_in("r", "k", NULL, NULL, &error));
 }
 
+static void test_a_path_must_match(void **state)
+{
+    meshsync_error error = {0};
+    (void)state;
+    api_put(space, "dir/a", "1");
+    api_put(space, "dir/b/c", "2");
+    api_put(space, "dir2", "3");
+    API_FAILS(MESHSYNC_E_NOT_FOUND, erase_in("r", "di", NULL, NULL, &error));
+    assert_int_equal(erase_in("m", "dir2", "field", NULL, &error), MESHSYNC_E_NOT_FOUND);
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_NO_MATCH);
+    assert_int_equal(erase_in("r", "dir", NULL, NULL, &error), MESHSYNC_E_INVALID);
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_DIRECTORY);
+    assert_int_equal(erase("r", "dir/", NULL), 2);
+    assert_int_equal(erase("r", "dir/", NULL), 0);
+    assert_int_equal(erase("r", "dir/a", NULL), 0);
+    assert_true(shows(NULL, "r", "dir2", NULL));
+}
+
+static bool is_on_disk(const char *word)
+{
+    char command[2 * API_PATH_BYTES_MAX];
+    (void)snprintf(command, sizeof command, "grep -rqsF -D skip %s '%s'", word, folder);
+    return system(command) == 0; /* NOLINT(cert-env33-c) */
+}
+
+/* The values pass through many pages and page buffers of the B-tree. */
+static void write_mixed(uint32_t round, bool has_secrets)
+{
+    static const size_t sizes[] = {12, 90, 700, 1900, 2500, 4070, 9000};
+    static char value[9001];
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    for (uint32_t i = 0; i < 140; i++) {
+        const bool is_secret = has_secrets && i % 10 == 0;
+        const size_t len = sizes[(i + round) % (sizeof sizes / sizeof *sizes)];
+        char key[32];
+        for (size_t at = 0; at < len; at++) {
+            value[at] = (is_secret ? "SECRETSECRET" : "publicpublic")[at % 12];
+        }
+        value[len] = '\0';
+        (void)snprintf(key, sizeof key, "%s/%u", is_secret ? "s" : "p", i * 7 + round % 2);
+        API_OK(txn == NULL ? meshsync_txn_begin(space, &txn, &error) : MESHSYNC_OK);
+        api_put_in(txn, key, value);
+        if (i % 4 == 3) {
+            API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+            txn = NULL;
+        }
+    }
+    assert_int_equal(msy_store_flush(api_own(node)->store), MESHSYNC_OK);
+}
+
+static void *write_meanwhile(void *user)
+{
+    for (uint32_t round = 0; round < 6; round++) {
+        write_mixed(round, false);
+    }
+    return user;
+}
+
+static void test_no_byte_remains(void **state)
+{
+    meshsync_erase_report report = {.size = sizeof report};
+    meshsync_error error = {0};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_bytes parts[2];
+    pthread_t thread;
+    (void)state;
+    for (uint32_t round = 0; round < 4; round++) {
+        write_mixed(round, true);
+    }
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    API_OK(erase_in("r", "s/", NULL, &report, &error));
+    assert_int_equal(report.held_by, MESHSYNC_HELD_BY_READER);
+    const meshsync_path path = api_path(parts, "s/71", NULL);
+    API_OK(meshsync_get(snapshot, "r", &path, &entry, &error));
+    assert_memory_equal(entry.value.bytes.data, "SECRETSECRET", 12);
+    meshsync_snapshot_close(snapshot);
+    API_OK(meshsync_erase(space, NULL, &report, &error));
+    assert_int_equal(report.held_by, MESHSYNC_HELD_BY_NOTHING);
+    assert_false(is_on_disk("SECRET"));
+    write_mixed(1, false);
+    assert_false(is_on_disk("SECRET"));
+
+    write_mixed(2, true);
+    assert_int_equal(pthread_create(&thread, NULL, write_meanwhile, NULL), 0);
+    assert_int_equal(erase("r", "s/", NULL), 14);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_false(is_on_disk("SECRETSECRET"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -272,6 +367,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_many_keys_in_a_compacted_space, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_snapshot_names_its_last_erasure, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_full_store_says_what_is_left_to_do, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_path_must_match, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_byte_remains, setup, teardown),
         cmocka_unit_test_setup_teardown(test_what_is_refused, setup, teardown)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

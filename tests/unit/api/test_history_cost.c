@@ -86,7 +86,7 @@ static void load(uint32_t count)
 
 static void erase(uint32_t count)
 {
-    const meshsync_erasure erasure = {sizeof erasure, "r", paths, count, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", paths, count, NULL, 0};
     API_OK(meshsync_erase(space, &erasure, NULL, &error));
 }
 
@@ -185,7 +185,7 @@ static int32_t refuse_copy(void *user, const meshsync_dependent *dependent)
 
 static void search(uint32_t count)
 {
-    const meshsync_erasure erasure = {sizeof erasure, "r", paths, count, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", paths, count, NULL, 0};
     const meshsync_dependents_options options = {.size = sizeof options, .found = refuse_copy};
     load(count);
     work = 0;

@@ -234,6 +234,6 @@ meshsync_status site_erase(int site, const char *key, meshsync_error *out)
 {
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, key != NULL ? key : "", NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
     return meshsync_erase(sites[site].space, key != NULL ? &erasure : NULL, NULL, out);
 }

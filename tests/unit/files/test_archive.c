@@ -149,7 +149,7 @@ static void rules_and_erasure_decide_what_is_stored(void **state)
 {
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, "a", NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
     (void)state;
     join_offline(1);
     site_want(1, MESHSYNC_WANT_NONE, 0);

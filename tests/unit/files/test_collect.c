@@ -89,7 +89,7 @@ static void erase(const char *collection, const char *key)
 {
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, key, NULL);
-    const meshsync_erasure erasure = {sizeof erasure, collection, &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, collection, &path, 1, NULL, 0};
     API_OK(meshsync_erase(a.space, &erasure, NULL, &error));
 }
 

@@ -104,7 +104,7 @@ static meshsync_status erase(const char *key)
 {
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, key, NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
     return meshsync_erase(sites[0].space, &erasure, NULL, &error);
 }
 

@@ -153,7 +153,7 @@ static void test_views_follow_writes(void **state)
     }
     const meshsync_bytes key = key_of(0);
     const meshsync_path path = {&key, 1};
-    const meshsync_erasure erasure = {sizeof erasure, "rows", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "rows", &path, 1, NULL, 0};
     meshsync_query_purge(views[0]);
     assert_true(msy_rows_bytes(views[0]) > 0);
     API_OK(meshsync_erase(space, &erasure, NULL, &error));

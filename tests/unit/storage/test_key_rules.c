@@ -118,7 +118,7 @@ static void erase(int member, const char *key)
 {
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, key, NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
     API_OK(meshsync_erase(SPACE(member), &erasure, NULL, &error));
 }
 

@@ -206,7 +206,7 @@ static void erasure_waits_for_every_writer(void **state)
 {
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, "person", NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
     (void)state;
     PUBLISH(0, "person");
     struct shelf_object *holder = shelf_last("log/");

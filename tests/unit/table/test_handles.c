@@ -106,7 +106,7 @@ static void test_layouts_outlive_their_first_rows(void **state)
     (void)state;
     const meshsync_bytes key = meshsync_bytes_of("k0");
     const meshsync_path path = {&key, 1};
-    const meshsync_erasure erasure = {sizeof erasure, "t", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "t", &path, 1, NULL, 0};
     meshsync_table *table = kit_open(1, "x:i8 s:str", 0);
     char row[KIT_TEXT_BYTES];
     meshsync_txn *txn = kit_begin(1);
