@@ -298,6 +298,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_workcopy_space_diff(meshsync_space *space, const char *before, const char *after,
                              meshsync_workcopy_report **report, meshsync_error *error);
 
+/** Receives the absolute path of a file. Returns 0 to continue, or else cancels the call. */
+typedef int32_t (*meshsync_workcopy_file_fn)(void *user, const char *path);
+
+/**
+ * List the files that an erasure has removed from the space, and that its working copies on this
+ * machine still have. The node knows each path that was pushed or pulled through it.
+ *
+ * @threads Any. Reads the store and the disk.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_workcopy_erased_files(
+    meshsync_space *space, meshsync_workcopy_file_fn callback, void *user, meshsync_error *error);
+
 /** Free a report and those that follow it. NULL is a no-op. @threads Any. @since 0.5 */
 MESHSYNC_API void meshsync_workcopy_report_free(meshsync_workcopy_report *report);
 

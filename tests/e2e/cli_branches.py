@@ -36,7 +36,7 @@ def branches(case, space):
     checks.equal(case.one("merge", "merge", space, "b", "--mass", "--why", "tidy")["changes"], 3,
                  "a merge past the guard")
     checks.that("why: tidy" in run("history", space, "rows", "2").out, "its reason is recorded")
-    answer = run("erase", space, "rows", "1")
+    answer = run("erase", space, "rows", "1", "--only-here")
     checks.that('"b" is a branch of "rows"' in answer.err, "erase names the branch", answer)
     run("branch", space, "b", "--delete")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "merge", space, "b", says="not a branch")

@@ -405,6 +405,9 @@ COMMANDS = {
         "mass": Option(base="undo s {guarded}")}),
     "erase": Command("erase v1 m k", probe="history v1 m k --limit 1", options={
         "hex": Option(base="erase v1 m 6b"),
+        "if-present": Option(shown_by="tests/e2e/test_erase.py"),
+        "only-here": Option(shown_by="tests/e2e/test_erase.py"),
+        "dismiss": Option(base="erase v1", alone=True, shown_by="tests/e2e/test_erase.py"),
         "field": Option("f", "g", "a..b"), "why": Option("a", "b", "\udcff")}),
     "folder add": Command("folder add s data", {
         **FOLDER, "ignore": Option("a", "b", "", shown_by=FILES), "modes": ON_FILES,

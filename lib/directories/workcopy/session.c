@@ -16,6 +16,7 @@
 #include "fs/range_lock.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
+#include "workcopy/erased_copies.h"
 #include "workcopy/manifest.h"
 #include "workcopy/project.h"
 #include "workcopy/report.h"
@@ -431,6 +432,9 @@ static meshsync_status session_run(struct msy_wc_call *call, const struct msy_wc
     meshsync_status status = command->run(call, arguments);
     if (status == MESHSYNC_OK) {
         status = msy_wc_check_assertions(call);
+    }
+    if (call->space != NULL && call->node != NULL && call->record.lock_fd >= 0) {
+        msy_wc_remember_path(call);
     }
     msy_wc_storage_close(call, status);
     session_close(call);

@@ -186,7 +186,7 @@ static void erasing_a_tiny_file_deletes_only_its_checkouts(void **state)
 {
     meshsync_bytes parts[2];
     const meshsync_path key = api_path(parts, "best/secret", NULL);
-    const meshsync_erasure erasure = {sizeof erasure, "r", &key, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "r", &key, 1, NULL, 0};
     char paths[3][API_PATH_BYTES_MAX];
     (void)state;
     site_open(0);

@@ -693,7 +693,7 @@ static void test_a_snapshot_install_adds_no_conflict(void **state)
 static void test_erased_files_leave_no_old_version(void **state)
 {
     const meshsync_bytes key = meshsync_bytes_of("secret");
-    const meshsync_erasure erasure = {sizeof erasure, "f", &(meshsync_path){&key, 1}, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "f", &(meshsync_path){&key, 1}, 1, NULL, 0};
     (void)state;
     hosts_begin(2);
     user_write(A, "other", "kept");
