@@ -20,7 +20,7 @@
 #ifndef MESHSYNC_FOLDER_H
 #define MESHSYNC_FOLDER_H
 
-#include <meshsync/types.h>
+#include <meshsync/content.h>
 
 MESHSYNC_BEGIN_DECLS
 
@@ -272,20 +272,41 @@ meshsync_folder_list(meshsync_space *space, const char *collection, uint32_t kin
 
 /**
  * Scan the directory, and wait until its changes are committed and it has all wanted files that
- * this node knows of. The call does not wait for peers to receive anything. Conflicts, problems and
- * held files or deletions do not make it fail; see meshsync_folder_get_info().
+ * this node knows of. The call does not wait for peers to receive anything. Open logs and databases
+ * are committed as for a tag. Conflicts, absent files, sockets and files that were added to a
+ * receive-only folder do not make it fail.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT    Work remains, and @p error says which. The work continues.
- * @retval MESHSYNC_E_STATE      The directory is not mounted.
+ * @retval MESHSYNC_E_STATE      The directory is not mounted. Or, with the reason
+ *                               MESHSYNC_REASON_FOLDER_INCOMPLETE, the rest is synced, but changes
+ *                               are held, or a file cannot be committed or installed.
  * @retval MESHSYNC_E_CANCELLED  The node is closing, or the interrupt handler cancelled the call.
- * @threads Any. Blocks for up to timeout_ms.
+ * @threads Any. Blocks for up to timeout_ms, plus a few seconds for the writers of open files.
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_sync(meshsync_space *space,
                                                                      const char *collection,
                                                                      uint64_t timeout_ms,
                                                                      meshsync_error *error);
+
+/**
+ * Wait until @p k other nodes keep the files of a collection, as in meshsync_content_wait(), and
+ * until the files are in place in the directories of @p k nodes. If fewer reachable nodes have a
+ * folder for the collection, wait for all of those. A node of release 0.5 counts as having none.
+ * Call meshsync_folder_sync() first, to commit the local changes.
+ *
+ * @param[in] options  The progress callback and the time limits, or NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TIMEOUT  Too few nodes keep the files, or @p error names a node that has not
+ *                             installed them.
+ * @threads Any. Blocks on peers.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_folder_wait(meshsync_space *space, const char *collection, uint32_t k,
+                     const meshsync_content_options *options, meshsync_error *error);
 
 /**
  * Request absent files. They then stay in the directory, and are kept up to date until they are

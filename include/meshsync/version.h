@@ -56,8 +56,9 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
  * same data on every node. A tag is stored as one small change and is immutable. For a name that
  * can be moved, use meshsync_tag_alias().
  *
- * If the bytes of some files cannot be secured, the tag is still created. A warning in the log and
- * a MESHSYNC_EVENT_FOLDER name them. meshsync_tag_create_checked() returns the warning instead.
+ * A tag is whole or is not made: after a success, this node or another one keeps each of its files
+ * until the tag is deleted. The call copies files out of synced folders, and waits for their
+ * writers and for peers. Other nodes may see the tag for that time, even if the call then fails.
  *
  * @param[in]  name     1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name must not look like a
  *     version token or a time.
@@ -72,6 +73,9 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
  * @retval MESHSYNC_E_INVALID    @p name, @p note or @p version is malformed.
  * @retval MESHSYNC_E_NOT_FOUND  See meshsync_snapshot_open_at().
  * @retval MESHSYNC_E_FORGOTTEN  See meshsync_snapshot_open_at().
+ * @retval MESHSYNC_E_STATE      A file is being written, unreadable or held, or no reachable node
+ *                               has it. The reason is MESHSYNC_REASON_TAG_INCOMPLETE.
+ * @retval MESHSYNC_E_DISK_FULL  There is no room to copy the files.
  * @threads Any. Blocks until the tag is durable on this node. If @p version is a token or a time,
  *     or the space has files, also reads all data of the space.
  * @since 0.2
@@ -80,7 +84,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_tag_create(meshsync_space *space, const char *name, const char *version, const char *note,
                     meshsync_token *token, meshsync_error *error);
 
-/** The result of meshsync_tag_create_checked(). */
+/** The result of meshsync_tag_create_checked() and meshsync_tag_create_anyway(). */
 typedef struct meshsync_tag_result {
     size_t size;            /**< Set this to the sizeof of the struct. */
     meshsync_token token;   /**< The version of the change that created the tag. */
@@ -89,24 +93,38 @@ typedef struct meshsync_tag_result {
 } meshsync_tag_result;
 
 /**
- * Create a tag like meshsync_tag_create(), and report the files whose bytes could not be secured.
- * If there are none, this node or another one keeps every file until the tag is deleted.
+ * Create a tag like meshsync_tag_create(). If files prevent that, list more of them than an error
+ * message can hold.
  *
  * @param[in]  name     See meshsync_tag_create().
  * @param[in]  version  The version to tag, or NULL for this node's current state.
  * @param[in]  note     A description, or NULL.
- * @param[out] result   Written on success.
+ * @param[out] result   Written on success, and with MESHSYNC_REASON_TAG_INCOMPLETE.
  *
- * @retval MESHSYNC_OK  The tag was created, even if files are at risk.
- * @retval MESHSYNC_E_EXISTS  A tag or alias with this name already exists.
- * @retval MESHSYNC_E_DISK_FULL  The tag was created, but there is no room to copy its files.
- * @threads Any. Copies files out of synced folders, and waits a few seconds for their writers and
- *     for peers.
+ * @threads Any. Blocks like meshsync_tag_create().
  * @since 0.4
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_tag_create_checked(meshsync_space *space, const char *name, const char *version,
                             const char *note, meshsync_tag_result *result, meshsync_error *error);
+
+/**
+ * Create a tag like meshsync_tag_create(), even if it may lack files.
+ *
+ * @param[in]  name     See meshsync_tag_create().
+ * @param[in]  version  The version to tag, or NULL for this node's current state.
+ * @param[in]  note     A description, or NULL.
+ * @param[out] result   Written on success. It names the files that could not be secured.
+ *
+ * @retval MESHSYNC_OK  The tag was created, even if files are at risk.
+ * @retval MESHSYNC_E_EXISTS  A tag or alias with this name already exists.
+ * @retval MESHSYNC_E_DISK_FULL  The tag was created, but there is no room to copy its files.
+ * @threads Any. Blocks like meshsync_tag_create().
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_tag_create_anyway(meshsync_space *space, const char *name, const char *version,
+                           const char *note, meshsync_tag_result *result, meshsync_error *error);
 
 /**
  * Create an alias for a tag or for another alias, or move an existing alias. Snapshots that are

@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 
 import support
+from folder_steps import sync_rest
 
 
 class Pair:
@@ -31,9 +32,7 @@ class Pair:
         os.utime(path, (self.seconds, self.seconds))
 
     def send(self, source, target):
-        result = source.run("--json", "folder", "sync", "lab")
-        self.checks.that(result.code == 0, "the folder syncs", result)
-        status = json.loads(result.out)
+        status = sync_rest(source, "lab")
         target.run("wait", "lab", "--version", status["version"])
         return status["folders"][0]
 
@@ -150,7 +149,7 @@ def kept_state(checks, place):
     (data / "deleted").unlink()
     (data / "d/edited").write_text("edited")
     node.run("folder", "add", "s", data, "--ignore", "*.tmp")
-    status, = node.json("folder", "sync", "s").one()["folders"]
+    status, = sync_rest(node, "s")["folders"]
     checks.equal((status["files"], status["items"]), (3, []), "its records prevent conflicts")
     checks.equal([row["key"] for row in node.json("scan", "s", "data").lines()],
                  ["d/edited", "empty", "link", "released", "replaced"], "and explain missing files")

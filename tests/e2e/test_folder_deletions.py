@@ -8,6 +8,7 @@ import shutil
 from pathlib import Path
 
 import support
+from folder_steps import sync_rest
 from test_deltas import do
 from test_folder_use import SECONDS, Pair, tree
 
@@ -20,7 +21,7 @@ def folder(pair: Pair, *words: str) -> None:
 def held(pair: Pair) -> int:
     """Brings the second folder up to date, and returns the first one's held deletions."""
     first, second = pair.nodes
-    status = first.run("--json", "folder", "sync", "lab", seconds=SECONDS).one()
+    status = sync_rest(first, "lab", seconds=SECONDS)
     for words in ("wait", "lab", "--version", status["version"]), ("folder", "sync", "lab"):
         done = second.run(*words, seconds=SECONDS)
         pair.checks.that(done.code == 0, "the peer follows", done)
@@ -107,7 +108,7 @@ def without_sessions(checks: support.Checks, place: support.Place) -> None:
         bundle = place.path(os.urandom(4).hex())
         do(source, "bundle", "create", "lab", bundle)
         do(target, "bundle", "apply", bundle)
-        return int(do(target, "folder", "sync", "lab").one()["folders"][0]["held_deletions"])
+        return int(sync_rest(target, "lab")["folders"][0]["held_deletions"])
 
     do(writer, "space", "create", "lab")
     ticket = writer.run("space", "invite", "lab", "--role", "reader").out.strip()

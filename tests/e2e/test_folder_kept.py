@@ -13,6 +13,7 @@ import subprocess
 from pathlib import Path
 
 import support
+from folder_steps import sync_rest
 from test_deltas import do, edited
 from test_folder_use import tree
 
@@ -36,8 +37,7 @@ def six_rules(checks: support.Checks, place: support.Place) -> None:
     (first, there), (second, here) = unpack(place, "folders-3")
     second.run("folder", "sync", "lab", "--timeout", "1")
     checks.that((here / (here / "latest").read_text()).exists(), "the round still waits")
-    checks.equal(do(first, "folder", "sync", "lab").one()["folders"][0]["held_deletions"], 1,
-                 "the hold stays")
+    checks.equal(sync_rest(first, "lab")["folders"][0]["held_deletions"], 1, "the hold stays")
     checks.that(first.run("get", "lab", "data", "new").code != 0, "the new file still waits")
     (there / "larger").write_bytes(bytes(20000))
     checks.equal(do(first, "folder", "sync", "lab").one()["folders"][0]["held_deletions"], 0,
@@ -78,7 +78,7 @@ def test(checks: support.Checks) -> None:
         checks.equal((here / "notes").stat().st_mode & 0o777, 0o600, "the mode returns")
         checks.that(reports(".env: held") and reports("a.key: held"), "private files are held")
 
-        do(second, "folder", "sync", "lab")
+        sync_rest(second, "lab")
         before = received()
         (there / "step-2.pt").write_bytes(edited((there / "step-1.pt").read_bytes()))
         arrives("step-2.pt")

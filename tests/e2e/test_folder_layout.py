@@ -112,7 +112,7 @@ def rebuilds(checks: Checks, place: Place) -> None:
     checks.that(until(lambda: keys(a, "2", "3") == ["3"], SECONDS, 2), "a rebuild resumes")
     shutil.rmtree(data)
     (a.home / "backup").rename(data)
-    a.must("folder", "sync", "data")
+    checks.equal(a.run("folder", "sync", "data").code, 1, "its outdated file is held")
     checks.equal(keys(a, "1", "3"), ["3"], "a backup undoes nothing")
     shutil.rmtree(data)
     a.must("folder", "restore", "data")
@@ -124,6 +124,11 @@ def rebuilds(checks: Checks, place: Place) -> None:
     tool("git", "init", data)
     checks.that(until(lambda: not tool("git", "-C", data, "status", "-s"), SECONDS, 0.5),
                 "a later repository ignores the marker")
+
+
+def sync_holding(a: Machine) -> None:
+    done = a.run("folder", "sync", "data")
+    assert done.code == 1 and "private are held (1)" in done.err, done
 
 
 def private_files(checks: Checks, place: Place) -> None:
@@ -138,13 +143,13 @@ def private_files(checks: Checks, place: Place) -> None:
         for path in [path for pattern in lost for path in a.home.glob(pattern)]:
             shutil.rmtree(path)
         a.write("data/key", f"private without {lost}")
-        a.must("folder", "sync", "data")
+        sync_holding(a)
         checks.equal(keys(a, "key"), [], f"a file stays private without {lost}")
     shutil.rmtree(a.home / "work")
     checks.that("--work-dir" in a.run("folder", "sync", "data").err, "a lost one is reported")
     a.must("folder", "add", "data", "data", "--work-dir", "other")
     a.write("data/new", "public")
-    a.must("folder", "sync", "data")
+    sync_holding(a)
     checks.equal(keys(a, "key", "new"), ["new"], "later files sync")
 
 
@@ -155,10 +160,10 @@ def kept_store(checks: Checks, place: Place) -> None:
     checks.equal(old_versions(a), [b"first"], "the kept old version")
     a.write("data/key", "edited")
     (a.home / "data/file").unlink()
-    a.must("folder", "sync", "data")
+    sync_holding(a)
     checks.equal(keys(a, "key", "file", "other"), ["other"], "the kept mark, serial and records")
     a.must("folder", "add", "data", "data", "--work-dir", "work")
-    a.must("folder", "sync", "data")
+    sync_holding(a)
     checks.equal(keys(a, "key"), [], "conversions keep the mark")
 
 

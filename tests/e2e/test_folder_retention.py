@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import support
+from folder_steps import sync_rest
 from sharers import Machine
 from test_deltas import do
 from test_folder_use import tree
@@ -29,7 +30,7 @@ def holding(root: str | Path, data: bytes) -> list[Path]:
 
 
 def send(node: support.Node, *others: support.Node) -> None:
-    version = do(node, "folder", "sync", "lab").one()["version"]
+    version = sync_rest(node, "lab")["version"]
     for other in others:
         do(other, "wait", "lab", "--version", version, "--content")
 

@@ -84,7 +84,7 @@ def test(checks):
         source.share("dataset")
         source.must("wait", "dataset", "--relay")
         sharer.stop()
-        target.must(*printed[0])
+        target.must(*printed[0], "--anyway")
         checks.equal(target.tree("dataset"), source.tree("dataset"), "the relay has the update")
 
         code, said = attempt.process.wait(60), lost.text(attempt.log)

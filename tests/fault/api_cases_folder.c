@@ -27,6 +27,7 @@ meshsync_status case_folder(struct api_world *world)
     THEN(meshsync_folder_expect(space, error));
     THEN(meshsync_folder_add(space, "synced", directory, NULL, error));
     THEN(meshsync_folder_sync(space, "synced", API_WAIT_MS, error));
+    THEN(meshsync_folder_wait(space, "synced", 0, NULL, error));
     THEN(meshsync_file_key("d/file", bytes, &key.len, error));
     THEN(meshsync_file_path(key, &value, info.directory, error));
     THEN(meshsync_put(space, "synced", key, &value, NULL, error));

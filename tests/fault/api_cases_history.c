@@ -224,6 +224,13 @@ meshsync_status api_case_tags(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_tag_delete(space, alias, NULL, &world->error);
     }
+    if (status == MESHSYNC_OK) {
+        static meshsync_tag_result result = {.size = sizeof result};
+        status = meshsync_tag_create_anyway(space, alias, name, NULL, &result, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_tag_delete(space, alias, NULL, &world->error);
+    }
     return status == MESHSYNC_OK ? meshsync_tag_delete(space, name, NULL, &world->error) : status;
 }
 

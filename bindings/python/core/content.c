@@ -462,6 +462,19 @@ static PyObject *content_wait(PyObject *module, PyObject *args)
                                          &call.options, &call.error)));
 }
 
+/* folder_wait(space, table, peers, options) */
+static PyObject *content_folder_wait(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    const char *table = NULL;
+    unsigned int peers = 0;
+    (void)module;
+    return none_if(PyArg_ParseTuple(args, "O!sIO&", core.space, &call.space, &table, &peers,
+                                    options_from, &call) &&
+                   CALL(call, meshsync_folder_wait(call.space->handle, table, peers, &call.options,
+                                                   &call.error)));
+}
+
 /* storage_add(space, url, label, options) */
 static PyObject *storage_add(PyObject *module, PyObject *args)
 {
@@ -760,6 +773,7 @@ static PyMethodDef content_methods[] = {
     {"storage_add", storage_add, METH_VARARGS, NULL},
     {"storage_sync", storage_sync, METH_VARARGS, NULL},
     {"content_wait", content_wait, METH_VARARGS, NULL},
+    {"folder_wait", content_folder_wait, METH_VARARGS, NULL},
     {"content_set_rules", content_set_rules, METH_VARARGS, NULL},
     {"content_rule_at", content_rule_at, METH_VARARGS, NULL},
     {"content_check", content_check, METH_VARARGS, NULL},

@@ -6,7 +6,6 @@ from __future__ import annotations
 import builtins
 import math
 import os
-import stat
 import time
 from collections.abc import Sequence
 from concurrent import futures
@@ -16,7 +15,7 @@ from . import _arguments, _core
 from ._arguments import flag, text
 from ._contents import Contents, LocalPath, local_path
 from ._deadline import Deadline
-from ._errors import Invalid, Timeout, WrongState
+from ._errors import Invalid, Timeout
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
 
@@ -99,8 +98,9 @@ class Folder:
              progress: Reporter = False) -> FolderStatus:
         """Wait until local changes are committed and the known, wanted files are in the directory.
 
-        `timeout` and `progress` work as in Files. With `peers`, raise WrongState if a local file is
-        not committed, and then wait until that many nodes keep each file that the folder syncs.
+        Raises WrongState if a change is held, or a file cannot be committed or installed. `timeout`
+        and `progress` work as in Files. With `peers`, also wait until that many nodes keep each
+        file, and until those that have the folder have it in their directories.
         """
         peers = _arguments.integer("peers", peers, 0, _arguments.U32_MAX)
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
@@ -135,28 +135,11 @@ class Folder:
             status = self._status()[0]
             meter.report(status.size, status.size, status.files, status.files, 0, "")
         if peers:
-            self._check_committed()
             left = None if timeout is None else max(started + seconds - time.monotonic(), 0)
             store._warn_of_relay()
             with Meter(left, progress) as meter:
-                _core.content_wait(self._space, None, peers, meter.options(), self.table)
-        if status.state == "idle" and status.reason:
-            reason = status.reason.replace("run 'meshnode folder approve --publish'",
-                                           "call approve(publish=True)")
-            _arguments.warn(f"{self.directory!r} is not synced completely: {reason}")
+                _core.folder_wait(self._space, self.table, peers, meter.options())
         return status
-
-    def _check_committed(self) -> None:
-        for item in self.list("problem"):
-            path = os.path.join(self.directory, item.path)
-            try:
-                kind = stat.S_IFMT(os.lstat(path).st_mode)
-            except (FileNotFoundError, NotADirectoryError):
-                continue
-            except OSError:
-                kind = stat.S_IFREG
-            if kind in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):
-                raise WrongState(f"the peers lack {path!r}: {item.detail}")
 
     def _command(self, command: int, pattern: str | None) -> int:
         if pattern == "":

@@ -7,11 +7,11 @@ from datetime import datetime
 from typing import NamedTuple
 
 from . import _core
-from ._arguments import warn
+from ._arguments import flag, warn
 from ._history import version_or_none
 from ._values import from_us
 
-_CREATE, _ALIAS, _DELETE = 0, 1, 2
+_CREATE, _ALIAS, _DELETE, _CREATE_ANYWAY = range(4)
 _ALIASES_MAX = 8
 _NAME_BYTES_MAX = 64
 
@@ -62,21 +62,23 @@ class TagsMixin(_core.Space):
     """The tag and alias methods of Space."""
 
     def tag(self, name: str, *, version: str | datetime | None = None,
-            note: str | None = None) -> str:
+            note: str | None = None, anyway: bool = False) -> str:
         """Give a name to a version of the data.
 
         A tag never changes, and space.at(name) returns the same data on every node.
-        If the bytes of some files cannot be secured, a warning names them.
+        If it would lack files, the call creates nothing, and raises WrongState.
 
         Args:
             name: The name of the tag.
             version: The version or time to tag. The default is the current data.
             note: A description to store with the tag.
+            anyway: Create the tag even if it may lack files. A warning then names them.
 
         Returns:
             The version of the commit that created the tag.
         """
-        created, warning = _core.tag(self, _CREATE, name, version_or_none(version), note)
+        what = _CREATE_ANYWAY if flag("anyway", anyway) else _CREATE
+        created, warning = _core.tag(self, what, name, version_or_none(version), note)
         if warning:
             warn(warning)
         if version is not None and (failure := _core.rollout_check(self, name)):

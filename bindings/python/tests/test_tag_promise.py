@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A tag holds a consistent state of each file that is being written, or its warning names it."""
+"""A tag holds a consistent state of each file that is being written, or it is not made."""
 
 import contextlib
 import os
@@ -44,10 +44,16 @@ def eventually(condition):
 
 
 def tag(space, name, **options):
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("always")
+    """Returns "" for a whole tag. Otherwise it insists, and returns the warning."""
+    try:
         space.tag(name, **options)
-    return "".join(str(one.message) for one in caught if one.category is ms.ArgumentWarning)
+    except ms.WrongState as error:
+        assert name not in [one.name for one in space.tags()]
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always")
+            space.tag(name, anyway=True, **options)
+        return "".join(str(one.message) for one in caught) or str(error)
+    return ""
 
 
 def tagged(space, name):
@@ -129,7 +135,8 @@ def test_an_unusable_prefix_is_named_and_not_committed(lab, data):
             assert tagged(lab, version) == {**synced, "shrunk": b"whole"}
             for name in halves:
                 os.utime(data / name, (1000, 1000))  # The writers have been idle for long.
-            committed(lab, data)
+            with pytest.raises(ms.WrongState):
+                committed(lab, data)
     assert not tag(lab, "v2")
     assert tagged(lab, "v2") == halves
 
@@ -209,7 +216,8 @@ def test_a_change_waits_for_an_open_database(lab, data):
     with contextlib.closing(create(data / "db", "delete")):
         assert not tag(lab, "v1")
         lab.files("data").write("db", b"replaced")
-        folder.sync()
+        with pytest.raises(ms.WrongState, match="database is in use"):
+            folder.sync()
         assert (data / "db").stat().st_size > 1000
     folder.sync()
     assert (data / "db").read_bytes() == b"replaced"

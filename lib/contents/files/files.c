@@ -467,6 +467,9 @@ static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag
     if (status == MESHSYNC_OK && tag->is_current) {
         status = files_check_shared(space, &risks, error);
     }
+    if (tag->result != NULL) { /* The write may refuse because of these files. */
+        msy_tag_risks_report(&risks, tag->result);
+    }
     status = status == MESHSYNC_OK ? tag->write(space, tag->user, error) : status;
     if (status != MESHSYNC_OK || space->node->simulation != NULL) {
         return status;
@@ -485,7 +488,7 @@ static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag
         status = status == MESHSYNC_OK ? found : status;
     }
     if (tag->result != NULL) {
-        msy_tag_risks_report(&risks, tag->name, tag->result);
+        msy_tag_risks_report(&risks, tag->result);
     }
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail(

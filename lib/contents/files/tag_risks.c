@@ -13,9 +13,12 @@
 #include "files/worker.h"
 
 enum {
-    RISKS_WAIT_MS = 4000, /* For peers to copy files out of their folders, or to send them. */
-    RISKS_ASK_MS = 30000, /* Peers that confirm every file are asked for this long. */
-    RISKS_POLL_MS = 200   /* Also lets the tag reach the peers before the first question. */
+    /* Peers get this long to confirm another file, and more time to copy large files out of their
+     * folders, or to send them. */
+    RISKS_WAIT_MS = 8000,
+    RISKS_BYTES_PER_MS = 20000,
+    RISKS_WAIT_MS_MAX = 600000,
+    RISKS_POLL_MS = 200 /* Also lets the tag reach the peers before the first question. */
 };
 
 struct risks_search {
@@ -24,9 +27,8 @@ struct risks_search {
     struct msy_files_space *own; /* Or NULL without a content store. */
     struct msy_reference_difference scan;
     struct msy_kept_tag kept; /* Loses its name once a file is not kept here. */
-    uint64_t asked_ms;        /* When the peers were first needed, or 0. */
     struct msy_packs *packs;  /* NULL unless the space has a storage that answers. */
-    bool has_given_up, has_tried_storage;
+    bool has_asked, has_given_up, has_tried_storage;
     size_t count;
     uint8_t roots[MSY_TAG_RISKS_BATCH][MSY_ROOT_BYTES];
     struct {
@@ -64,8 +66,7 @@ void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, cons
     }
 }
 
-void msy_tag_risks_report(const struct msy_tag_risks *risks, const char *tag,
-                          meshsync_tag_result *result)
+void msy_tag_risks_report(const struct msy_tag_risks *risks, meshsync_tag_result *result)
 {
     char more[32] = "";
     if (risks->count > risks->named) {
@@ -73,12 +74,7 @@ void msy_tag_risks_report(const struct msy_tag_risks *risks, const char *tag,
                        (unsigned long long)(risks->count - risks->named));
     }
     result->files_at_risk = risks->count;
-    if (risks->count > 0) {
-        (void)snprintf(result->warning, sizeof result->warning,
-                       "tag \"%.64s\" was created, but these files may be missing, outdated or "
-                       "unreadable in it: %s%s; remove the cause and tag again",
-                       tag, risks->names, more);
-    }
+    (void)snprintf(result->warning, sizeof result->warning, "%s%s", risks->names, more);
 }
 
 static bool risks_is_in_storage(struct risks_search *search, size_t index)
@@ -123,21 +119,35 @@ static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, b
     return status;
 }
 
+static uint64_t risks_patience_ms(const struct risks_search *search)
+{
+    struct msy_content_root root;
+    struct msy_cursor in;
+    uint64_t ms = RISKS_WAIT_MS;
+    msy_cursor_init(&in, msy_bytes(search->roots, search->count * MSY_ROOT_BYTES));
+    while (msy_root_read(&in, &root)) {
+        ms += root.size / RISKS_BYTES_PER_MS;
+    }
+    return msy_files_min(ms, RISKS_WAIT_MS_MAX);
+}
+
 static meshsync_status risks_settle(struct risks_search *search)
 {
     bool has_sources = false;
     meshsync_status status =
         search->count > 0 ? risks_ask(search, false, &has_sources) : MESHSYNC_OK;
+    uint64_t moved_ms = msy_clock_mono_ms();
     for (int i = 0;
          status == MESHSYNC_OK && search->count > 0 && has_sources && !search->has_given_up; i++) {
-        if (i > 0 || search->asked_ms == 0) {
+        const size_t before = search->count;
+        if (i > 0 || !search->has_asked) {
             (void)msy_progress_sleep(&search->call.space->node->progress, RISKS_POLL_MS);
         }
-        search->asked_ms = search->asked_ms != 0 ? search->asked_ms : msy_clock_mono_ms();
+        search->has_asked = true;
         status = msy_content_call_tick(&search->call);
         status = status == MESHSYNC_OK ? risks_ask(search, true, &has_sources) : status;
-        search->has_given_up = msy_clock_mono_ms() - search->asked_ms >=
-                               (uint64_t)(search->count > 0 ? RISKS_WAIT_MS : RISKS_ASK_MS);
+        moved_ms = search->count < before ? msy_clock_mono_ms() : moved_ms;
+        search->has_given_up = msy_clock_mono_ms() - moved_ms >= risks_patience_ms(search);
     }
     for (size_t i = 0; i < search->count; i++) {
         msy_tag_risks_add(search->risks, search->files[i].collection, search->files[i].key,

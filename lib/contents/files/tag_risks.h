@@ -15,8 +15,7 @@ struct msy_tag_risks {
 /* Adds the tag's files that neither this node nor a reachable one keeps in its content store. */
 meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
                                    struct msy_tag_risks *risks);
-/* Sets the count and the warning of the result. */
-void msy_tag_risks_report(const struct msy_tag_risks *risks, const char *tag,
-                          meshsync_tag_result *result);
+/* Sets the count of the result, and puts the list of the files into its warning. */
+void msy_tag_risks_report(const struct msy_tag_risks *risks, meshsync_tag_result *result);
 
 #endif

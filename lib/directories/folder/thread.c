@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "folder/blocked.h"
 #include "folder/follow.h"
+#include "folder/peers.h"
 #include "folder/registry.h"
 #include "folder/step.h"
 #include "system/pulse.h"
@@ -126,11 +127,13 @@ static bool thread_serve(struct msy_folders *folders, struct msy_folder_slot *sl
     const bool is_active =
         msy_network_started(folders->node->network) || folder->is_hurried || folder->has_queued ||
         (slot->syncs_done != slot->syncs_taken && now_ms < slot->waited_ms + THREAD_RESUME_MS);
-    const bool is_due = is_active && now_ms >= slot->due_ms;
+    const bool is_due =
+        is_active && (now_ms >= slot->due_ms ||
+                      (atomic_load(&slot->is_asked) && folder->state != MESHSYNC_FOLDER_FAILED));
     slot->step_ms = is_due ? now_ms : 0;
     (void)pthread_mutex_unlock(&folders->lock);
     if (is_due) {
-        slot->due_ms = msy_folder_step(folder, &folders->entry);
+        slot->due_ms = msy_folder_peers_step(folders, slot);
         if (folder->saved.totals.pending > 0) {
             msy_files_check_queue(folders->node); /* A deleted file may have been the only copy. */
         }

@@ -61,7 +61,9 @@ meshsync_status msy_branch_tag_create(const struct msy_branch_call *call, const 
 {
     char note[sizeof NOTE + MESHSYNC_NAME_BYTES_MAX];
     (void)snprintf(note, sizeof note, NOTE "%s", source);
-    return meshsync_tag_create(call->space, tag, NULL, note, NULL, call->error);
+    /* A merge compares only references, so no file of the space may prevent a branch. */
+    meshsync_tag_result result = {.size = sizeof result};
+    return meshsync_tag_create_anyway(call->space, tag, NULL, note, &result, call->error);
 }
 
 meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t rights)

@@ -2,6 +2,7 @@
 /* Public functions that create, list, delete and verify tags, and that create and move aliases. */
 #include <meshsync/version.h>
 
+#include <stdio.h>
 #include <string.h>
 
 #include "api/check_arguments.h"
@@ -162,6 +163,8 @@ struct tag_spec {
     meshsync_token *token;
     const char *version; /* NULL selects the current version. */
     const char *note;
+    meshsync_tag_result *result; /* Has the files that the tag would lack. */
+    bool is_anyway;
 };
 
 /* In a version 3 space, lists the excluded changes up to LSN `last`. */
@@ -295,10 +298,25 @@ static meshsync_status tag_check_note(const char *note, meshsync_error *error)
                : msy_fail(error, MESHSYNC_E_INVALID, "the note is not UTF-8");
 }
 
+static meshsync_status tag_check_whole(const struct tag_spec *spec, meshsync_error *error)
+{
+    enum { LIST_BYTES = 150 }; /* Leaves space for the remedy. */
+    const char *list = spec->result->warning;
+    return spec->result->files_at_risk == 0 || spec->is_anyway
+               ? MESHSYNC_OK
+               : msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_TAG_INCOMPLETE,
+                                  "no tag was made, because it would lack %.*s%s; remove the "
+                                  "cause, or proceed anyway",
+                                  LIST_BYTES, list, strlen(list) > LIST_BYTES ? "..." : "");
+}
+
 static meshsync_status tag_commit(meshsync_space *space, const void *user, meshsync_error *error)
 {
     const struct tag_spec *spec = (const struct tag_spec *)user;
-    return draft_write(space, spec->name, tag_fill, spec, spec->token, error);
+    const meshsync_status status = tag_check_whole(spec, error);
+    return status == MESHSYNC_OK
+               ? draft_write(space, spec->name, tag_fill, spec, spec->token, error)
+               : status;
 }
 
 /* Spares a tag that will be refused the copying of files. */
@@ -314,60 +332,115 @@ static bool tag_name_is_taken(meshsync_space *space, const char *name)
     return status == MESHSYNC_OK;
 }
 
-static meshsync_status tag_create(meshsync_space *space, const struct tag_spec *spec,
-                                  meshsync_tag_result *result, meshsync_error *error)
+/* Nodes secure the files of a tag only once it exists, so a tag that then fails is deleted. */
+static meshsync_status tag_retract(meshsync_space *handle, const char *name, meshsync_status status,
+                                   meshsync_error *error)
 {
-    meshsync_status status = msy_tag_check_name(spec->name, error);
-    status = status == MESHSYNC_OK ? tag_check_note(spec->note, error) : status;
+    meshsync_error deletion;
+    if (meshsync_tag_delete(handle, name, NULL, msy_check_inner(&deletion)) != MESHSYNC_OK) {
+        return msy_fail(error, status, "delete the tag \"%.64s\", which may lack files: %.130s",
+                        name, deletion.message);
+    }
+    if (status == MESHSYNC_E_DISK_FULL) {
+        return msy_fail(error, status,
+                        "no tag was made, because there is no room to copy its files: free disk "
+                        "space or raise content_bytes_max");
+    }
+    return msy_error_reason(error) == MESHSYNC_REASON_TAG_INCOMPLETE
+               ? status
+               : msy_fail(error, status, "no tag was made, because its files were not secured: %s",
+                          meshsync_strerror(status));
+}
+
+static meshsync_status tag_create(meshsync_space *handle, struct tag_spec spec,
+                                  meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    meshsync_error inner = {.status = MESHSYNC_OK};
+    spec.token = &spec.result->token;
+    spec.note = spec.note == NULL ? "" : spec.note;
+    meshsync_status status = msy_check_space(handle, &space, error);
+    status = status == MESHSYNC_OK ? msy_tag_check_name(spec.name, error) : status;
+    status = status == MESHSYNC_OK ? tag_check_note(spec.note, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const struct msy_new_tag tag = {.name = spec->name,
-                                    .is_current = spec->version == NULL &&
-                                                  !tag_name_is_taken(space, spec->name),
+    const struct msy_new_tag tag = {.name = spec.name,
+                                    .is_current = spec.version == NULL &&
+                                                  !tag_name_is_taken(space, spec.name),
                                     .write = tag_commit,
-                                    .user = spec,
-                                    .result = result};
-    return msy_files_hooks.tag(space, &tag, error);
+                                    .user = &spec,
+                                    .result = spec.result};
+    status = msy_files_hooks.tag(space, &tag, &inner);
+    status = status == MESHSYNC_OK ? tag_check_whole(&spec, &inner) : status;
+    if (status != MESHSYNC_OK && spec.token->len > 0 && !spec.is_anyway) {
+        status = tag_retract(handle, spec.name, status, &inner);
+    }
+    if (status == MESHSYNC_OK && spec.version != NULL) {
+        meshsync_tag_warn(handle, spec.name);
+    }
+    return msy_check_forward(status, &inner, "creating the tag", error);
 }
 
 meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, const char *version,
                                     const char *note, meshsync_token *token, meshsync_error *error)
 {
-    const struct tag_spec spec = {
-        .name = name, .token = token, .version = version, .note = note == NULL ? "" : note};
     meshsync_tag_result result = {.size = sizeof result};
-    meshsync_space *handle = space;
-    meshsync_status status = msy_check_space(space, &space, error);
-    status = status == MESHSYNC_OK ? tag_create(space, &spec, &result, error) : status;
-    if (status == MESHSYNC_OK && version != NULL) {
-        meshsync_tag_warn(handle, name);
-    }
-    if (status == MESHSYNC_OK && result.files_at_risk > 0) {
-        msy_log_write(&space->node->log, MSY_LOG_WARN, "tag", "%s", result.warning);
-        msy_node_notice(space->node, MESHSYNC_EVENT_FOLDER, space->number, NULL, result.warning);
+    const meshsync_status status = tag_create(
+        space, (struct tag_spec){.name = name, .version = version, .note = note, .result = &result},
+        error);
+    if (status == MESHSYNC_OK && token != NULL) {
+        *token = result.token;
     }
     return status;
+}
+
+/* The list leaves space for this text. */
+static void tag_introduce_list(const char *name, char *list)
+{
+    char text[160];
+    const size_t len = (size_t)snprintf(
+        text, sizeof text,
+        "these files may be missing, outdated or unreadable in tag \"%.64s\": ", name);
+    memmove(list + len, list, strlen(list) + 1);
+    memcpy(list, text, len);
+}
+
+static meshsync_status tag_create_reporting(meshsync_space *space, struct tag_spec spec,
+                                            meshsync_tag_result *result, meshsync_error *error)
+{
+    meshsync_tag_result full = {.size = sizeof full};
+    meshsync_space *own = NULL;
+    spec.result = &full;
+    meshsync_status status = msy_check_space(space, &own, error);
+    status = status == MESHSYNC_OK ? msy_check_given(result, "result", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_result(result, "result", error) : status;
+    status = status == MESHSYNC_OK ? tag_create(space, spec, error) : status;
+    if (full.files_at_risk > 0) {
+        tag_introduce_list(spec.name, full.warning);
+    } else if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const meshsync_status written =
+        msy_check_write_sized(result, &full, sizeof full, "result", error);
+    return status == MESHSYNC_OK ? written : status;
 }
 
 meshsync_status meshsync_tag_create_checked(meshsync_space *space, const char *name,
                                             const char *version, const char *note,
                                             meshsync_tag_result *result, meshsync_error *error)
 {
-    meshsync_tag_result full = {.size = sizeof full};
+    const struct tag_spec spec = {.name = name, .version = version, .note = note};
+    return tag_create_reporting(space, spec, result, error);
+}
+
+meshsync_status meshsync_tag_create_anyway(meshsync_space *space, const char *name,
+                                           const char *version, const char *note,
+                                           meshsync_tag_result *result, meshsync_error *error)
+{
     const struct tag_spec spec = {
-        .name = name, .token = &full.token, .version = version, .note = note == NULL ? "" : note};
-    meshsync_space *handle = space;
-    meshsync_status status = msy_check_space(space, &space, error);
-    status = status == MESHSYNC_OK ? msy_check_given(result, "result", error) : status;
-    status = status == MESHSYNC_OK ? msy_check_result(result, "result", error) : status;
-    status = status == MESHSYNC_OK ? tag_create(space, &spec, &full, error) : status;
-    if (status == MESHSYNC_OK && version != NULL) {
-        meshsync_tag_warn(handle, name);
-    }
-    return status == MESHSYNC_OK
-               ? msy_check_write_sized(result, &full, sizeof full, "result", error)
-               : status;
+        .name = name, .version = version, .note = note, .is_anyway = true};
+    return tag_create_reporting(space, spec, result, error);
 }
 
 /* ---- Aliases ---- */
@@ -542,8 +615,11 @@ meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publ
 {
     enum { NAMES = 3 };
     const char *const names[NAMES] = {what->name, what->second_name, what->alias};
-    const struct publish_spec spec = {
-        {what->name, token, what->version, what->note == NULL ? "" : what->note}, what};
+    const struct publish_spec spec = {{.name = what->name,
+                                       .token = token,
+                                       .version = what->version,
+                                       .note = what->note == NULL ? "" : what->note},
+                                      what};
     const struct msy_new_tag tag = {.name = what->name, .write = publish_commit, .user = &spec};
     meshsync_status status = msy_check_space(space, &space, error);
     for (int i = 0; i < NAMES && status == MESHSYNC_OK; i++) {

@@ -37,6 +37,7 @@ static const struct remedy {
     {NULL, "merge the conflicts to", "run 'meshnode merge SPACE TABLE --conflicts' to",
      "call table.merge_conflicts() to"},
     {NULL, "grant the label too", "pass --label with that label", "pass label= with that label"},
+    {NULL, "run 'meshnode folder approve --publish'", REMEDY_KEEP, "call approve(publish=True)"},
     {NULL, "or proceed anyway", "or pass --anyway", "or pass anyway=True"},
     {NULL, "discard the old keys", "run 'meshnode key discard'", "call meshsync.discard_keys()"},
     {NULL, "create it as plaintext", "create it with --plaintext", "create it with encrypt=False"},

@@ -113,15 +113,23 @@ static int tag_check(struct cli_context *ctx, meshsync_space *space, const char 
 static int tag_write(struct cli_context *ctx, meshsync_space *space, const char *name)
 {
     const char *of = cli_text(&ctx->args, CLI_OPT_ALIAS_OF);
+    const char *at = cli_text(&ctx->args, CLI_OPT_AT);
+    const char *note = cli_text(&ctx->args, CLI_OPT_NOTE);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_tag_result result = {.size = sizeof result};
     meshsync_status status =
         cli_given(&ctx->args, CLI_OPT_DELETE)
             ? meshsync_tag_delete(space, name, &result.token, &error)
-        : of != NULL
-            ? meshsync_tag_alias(space, name, of, &result.token, &error)
-            : meshsync_tag_create_checked(space, name, cli_text(&ctx->args, CLI_OPT_AT),
-                                          cli_text(&ctx->args, CLI_OPT_NOTE), &result, &error);
+        : of != NULL ? meshsync_tag_alias(space, name, of, &result.token, &error)
+        : cli_given(&ctx->args, CLI_OPT_TAG_ANYWAY)
+            ? meshsync_tag_create_anyway(space, name, at, note, &result, &error)
+            : meshsync_tag_create_checked(space, name, at, note, &result, &error);
+    if (status != MESHSYNC_OK && meshsync_error_reason(&error) == MESHSYNC_REASON_TAG_INCOMPLETE) {
+        (void)cli_fail_because(ctx, status, MESHSYNC_REASON_TAG_INCOMPLETE,
+                               "no tag was made, because %s; remove the cause, or pass --anyway",
+                               result.warning);
+        return CLI_EXIT_NEGATIVE;
+    }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -129,7 +137,7 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
         cli_warn(ctx, "%s", result.warning);
     }
     meshsync_rollout_warning failure = {.size = sizeof failure};
-    if (of != NULL || cli_given(&ctx->args, CLI_OPT_AT)) {
+    if (of != NULL || at != NULL) {
         rollout_warn_of_failure(ctx, space, name, &failure);
     }
     const char *warning = result.files_at_risk > 0 ? result.warning : failure.text;
@@ -154,14 +162,15 @@ bool cmd_tag_reads(const struct cli_args *args)
 int cmd_tag(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
-    const bool made = cli_given(args, CLI_OPT_AT) || cli_given(args, CLI_OPT_NOTE);
+    const bool made = cli_given(args, CLI_OPT_AT) || cli_given(args, CLI_OPT_NOTE) ||
+                      cli_given(args, CLI_OPT_TAG_ANYWAY);
     const int kinds = (made ? 1 : 0) + (cli_given(args, CLI_OPT_ALIAS_OF) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_DELETE) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_CHECK) ? 1 : 0);
     meshsync_space *space = NULL;
     if (kinds > 1) {
         return cli_usage(ctx, "conflicting options: give only one of --as, --delete and --check, "
-                              "or --at and --note for a new tag");
+                              "or --at, --note and --anyway for a new tag");
     }
     if (kinds > 0 && argc < 2) {
         return cli_usage(ctx, "the tag NAME is missing");

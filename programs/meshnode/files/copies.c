@@ -43,16 +43,6 @@ bool copies_problem_has_data(const char *directory, const meshsync_folder_item *
                 : errno != ENOENT && errno != ENOTDIR);
 }
 
-static int32_t copies_check_problem(void *user, const meshsync_folder_item *item)
-{
-    struct copies_check *check = user;
-    if (copies_problem_has_data(check->directory, item)) {
-        check->code = cli_fail(check->ctx, MESHSYNC_E_STATE, "the peers lack %s/%s: %s",
-                               check->directory, item->path, item->detail);
-    }
-    return check->code != CLI_EXIT_DONE;
-}
-
 static int32_t copies_warn_of_problem(void *user, const meshsync_folder_item *item)
 {
     struct copies_check *check = user;
@@ -86,36 +76,16 @@ bool copies_warn_of_stalls(struct cli_context *ctx, meshsync_space *space, const
     return count > 0;
 }
 
-static int copies_check_committed(struct cli_context *ctx, const meshsync_folder_info *info)
-{
-    struct copies_check check = {ctx, info->directory, CLI_EXIT_DONE};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    if (folder_holds_files(info)) {
-        return cli_fail(ctx, MESHSYNC_E_STATE, "the peers lack files of %s: %s", info->directory,
-                        info->reason);
-    }
-    const meshsync_status status =
-        meshsync_folder_list(ctx->space, info->collection, MESHSYNC_FOLDER_PROBLEM,
-                             copies_check_problem, &check, &error);
-    return status == MESHSYNC_OK ? check.code : cli_error(ctx, status, &error);
-}
-
 int copies_await_folders(struct progress *progress, const struct folders *folders, uint32_t peers)
 {
     struct cli_context *ctx = progress->ctx;
     int code = CLI_EXIT_DONE;
-    for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders->count; i++) {
-        code = copies_check_committed(ctx, &folders->infos[i]);
-    }
-    if (code == CLI_EXIT_DONE) {
-        copies_warn_of_route(ctx, true);
-    }
+    copies_warn_of_route(ctx, true);
     progress->action = "sending";
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders->count; i++) {
         meshsync_error error = {.status = MESHSYNC_OK};
-        progress->options.collection = folders->infos[i].collection;
-        const meshsync_status status =
-            meshsync_content_wait(ctx->space, NULL, peers, progress_options(progress), &error);
+        const meshsync_status status = meshsync_folder_wait(
+            ctx->space, folders->infos[i].collection, peers, progress_options(progress), &error);
         code = progress_end(progress, status, &error);
     }
     return code;

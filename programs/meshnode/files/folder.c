@@ -4,6 +4,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -18,6 +19,7 @@
 #include "files/copies.h"
 #include "files/links.h"
 #include "files/progress.h"
+#include "folder/names.h"
 #include "fs/kernel.h"
 #include "lookup.h"
 #include "node/git_ignore.h"
@@ -350,6 +352,16 @@ int cmd_folder_remove(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- Waiting ---- */
 
+meshsync_status folder_sync_slice(meshsync_space *space, const char *collection,
+                                  meshsync_error *error)
+{
+    const meshsync_status status = meshsync_folder_sync(space, collection, WAIT_SLICE_MS, error);
+    return status != MESHSYNC_OK &&
+                   meshsync_error_reason(error) == MESHSYNC_REASON_FOLDER_INCOMPLETE
+               ? MESHSYNC_OK
+               : status;
+}
+
 meshsync_content_progress folder_progress(const meshsync_folder_info *info,
                                           const meshsync_content_status *content)
 {
@@ -439,7 +451,9 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
     uint64_t moved_ms = monotonic_ms();
     for (uint64_t done_bytes = 0;;) {
         const meshsync_status synced =
-            meshsync_folder_sync(ctx->space, info->collection, WAIT_SLICE_MS, &error);
+            only != NULL
+                ? folder_sync_slice(ctx->space, info->collection, &error)
+                : meshsync_folder_sync(ctx->space, info->collection, WAIT_SLICE_MS, &error);
         meshsync_status status =
             synced == MESHSYNC_OK || synced == MESHSYNC_E_TIMEOUT
                 ? meshsync_folder_get_info(ctx->space, info->collection, info, &error)
@@ -447,8 +461,18 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
         if (status == MESHSYNC_OK) {
             status = meshsync_content_get_status(ctx->space, &content, &error);
         }
+        if (status != MESHSYNC_OK &&
+            meshsync_error_reason(&error) == MESHSYNC_REASON_FOLDER_INCOMPLETE) {
+            progress_clear(progress);
+            (void)meshsync_folder_get_info(ctx->space, info->collection, info, NULL);
+            (void)cli_fail_because(ctx, status, MESHSYNC_REASON_FOLDER_INCOMPLETE,
+                                   "%s is not synced completely: %s", info->directory,
+                                   error.message);
+            return CLI_EXIT_NEGATIVE;
+        }
         if (status != MESHSYNC_OK || synced == MESHSYNC_OK ||
-            (only != NULL && folder_has_arrived(ctx->space, info->collection, only))) {
+            (only != NULL && only->count > 0 &&
+             folder_has_arrived(ctx->space, info->collection, only))) {
             return progress_end(progress, status, &error);
         }
         /* Local work shows unless it is part of a download that is making progress. */
@@ -489,20 +513,22 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = folders_select(ctx, argv[0], argc > 1 ? argv[1] : NULL, &folders);
     }
+    bool is_incomplete = false; /* The other folders are still synced, and the result is shown. */
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
         code = folder_wait(&progress, &folders.infos[i], NULL);
+        if (code != CLI_EXIT_DONE && ctx->reason == MESHSYNC_REASON_FOLDER_INCOMPLETE) {
+            is_incomplete = true;
+            code = CLI_EXIT_DONE;
+        }
     }
-    if (code == CLI_EXIT_DONE && peers > 0) {
+    if (code == CLI_EXIT_DONE && peers > 0 && !is_incomplete) {
         code = copies_await_folders(&progress, &folders, peers);
     }
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
-        const meshsync_folder_info *info = &folders.infos[i];
-        if (folder_holds_files(info) && !ctx->json) { /* The JSON result has the reason. */
-            cli_warn(ctx, "%s is not synced completely: %s", info->directory, info->reason);
-        }
-        (void)copies_warn_of_stalls(ctx, ctx->space, info->collection);
+        (void)copies_warn_of_stalls(ctx, ctx->space, folders.infos[i].collection);
     }
     code = code == CLI_EXIT_DONE ? folders_print(ctx, &folders) : code;
+    code = code == CLI_EXIT_DONE && is_incomplete ? CLI_EXIT_NEGATIVE : code;
     free(folders.infos);
     return code;
 }
@@ -625,6 +651,41 @@ static int folder_find_targets(struct cli_context *ctx, const char *collection,
     return code;
 }
 
+struct folder_check {
+    struct cli_context *ctx;
+    struct folder_patterns only;
+    int code;
+};
+
+static int32_t folder_note_missing(void *user, const meshsync_folder_item *item)
+{
+    struct folder_check *check = user;
+    struct folder_patterns *only = &check->only;
+    char path[2 * MESHSYNC_FILE_PATH_BYTES_MAX];
+    bool is_selected = only->count == 0;
+    for (int i = 0; i < only->count; i++) {
+        is_selected |= msy_file_path_is_selected(
+            folder_relative(only->directory, only->patterns[i]), item->path);
+    }
+    (void)snprintf(path, sizeof path, "%s/%s", only->directory, item->path);
+    if (is_selected && faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) != 0) {
+        check->code =
+            cli_fail(check->ctx, MESHSYNC_E_STATE, "%s is not in place: %s", path, item->detail);
+    }
+    return check->code != CLI_EXIT_DONE;
+}
+
+/* Fails if a selected file has arrived, but could not be put into the directory. */
+static int folder_check_installed(struct cli_context *ctx, const char *collection,
+                                  struct folder_patterns only)
+{
+    struct folder_check check = {ctx, only, CLI_EXIT_DONE};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = meshsync_folder_list(
+        ctx->space, collection, MESHSYNC_FOLDER_PROBLEM, folder_note_missing, &check, &error);
+    return status == MESHSYNC_OK ? check.code : cli_error(ctx, status, &error);
+}
+
 static int folder_act(struct cli_context *ctx, int argc, char **argv,
                       const struct folder_action *action)
 {
@@ -650,8 +711,8 @@ static int folder_act(struct cli_context *ctx, int argc, char **argv,
                                              json_object()};
         code = only.targets != NULL ? folder_find_targets(ctx, info.collection, &only)
                                     : no_memory(ctx);
-        code =
-            code == CLI_EXIT_DONE ? folder_wait(&progress, &info, argc > 1 ? &only : NULL) : code;
+        code = code == CLI_EXIT_DONE ? folder_wait(&progress, &info, &only) : code;
+        code = code == CLI_EXIT_DONE ? folder_check_installed(ctx, info.collection, only) : code;
         json_decref(only.targets);
     }
     if (code != CLI_EXIT_DONE) {

@@ -24,6 +24,9 @@ static inline bool folder_holds_files(const meshsync_folder_info *info)
 {
     return info->state == MESHSYNC_FOLDER_IDLE && info->reason[0] != '\0';
 }
+/* Syncs for a moment, for callers that judge the folder's problems themselves. */
+meshsync_status folder_sync_slice(meshsync_space *space, const char *collection,
+                                  meshsync_error *error);
 /* Combines the folder's totals, which count whole files, with the transfer's bytes. */
 meshsync_content_progress folder_progress(const meshsync_folder_info *info,
                                           const meshsync_content_status *content);

@@ -427,8 +427,7 @@ static int clone_folder(struct clone *clone, bool *complete)
     int code = clone_add_folder(clone);
     while (code == CLI_EXIT_DONE) {
         const char *name = sharing->manifest.collection;
-        const meshsync_status synced =
-            meshsync_folder_sync(space, name, WAIT_SLICE_MS, &sharing->error);
+        const meshsync_status synced = folder_sync_slice(space, name, &sharing->error);
         meshsync_status status = synced == MESHSYNC_OK || synced == MESHSYNC_E_TIMEOUT
                                      ? meshsync_folder_get_info(space, name, info, &sharing->error)
                                      : synced;

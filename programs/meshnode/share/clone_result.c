@@ -45,6 +45,25 @@ static int clone_upload(struct sharing *sharing, bool has_files)
                : sharing_check(sharing, status);
 }
 
+/* A writer's copy is not complete while it has a file that it cannot commit. */
+static int clone_check_committed(struct sharing *sharing, const meshsync_folder_info *folder)
+{
+    struct cli_context *ctx = sharing->ctx;
+    const meshsync_status status = folder == NULL || folder->receive_only || folder->problems == 0
+                                       ? MESHSYNC_OK
+                                       : meshsync_folder_sync(ctx->space, folder->collection,
+                                                              SHARING_CONNECT_MS, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    if (cli_given(&ctx->args, CLI_OPT_CLONE_ANYWAY) || cli_given(&ctx->args, CLI_OPT_FOLLOW)) {
+        cli_warn(ctx, "%s", sharing->error.message);
+        return CLI_EXIT_DONE;
+    }
+    (void)cli_error(ctx, status, &sharing->error);
+    return CLI_EXIT_NEGATIVE;
+}
+
 int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
 {
     MSY_ASSERT(folder == NULL || sharing->manifest.ready);
@@ -53,6 +72,7 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
     int code = sharing_check(sharing, meshsync_space_get_info(ctx->space, &info, &sharing->error));
     if (code == CLI_EXIT_DONE && (info.rights & MESHSYNC_ACTION_WRITE) != 0) {
         code = clone_upload(sharing, folder != NULL);
+        code = code == CLI_EXIT_DONE ? clone_check_committed(sharing, folder) : code;
     }
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -69,7 +89,7 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
         }
     }
     if (folder != NULL) {
-        (void)copies_warn_of_differences(ctx, ctx->space, folder);
+        (void)copies_warn_of_stalls(ctx, ctx->space, folder->collection);
     }
     if (folder != NULL && folder->conflicts > 0) {
         cli_warn(ctx,

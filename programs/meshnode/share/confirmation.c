@@ -13,6 +13,10 @@
 
 #define CONFIRMATION_KEY "confirmation"
 #define CONFIRMATION_LACKING "'%s' is as the sharer last published it, and may be outdated; "
+#define CONFIRMATION_SILENT                                                                        \
+    CONFIRMATION_LACKING                                                                           \
+    "for later edits, 'meshnode share' or 'meshnode run --shares' must run there"
+#define CONFIRMATION_REMEDY "; then repeat this command, or pass --anyway to accept the copy"
 
 enum {
     CONFIRMATION_REQUESTS_MAX = 128,    /* Further devices ask again. */
@@ -231,18 +235,31 @@ int confirmation_report(const struct confirmation_wait *wait, struct cli_context
 {
     MSY_ASSERT(wait->state == CONFIRMATION_ARRIVED || (!wait->fails && wait->problem[0] == '\0'));
     const char *name = meshsync_space_name(ctx->space);
+    char notice[SOURCE_NOTICE_BYTES] = "";
     if (wait->fails) {
         return cli_fail(ctx, MESHSYNC_E_STATE,
                         "the copy differs from the shared folder: on the sharer's machine %s",
                         wait->problem);
     }
-    if (wait->problem[0] != '\0') {
-        cli_warn(ctx, SOURCE_WARNING, name, wait->problem);
-    } else if (wait->state == CONFIRMATION_MISSING && !source_warn(ctx, ctx->space)) {
-        cli_warn(ctx,
-                 CONFIRMATION_LACKING
-                 "for later edits, 'meshnode share' or 'meshnode run --shares' must run there",
-                 name);
+    if (wait->state == CONFIRMATION_MISSING && source_notice_read(ctx->space, notice) &&
+        source_is_busy(notice)) {
+        notice[0] = '\0';
+    }
+    const char *problem = wait->state == CONFIRMATION_MISSING ? notice : wait->problem;
+    /* A follower goes on, and gets the rest when the sharer publishes it. */
+    const bool accepts =
+        cli_given(&ctx->args, CLI_OPT_CLONE_ANYWAY) || cli_given(&ctx->args, CLI_OPT_FOLLOW);
+    if (problem[0] != '\0' && !accepts) {
+        (void)cli_fail(ctx, MESHSYNC_E_STATE, SOURCE_WARNING CONFIRMATION_REMEDY, name, problem);
+        return CLI_EXIT_NEGATIVE;
+    }
+    if (wait->state == CONFIRMATION_MISSING && !accepts) {
+        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE, CONFIRMATION_SILENT CONFIRMATION_REMEDY, name);
+    }
+    if (problem[0] != '\0') {
+        cli_warn(ctx, SOURCE_WARNING, name, problem);
+    } else if (wait->state == CONFIRMATION_MISSING) {
+        cli_warn(ctx, CONFIRMATION_SILENT, name);
     }
     return CLI_EXIT_DONE;
 }

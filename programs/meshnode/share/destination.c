@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "commit.h"
+#include "files/folder.h"
 #include "share/marker.h"
 
 int destination_choose(struct sharing *sharing)
@@ -124,7 +125,7 @@ int destination_claim(struct sharing *sharing, bool *resumes)
     /* The library also knows its directory after a key rotation, or without the marker. */
     *resumes = (is_known && is_own) ||
                (is_here && (is_copy || !is_vacant) &&
-                meshsync_folder_sync(ctx->space, name, WAIT_SLICE_MS, NULL) != MESHSYNC_E_STATE);
+                folder_sync_slice(ctx->space, name, &sharing->error) != MESHSYNC_E_STATE);
     if (*resumes) {
         return CLI_EXIT_DONE;
     }

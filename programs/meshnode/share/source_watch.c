@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "files/copies.h"
+#include "folder/conclude.h"
 #include "share/confirmation.h"
 #include "share/project.h"
 #include "share/source.h"
@@ -44,6 +45,7 @@ struct watcher {
     uint64_t retry_ms; /* Until then, the file is not read again with the stamp `tried`. */
     char tried[MSY_SHARED_FILE_STAMP_BYTES];
     unsigned waits; /* The slices of this scan that ended in waiting. */
+    bool is_whole;  /* This scan has committed everything, also of open logs and databases. */
     const char *notice;
     json_t *omitted; /* The manifest's omitted paths that still have a problem. */
 };
@@ -159,12 +161,15 @@ static bool watcher_scan(struct watcher *watcher, meshsync_folder_info *info)
         /* A sync joins a scan that is under way, which may have passed a file before its edit. */
         rounds = rounds > 0 ? rounds : info->state == MESHSYNC_FOLDER_IDLE ? 1 : 2;
         const meshsync_status status = meshsync_folder_sync(space, name, WATCHER_SLICE_MS, NULL);
+        watcher->is_whole = status == MESHSYNC_OK;
         if (meshsync_folder_get_info(space, name, info, NULL) != MESHSYNC_OK ||
             info->state == MESHSYNC_FOLDER_WAITING) {
             return false;
         }
         if (status == MESHSYNC_E_TIMEOUT && (info->pending_files == 0 || info->reason[0] == '\0')) {
             if (info->reason[0] != '\0' && ++watcher->waits >= WATCHER_WAITS_MAX) {
+                watcher->is_whole =
+                    msy_folder_conclude(space, name, &watcher->sharing.error) == MESHSYNC_OK;
                 return true;
             }
             watcher_say_busy(space);
@@ -205,6 +210,7 @@ static void watcher_check_folder(struct watcher *watcher)
     watcher->ready_ms = manifest->ready ? monotonic_ms() : watcher->ready_ms;
     const bool takes_over = monotonic_ms() - watcher->ready_ms >= WATCHER_TAKEOVER_MS;
     watcher->waits = 0;
+    watcher->is_whole = false;
     const bool scanned = (takes_over || answers) && watcher_scan(watcher, &info);
     if (!watcher_pause(0) || manifest_read(sharing) != MESHSYNC_OK) {
         return;
@@ -238,8 +244,9 @@ static void watcher_check_folder(struct watcher *watcher)
             (void)manifest_write(sharing, true);
         }
         (void)source_notice_write(space, watcher->notice, NULL);
-        if (answers) {
-            confirmation_write(&watcher->confirmation, space, watcher->notice, false);
+        if (answers) { /* A log is a problem again as soon as it grows. */
+            confirmation_write(&watcher->confirmation, space,
+                               watcher->is_whole ? "" : watcher->notice, false);
         }
     }
     json_decref(watcher->omitted);

@@ -166,8 +166,9 @@ static void wanted_files_follow_maps_siblings_and_tags(void **state)
     site_bring(0, 1);
     EVENTUALLY(site_status(1)->missing_bytes == 3000 &&
                site_status(1)->stall == MESHSYNC_STALL_NO_SOURCE);
-    API_OK(meshsync_tag_create(space, "v1", NULL, NULL, NULL, &error));
-    API_OK(meshsync_tag_create(space, "v2", NULL, NULL, NULL, &error));
+    meshsync_tag_result tag = {.size = sizeof tag};
+    API_OK(meshsync_tag_create_anyway(space, "v1", NULL, NULL, &tag, &error));
+    API_OK(meshsync_tag_create_anyway(space, "v2", NULL, NULL, &tag, &error));
     api_put(space, "k", "text");
     for (int i = 0; i < 2; i++) {
         const meshsync_path path = api_path(parts, "row", i == 0 ? "image" : NULL);
@@ -700,7 +701,8 @@ static void rules_apply_to_a_file_with_many_names(void **state)
     site_open(0);
     site_put_random(0, NULL, 1, 5000, &a);
     write_keys("m", 0, NAMES, &b);
-    API_OK(meshsync_tag_create(sites[0].space, "v", NULL, NULL, NULL, &error));
+    meshsync_tag_result tag = {.size = sizeof tag};
+    API_OK(meshsync_tag_create_anyway(sites[0].space, "v", NULL, NULL, &tag, &error));
     write_keys("m", 0, NAMES, NULL);
     EVENTUALLY(site_status(0)->missing_count == 1);
     site_want(0, MESHSYNC_WANT_ASK, 1);

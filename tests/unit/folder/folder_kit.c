@@ -125,7 +125,13 @@ void host_add(int host, meshsync_folder_options options)
 void host_sync(int host)
 {
     meshsync_error error = {0};
-    API_OK(meshsync_folder_sync(hosts[host].space, "f", 3 * API_WAIT_MS, &error));
+    const meshsync_status status =
+        meshsync_folder_sync(hosts[host].space, "f", 3 * API_WAIT_MS, &error);
+    if (status != MESHSYNC_OK &&
+        meshsync_error_reason(&error) == MESHSYNC_REASON_FOLDER_INCOMPLETE) {
+        return; /* The tests check the holds and problems that they expect. */
+    }
+    API_OK(status);
 }
 
 meshsync_folder_info host_info(int host)

@@ -1,0 +1,99 @@
+# SPDX-License-Identifier: Apache-2.0
+"""'folder sync', 'clone' and 'tag' succeed only if nothing is missing, and refuse nothing else."""
+
+import mmap
+import os
+import sqlite3
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+
+import support
+from sharers import Machine
+from test_deltas import do
+
+
+def mapped_file(checks: support.Checks, place: support.Place) -> None:
+    a, b = Machine(place, "a"), Machine(place, "b")
+    a.write("data/array", bytes(200_000))
+    ticket = a.serve("data")[1]
+    b.must("clone", ticket)
+    with open(a.home / "data/array", "r+b") as file, mmap.mmap(file.fileno(), 0) as array:
+        array[:3] = b"new"
+        array.flush()
+        checks.equal(b.run("clone", ticket).code, 1, "a stale clone")
+        for words in ("tag", "data", "v1"), ("folder", "sync", "data"):
+            done = a.run(*words)
+            checks.that(done.code == 1 and "array" in done.err, f"{words} names the file", done)
+        checks.equal(a.must("tag", "data").out, "", "no tag is left")
+    b.must("clone", ticket)
+    a.must("tag", "data", "v1")
+    checks.equal(b.tree("data")["array"][:3], b"new", "the closed file arrives")
+
+
+def programs(checks: support.Checks, place: support.Place) -> None:
+    a, b = Machine(place, "a"), Machine(place, "b")
+    a.write("data/log", "1\n")
+    os.mkfifo(a.home / "data/pipe")
+    ticket = a.serve("data")[1]
+    b.must("clone", ticket)
+    b.write("data/notes", "mine")
+    b.must("folder", "sync", "data")
+    with open(a.home / "data/log", "ab", 0) as log, \
+            closing(sqlite3.connect(a.home / "data/db")) as db:
+        db.executescript("pragma journal_mode=wal; create table t(n); insert into t values (7)")
+        log.write(b"2\n")
+        a.must("folder", "sync", "data")
+        log.write(b"3\n")
+        b.must("clone", ticket)
+        checks.equal(b.text("data/log"), "1\n2\n3\n", "an open log is current")
+        with closing(sqlite3.connect(f"file:{b.home}/data/db?immutable=1", uri=True)) as copy:
+            checks.equal(copy.execute("select * from t").fetchall(), [(7,)], "so is a database")
+    b.write("data/log", "mine")
+    checks.equal(b.run("folder", "sync", "data").code, 1, "a reader has edited a file")
+
+
+def peers(checks: support.Checks, place: support.Place) -> None:
+    first, hub, last = (place.node(name) for name in ("first", "hub", "last"))
+    here, there = Path(place.path("here")), Path(place.path("there"))
+    do(first, "space", "create", "lab")
+    ticket = do(first, "space", "invite", "lab").one()["ticket"]
+    for node in hub, last:
+        do(node, "space", "join", ticket)
+    for node, directory in (first, here), (last, there):
+        do(node, "folder", "add", "lab", directory, "--collection", "data", "--no-guard")
+    assert hub.start() and first.start(peers=[hub.address()])
+    sync = "folder", "sync", "lab", "--peers", "1"
+    (here / "early").write_bytes(os.urandom(5000))
+    do(first, *sync)  # The hub has no directory to wait for.
+    assert last.start(peers=[hub.address()])
+    assert support.until((there / "early").exists, 60)
+    for size in 3000, 10:  # The second ones are inside their keys.
+        for path in here.glob("[0-9e]*"):
+            path.unlink()
+        files = {f"{size}-{number}": os.urandom(size) for number in range(200)}
+        for name, data in files.items():
+            (here / name).write_bytes(data)
+        do(first, *sync)
+        found = {path.name: path.read_bytes() for path in there.glob("[0-9e]*")}
+        checks.that(found == files, f"files of {size} bytes are in place", len(found))
+    (here / "link").symlink_to("/outside")
+    done = first.run(*sync, "--timeout", "2")
+    checks.that(done.code == 1 and "not all in the directory" in done.err, "a stuck peer", done)
+    for words in ("sync", "lab"), ("get", "lab", "link"):
+        done = last.run("folder", *words)
+        checks.that(done.code != 0 and "link" in done.err, f"{words} fails there", done)
+
+
+def test(checks: support.Checks) -> None:
+    def run(case: str) -> None:
+        with support.Place(f"folder-results-{case}") as place:
+            globals()[case](checks, place)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(run, sys.argv[1:] or ["mapped_file", "programs", "peers"]))
+
+
+if __name__ == "__main__":
+    support.main(test)
