@@ -138,17 +138,24 @@ func (s *Space) WaitFiles(ctx context.Context, v Version, peers uint32) error {
 type TagOptions struct {
 	At   string // What to tag, as for [Space.BeginAt]. The default is the current version.
 	Note string
+
+	// Anyway creates the tag even if it may lack files.
+	Anyway bool
 }
 
-// Tag names a version, and returns the version that has the tag. The warning, unless it is empty,
-// names files that the tag may lack.
+// Tag names a version, and returns the version that has the tag. It fails if the tag would lack
+// files. With [TagOptions.Anyway], the warning names them instead.
 func (s *Space) Tag(
 	ctx context.Context, name string, options TagOptions,
 ) (version Version, warning string, err error) {
 	err = s.node.interruptible(ctx, func(c *raw.Call, _ *raw.ContentOptions) {
 		var made raw.TagResult
 		at, note := c.OrNull(options.At), c.CString(options.Note)
-		c.TagCreateChecked(s.handle, c.CString(name), at, note, &made)
+		if options.Anyway {
+			c.TagCreateAnyway(s.handle, c.CString(name), at, note, &made)
+		} else {
+			c.TagCreateChecked(s.handle, c.CString(name), at, note, &made)
+		}
 		version, warning = versionOf(c, &made.Token), raw.GoString(&made.Warning[0])
 	})
 	return version, warning, err

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 
 import support
+from folder_steps import sync_rest
 
 SECONDS = 90
 FILES = ["config.json", "state/rng", "weights.bin"]
@@ -60,7 +61,7 @@ class Machine:
     def carry(self, other, *options):
         """Sends the changes in a bundle, which has no bytes of files unless the options say so."""
         bundle = self.data.parent / "bundle"
-        self("folder", "sync", "lab")
+        sync_rest(self.node, "lab")
         self("bundle", "create", "lab", bundle, *(options or ["--no-content"]))
         other("bundle", "apply", bundle, "--trust")
         bundle.unlink()
@@ -196,7 +197,7 @@ def deleted_first(checks, place):
         first.carry(second, "--content")
         checks.equal(second.names(), ["new", "old", "which"], "also an idle one, unlike erasures")
         first.node.start()
-        checks.that("data/new" in first("tag", "lab", "v1").err, "a tag warns of the idle file")
+        checks.that("data/new" in first.node.run("tag", "lab", "v1").err, "a tag names the file")
         checks.that("wait for new" in first("folder", "status", "lab").out, "the status names it")
         checks.that("folder-blocked" not in first.node.run("doctor").out, "it is no error")
         new.write(b"the rest")

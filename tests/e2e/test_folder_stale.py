@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import support
+from folder_steps import sync_rest
 
 CURRENT = {"edited": "new", "same": "old"}
 TICK_S = 0.03  # Exceeds the resolution of file times.
@@ -77,9 +78,9 @@ class Lab:
         if self.b.process is None:
             self.b.start(peers=[self.a.address()])
         for source, target in ((self.a, self.b), (self.b, self.a)):
-            status = do(source, "--json", "folder", "sync", "s").one()
+            status = sync_rest(source, "s")
             do(target, "wait", "s", "--version", status["version"])
-        do(self.a, "folder", "sync", "s")
+        sync_rest(self.a, "s")
         return status["folders"][0]
 
     def move_on(self, compacts: bool) -> None:
@@ -281,7 +282,7 @@ def newcomer(lab: Lab) -> None:
     lab.expect("after plain approval, a kill and another copy", held)
     waited = lab.b.run("folder", "sync", "s", "--peers", "1")
     lab.equal(waited.code != 0, True, "a wait for peers fails")
-    for text in (waited.err, do(lab.b, "folder", "sync", "s").err, lab.b.run("doctor").out,
+    for text in (waited.err, lab.b.run("folder", "sync", "s").err, lab.b.run("doctor").out,
                  do(lab.b, "folder", "status", "s").out, Path(lab.b.log).read_text()):
         lab.checks.that("--publish" in text, "the remedy is named", text)
     (lab.there / "deleted").rename(lab.there / "moved")
@@ -342,7 +343,7 @@ def outdated_peer(lab: Lab) -> None:
     lab.lose_node("restore")
     sleeper.start()
     lab.b.start(peers=[sleeper.address()])
-    do(lab.b, "folder", "sync", "s")
+    sync_rest(lab.b, "s")
     lab.a.start(peers=[lab.b.address()])
     lab.expect("a peer that has slept proves nothing", "deleted erased", offline="new")
 
@@ -421,7 +422,7 @@ def dropped(lab: Lab) -> None:
     do(lab.a, "collection", "s", "f", "--drop")
     lab.compact()
     do(lab.a, "folder", "add", "s", lab.here, "--collection", "f")
-    status, = do(lab.a, "--json", "folder", "sync", "s").one()["folders"]
+    status, = sync_rest(lab.a, "s")["folders"]
     lab.equal((status["files"], status["problems"]), (0, 4), "the files of a dropped collection")
 
 

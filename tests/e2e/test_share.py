@@ -155,7 +155,7 @@ def tables(checks, a, b, c):
     checks.equal(follower.stop(), 0, "a signal ends it")
     a.write("t.csv", "id,other\n1,a\n1,b\n")
     refused(checks, a.run("share", *share), "line 3")
-    b.must("clone", ticket, "out")
+    refused(checks, b.run("clone", ticket, "out"), "may be outdated")
     checks.equal(b.text("out/t.csv"), rows, "a refused edit changes nothing")
     for name in ("t.csv", "unrelated.csv"):
         b.write(name, "mine")

@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
@@ -77,7 +78,8 @@ def relayed(checks, a, b):
     sharer = run(a)
     edit_arrives(checks, a, b, ticket, "data/link", "the request crosses a relay")
     sharer.stop()
-    checks.that("last published" in b.must("clone", ticket).err, "an absent sharer is reported")
+    done = b.run("clone", ticket, "--timeout", "4")
+    checks.that(done.code == 3 and "last published" in done.err, "an absent sharer fails it", done)
 
 
 def rotated(checks, a, b):
@@ -135,19 +137,34 @@ def tags(checks, a, b):
     refused(checks, b.run("clone", shared["ticket"], "--work-dir", "w"), "only to a folder")
     token = a.must("token", "create", "t", "--role", "admin", "--json").one()["token"]
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    for outdated in (False, True):
-        with direct.open(urllib.request.Request(
-                f"{shared['http'].rstrip('/')}/v1/spaces/t/tags/http-{outdated}", method="PUT",
-                headers={"Authorization": f"Bearer {token}"})) as reply:
-            said = [reply.headers.get("Meshsync-Warning", ""), json.load(reply).get("warning", "")]
-        said.append(subprocess.run(
+
+    def put(path):
+        request = urllib.request.Request(f"{shared['http'].rstrip('/')}/v1/spaces/t/tags/{path}",
+                                         method="PUT", headers={"Authorization": f"Bearer {token}"})
+        try:
+            with direct.open(request) as reply:
+                return True, reply.headers.get("Meshsync-Warning", ""), json.load(reply)
+        except urllib.error.HTTPError as error:
+            return False, error.code, json.load(error)
+
+    def python(arguments):
+        done = subprocess.run(
             [sys.executable, "-c", "import meshsync\n"
              "with meshsync.open('meshnode-data', client=True) as node:\n"
-             f"    node.space('t').tag('{outdated}')"],
+             f"    node.space('t').tag({arguments})"],
             cwd=a.home, env=a.env | {"PYTHONPATH": f"{os.path.dirname(MESHNODE)}/python"},
-            capture_output=True, text=True, check=True).stderr)
-        checks.equal(["has changed" in one for one in said], [outdated] * 3, f"tags: {said}")
-        a.write("t.csv", "id,v\n1,edited\n")
+            capture_output=True, text=True, check=False)
+        return done.returncode == 0, done.stderr
+
+    def expect(said, is_made, is_outdated):
+        checks.equal([(one[0], "has changed" in str(one)) for one in said],
+                     [(is_made, is_outdated)] * 2, f"tags: {said}")
+
+    expect([put("http-1"), python("'v1'")], True, False)
+    a.write("t.csv", "id,v\n1,edited\n")
+    expect([put("http-2"), python("'v2'")], False, True)
+    expect([forced := put("http-2?anyway=true"), python("'v2', anyway=True")], True, True)
+    checks.that("has changed" in forced[1] and "has changed" in forced[2]["warning"], "both say so")
 
 
 def pause(nodes, seconds):

@@ -38,13 +38,14 @@ def single_file(checks, a, b, _):
     clone("an edit follows, also to a new node")
     sharer.kill()
     a.write("blob", "1.50,\r\n")
-    checks.that("has changed" in a.must("tag", "m", "v2").err, "a tag reports an unread edit")
+    refused(checks, a.run("tag", "m", "v2"), "has changed")
     a.home = a.home.rename(a.home.with_name("renamed"))
     restart(a)
     clone("so does an edit while the node was down, in a renamed project")
     with open(a.home / "blob", "wb", buffering=0) as unfinished:
         unfinished.write(b"half")
-        checks.that("outdated" in b.must("clone", ticket, "out").err, "an open file is reported")
+        refused(checks, b.run("clone", ticket, "out"), "outdated")
+        checks.that("outdated" in b.must("clone", ticket, "out", "--anyway").err, "or it warns")
         checks.equal(b.tree("out"), {"m.parquet": b"1.50,\r\n"}, "and is not sent")
     b.write("out/m.parquet", "mine")
     refused(checks, b.run("clone", ticket, "out"), "not an unedited clone")
@@ -69,8 +70,8 @@ def table(checks, a, b, _):
     refused(checks, a.run("share", "t.csv"), "with --key")
     for n, (rows, differs) in enumerate((("id,v\n1,a\n1,b\n", True), ("id,v\n1,a\n", False))):
         a.write("t.csv", rows)
-        said = [b.must("clone", ticket, "t.csv"), b.run("sync"), a.must("tag", "t", f"v{n}")]
-        checks.equal(said[1].code, int(differs), "a sync fails while the table is outdated")
+        said = [b.run("clone", ticket, "t.csv"), b.run("sync"), a.run("tag", "t", f"v{n}")]
+        checks.equal([one.code for one in said], [int(differs)] * 3, f"the codes for {rows!r}")
         checks.equal(["has changed" in one.err for one in said], [differs] * 3, repr(rows))
 
 
@@ -97,7 +98,7 @@ def links(checks, a, b, _):
     restart(a)
     (a.home / "model/loop").symlink_to("..")
     (a.home / "blobs/images").rename(a.home / "away")
-    checks.that("outdated" in b.must("clone", ticket, "copy").err, "broken links are reported")
+    refused(checks, b.run("clone", ticket, "copy"), "outdated")
     checks.equal(b.tree("copy") == wanted, True, "they neither add nor delete, and edits follow")
     (a.home / "away").rename(a.home / "blobs/images")
     (a.home / "model/loop").unlink()
@@ -106,8 +107,9 @@ def links(checks, a, b, _):
     (b.home / "copy/images/cat/1").unlink()
     (b.home / "copy/config").chmod(0o755)
     (b.home / "copy/leak").symlink_to("../secret")
-    b.must("clone", ticket, "copy")
-    checks.that("through a link" in a.must("folder", "sync", "model").out, "the owner is told")
+    b.must("clone", ticket, "copy", "--anyway")
+    told = a.run("folder", "sync", "model")
+    checks.that(told.code == 1 and "through a link" in told.out, "the owner is told", told)
     checks.equal((a.tree("blobs") == wanted, os.access(a.home / "blobs/config", os.X_OK),
                   sorted(os.listdir(a.home / "model"))),
                  (True, False, [".meshsync", "config", "images", "w.bin"]), "nothing is written")
@@ -122,7 +124,8 @@ def folder(checks, a, b, c):
     shutil.rmtree(a.home / "data/many")
     refused(checks, a.run("share", "data"), "delete guard")
     refused(checks, b.run("clone", ticket, "copy"), "differs from the shared folder")
-    checks.that(a.must("tag", "data", "v1").err, "a tag reports the hold")
+    refused(checks, a.run("tag", "data", "v1"), "deletions are held")
+    checks.that("are held" in a.must("tag", "data", "v1", "--anyway").err, "or it warns")
     checks.that("not in sync" in b.must("sync").out, "so does a colleague's sync")
     checks.that(a.run("folder", "sync", "data", "--peers", "1").code > 0, "--peers fails")
     a.must("folder", "approve", "data")

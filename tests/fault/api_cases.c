@@ -893,7 +893,8 @@ const struct api_case api_cases[] = {
      api_case_transact},
     {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
     {"meshsync_tag_create meshsync_tag_alias meshsync_tag_warn meshsync_tag_next "
-     "meshsync_tag_check meshsync_tag_delete meshsync_tag_create_checked",
+     "meshsync_tag_check meshsync_tag_delete meshsync_tag_create_checked "
+     "meshsync_tag_create_anyway",
      api_case_tags},
     {"meshsync_undo", api_case_undo},
     {"meshsync_table_open meshsync_table_close meshsync_table_get_info meshsync_table_get "
@@ -963,7 +964,8 @@ const struct api_case api_cases[] = {
     {"meshsync_folder_add meshsync_folder_remove meshsync_folder_sync meshsync_folder_list "
      "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
      "meshsync_folder_publish meshsync_folder_at meshsync_folder_get_info meshsync_file_key "
-     "meshsync_file_path meshsync_folder_verify meshsync_folder_stall_at meshsync_folder_expect",
+     "meshsync_file_path meshsync_folder_verify meshsync_folder_stall_at meshsync_folder_expect "
+     "meshsync_folder_wait",
      case_folder},
     {"meshsync_workcopy_push meshsync_workcopy_report_free", case_push},
     {"meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "

@@ -19,6 +19,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "base/moved_path.h", "secure/ticket_flags.h", "workcopy/lookup.h",
+                      "folder/conclude.h",
                       "workcopy/session.h", "base/hide_keys.h", "storage/storage.h",
                       "workcopy/erased_tag.h", "workcopy/new_space.h", "folder/secrets.h",
                       "workcopy/revision.h", "files/api_read.h",

@@ -343,7 +343,7 @@ def test_a_folder_waits_for_peers_only_once_its_files_are_committed(pair, tmp_pa
     with open(tmp_path / "logs" / "log", "wb", buffering=0) as log:
         log.write(b"x" * 500)
         folder = here.add_folder(tmp_path / "logs")
-        with pytest.raises(ms.WrongState, match="the peers lack"):
+        with pytest.raises(ms.WrongState, match="'log' is not synced"):
             folder.sync(peers=1)
     folder.sync(peers=1)
     here.node.close()

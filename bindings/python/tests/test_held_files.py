@@ -17,8 +17,9 @@ def test_only_publishing_commits_a_held_file(space: ms.Space, tmp_path: Path, cl
     space.erase("data", "x")
     with ms.open(space.node.path, client=True) as other:
         folder = (other.space("lab") if client else space).add_folder(directory)
-        with pytest.warns(match="publish=True"):
-            assert folder.sync().problems == 1
+        with pytest.raises(ms.WrongState, match="publish=True"):
+            folder.sync()
+        assert folder.status().problems == 1
         assert folder.approve() == 0
         assert folder.approve(publish=True) == 0, "an erased file must be named"
         assert folder.approve("x", publish=True) == 1

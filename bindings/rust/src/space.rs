@@ -71,12 +71,11 @@ pub struct Tag {
 
 /// The result of creating a tag.
 #[derive(Clone, Debug)]
-#[must_use = "check the warning, which names files that the tag may lack"]
 #[non_exhaustive]
 pub struct Tagged {
     /// The version that has the tag.
     pub version: Version,
-    /// Names the files whose bytes could not be secured.
+    /// After [`Space::tag_anyway`], names the files whose bytes could not be secured.
     pub warning: Option<String>,
 }
 
@@ -186,12 +185,22 @@ impl Space {
         unsafe { call!(meshsync_wait_agreed(self.raw, token, peers, millis(timeout))) }
     }
 
-    /// Names the current version, or one that [`Space::begin_read_at`] accepts.
+    /// Names the current version, or one that [`Space::begin_read_at`] accepts. Fails if the tag
+    /// would lack files.
     pub fn tag(&self, name: &str, at: Option<&str>, note: &str) -> Result<Tagged> {
         let (name, at, note) = (c_string(name)?, at.map(c_string).transpose()?, c_string(note)?);
         let (name, at, note) = (name.as_ptr(), or_null(&at), note.as_ptr());
         // SAFETY: the texts outlive the call.
         let made = unsafe { output!(meshsync_tag_create_checked(self.raw, name, at, note)) }?;
+        Ok(Tagged { version: Version(made.token), warning: None })
+    }
+
+    /// Like [`Space::tag`], but creates the tag even if it may lack files.
+    pub fn tag_anyway(&self, name: &str, at: Option<&str>, note: &str) -> Result<Tagged> {
+        let (name, at, note) = (c_string(name)?, at.map(c_string).transpose()?, c_string(note)?);
+        let (name, at, note) = (name.as_ptr(), or_null(&at), note.as_ptr());
+        // SAFETY: the texts outlive the call.
+        let made = unsafe { output!(meshsync_tag_create_anyway(self.raw, name, at, note)) }?;
         let warning = (made.warning[0] != 0).then(|| text(&made.warning));
         Ok(Tagged { version: Version(made.token), warning })
     }

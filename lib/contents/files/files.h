@@ -30,6 +30,8 @@ struct msy_folder_hooks {
     /* The next two run on the worker, and must neither block nor call this module. */
     void (*completed)(meshsync_space *space, const struct msy_content_root *root);
     void (*rules_changed)(meshsync_space *space);
+    /* Answers a peer's question about a folder, under the same conditions. */
+    bool (*answer)(meshsync_space *space, const uint8_t *id);
     /* Removes the files of erased values, and waits for that. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
     /* Removes the old files of the space's folders, and adds them to the report. */
@@ -52,6 +54,21 @@ struct msy_folder_hooks {
 };
 enum { MSY_FILES_FIRST_FOLDER_OP = 256 };
 extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/directories/folder. */
+
+/* What devices ask about each other's directories (docs/internals/folders.md). These numbers are sent. Only the last question names a change, so a device of release 0.5 denies
+ * the others, and is not waited for. */
+enum msy_folder_question {
+    MSY_QUESTION_HAS_FOLDER = 1,
+    MSY_QUESTION_IS_WORKING = 2,
+    MSY_QUESTION_HAS_INSTALLED = 3
+};
+
+/* Offsets in the id of a query for a change. The question is 0 in a plain one. */
+enum { MSY_QUESTION_SEQ_AT = MESHSYNC_ACTOR_ID_BYTES, MSY_QUESTION_AT = MSY_QUESTION_SEQ_AT + 8 };
+
+/* Writes the end of an id: the question, and seven bytes of the hash of the collection's name. */
+void msy_folder_question_encode(enum msy_folder_question question, const char *collection,
+                                uint8_t *id);
 
 /* Gets the content store of a space, which is valid until the `close` or `leave` hook returns. If
  * there is none, `create` makes it and starts the worker; otherwise the result is E_NOT_FOUND. */

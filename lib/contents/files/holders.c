@@ -406,7 +406,8 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
         return false;
     }
     if (question == MSY_TRANSFER_HAS_CHANGE) {
-        return holders_has_change(own, root->id);
+        return root->id[MSY_QUESTION_AT] != 0 ? msy_folder_hooks.answer(own->space, root->id)
+                                              : holders_has_change(own, root->id);
     }
     /* A peer that counts this copy may then delete its own, so it is synced before the answer. */
     own->has_promised = own->has_promised || question != MSY_TRANSFER_MAY_FORWARD;

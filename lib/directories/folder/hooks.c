@@ -4,6 +4,7 @@
 #include "folder/capture.h"
 #include "folder/commands.h"
 #include "folder/old.h"
+#include "folder/peers.h"
 #include "folder/registry.h"
 #include "folder/remote.h"
 #include "folder/step.h"
@@ -220,4 +221,5 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .has = hooks_has,
                                                   .request = msy_folder_remote_serve,
                                                   .completed = hooks_completed,
+                                                  .answer = msy_folder_peers_answer,
                                                   .rules_changed = hooks_rules_changed};

@@ -167,7 +167,7 @@ static int share_scan(struct sharing *sharing, meshsync_folder_info *info)
     meshsync_status synced = MESHSYNC_E_TIMEOUT;
     int code = CLI_EXIT_DONE;
     for (uint64_t beat_ms = monotonic_ms(); code == CLI_EXIT_DONE && synced != MESHSYNC_OK;) {
-        synced = meshsync_folder_sync(space, name, WAIT_SLICE_MS, &sharing->error);
+        synced = folder_sync_slice(space, name, &sharing->error);
         meshsync_status status = synced == MESHSYNC_OK || synced == MESHSYNC_E_TIMEOUT
                                      ? meshsync_folder_get_info(space, name, info, &sharing->error)
                                      : synced;

@@ -24,7 +24,7 @@
  *   4. A clone completes only from a ready manifest. It discards the export of a table if the
  *      manifest has changed meanwhile, because the rows may be from half of an import.
  *   5. A ready share may still lag behind its source, so a clone awaits a confirmation whose
- *      comparison began after the clone did. If none arrives, it succeeds with a warning. It
+ *      comparison began after the clone did. If none arrives, it fails without --anyway. It
  *      reports a problem of the source only from such a confirmation, or from the notice.
  *   6. A clone overwrites no foreign data. It takes a directory only if that is empty or already a
  *      copy of this share, and replaces a file only if that is an unedited version of the share.

@@ -302,7 +302,12 @@ static void a_write_to_a_stored_path_is_detected(void **state)
     assert_string_equal(site_info(0, &asked, 0)->path, "");
     assert_false(site_has(0, &asked));
     assert_string_equal(site_info(0, &same, 0)->path, info.path);
-    API_OK(meshsync_tag_create_checked(sites[0].space, "v", NULL, NULL, &result, &error));
+    API_FAILS(MESHSYNC_E_STATE, meshsync_tag_create(sites[0].space, "v", NULL, NULL, NULL, &error));
+    assert_int_equal(meshsync_tag_create_checked(sites[0].space, "v", NULL, NULL, &result, &error),
+                     MESHSYNC_E_STATE);
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_TAG_INCOMPLETE);
+    assert_non_null(strstr(result.warning, "tagged"));
+    API_OK(meshsync_tag_create_anyway(sites[0].space, "v", NULL, NULL, &result, &error));
     assert_int_equal(result.files_at_risk, 2);
     assert_int_equal(chmod(info.path, 0600) | truncate(info.path, LARGE + 1), 0);
     assert_string_equal(site_info(0, &same, 0)->path, "");
