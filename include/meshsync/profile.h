@@ -239,7 +239,8 @@ typedef struct meshsync_drift {
     const char *name;      /**< The column. */
     const char *verdict;   /**< With `drifted`: "drift" (the distribution), "nulls", "type",
                                 "missing" or "added". Otherwise "stable", "too_few_rows",
-                                "undecided" (a profile is too coarse), "not_compared" or "key". */
+                                "undecided" (a profile is too coarse), "not_compared", "empty" or
+                                "key". A gate may ignore only the last two. */
     const char *note;      /**< The verdict for display, or "" if it is "stable". */
     const char *types[2];  /**< The names of the types, or NULL where the column is absent. */
     uint64_t drifted;      /**< 1 if the column has drifted. */

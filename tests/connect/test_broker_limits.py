@@ -12,7 +12,7 @@ import threading
 import time
 from pathlib import Path
 
-from broker_cases import RAW, Driver, event, texts, write
+from broker_cases import RAW, Driver, b64, event, texts, write
 from broker_servers import Mosquitto, Nats
 from harness import SOAK, WAIT_SECONDS, Place, concurrently, free_port, main, section, wait
 from test_webhook import Receiver, drive
@@ -112,6 +112,26 @@ def busy_topic(checks, place):
     finally:
         done.set()
         publisher.join()
+
+
+def full_letters(checks, place):
+    """Each message is a whole dead letter, or is still at the broker."""
+    bodies = [b"\xff" * 90000, *(b"\xff%d" % n for n in range(9999))]
+    for server in (mosquitto(place, "max_queued_messages 20000"), Nats(place).start()):
+        server.create("d")
+        node = place.node(f"letters-{server.driver}").configure(
+            section("source", "in", server.source("d") | RAW)).start()
+        node.wait_state("in", "running")
+        server.publish("d", [("k", body, {}) for body in bodies])
+        checks.that("are full" in node.wait_state("in", "waiting")["error"], "the source stops")
+        server.publish("d", texts("last"))
+        node.restart().wait_state("in", "waiting")
+        kept = {letter["message"]["b64"] for letter in node.dead_letters("in")}
+        checks.that(kept == {b64(body)["b64"] for body in bodies} and not node.values("inbox"),
+                    f"{server.driver}: no message is lost, cut or passed", len(kept))
+        node.must("connector", "discard", "in")
+        checks.that(wait(lambda node=node: node.values("inbox")), "the rest follows")
+        node.stop()
 
 
 def full_session(checks, place):
@@ -448,7 +468,7 @@ def test(checks):
                               restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
                               position_of_0_3, two_nodes, any_collection, webhook,
                               absent_with_qos_0, recreated_and_purged, late_probe, retained_state,
-                              busy_topic], place)
+                              busy_topic, full_letters], place)
 
 
 main(test)

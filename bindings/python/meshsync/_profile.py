@@ -323,7 +323,7 @@ class _DriftFields(NamedTuple):
     drifted: bool
     verdict: str
     """One of drift, nulls, type, missing and added; or stable, too_few_rows, undecided,
-    not_compared and key.
+    not_compared, empty and key.
     """
     note: str
     """The verdict for display."""
@@ -374,9 +374,9 @@ class DriftReport(Mapping[str, ColumnDrift]):
     drifted: list[str]
     """The names of the columns that have drifted."""
     unjudged: list[str]
-    """The names of the columns, other than keys, that may or may not have drifted."""
+    """The names of the columns, other than keys and empty ones, that may or may not have drifted."""
     passed: bool
-    """Whether every column other than a key is known to be stable, and there is such a column."""
+    """Whether no column has drifted or is unjudged, and at least one is stable."""
     rows: tuple[int, int]
     _explicit = False
 
@@ -384,8 +384,8 @@ class DriftReport(Mapping[str, ColumnDrift]):
         self._columns = {column.name: column for column in columns}
         self.drifted = [name for name, column in self.items() if column.drifted]
         self.unjudged = [name for name, column in self.items()
-                         if not column.drifted and column.verdict not in ("stable", "key")]
-        self.passed = {one.verdict for one in self.values()} - {"key"} == {"stable"}
+                         if not column.drifted and column.verdict not in ("stable", "key", "empty")]
+        self.passed = {one.verdict for one in self.values()} - {"key", "empty"} == {"stable"}
         self.rows = rows
 
     def __getitem__(self, name: str) -> ColumnDrift:

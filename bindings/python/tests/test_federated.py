@@ -163,6 +163,12 @@ def test_a_second_list_gets_the_first_answer(sites, event):
     for values in ("mean", "sum", "vector", "named"):
         with pytest.raises(ms.Invalid, match="round 1 is void"):
             getattr(result, values)
+    if shutil.which("meshnode"):
+        command = ["meshnode", "-d", sites.nodes[2].path, "task", "result", sites[2].name, sites.id]
+        plain, shown = (subprocess.run([*command, "1", *more], capture_output=True, timeout=60)
+                        for more in ([], ["--json"]))
+        assert plain.returncode == shown.returncode != 0 and not plain.stdout
+        assert b"is void" in plain.stderr and json.loads(shown.stdout)["void"] == result.void
     assert sites.run(2, ROWS).inputs == 2
 
 

@@ -373,7 +373,7 @@ static void drift_decide_unchanged(const struct drift *drift, struct drift_pair 
                                     "sampling can explain a distance of %.3f; the threshold is %g",
                                     result->margin, threshold));
     } else if (drift_is_empty(drift, pair, result)) {
-        drift_conclude(result, false, "stable", "", "the column is almost empty on both sides");
+        drift_conclude(result, false, "empty", "empty", "the column is almost empty on both sides");
     } else if (isnan(result->distance)) {
         drift_conclude(result, false, "not_compared", "only nulls compared",
                        "the sides have no values that can be compared");

@@ -176,7 +176,8 @@ static int32_t drift_collect(void *user, const meshsync_drift *column)
     struct report *report = user;
     report->drifted = report->drifted || column->drifted != 0;
     report->judged = report->judged || column->judged != 0;
-    report->unjudged += column->judged == 0 && strcmp(column->verdict, "key") != 0;
+    report->unjudged += column->judged == 0 && strcmp(column->verdict, "key") != 0 &&
+                        strcmp(column->verdict, "empty") != 0;
     if (!report->json && column->drifted != 0 &&
         json_array_append_new(report->reasons,
                               json_pack("[s+s]", column->name, ":", column->reason)) != 0) {
