@@ -165,10 +165,8 @@ def test_a_second_list_gets_the_first_answer(sites, event):
             getattr(result, values)
     if shutil.which("meshnode"):
         command = ["meshnode", "-d", sites.nodes[2].path, "task", "result", sites[2].name, sites.id]
-        plain, shown = (subprocess.run([*command, "1", *more], capture_output=True, timeout=60)
-                        for more in ([], ["--json"]))
-        assert plain.returncode == shown.returncode != 0 and not plain.stdout
-        assert b"is void" in plain.stderr and json.loads(shown.stdout)["void"] == result.void
+        done = subprocess.run([*command, "1"], capture_output=True, timeout=60)
+        assert done.returncode != 0 and not done.stdout and b"is void" in done.stderr
     assert sites.run(2, ROWS).inputs == 2
 
 

@@ -346,26 +346,40 @@ static meshsync_status merge_clashes(struct merge *merge, bool *found)
 
 /* ---- Following the differences ---- */
 
-/* A write replaces all siblings, but the merge compares only the last. */
-static meshsync_status merge_check_hidden(struct merge *merge)
+/* Reads the target's row as a user does, to whom a quarantined sibling is no conflict. */
+static meshsync_status merge_find_hidden(struct merge *merge)
 {
     struct msy_side *target = &merge->target;
     meshsync_table_info before = {.size = sizeof before}, after = before;
     meshsync_table_row row = {.size = sizeof row};
-    meshsync_entry entry;
+    const meshsync_status status =
+        meshsync_snapshot_use_rules(target->snapshot, MESHSYNC_RULES_APPLY, merge->call.error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     merge->unit_hides =
-        target->table != NULL && target->type == MESHSYNC_REGISTER &&
-        meshsync_get(target->snapshot, target->name, &merge->unit.path, &entry, NULL) ==
-            MESHSYNC_OK &&
-        entry.siblings_count > 1 &&
         meshsync_table_get_info(target->table, target->snapshot, &before, NULL) == MESHSYNC_OK &&
         meshsync_table_get(target->table, target->snapshot, merge->unit.parts[0], &row, NULL) ==
             MESHSYNC_OK &&
         meshsync_table_get_info(target->table, target->snapshot, &after, NULL) == MESHSYNC_OK &&
         after.conflicts_read > before.conflicts_read;
-    if (!merge->unit_hides || !merge->batch.rehearses ||
+    return meshsync_snapshot_use_rules(target->snapshot, MESHSYNC_RULES_IGNORE, merge->call.error);
+}
+
+/* A write replaces all siblings, but the merge compares only the last. */
+static meshsync_status merge_check_hidden(struct merge *merge)
+{
+    struct msy_side *target = &merge->target;
+    meshsync_entry entry;
+    const bool siblings = target->table != NULL && target->type == MESHSYNC_REGISTER &&
+                          meshsync_get(target->snapshot, target->name, &merge->unit.path, &entry,
+                                       NULL) == MESHSYNC_OK &&
+                          entry.siblings_count > 1;
+    merge->unit_hides = false;
+    const meshsync_status status = siblings ? merge_find_hidden(merge) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !merge->unit_hides || !merge->batch.rehearses ||
         merge->options.prefer != MESHSYNC_PREFER_NONE) {
-        return MESHSYNC_OK;
+        return status;
     }
     return msy_fail(merge->call.error, MESHSYNC_E_REFUSED,
                     "\"%s\" has a conflict in a row that the branch changed, so nothing was "

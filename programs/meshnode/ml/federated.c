@@ -408,8 +408,7 @@ static int task_print_result(const struct task_call *call, const meshsync_task_o
                              const double *mean, const json_t *layout, json_t *named)
 {
     struct cli_context *ctx = call->ctx;
-    const char *reason = outcome->reason[0] != '\0' ? outcome->reason : NULL;
-    const size_t count = reason == NULL ? call->progress.parameters : 0;
+    const size_t count = call->progress.parameters;
     if (ctx->json) {
         json_t *values = json_array();
         for (size_t i = 0; i < count; i++) {
@@ -418,10 +417,9 @@ static int task_print_result(const struct task_call *call, const meshsync_task_o
                 return no_memory(ctx);
             }
         }
-        return json_line(ctx,
-                         json_pack("{sisisbsfss?sosO*}", "round", (int)call->round, "inputs",
-                                   (int)outcome->inputs, "included", outcome->included, "count",
-                                   outcome->count, "void", reason, "mean", values, "named", named))
+        return json_line(ctx, json_pack("{sisisbsfsosO*}", "round", (int)call->round, "inputs",
+                                        (int)outcome->inputs, "included", outcome->included,
+                                        "count", outcome->count, "mean", values, "named", named))
                    ? CLI_EXIT_DONE
                    : no_memory(ctx);
     }
@@ -453,9 +451,6 @@ static int task_result(struct task_call *call)
     while (code == CLI_EXIT_DONE && status == MESHSYNC_E_BUSY) {
         status = meshsync_task_result(call->task, call->round, mean, call->progress.parameters,
                                       &outcome, &call->error);
-        if (outcome.reason[0] != '\0' && call->ctx->json) {
-            (void)task_print_result(call, &outcome, mean, NULL, NULL); /* The error follows. */
-        }
         code = status == MESHSYNC_E_BUSY ? task_pause(call) : task_check(call, status);
     }
     if (code == CLI_EXIT_DONE) {
