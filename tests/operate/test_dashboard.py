@@ -349,8 +349,9 @@ def partition_and_healing(scene):
     scene.press("Lag")
     scene.lists(".matrix td.bad small", ["no contact"] * 4)
     scene.press("Topology")
-    scene.press("cedar: Unreachable")
     expect(scene.page.locator(".ring .lost")).to_have_count(2)
+    scene.inspect("partition-topology")
+    scene.press("cedar: Unreachable and behind")
     scene.mesh.heal()
     for name in ("amber", "birch"):  # Skips the wait for the next attempt.
         scene.cedar.run("peer", "remove", scene.fronts[name])

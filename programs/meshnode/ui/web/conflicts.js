@@ -8,9 +8,11 @@ import { badge, empty, loaded, muted, pager } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Conflict, Page} from "./shapes.js" */
 
-/** @param {Page} page @returns {Resource<Conflict>} */
-export const useConflicts = (page, skip = 0) =>
-  use(`${page.path}/conflicts`, page.version, { lines: 25, characters: 2e6, skip });
+const PAGE_CONFLICTS = 25;
+
+/** @param {Page} page @param {number} lines @returns {Resource<Conflict>} */
+export const useConflicts = (page, lines, skip = 0) =>
+  use(`${page.path}/conflicts`, page.version, { lines, characters: 2e6, skip });
 
 /** @param {Page} page @param {Conflict} conflict */
 function conflictCard(page, conflict) {
@@ -29,7 +31,7 @@ function conflictCard(page, conflict) {
 /** @param {Page} page */
 export function conflicts(page) {
   const skip = Number(page.params.skip) || 0;
-  const list = useConflicts(page, skip);
+  const list = useConflicts(page, PAGE_CONFLICTS, skip);
   return loaded(list, (lines) => [
     ...lines.map((conflict) => conflictCard(page, conflict)),
     lines.length === 0 && h("div.card", {}, empty("good", `No ${skip ? "more " : ""}conflicts`,

@@ -17,11 +17,10 @@ function cell(self, from, to) {
   if (from === to) {
     return h("td.same", { key: to.id });
   }
-  if (from === self && to.lacks !== undefined) {
-    return show(to.lacks > 0 ? "warn" : "plain", number(to.lacks), "no contact");
-  }
   if (isLost(self, from) || isLost(self, to)) {
-    return show(from.away || to.away ? "plain" : "bad", "?", "no contact");
+    const lacks = from === self ? to.lacks : undefined;
+    return show(!from.away && !to.away ? "bad" : lacks ? "warn" : "plain",
+      lacks === undefined ? "?" : number(lacks), "no contact");
   }
   // Both ends report on a connection. The more recent report counts.
   const source = from !== self && (to === self || (to.time_ms ?? 0) > (from.time_ms ?? 0))

@@ -15,6 +15,9 @@ import {
 /** @import {Connector, Diagnosis, Finding, Member, Page} from "./shapes.js" */
 /** @import {Tone} from "./widgets.js" */
 
+/** Counting a conflict means loading its values. Beyond this, the count ends with a plus sign. */
+const CONFLICTS_COUNTED_MAX = 1000;
+
 /** @param {Page} page @param {Member[]} members @param {Resource<Diagnosis>} doctor
  * @returns {[Tone, string, Content]} */
 function verdict(page, members, doctor) {
@@ -122,7 +125,7 @@ export function overview(page) {
   const doctor = use(`${page.path}/doctor`);
   /** @type {Resource<Connector>} */
   const connectors = use(`${page.path}/connectors`);
-  const conflicts = useConflicts(page);
+  const conflicts = useConflicts(page, CONFLICTS_COUNTED_MAX);
   const keys = total(page, "keys");
   const stats = page.status?.stats;
   const members = page.survey.lines[0] ? membersOf(page, page.survey.lines[0]) : [];
@@ -139,7 +142,7 @@ export function overview(page) {
         ["Keys and rows", keys === undefined ? "–" : number(keys),
           `from ${count(page.space.changes, "change")}`],
         ["Conflicts",
-          conflicts.loadedMs ? conflicts.lines.length + (conflicts.more ? "+" : "") : "–",
+          conflicts.loadedMs ? number(conflicts.lines.length) + (conflicts.more ? "+" : "") : "–",
           conflicts.lines.length > 0 ? h("a", { href: page.link("conflicts") }, "Compare values")
             : "keys with several values"],
         ["Store", stats ? size(stats.store_used_bytes) : "–", "all spaces, without files"],

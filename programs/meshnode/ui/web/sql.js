@@ -41,8 +41,8 @@ async function run(page, box, text) {
     outcome = { result: parse(await response.text()),
       warning: JSON.parse(response.headers.get("Meshsync-Warning") ?? "null") };
   } catch (error) {
-    outcome = { error: error instanceof ApiError ? error.message
-      : control.signal.aborted ? "it was cancelled" : "the node did not respond" };
+    outcome = { error: control.signal.aborted ? "it was cancelled"
+      : error instanceof ApiError ? error.message : "the node did not respond" };
   }
   if (box.control === control) {
     Object.assign(box, outcome, { control: undefined });
