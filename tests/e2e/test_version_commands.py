@@ -236,7 +236,7 @@ def through_a_hub(checks, place):
     ada.write("d/a", os.urandom(50_000))
     ada.must("push", "d")
     assert hub.start()
-    server, ticket = ada.serve("d", "--peer", hub.address())
+    server, ticket = ada.serve("d", "--write", "--peer", hub.address())
     key = ada.must("share", "d", "--read-key", "ci").out.strip()
     ada.must("share", "d", "--read-key", "late")
     hub.run("space", "join", ticket)
@@ -249,6 +249,7 @@ def through_a_hub(checks, place):
                 "a revocation reaches the hub, or fails", (revoked, answer))
     hub.stop()
     checks.equal(ada.run("share", "d", "--revoke-key", "late").code, 3, "as it does without a hub")
+    checks.equal(ada.run("pull", "d", "--at", "main").code, 3, "the hub may have a later version")
 
 
 def at_once(checks, place):

@@ -280,6 +280,32 @@ static bool remote_is_founder(const struct msy_wc_call *call)
              memcmp(current, node->id, sizeof current) == 0));
 }
 
+static bool remote_has_address(const struct msy_wc_call *call, const uint8_t *device)
+{
+    meshsync_peer_info link = {.size = sizeof link};
+    for (uint32_t i = 0; meshsync_peer_at(call->node, i, &link) == MESHSYNC_OK; i++) {
+        if (link.outbound != 0 && memcmp(link.id, device, sizeof link.id) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if another device may push, and a member such as a hub listens, and could take that push. */
+static bool remote_has_other_server(const struct msy_wc_call *call)
+{
+    meshsync_access other = {.size = sizeof other};
+    const meshsync_node *node = remote_node(call);
+    bool has_pusher = false, has_server = false;
+    while (node != NULL && meshsync_access_next(call->space, &other, NULL) == MESHSYNC_OK) {
+        if (other.allowed != 0 && memcmp(other.device, node->id, sizeof other.device) != 0) {
+            has_pusher = has_pusher || (other.rights & MESHSYNC_ACTION_WRITE) != 0;
+            has_server = has_server || remote_has_address(call, other.device);
+        }
+    }
+    return has_pusher && has_server;
+}
+
 bool msy_wc_may_be_behind(const struct msy_wc_call *call)
 {
     meshsync_catch_up gap = {.size = sizeof gap};
@@ -294,9 +320,9 @@ bool msy_wc_may_be_behind(const struct msy_wc_call *call)
         meshsync_space_get_info(call->space, &info, NULL) == MESHSYNC_OK && info.members > 1) {
         return true;
     }
-    /* Without a relay or a storage, the members deliver their pushes to the path's owner. */
+    /* Without a relay, a storage or a hub, the members deliver their pushes to the path's owner. */
     return !msy_wc_is_keeper(call) || !remote_is_founder(call) || remote_relay_state(call) >= 0 ||
-           call->options.peers_count > 0;
+           call->options.peers_count > 0 || remote_has_other_server(call);
 }
 
 /* ---- Sending ---- */
