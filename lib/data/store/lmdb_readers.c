@@ -25,9 +25,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
-#include "fs/fs.h"
 #include "fs/range_lock.h"
-#include "store/earlier_readers.h"
 #include "store/lmdb_store.h"
 
 /* Readers of release 0.2 lock this byte. Those of 0.3 to 0.5 do so if they need flushes. */
@@ -308,18 +306,12 @@ static bool readers_lock_earlier(const struct msy_lmdb_store *store, bool locks)
             msy_fs_set_lock(store->readers_fd, &above) == 0);
 }
 
-bool msy_store_has_earlier_readers(const char *folder)
+bool msy_lmdb_has_earlier_locks(int data_fd)
 {
     struct flock first = readers_range(F_WRLCK, READERS_FIRST_AT, 1);
     struct flock last = readers_range(F_WRLCK, READERS_EARLIER_AT, 0);
-    const int folder_fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const int fd = openat(folder_fd, MSY_LMDB_DATA_NAME, O_RDONLY | O_CLOEXEC);
-    const bool has = fd >= 0 && msy_fs_test_lock(fd, &first) == 0 &&
-                     msy_fs_test_lock(fd, &last) == 0 &&
-                     (first.l_type != F_UNLCK || last.l_type != F_UNLCK);
-    msy_fs_close(fd);
-    msy_fs_close(folder_fd);
-    return has;
+    return msy_fs_test_lock(data_fd, &first) == 0 && msy_fs_test_lock(data_fd, &last) == 0 &&
+           (first.l_type != F_UNLCK || last.l_type != F_UNLCK);
 }
 
 meshsync_status msy_lmdb_commit_alone(struct msy_store *base, struct msy_store_txn *txn)

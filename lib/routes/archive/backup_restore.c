@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/backup.h"
 #include "files/sealed_file.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
@@ -17,7 +18,6 @@
 #include "node/git_ignore.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
-#include "node/restore_id.h"
 #include "secure/aead.h"
 
 enum { RESTORE_HEADERS_BYTES = 2 * MSY_BACKUP_HEADER_BYTES, BACKUP_BLOCK_BYTES = 1 << 20 };

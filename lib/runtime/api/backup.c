@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions that help to recover a node. Backup and restore are in archive/api_backup.c. */
+#include "api/backup.h"
+
 #include "api/check_arguments.h"
 #include "node/private_files.h"
-#include "node/restore_id.h"
 #include "node/salvage.h"
 #include "system/thread.h"
 

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/backup.h"
 #include "audit/local.h"
 #include "daemon/daemon.h"
-#include "node/restore_id.h"
 
 #define TOKENS_SPACE "_local"
 #define TOKENS_BY_HASH "tokens"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tells the restores of a node apart, so that local grants can be tied to the current one. */
-#ifndef MSY_NODE_RESTORE_ID_H
-#define MSY_NODE_RESTORE_ID_H
+#ifndef MSY_API_BACKUP_H
+#define MSY_API_BACKUP_H
 
 #include <meshsync/types.h>
 
