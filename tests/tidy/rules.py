@@ -27,6 +27,7 @@ MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_form
                       "system/pulse.h", "system/thread.h", "table/erased_letter.h",
                       "files/shared_file.h", "folder/names.h", "system/file_writers.h",
                       "fs/identity.h", "fs/range_lock.h", "node/git_ignore.h",
+                      "api/backup.h", "archive/backup_place.h", "store/earlier_readers.h",
                       "table/row_batch.h", "table/column_event.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
@@ -84,7 +85,7 @@ MAY_INCLUDE = {
               "access/relay_record.h", "cold/cold.h", "content_store/cold_index.h",
               "content_store/deleted.h", "content_store/migrate.h", "content_store/read.h"),
     "archive": (*STATE, "access/recipients.h", "fs", "node", "ipc", "api/options.h", "files",
-                "content_store/cold_index.h"),
+                "api/backup.h", "content_store/cold_index.h"),
     "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h", "fs",
               "content_store/content_store.h", "store/lmdb_carve.h"),
     "courier": (*STATE, "system", "node", "ipc", "api", "access/relay_record.h",

@@ -342,6 +342,8 @@ bool msy_lmdb_has_oldest_readers(const struct msy_store *store);
  * EAGAIN if a reader has the file open, or another errno value. Readers of release 0.1 are
  * detected but cannot be locked out. */
 int msy_lmdb_bar_readers(const struct msy_lmdb_store *store);
+/* True if a reader of releases 0.2 to 0.5 holds its lock on this data file. */
+bool msy_lmdb_has_earlier_locks(int data_fd);
 /* Implements msy_store_commit_alone(). `txn` belongs to the journaled store above this one. */
 meshsync_status msy_lmdb_commit_alone(struct msy_store *store, struct msy_store_txn *txn);
 

@@ -142,7 +142,7 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     }
     while (msy_folder_next(folder, &row)) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
-        /* Publishing the files that are in doubt must not also undo deletions and erasures. */
+        /* Publishing the files that may be new must not also undo deletions and erasures. */
         const bool needs_name =
             command == MSY_FOLDER_PUBLISH && pattern == NULL &&
             (entry->record.hold == MSY_HOLD_DELETED || entry->record.hold == MSY_HOLD_ERASED);
