@@ -4,7 +4,6 @@
 #include "ml/dependents/copies.h"
 
 #include <dirent.h>
-#include <limits.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +21,7 @@ enum {
     COPIES_VALUE_BYTES_MIN = 16,    /* Shorter values are often equal by chance. */
     COPIES_SAMPLE_BYTES = 64 << 10, /* Enough erased rows to contain the names of their columns. */
     COPIES_PROFILE_GAP = 1000,      /* A search for profiles ends after this many other values. */
+    COPIES_PATH_SHOWN_BYTES = 1024, /* The end of a path. It exceeds the longest file name. */
     COPIES_HASH_BYTES = 16
 };
 
@@ -544,8 +544,11 @@ struct copies_pushed {
 static int32_t copies_visit_pushed(void *user, const char *path)
 {
     struct copies_pushed *at = user;
-    char reason[PATH_MAX + MSY_REASON_BYTES];
-    (void)snprintf(reason, sizeof reason, "a pushed path still has the erased file %s", path);
+    char reason[MSY_REASON_BYTES + COPIES_PATH_SHOWN_BYTES];
+    const size_t len = strlen(path);
+    (void)snprintf(reason, sizeof reason, "a pushed path still has the erased file %s",
+                   len > COPIES_PATH_SHOWN_BYTES ? strchr(path + len - COPIES_PATH_SHOWN_BYTES, '/')
+                                                 : path);
     msy_command_raw(&at->call, "rm -f");
     msy_command_option(&at->call, "-- ", path);
     return msy_command_report(&at->call, (meshsync_dependent){.kind = "file",

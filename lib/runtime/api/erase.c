@@ -41,9 +41,12 @@ static meshsync_status erase_find_merges(struct msy_store_txn *txn, uint32_t spa
     return row.status == MESHSYNC_OK || row.status == MESHSYNC_E_END ? status : row.status;
 }
 
-/* Merges record hashes of a branch's values, from which a short value could be guessed. */
-static meshsync_status erase_merges(meshsync_space *space, meshsync_erasure erasure,
-                                    meshsync_bytes paths, meshsync_error *error)
+/* Merges record hashes of a branch's values, from which a short value could be guessed. Its
+ * buffers would exceed the limit of the caller's stack frame. */
+__attribute__((noinline)) static meshsync_status erase_merges(meshsync_space *space,
+                                                              meshsync_erasure erasure,
+                                                              meshsync_bytes paths,
+                                                              meshsync_error *error)
 {
     struct msy_erase_path next;
     struct msy_cursor cursor;
