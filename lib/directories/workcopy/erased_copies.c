@@ -11,6 +11,7 @@
 
 #include "api/check_arguments.h"
 #include "workcopy/erased.h"
+#include "workcopy/manifest.h"
 #include "workcopy/project.h"
 #include "workcopy/versions.h"
 
