@@ -343,6 +343,7 @@ func TestEncryptedAndReadOnly(t *testing.T) {
 	defer reader.Close()
 	equal(t, must(get(must(reader.Space("lab")), "a")), "shared")
 	fails(t, errOf(put(must(reader.Space("lab")), "a", 1)), ErrReadOnly)
+	check(reader.Close())
 }
 
 // oneLook expires after its first check, however slow the machine is.

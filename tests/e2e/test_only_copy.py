@@ -10,6 +10,7 @@ from pathlib import Path
 import test_relayed_spaces as relayed
 import test_stored_spaces as stored
 from diagnosis import SECONDS, do, run_scenes
+from sharers import Machine
 from support import main
 
 LEAVE = ("space", "leave", "s", "--erase")
@@ -30,7 +31,7 @@ def has_file(scene, node, key, data):
 
 
 def refuses(checks, node, words, cause):
-    answer = node.run(*words, seconds=SECONDS)
+    answer = node.run(*words)
     checks.that(answer.code == 5 and cause in answer.err and "--force" in answer.err,
                 f"{words[:2]} refuses: {cause}", answer)
 
@@ -142,6 +143,21 @@ def removes_a_storage(scene, checks):
     do(a, *remove, "--force")
 
 
+def pushed_path(scene, checks):
+    ada = Machine(scene.place, "ada")
+    versions = {tag: os.urandom(300_000) for tag in ("first", "second")}
+    for tag, data in versions.items():
+        ada.write("images/file", data)
+        ada.must("push", "images", "--to", scene.place.path("disk"), "--tag", tag)
+    refuses(checks, ada, ("space", "leave", "images", "--erase"), "no other member")
+    ada.must("storage", "remove", "images")
+    shutil.rmtree(scene.place.path("disk"))
+    for tag, data in versions.items():
+        shutil.rmtree(ada.home / "images")
+        ada.must("pull", "images", "--at", tag)
+        checks.that(ada.tree("images") == {"file": data}, f"the {tag} version was downloaded")
+
+
 def syncs_every_space(scene, checks):
     hub, other = scene.founder(), scene.place.node("other")
     do(other, "space", "create", "t")
@@ -188,4 +204,5 @@ def waits_for_bytes(scene, checks):
 if __name__ == "__main__":
     main(lambda checks: run_scenes(checks, leaves_to_a_peer, leaves_offline, leaves_alone,
                                    leaves_to_a_relay, leaves_to_a_storage, removes_a_storage,
-                                   syncs_every_space, syncs_every_file, waits_for_bytes))
+                                   pushed_path, syncs_every_space, syncs_every_file,
+                                   waits_for_bytes))

@@ -206,7 +206,9 @@ def test_a_second_ticket_undoes_what_its_role_forbids(team, caplog, role, how):
 def test_a_member_that_erased_the_space_keeps_its_writes(team):
     team[2].table("t")["kept"] = 1
     team.sync()
-    team[2].leave(erase=True)
+    with pytest.raises(ms.WrongState, match="only copy"):  # A bundle brings no acknowledgement.
+        team[2].leave(erase=True)
+    team[2].leave(erase=True, force=True)
     team.nodes[2].join(team[1].invite(role="reader"))
     team.sync()
     assert team[2].info()["role"] == "reader" and team[2].table("t")["kept"] == 1

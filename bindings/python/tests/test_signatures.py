@@ -324,6 +324,7 @@ CALLS = {
     "Space.add_relay": lambda w: dict(ticket=w.Node.create_mailbox("r", address="unix:a"),
                                       label=None),
     "Space.add_storage": lambda w: dict(url=w.folder / "disk", label=None, progress=False),
+    "Space.remove_storage": lambda w: w.storage and dict(force=True),
     "Space.locate_storage": lambda w: dict(url=w.storage),
     "Space.confirm_guest": lambda w: w.storage and dict(device=w.Node.id),
     "Space.sync_storage": lambda w: w.storage and dict(

@@ -55,12 +55,14 @@ def test_a_sync_is_incomplete_until_a_member_has_sent_the_data_of_a_tag(tmp_path
             a.space("lab").table("t")["k"] = number
         a.space("lab").compact()
     with ms.open(tmp_path / "a", metered=True) as a:
-        assert a.sync().more and a.sync().more
+        for _ in range(2):
+            with pytest.raises(ms.Timeout, match="incomplete"):
+                a.sync()
         with pytest.raises(ms.Timeout, match="data of a tag"):
             a.space("lab").wait(version, timeout=0.1)
         with ms.open(tmp_path / "b", metered=True) as b:
             b.sync()
-        a.sync()
+        a.sync(budget="1GB")
         a.space("lab").wait(version, timeout=60)
         assert not a.sync().more
         with a.space("lab").at("v1") as tagged:

@@ -51,6 +51,9 @@ def test_moved_disk(spaces, tmp_path):
     there.locate_storage(moved)
     there.catch_up()
     assert there.storage()[:3] == (str(tmp_path / "disk"), str(moved), None)
+    with pytest.raises(ms.WrongState, match="only copy"):
+        here.remove_storage()
+    here.locate_storage(moved)
     here.remove_storage()
     with pytest.raises(ms.NotFound):
         here.sync_storage()
