@@ -83,6 +83,9 @@ static meshsync_status evacuate_run(struct evacuation *own, meshsync_space *hand
         status = meshsync_content_set_rules(handle, NULL, 0, &own->cause);
     }
     status = status == MESHSYNC_OK ? meshsync_storage_sync(handle, &files, &own->cause) : status;
+    if (status == MESHSYNC_OK) { /* A sync leaves the files of a pushed path to the background. */
+        status = meshsync_content_wait(handle, NULL, 0, NULL, &own->cause);
+    }
     if (status == MESHSYNC_E_CANCELLED) {
         return status;
     }
