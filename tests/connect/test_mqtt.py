@@ -59,7 +59,7 @@ def sessions(checks, server):
 
 
 def subscribed(source):
-    while "commit" in (line := source.until(lambda line: line.get("ready") or "commit" in line)[-1]):
+    while "commit" in (line := source.until(lambda x: x.get("ready") or "commit" in x)[-1]):
         source.send({"ack": line["commit"]})
 
 

@@ -243,7 +243,7 @@ def oversize_letter(checks, place):
         checks.equal(source.accept(), 1, "the position stays")
         source.send(*lines)
     checks.equal(source.receive(), {"ack": 2}, "unless the operator skips it")
-    checks.equal({name: (len(x["message"]), x["truncated"]) for name, x in source.letters().items()},
+    checks.equal({k: (len(x["message"]), x["truncated"]) for k, x in source.letters().items()},
                  dict.fromkeys(("copied", "only"), (65536, True)), "the beginnings are kept")
 
 

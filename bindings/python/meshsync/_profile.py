@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from . import _charts, _core
-from ._arguments import text, texts, warn
+from ._arguments import text, texts
 from ._errors import Invalid, NotFound
 from ._space_base import SnapshotBase, SpaceBase
 from ._values import from_us
@@ -374,7 +374,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
     drifted: list[str]
     """The names of the columns that have drifted."""
     unjudged: list[str]
-    """The names of the columns, other than keys and empty ones, that may or may not have drifted."""
+    """The names of the columns that may or may not have drifted, except keys and empty ones."""
     passed: bool
     """Whether no column has drifted or is unjudged, and at least one is stable."""
     rows: tuple[int, int]
