@@ -320,6 +320,8 @@ typedef enum meshsync_revoke {
  * @retval MESHSYNC_E_NOT_FOUND    The device is not a member.
  * @retval MESHSYNC_E_REFUSED      See meshsync_access_grant().
  * @retval MESHSYNC_E_UNREACHABLE  This node may lack writes of the device, and nothing was changed.
+ *     Or the device is revoked here, but the storage lacks that until the next sync. @p error says
+ *     which.
  * @threads Any. Blocks on the disk and the network.
  * @since 0.2
  */

@@ -105,7 +105,8 @@ def removal(checks, place, nodes):
     told = member.json("space", "compact", "home").one()
     checks.that(told.get("held_by"), "that is held", told)
     checks.equal(thief.stop(), 0, "the thief goes")
-    answer = founder.run("access", "revoke", "home", thief.json("id").one().get("id", ""))
+    answer = founder.run("access", "revoke", "home", thief.json("id").one().get("id", ""),
+                         "--offline")
     checks.equal(answer.code, 0, f"and is removed: {answer}")
     nodes.remove(thief)
     checks.that(founder.start(), "the founder is back")

@@ -242,7 +242,7 @@ def revocation(checks, a, b):
     c.get(f"{S}?after={version}")
     device, = (row["id"] for row in b.get(S + "/devices").lines() if row["self"])
     assert b.node.stop() == 0
-    do(a, "access", "revoke", "s", device)
+    do(a, "access", "revoke", "s", device, "--offline")
     a.start(peers=[c.node.address()])
     assert until(lambda: c.ask("GET", C + "/r/keys/void").status == 404, 120)
     checks.equal(resumed(c, version)[:1], [None], "a revocation has cancelled the last event")

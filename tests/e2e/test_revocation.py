@@ -94,19 +94,22 @@ def storage_is_missing(scene, checks):
     a, storage = scene.founder(), scene.place.path("storage")
     do(a, "storage", "add", "s", storage)
     b = scene.join(a, "b")
+    reader = scene.join(a, "r", "--role", "reader")
     do(a, "space", "invite", "s")
     do(a, "space", "invite", "s", "--uses", "1")
-    for node in b, a:
+    for node in b, reader, a:
         do(node, "storage", "sync", "s")
     do(b, "put", "s", "c", "k", "kept")
     do(b, "storage", "sync", "s")
     os.rename(storage, storage + ".away")
     for words in ("revoke", "s", id_of(b)), ("grant", "s", id_of(b), "reader"):
         checks.equal(a.run("access", *words).code, 3, f"{words[0]} without the storage")
+    local = a.run("access", "revoke", "s", id_of(reader), "--keep-tickets")
+    checks.that(local.code == 3 and "is made here" in local.err, "a reader would read on", local)
     os.rename(storage + ".away", storage)
     do(a, "access", "revoke", "s", id_of(b))
     checks.equal(value(a, "k"), "kept", "the stored write stays")
-    checks.equal([one["open"] for one in tickets(a)], [False, False, True],
+    checks.equal([one["open"] for one in tickets(a)], [False, False, False, True],
                  "no ticket that decrypts the storage stays open")
 
 

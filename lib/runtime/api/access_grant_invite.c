@@ -28,13 +28,21 @@ static meshsync_status decide_leave(meshsync_node *node, meshsync_status status,
     return status;
 }
 
-/* A node that syncs through a storage may not run again for a long time. */
-static void decide_publish(meshsync_space *space, meshsync_status status,
-                           enum msy_storage_errand errand)
+/* A node that syncs through a storage may not run again for a long time. Until the storage has a
+ * revocation, the other members encrypt for the device, so a failure to store it is an error. */
+static meshsync_status decide_publish(meshsync_space *space, meshsync_status status, uint64_t flags,
+                                      enum msy_storage_errand errand, meshsync_error *error)
 {
-    if (status == MESHSYNC_OK) {
-        msy_storage_hooks.errand(space, errand);
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    if (status != MESHSYNC_OK || msy_storage_hooks.publish(space, errand, &cause) == MESHSYNC_OK) {
+        return status;
     }
+    if ((flags & MESHSYNC_REVOKE_OFFLINE) == 0 && !msy_storage_hooks.has_all(space)) {
+        return msy_fail_from(error, cause.status, &cause, "the decision is made here, but %s",
+                             cause.message);
+    }
+    msy_node_alarm(space->node, space->number, &cause);
+    return MESHSYNC_OK;
 }
 
 /* The flags of enum meshsync_revoke that each kind of call accepts. */
@@ -56,6 +64,15 @@ static meshsync_status decide_check_flags(uint64_t flags, uint64_t allowed, cons
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_INVALID,
                           "tickets cannot be both kept and withdrawn: choose one");
+}
+
+/* Like decide_enter(), for a call with flags. */
+static meshsync_status decide_enter_with(meshsync_space **space, uint64_t flags, uint64_t allowed,
+                                         meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(*space, space, error);
+    status = status == MESHSYNC_OK ? decide_check_flags(flags, allowed, "flags", error) : status;
+    return status == MESHSYNC_OK ? msy_check_enter((*space)->node, error) : status;
 }
 
 static meshsync_status decide_check_label(const char *label, meshsync_error *error)
@@ -232,7 +249,9 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
         return status;
     }
     status = msy_decide_grant(space, &full, msy_check_inner(&inner));
-    decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
+    if (status == MESHSYNC_OK) {
+        msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_DECIDING);
+    }
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -251,7 +270,7 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
         return status;
     }
     status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
-    decide_publish(space, status, MSY_STORAGE_AFTER_REVOKING);
+    status = decide_publish(space, status, (uint32_t)what, MSY_STORAGE_AFTER_REVOKING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -294,23 +313,20 @@ meshsync_status meshsync_access_replace_flags(meshsync_space *space, const uint8
     meshsync_error inner;
     meshsync_status status = msy_check_given(old_device, "old_device", error);
     if (status == MESHSYNC_OK) {
-        status = decide_check_flags(flags, DECIDE_REPLACE_FLAGS, "flags", error);
-    }
-    if (status == MESHSYNC_OK) {
         status = decide_check_label(label, error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_given(new_device, "new_device", error);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_enter(&space, error);
+        status = decide_enter_with(&space, flags, DECIDE_REPLACE_FLAGS, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_decide_replace(space, old_device, new_device, label, (uint32_t)flags,
                                 msy_check_inner(&inner));
-    decide_publish(space, status, MSY_STORAGE_AFTER_REVOKING);
+    status = decide_publish(space, status, flags, MSY_STORAGE_AFTER_REVOKING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -334,21 +350,19 @@ meshsync_status meshsync_access_recover_flags(meshsync_space *space, const char 
     meshsync_error inner;
     meshsync_status status = msy_check_given(key, "key", error);
     if (status == MESHSYNC_OK) {
-        status = decide_check_flags(flags, DECIDE_REPLACE_FLAGS, "flags", error);
-    }
-    if (status == MESHSYNC_OK) {
         status = decide_check_label(label, error);
     }
     if (status == MESHSYNC_OK) {
-        status = decide_enter(&space, error);
+        status = decide_enter_with(&space, flags, DECIDE_REPLACE_FLAGS, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     status =
         msy_decide_recover(space, key, instead, label, (uint32_t)flags, msy_check_inner(&inner));
-    decide_publish(space, status,
-                   instead != NULL ? MSY_STORAGE_AFTER_REVOKING : MSY_STORAGE_AFTER_DECIDING);
+    status = decide_publish(
+        space, status, flags,
+        instead != NULL ? MSY_STORAGE_AFTER_REVOKING : MSY_STORAGE_AFTER_DECIDING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -519,15 +533,12 @@ meshsync_status meshsync_invite_withdraw_flags(meshsync_space *space, const uint
     meshsync_error inner;
     meshsync_status status = msy_check_given(id, "id", error);
     if (status == MESHSYNC_OK) {
-        status = decide_check_flags(flags, DECIDE_SYNC_FLAGS, "flags", error);
-    }
-    if (status == MESHSYNC_OK) {
-        status = decide_enter(&space, error);
+        status = decide_enter_with(&space, flags, DECIDE_SYNC_FLAGS, error);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     status = msy_invites_withdraw(space, id, (uint32_t)flags, msy_check_inner(&inner));
-    decide_publish(space, status, MSY_STORAGE_AFTER_DECIDING);
+    status = decide_publish(space, status, flags, MSY_STORAGE_AFTER_DECIDING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }

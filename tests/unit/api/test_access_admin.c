@@ -236,7 +236,7 @@ static void test_tickets_that_are_on_record(void **state)
     assert_memory_equal(ticket, "mst2", 4);
     API_OK(meshsync_invite_create(world.spaces[0], &mine, ticket, &error));
     while (meshsync_invite_next(world.spaces[0], &invite, &error) == MESHSYNC_OK) {
-        /* Earlier tests have revoked two of the three devices that used the other tickets. */
+        /* Earlier tests have revoked the three devices that used the other tickets. */
         closed += invite.open == 0 ? 1 : 0;
         assert_true(invite.open == 1 || invite.uses == 0);
         if (invite.uses == 3) {
@@ -256,7 +256,7 @@ static void test_tickets_that_are_on_record(void **state)
     }
     assert_int_equal(error.status, MESHSYNC_E_END);
     assert_int_equal(found, 311);
-    assert_int_equal(closed, 2);
+    assert_int_equal(closed, 3);
     bring(0, 2);
     API_FAILS(MESHSYNC_E_REFUSED, meshsync_invite_withdraw(world.spaces[2], id, &error));
     API_OK(meshsync_invite_withdraw(world.spaces[0], id, &error));
