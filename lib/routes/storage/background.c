@@ -539,4 +539,5 @@ const struct msy_storage_hooks msy_storage_hooks = {.changed = visitors_changed,
                                                     .deliver = visitors_deliver,
                                                     .url = visitors_url,
                                                     .fetch = visitors_fetch,
+                                                    .publish = visitors_try,
                                                     .errand = visitors_errand};

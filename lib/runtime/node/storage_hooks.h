@@ -33,6 +33,9 @@ struct msy_storage_hooks {
     meshsync_status (*fetch)(meshsync_space *space, meshsync_error *error);
     /* Visits the space's storage, if it has one. A failure raises an alarm. */
     void (*errand)(meshsync_space *space, enum msy_storage_errand errand);
+    /* The same, but returns the failure. */
+    meshsync_status (*publish)(meshsync_space *space, enum msy_storage_errand errand,
+                               meshsync_error *error);
     /* The same if an erasure is pending there, but returns the failure and fills the report. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_erase_report *report,
                              meshsync_error *error);
