@@ -395,7 +395,7 @@ def renamed_while_asleep(lab: Lab, commits: bool) -> None:
         lab.b.run("sync")
         lab.backup.rename(lab.there)
     lab.settle()
-    do(lab.b, "erase", "s")
+    lab.equal(lab.b.run("erase", "s").code, int(commits), "a committed rename is a listed copy")
     lab.expect("the erasure follows the rename", "renamed")
     do(lab.b, "folder", "approve", "s", "renamed", "--publish")
     lab.settle()
