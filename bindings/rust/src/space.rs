@@ -134,10 +134,11 @@ impl Space {
     fn ticket(&self, settings: Invite, rights: u64) -> Result<String> {
         let unix_ms =
             |at: SystemTime| at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let expiry_ms = |at| u64::try_from(unix_ms(at).max(1)).unwrap_or(u64::MAX);
         let wish = sys::meshsync_invite {
             rights,
             uses: settings.uses,
-            expires_ms: settings.expires.map_or(0, |at| unix_ms(at).clamp(1, u64::MAX.into()) as u64),
+            expires_ms: settings.expires.map_or(0, expiry_ms),
             ..Default::default()
         };
         let mut ticket = [0; sys::MESHSYNC_TICKET_TEXT_BYTES_MAX];
