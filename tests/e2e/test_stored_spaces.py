@@ -206,7 +206,8 @@ def erasure_beside_a_lost_tag(scene, checks):
     checks.that(answer.code != 0 and '"v1"' in answer.err and "delete the tag" in answer.err,
                 "the cause and the remedy", answer)
     do(a, "tag", "s", "v1", "--delete")
-    checks.equal(a.run("erase", "s").code, 0, "the remedy works")
+    checks.equal(a.json("erase", "s").one()["searched_all"], False, "the tag was never searched")
+    checks.equal(a.run("erase", "s", "--dismiss").code, 0, "the remedy works")
 
 
 def tag_of_a_swept_file(scene, checks, tries=10):
