@@ -48,6 +48,9 @@ struct msy_folder_hooks {
                                      meshsync_error *error);
     /* True if the collection is synced with a directory. A client may call this too. */
     bool (*has)(meshsync_space *space, const char *collection);
+    /* True if the collection has a folder that is syncing, so that a file which is missing or
+     * differs there is a change that awaits its commit. A client may call this too. */
+    bool (*is_working)(meshsync_space *space, meshsync_bytes collection);
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

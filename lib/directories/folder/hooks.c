@@ -210,6 +210,23 @@ static bool hooks_has(meshsync_space *space, const char *collection)
     return has;
 }
 
+static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection)
+{
+    meshsync_folder_info *info = msy_new(&space->node->alloc, sizeof *info);
+    bool is_working = false;
+    if (info == NULL) {
+        return false;
+    }
+    info->size = sizeof *info;
+    for (uint32_t i = 0;
+         !is_working && meshsync_folder_at(space->handle, i, info, NULL) == MESHSYNC_OK; i++) {
+        is_working = msy_bytes_equal(msy_key_name(info->collection), collection) &&
+                     info->state <= MESHSYNC_FOLDER_SYNCING;
+    }
+    msy_free(&space->node->alloc, info, sizeof *info);
+    return is_working;
+}
+
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .is_blocked = msy_folders_any_blocked,
                                                   .close = msy_folders_stop,
@@ -218,6 +235,7 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .clean = hooks_clean,
                                                   .commit = hooks_commit,
                                                   .check_storage = hooks_check_storage,
+                                                  .is_working = hooks_is_working,
                                                   .has = hooks_has,
                                                   .request = msy_folder_remote_serve,
                                                   .completed = hooks_completed,

@@ -151,7 +151,7 @@ static meshsync_status selection_check_own(const struct msy_selection *selection
     status = status == MESHSYNC_OK ? msy_view_sibling(view, index, &sibling, NULL) : status;
     return status == MESHSYNC_OK && !has_tier &&
                    memcmp(sibling.device, selection->space->node->id, sizeof sibling.device) == 0
-               ? msy_files_archive_lost(selection->archive, place)
+               ? msy_files_archive_lost(selection->archive, &info, place)
                : status;
 }
 

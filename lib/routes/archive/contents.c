@@ -6,9 +6,9 @@
 
 #include "base/path_encoding.h"
 #include "files/base_chunks.h"
+#include "files/files.h"
 #include "files/policy.h"
 #include "files/worker.h"
-#include "node/files_hooks.h"
 #include "wire/content_codec.h"
 
 enum { ARCHIVE_FRAME_BYTES = 1 << 20 }; /* A frame ends once its records cover this much. */
@@ -306,6 +306,7 @@ static meshsync_status archive_prepare(struct msy_files_archive *archive)
 }
 
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
+                                       const struct msy_cstore_info *info,
                                        const struct msy_cstore_place *place)
 {
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
@@ -313,7 +314,10 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
     char name[sizeof raw];
     meshsync_bytes path = place->path;
     meshsync_bytes key = msy_key_name("");
-    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0) {
+    /* What the user has overwritten or deleted in a folder is not lost. */
+    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0 ||
+        (info->has_copies && !info->is_stored &&
+         msy_folder_hooks.is_working(archive->space, place->collection))) {
         return MESHSYNC_OK;
     }
     if (path.len <= sizeof scratch) {
@@ -330,34 +334,22 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
                             name);
 }
 
-/* A file that a program has overwritten in its folder meanwhile is replaced, not lost. */
+/* Only an earlier version may be left out. */
 static meshsync_status archive_check_unreadable(struct msy_files_archive *archive,
                                                 struct msy_cstore *store,
-                                                const struct msy_cstore_info *before)
+                                                const struct msy_cstore_info *info)
 {
     struct msy_files_space own = {.store = store};
     struct msy_cstore_use use = {.replaced_ms = 0};
-    struct msy_cstore_info info;
-    struct msy_files_state state;
     bool is_tagged = false;
-    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0) {
-        return MESHSYNC_OK;
-    }
-    if (before->has_copies && before->is_live &&
-        msy_node_may_block(archive->node, false, NULL) == MESHSYNC_OK &&
-        msy_files_hooks.commit_folders(archive->space, &archive->call.error) == MESHSYNC_OK) {
-        (void)msy_files_archive_index(archive, archive->space, &state);
-    }
-    msy_error_clear(&archive->call.error); /* After a failure above, the file is still live. */
     msy_buf_init(&own.row, &archive->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    meshsync_status status = msy_policy_is_tagged(&own, &before->root, &is_tagged);
+    meshsync_status status = msy_policy_is_tagged(&own, &info->root, &is_tagged);
     msy_buf_fini(&own.row);
-    status = status == MESHSYNC_OK ? msy_cstore_info(store, &before->root, &info) : status;
-    if (status != MESHSYNC_OK || !(info.is_live || info.is_pinned || is_tagged)) {
+    if (status != MESHSYNC_OK || !(info->is_live || info->is_pinned || is_tagged)) {
         return status;
     }
-    status = msy_cstore_use_next(store, &info.root, &use);
-    return status == MESHSYNC_OK ? msy_files_archive_lost(archive, &use.place)
+    status = msy_cstore_use_next(store, &info->root, &use);
+    return status == MESHSYNC_OK ? msy_files_archive_lost(archive, info, &use.place)
                                  : msy_files_ended(status);
 }
 

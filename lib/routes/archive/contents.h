@@ -55,6 +55,7 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
                                       const struct msy_content_root *base);
 /* Fails because the file at `place` cannot be read, unless the caller accepts that. */
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
+                                       const struct msy_cstore_info *info,
                                        const struct msy_cstore_place *place);
 /* Ends the current DATA frame, if any. */
 meshsync_status msy_files_archive_flush(struct msy_files_archive *archive);

@@ -149,7 +149,7 @@ static void test_request(void **state)
     made = create(pair.in_a, pair.third, pair.file);
     assert_int_equal(made.changes, 1);
     meshsync_bundle_info got = {.size = sizeof got};
-    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_bundle_apply(pair.b, pair.third, &got, &error));
+    assert_int_equal(meshsync_bundle_apply(pair.b, pair.third, &got, &error), MESHSYNC_E_NOT_FOUND);
     assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_CHANGES_PENDING);
     assert_int_equal(got.pending, 1); /* The one before it is not here. */
     got = apply(pair.b, pair.file);

@@ -111,7 +111,7 @@ static void a_request_names_what_a_bare_bundle_left_out(void **state)
 
     /* The request names the previous version, so only the changed chunk travels. */
     site_put_random(0, "b", 2, LARGE + 1000, &c);
-    create("change", "full", NULL);
+    create("change", "full", &bare);
     COUNTS(info, 0, 1, 0);
     API_OK(apply(1, "change"));
     answer(1, "delta");
