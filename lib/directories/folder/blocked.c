@@ -2,12 +2,6 @@
 /* Judges folders by the information that their thread has published. */
 #include "folder/blocked.h"
 
-bool msy_folder_is_blocked(const meshsync_folder_info *info)
-{
-    return info->state >= MESHSYNC_FOLDER_UNMOUNTED || info->held_deletions > 0 ||
-           info->problems > info->open_files;
-}
-
 bool msy_folders_any_blocked(meshsync_space *space)
 {
     struct msy_folders *folders = msy_folders_of(space->node);

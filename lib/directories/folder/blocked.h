@@ -6,7 +6,12 @@
 #include "folder/thread.h"
 
 /* A file that is being written is no obstacle, since it is synced once it is closed. */
-bool msy_folder_is_blocked(const meshsync_folder_info *info);
+static inline bool msy_folder_is_blocked(const meshsync_folder_info *info)
+{
+    return info->state >= MESHSYNC_FOLDER_UNMOUNTED || info->held_deletions > 0 ||
+           info->problems > info->open_files;
+}
+
 /* Implements the hook `is_blocked`. */
 bool msy_folders_any_blocked(meshsync_space *space);
 
