@@ -20,7 +20,7 @@ def holds_large_file(node: Node, data: Path) -> bool:
     write_large(data / "large", 20)
     do(node, "folder", "sync", "lab")
     (data / "large").unlink()
-    do(node, "folder", "sync", "lab")
+    send(node)
     return bool(do(node, "folder", "approve", "lab").one()["count"])
 
 

@@ -11,6 +11,7 @@ import shutil
 import signal
 import subprocess
 
+from folder_steps import sync_rest
 from support import ENCRYPTED, MESHNODE, Place, Shapes, main, until
 from test_cli import Case
 
@@ -192,7 +193,7 @@ def shared_folder(a, b):
     for action, left in (("restore", 120), ("approve", 0)):
         for file in here.glob("f*"):
             file.unlink()
-        held = a.one("folder-status", "folder", "sync", "s")["folders"][0]
+        held = sync_rest(a.node, "s")["folders"][0]
         checks.equal((held["held_deletions"], len(held["items"])), (120, 20), "held deletions")
         checks.equal(a.one("folder-change", "folder", action, "s")["count"], 120, action)
         checks.equal((send(a, b)["files"], len(list(here.glob("f*")))), (left, left), action)

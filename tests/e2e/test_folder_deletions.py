@@ -71,7 +71,7 @@ def rebuild(pair: Pair) -> None:
     first = pair.nodes[0]
     assert support.until(lambda: "new files are held" in first.run("folder", "status", "lab").out,
                          SECONDS, 0.2)
-    pair.checks.that("held" in first.run("tag", "lab", "early").err, "a tag warns")
+    pair.checks.that("held" in first.run("tag", "lab", "early").err, "a tag fails")
     pair.checks.that(tree(pair.there) == before, "the peer keeps one generation")
     write("new", range(20, 200))
     pair.arrives("new files end the hold")

@@ -50,6 +50,8 @@ def programs(checks: support.Checks, place: support.Place) -> None:
         checks.equal(b.text("data/log"), "1\n2\n3\n", "an open log is current")
         with closing(sqlite3.connect(f"file:{b.home}/data/db?immutable=1", uri=True)) as copy:
             checks.equal(copy.execute("select * from t").fetchall(), [(7,)], "so is a database")
+    checks.equal([a.run("folder", "get", "data", name).code for name in ("log", "typo")], [0, 1],
+                 "only a file that exists is in place")
     b.write("data/log", "mine")
     checks.equal(b.run("folder", "sync", "data").code, 1, "a reader has edited a file")
 

@@ -112,7 +112,7 @@ def compaction(checks: support.Checks, place: support.Place) -> None:
             checks.equal(holding(there, b"last change of each"), [], "a compacted file is erased")
             checks.equal(do(node, "folder", "restore", "lab", "set").one()["count"], 6, "restored")
     do(first, "erase", "lab", "data", "set/tiny")
-    checks.equal(do(first, "folder", "restore", "lab", "set/tiny").one()["count"], 0, "erased")
+    checks.equal(first.run("folder", "restore", "lab", "set/tiny").code, 1, "erased")
     checks.equal(holding(Path(first.folder, "folders"), secret) + holding(here, secret), [],
                  "no trace")
     checks.that(do(second, "content", "clean", "lab", "--old").one()["bytes"] >= 5000, "a clean")

@@ -65,7 +65,12 @@ def locks():
         fcntl.lockf(file, fcntl.LOCK_SH)
         space = node.space("lab")
         folder = space.add_folder("out")
-        folder.sync()
+
+        def sync():
+            with pytest.raises(ms.WrongState, match="'db' is not synced"):  # It stays open.
+                folder.sync()
+
+        sync()
         assert space.files("out").read("db") == data and is_locked(file)
         os.close(writer)
         assert os.read(reader, 1) == b"", "no thread keeps a copy of the program's descriptors"
@@ -80,8 +85,9 @@ def locks():
             finally:
                 os._exit(not is_kept)
         assert os.waitpid(child, 0)[1] == 0 and is_locked(file)
-        for step in (lambda: space.tag("t"), *[lambda: space.files("up").add(path, "db")] * 2,
-                     lambda: space.files("out").write("db", b"replaced"), folder.sync):
+        for step in (lambda: space.tag("t", anyway=True),
+                     *[lambda: space.files("up").add(path, "db")] * 2,
+                     lambda: space.files("out").write("db", b"replaced"), sync):
             step()
             assert is_locked(file)
         os.close(os.dup(file.fileno()))

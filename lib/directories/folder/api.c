@@ -4,7 +4,6 @@
 #include "api/check_arguments.h"
 #include "files/ignore.h"
 #include "folder/conclude.h"
-#include "folder/outcome.h"
 #include "folder/remote.h"
 
 _Static_assert(sizeof(meshsync_folder_info) ==
@@ -287,42 +286,6 @@ meshsync_status meshsync_folder_list(meshsync_space *space, const char *collecti
     listing.callback = callback;
     listing.user = user;
     return msy_folder_list_from(space, collection, &listing, error);
-}
-
-struct api_conclusion {
-    meshsync_space *space;
-    const char *collection;
-};
-
-static meshsync_status api_conclude_job(struct msy_folders *folders, void *user,
-                                        meshsync_error *error)
-{
-    const struct api_conclusion *request = user;
-    struct msy_folder_slot *slot =
-        msy_folders_find(folders, request->space, request->collection, error);
-    if (slot == NULL) {
-        return MESHSYNC_E_NOT_FOUND;
-    }
-    const meshsync_status status = msy_folder_judge(slot->folder, &folders->entry, error);
-    slot->due_ms = 0;
-    msy_folders_publish(folders, slot);
-    return status;
-}
-
-meshsync_status msy_folder_conclude(meshsync_space *space, const char *collection,
-                                    meshsync_error *error)
-{
-    struct api_conclusion request = {.collection = collection};
-    meshsync_folder_info info = {.size = sizeof info};
-    meshsync_status status = meshsync_folder_get_info(space, collection, &info, error);
-    if (status != MESHSYNC_OK ||
-        (info.problems == 0 && info.held_deletions == 0 && info.reason[0] == 0)) {
-        return status;
-    }
-    status = msy_check_space(space, &request.space, error);
-    return status == MESHSYNC_OK ? msy_folders_run(msy_folders_of(request.space->node),
-                                                   api_conclude_job, &request, error)
-                                 : status;
 }
 
 meshsync_status meshsync_folder_sync(meshsync_space *space, const char *collection,

@@ -6,7 +6,8 @@
 #include <meshsync/folder.h>
 
 /* Commits open logs and databases as for a tag, and fails with MESHSYNC_REASON_FOLDER_INCOMPLETE if
- * anything remains. `space` is a public handle of the process that owns the node. */
+ * anything remains. `space` is a public handle of the process that owns the node, which
+ * must have a folder. */
 meshsync_status msy_folder_conclude(meshsync_space *space, const char *collection,
                                     meshsync_error *error);
 

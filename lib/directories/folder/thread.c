@@ -30,11 +30,6 @@ struct msy_folders_job {
     bool is_done;
 };
 
-struct msy_folders *msy_folders_of(meshsync_node *node)
-{
-    return __atomic_load_n(&node->folders, __ATOMIC_ACQUIRE);
-}
-
 struct msy_folder_slot *msy_folders_find(struct msy_folders *folders, const meshsync_space *space,
                                          const char *collection, meshsync_error *error)
 {

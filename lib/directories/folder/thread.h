@@ -50,7 +50,10 @@ struct msy_folders {
 };
 
 /* Returns NULL if the node has never had a folder. */
-struct msy_folders *msy_folders_of(meshsync_node *node);
+static inline struct msy_folders *msy_folders_of(meshsync_node *node)
+{
+    return __atomic_load_n(&node->folders, __ATOMIC_ACQUIRE);
+}
 /* Starts the thread, unless it runs. */
 meshsync_status msy_folders_start(meshsync_node *node, meshsync_error *error);
 void msy_folders_stop(meshsync_node *node);

@@ -601,6 +601,31 @@ static int32_t folder_print_old(void *user, const meshsync_folder_item *item)
     return 0;
 }
 
+/* False only if the collection certainly has no file that the pattern selects. */
+static bool folder_may_match(meshsync_space *space, const char *collection, const char *pattern)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status = meshsync_snapshot_open(space, &snapshot, NULL);
+    status = status == MESHSYNC_OK ? meshsync_scan_open(snapshot, collection, NULL, &scan, NULL)
+                                   : status;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, NULL)) == MESHSYNC_OK) {
+        uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+        char path[MESHSYNC_FILE_PATH_BYTES_MAX];
+        meshsync_bytes key = {scratch, 0};
+        if (meshsync_entry_part(entry.key, 0, scratch, &key.len) == MESHSYNC_OK &&
+            meshsync_file_path(key, &entry.value, path, NULL) == MESHSYNC_OK &&
+            msy_file_path_is_selected(pattern, path)) {
+            break;
+        }
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    return status != MESHSYNC_E_END;
+}
+
 static int folder_apply(struct progress *progress, const struct folder_action *action,
                         const meshsync_folder_info *info, const char *pattern, uint64_t *total)
 {
@@ -611,6 +636,11 @@ static int folder_apply(struct progress *progress, const struct folder_action *a
     folder_call_watch(progress, &call, info->work_done_bytes);
     if (call.status != MESHSYNC_OK) {
         return cli_error(ctx, call.status, &call.error);
+    }
+    if (call.count == 0 && pattern != NULL &&
+        !folder_may_match(ctx->space, info->collection, pattern)) {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND, "no %s matches '%s' in %s", action->candidate,
+                        pattern, info->directory);
     }
     if (call.count == 0 && pattern != NULL) {
         cli_warn(ctx, "no %s matches '%s' in %s", action->candidate, pattern, info->directory);

@@ -49,9 +49,11 @@ static void meet(int members)
     }
     for (int i = 0; i < 2 * HOSTS; i++) {
         if (hosts[i % HOSTS].node != NULL) {
+            meshsync_error failure = {0};
             const meshsync_status status =
-                meshsync_folder_sync(hosts[i % HOSTS].space, "f", 400, NULL);
-            assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT);
+                meshsync_folder_sync(hosts[i % HOSTS].space, "f", 400, &failure);
+            assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT ||
+                        meshsync_error_reason(&failure) == MESHSYNC_REASON_FOLDER_INCOMPLETE);
             hosts_exchange();
         }
     }
