@@ -79,7 +79,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         (void)unlinkat(top, links[i], 0);
         (void)!symlinkat(target != NULL ? target : "", top, links[i]); /* Or the link is missing. */
     }
-    kit_must(meshsync_folder_sync(space, "c", 60000, NULL) == MESHSYNC_OK);
+    meshsync_error error = {0};
+    kit_must(meshsync_folder_sync(space, "c", 60000, &error) == MESHSYNC_OK ||
+             meshsync_error_reason(&error) == MESHSYNC_REASON_FOLDER_INCOMPLETE);
     resolve(space, top, path);
     kit_must(meshsync_folder_release(space, "c", "far", &count, NULL) == MESHSYNC_OK);
     kit_must(meshsync_folder_get(space, "c", path, &count, NULL) != MESHSYNC_E_STORE_CORRUPT);

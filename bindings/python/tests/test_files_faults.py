@@ -49,8 +49,11 @@ def test_tagging_a_folder_needs_room(tmp_path):
         space = node.space("lab")
         folder = space.add_folder(make(tmp_path / "data", {"f": noise(3 * MIB)}))
         folder.sync()
-        with pytest.raises(ms.DiskFull, match="the tag was created"):
+        with pytest.raises(ms.DiskFull, match="no tag was made"):
             space.tag("v1")
+        assert not space.tags()
+        with pytest.raises(ms.DiskFull, match="the tag was created"):
+            space.tag("v1", anyway=True)
         space.untag("v1")
         make(tmp_path / "data", {"f": noise(5000)})
         folder.sync()

@@ -292,7 +292,9 @@ static void a_tagged_file_survives_an_overwrite_in_place(void **state)
         msy_buf_fini(&encoded);
         follow(a, a);
         assert_false(store_info(store_of(a), added.root).is_stored);
-        API_OK(meshsync_tag_create(a.space, i == 0 ? "v" : "w", NULL, NULL, NULL, &error));
+        /* The call waits for copies only in a space with a folder. */
+        meshsync_tag_result tag = {.size = sizeof tag};
+        API_OK(meshsync_tag_create_anyway(a.space, i == 0 ? "v" : "w", NULL, NULL, &tag, &error));
         follow(a, a);
         OK(truncate(path, 0));
         assert_true(store_info(store_of(a), added.root).is_stored);
