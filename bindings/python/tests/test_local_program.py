@@ -65,12 +65,8 @@ def locks():
         fcntl.lockf(file, fcntl.LOCK_SH)
         space = node.space("lab")
         folder = space.add_folder("out")
-
-        def sync():
-            with pytest.raises(ms.WrongState, match="'db' is not synced"):  # It stays open.
-                folder.sync()
-
-        sync()
+        with pytest.raises(ms.WrongState, match="'db' is not synced"):  # It stays open.
+            folder.sync()
         assert space.files("out").read("db") == data and is_locked(file)
         os.close(writer)
         assert os.read(reader, 1) == b"", "no thread keeps a copy of the program's descriptors"
@@ -87,7 +83,7 @@ def locks():
         assert os.waitpid(child, 0)[1] == 0 and is_locked(file)
         for step in (lambda: space.tag("t", anyway=True),
                      *[lambda: space.files("up").add(path, "db")] * 2,
-                     lambda: space.files("out").write("db", b"replaced"), sync):
+                     lambda: space.files("out").write("db", b"replaced"), folder.sync):
             step()
             assert is_locked(file)
         os.close(os.dup(file.fileno()))

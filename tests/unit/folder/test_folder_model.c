@@ -412,7 +412,9 @@ static void receive_until_staged(int host)
     host_open(host);
     user_write_sized(A, "image", "pixels", 100000);
     host_sync(A);
-    API_OK(test_bundle_create(hosts[A].space, bundle, NULL, NULL, &error));
+    const meshsync_content_options options = {
+        .size = sizeof options, .flags = MESHSYNC_ARCHIVE_PLAINTEXT | MESHSYNC_ARCHIVE_NO_CONTENT};
+    API_OK(meshsync_bundle_create_with(hosts[A].space, bundle, NULL, &options, NULL, &error));
     API_OK(meshsync_bundle_apply(hosts[host].node, bundle, NULL, &error));
     while (host_info(host).pending_files == 0) {
         assert_int_equal(meshsync_folder_sync(hosts[host].space, "f", 20, NULL),
