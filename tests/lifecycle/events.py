@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The events in a device's life, each done as the manual describes it. An event syncs first only if
-its outcome would otherwise be uncertain, so several events can overlap before the next sync."""
+the model could not otherwise tell its outcome, and never to protect data: that is the product's
+job. Several events can therefore overlap before the next sync."""
 
 import signal
 from collections.abc import Callable
@@ -9,7 +10,7 @@ from pathlib import Path
 from device import DISK_BYTES, Device
 from feature import Feature
 from model import Fact
-from routes import ROUTES, Relay, Storage
+from routes import ROUTES, Bundles, Direct, Relay, Storage
 from shell import Mismatch, expect
 from world import World
 
@@ -37,7 +38,7 @@ def notify(world: World, step: str, device: Device) -> None:
 def back_up(world: World, device: Device) -> None:
     world.say(f"backup: {device}")
     world.shell.remove(f"{device}/backup")
-    device.cli(f"backup {device}/backup" + world.random.choice(("", " --content")))
+    device.cli(f"backup {device}/backup" + world.random.choice((" --no-content", "")))
     device.backup = set(device.knows), device.encrypted
     notify(world, "backup", device)
 
@@ -235,25 +236,52 @@ def erasure(world: World) -> None:
 
 
 def revocation(world: World) -> None:
-    """The founder revokes a device, whose unsent changes must never take effect."""
+    """The founder revokes a device. The changes that the device has delivered to anyone must stay,
+    even if the founder lacks them, and its unsent changes must never take effect."""
     admin = world.founder
     device = world.pick(lambda device: device not in (admin, world.route.hub))
-    own = {fact for fact in device.knows if fact.author == device.name}
-    if (own - admin.knows or world.only_at(device) or admin.recovering or admin.old_id
-            or not world.is_current(admin, "access")):
+    if admin.recovering or admin.old_id or not world.is_current(admin, "access"):
         world.sync([admin, device])
+    if not admin.exposed and not device.recovering:
+        work(world, 2, device)
+    if world.only_at(device):
+        world.sync([device])  # Otherwise the model cannot tell which changes were sent.
+    lacking = {fact for fact in device.knows if fact.author == device.name} - admin.knows
     device.stop()
     count = len(world.model.facts)
     work(world, 4, device)
     world.model.exclude([fact for fact in world.model.facts[count:] if fact.author == device.name])
-    world.begin("revocation", admin)
-    admin.cli(f"access revoke lab {device.id}")
-    admin.exposed |= isinstance(world.route, Relay | Storage)  # The command visits them.
-    world.record(admin, "access", device.name, None)
     world.devices.remove(device)
+    if lacking:
+        bring_within_reach(world, admin, lacking)
+    world.begin("revocation", admin)
+    reply = admin.cli(f"access revoke lab {device.id}", check=False)
+    if reply.code != 0:
+        is_alone = not any(other.process for other in world.devices if other is not admin)
+        if lacking or not is_alone or "no peer answered" not in reply.text:
+            raise Mismatch(f"the revocation failed: {reply.text}")
+        admin.cli(f"access revoke lab {device.id} --offline")
+    admin.exposed |= not isinstance(world.route, Bundles)  # The command syncs.
+    world.record(admin, "access", device.name, None)
     world.revoked.append(device)
     if device.manages or len(world.devices) < 3:
         add_newcomer(world, "member", admin)
+
+
+def bring_within_reach(world: World, admin: Device, facts: set[Fact]) -> None:
+    """Starts the nodes that have the facts, and does not wait for them to connect."""
+    route = world.route
+    world.cover("stale revoker")
+    holders = [other for other in world.devices
+               if other.writes and not other.recovering and facts & other.knows - route.stored]
+    if isinstance(route, Bundles):
+        for holder in holders:  # Only a person can carry them.
+            route.send(holder, admin)
+        admin.exposed = True
+    elif holders:
+        admin.stop()
+        for device in (*([route.hub] if route.hub else holders), admin):
+            world.start(device)
 
 
 def rotation(world: World) -> None:
@@ -280,14 +308,62 @@ def encryption(world: World) -> None:
         device.cli(f"encrypt {cost}")
 
 
-def rejoin(world: World) -> None:
-    device = world.pick()
-    inviter = prepare_loss(world, device)
+def receiver_for(world: World, device: Device) -> Device | None:
+    """A member that will certainly have all of the device's facts, once the device has left."""
+    route = world.route
+    later = {feature.name for feature in world.features if feature.commits_later}
+    if (isinstance(route, Bundles) or device is route.hub or device.old_id or route.unaware
+            or any(fact.topic in later for fact in world.only_at(device))):
+        return None
+    members = [other for other in world.devices if other.manages and other is not device
+               and not other.recovering and world.is_current(other, "access")
+               and route.hub in (None, other)]
+    return members[0] if members and world.is_current(device, "access") else None
+
+
+def leave_with_unsent_work(world: World, device: Device, receiver: Device) -> None:
+    """As at the end of a job, the device leaves at once. That must deliver all its work."""
+    route = world.route
+    device.stop()
+    work(world, 4, device, [feature for feature in world.features if not feature.commits_later])
     world.begin("rejoin", device)
-    step = "leave --erase" if world.chance(0.7) else "leave"
-    remove_with(world, device, f"space {step} lab")
+    world.cover("delivered on leaving")
+    if isinstance(route, Direct):  # Any running node could become the one that has the work.
+        for other in world.devices:
+            other.stop()
+    if isinstance(route, Relay | Storage):
+        route.stored |= device.knows
+    else:
+        world.start(receiver)
+        world.start(device)
+        receiver.knows |= device.knows
+    device.exposed = True
+    remove_with(world, device, "space leave --erase lab")
+    device.stop()
+    device.lost, device.knows, device.recovering = device.knows, set(), True
+
+
+def leave_with_loss(world: World, device: Device, step: str) -> None:
+    """Only --force discards unsent work. Without --erase, the node keeps it."""
+    world.begin("rejoin", device)
+    stored = {feature.name for feature in world.features if not feature.commits_later}
+    if (step != "leave" and isinstance(world.route, Bundles)
+            and any(fact.topic in stored for fact in world.only_at(device))):
+        reply = device.cli("space leave --erase lab", check=False)
+        expect(f"a refusal in {reply.text}", "may have the only copy" in reply.text, True)
+    remove_with(world, device, f"space {step} lab" + ("" if step == "leave" else " --force"))
     device.stop()
     lose_store(world, device, device.knows if step == "leave" else set())
+
+
+def rejoin(world: World) -> None:
+    device = world.pick()
+    step = "leave --erase" if world.chance(0.7) else "leave"
+    if step != "leave" and world.chance(0.6) and (inviter := receiver_for(world, device)):
+        leave_with_unsent_work(world, device, inviter)
+    else:
+        inviter = prepare_loss(world, device)
+        leave_with_loss(world, device, step)
     notify(world, step, device)
     world.join(device, inviter)
     notify(world, "rejoin", device)

@@ -82,7 +82,7 @@ def lost_unsent_file(world: World, feature: Any) -> Proof:
     laptop = world.devices[1]
     go_offline(laptop)
     feature.put(laptop, "k4", world.word())
-    laptop.cli("space leave --erase lab")
+    laptop.cli("space leave --erase lab --force")
     lose_store(world, laptop, set())
     notify(world, "leave --erase", laptop)
     world.join(laptop, world.founder)

@@ -27,6 +27,7 @@ class Feature:
     weight = 1  # How often it acts, relative to the others. With 0, it only checks.
     inapplicable: dict[str, str] = {}  # Events and routes that cannot concern it, with reasons.
     can_lose = True  # Whether the model knows the outcome if its unsent changes are lost.
+    commits_later = False  # Its facts may wait outside the store, as in a folder or upstream.
     owns_space = False  # It creates the space, and so runs only if it is selected.
 
     def __init_subclass__(cls) -> None:

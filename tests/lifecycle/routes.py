@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 class Route:
     hub: Device | None = None  # A member that takes part in every sync.
     group_min = 2  # The fewest devices that can sync.
-    ticket_options = "--uses 1"
     is_visited = False  # Whether commands on a stopped node may use the route by themselves.
 
     def __init__(self, world: World) -> None:
@@ -58,9 +57,6 @@ class Route:
 
     def flush(self, group: list[Device]) -> None:
         """Waits until the devices have received from the route, and sent to it, all they can."""
-
-    def admitted(self, group: list[Device]) -> None:
-        """Runs when the devices of a sync have all become members."""
 
 
 class Direct(Route):
@@ -112,7 +108,6 @@ class Relay(Route):
 
 class Storage(Route):
     group_min = 1
-    ticket_options = ""
     is_visited = True
 
     def set_up(self) -> None:
@@ -137,13 +132,6 @@ class Storage(Route):
             if reply.code != 0 and "was visited, but a folder" not in reply.text:
                 raise Mismatch(f"the visit of {device} failed: {reply.text}")
             self.stored |= device.knows
-
-    def admitted(self, group: list[Device]) -> None:
-        """An open ticket would let a revoked device read on."""
-        for inviter in (d for d in group if any(other.inviter is d for other in group)):
-            for row in inviter.cli("space invite lab --list").rows:
-                if row["open"] and row["by"] == inviter.id:
-                    inviter.cli(f"space invite lab --withdraw {row['id']}")
 
 
 class Bundles(Route):

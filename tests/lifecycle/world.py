@@ -117,8 +117,7 @@ class World:
 
     def join(self, device: Device, inviter: Device) -> None:
         role = "member" if device.manages else device.role
-        options = f"{self.route.ticket_options} --role {role}"
-        ticket = inviter.cli(f"space invite lab {options}")["ticket"]
+        ticket = inviter.cli(f"space invite lab --role {role}")["ticket"]
         inviter.exposed |= self.route.is_visited
         device.cli(f"space join {ticket}")
         device.recovering, device.inviter = True, inviter
@@ -150,7 +149,6 @@ class World:
         for device in late:
             self.group.append(device)
             self._converge()
-        self.route.admitted(group)
         self._retire_old_keys()
         known = self.route.stored.union(*(device.knows for device in group))
         for fact in known:

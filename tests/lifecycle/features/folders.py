@@ -21,6 +21,7 @@ def key_of(name: str) -> str:
 
 class Folders(FileRegisters):
     weight = 4
+    commits_later = True
 
     def set_up(self, founder: Device) -> None:
         self.added: set[Device] = set()

@@ -30,6 +30,7 @@ def compare(where: str, read: Callable[[str], bytes], step: int) -> None:
 
 class Jobs(Feature):
     can_lose = False
+    commits_later = True
 
     def set_up(self, founder: Device) -> None:
         self.top = Path(founder.name, "jobs")

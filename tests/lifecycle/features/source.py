@@ -22,6 +22,7 @@ exec tail -s 0.1 -f -n +$((2 * ${position:-0} + 1)) upstream
 class Source(Feature):
     weight = 2
     can_lose = False
+    commits_later = True
 
     def set_up(self, founder: Device) -> None:
         self.positions = {device: 0 for device in self.world.devices if device.writes}
