@@ -22,6 +22,13 @@ SPARED = "changes that this node lacks may need the recovered files"
 LATE_TAG = "the storage keeps the erased data until the next sync: this node cannot read the tag"
 
 
+def remove_damaged_copies(device: Device, erasure: Reply) -> None:
+    """Only the operator can tell that a damaged store is no longer needed."""
+    for copy in erasure["copies"] if erasure.body else ():
+        if copy["kind"] == "damaged":
+            device.shell.run("sh", "-c", copy["command"])
+
+
 class Feature:
     name: str  # The name of its file, and the topic of its facts.
     weight = 1  # How often it acts, relative to the others. With 0, it only checks.
@@ -107,9 +114,7 @@ class Feature:
                       or (reply.code == 1 and reply.body and reply["held_by"]))
         if reply.code != 0 and not is_pending:
             raise Mismatch(f"the erasure failed on {device}: {reply.text}")
-        for copy in reply["copies"] if reply.code <= 1 else ():
-            if copy["kind"] == "damaged":  # Only the other nodes report theirs in their logs.
-                self.shell.run("sh", "-c", copy["command"])
+        remove_damaged_copies(device, reply)
         return reply
 
     def record_erasure(self, device: Device, key: str) -> None:

@@ -8,7 +8,7 @@ from random import Random
 
 from device import Device
 from events import EVENTS, INAPPLICABLE, back_up, work
-from feature import SPARED
+from feature import SPARED, remove_damaged_copies
 from routes import Bundles, in_turn
 from shell import Mismatch, expect
 from world import World
@@ -95,15 +95,16 @@ def return_of_the_revoked(world: World) -> None:
 
 
 def finish_erasures(world: World) -> None:
-    """The command fails until the administrators have acknowledged the erasures. A restored node
-    may also need the remedies that its message names."""
+    """The command fails until the administrators have acknowledged the erasures. A restored or
+    repaired node may also need the remedies that its message names."""
     for device in world.devices:
-        try:
-            device.cli("erase lab")
-        except Mismatch as failure:
-            if SPARED in str(failure):
-                release_spared_files(world, device)
-            raise
+        reply = device.cli("erase lab", check=False)
+        if reply.code == 0:
+            continue
+        remove_damaged_copies(device, reply)
+        if SPARED in reply.text:
+            release_spared_files(world, device)
+        raise Mismatch(f"the erasures on {device} are unfinished: {reply.text}")
 
 
 def release_spared_files(world: World, device: Device) -> None:
@@ -129,10 +130,6 @@ def inspect_stores(world: World) -> None:
             search_log(device, erased)
             search(Path(device.name, "folders").rglob("*"), erased)
         if hidden := ["value-"] if device.encrypted else erased:
-            device.cli("shrink")
-            for path in sorted(Path(device.home).glob("*.damaged-*")):
-                if f"{path.name} in the node's folder" in Path(device.name, "log").read_text():
-                    world.shell.remove(str(path))  # The node leaves this to its operator.
             search(Path(device.home).rglob("*"), hidden)
 
 

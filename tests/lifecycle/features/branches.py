@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Branches: a copy is independent of its source, each merge advances its base, and an erasure names
-every copy, even a deleted one. A key of the model is "collection/key" or "branch.base/key"."""
+"""Branches: a copy is independent of its source, each merge advances its base, and an erasure
+reaches every copy, even a deleted one. A key of the model is "collection/key" or "branch.base/key"."""
 
 from device import Device
 from feature import Feature
@@ -88,17 +88,14 @@ class Branches(Feature):
                 self.record(device, f"{name}/{key}", word)
 
     def erase(self, device: Device) -> None:
-        """Erases a key in the trunk, and wherever the command says. No copy may be left."""
+        """Erases a key in the trunk. No copy may be left."""
         if device.manages and self.can_act(device) and (keys := list(self.rows(device, "trunk"))):
             key = self.random.choice(keys)
-            advice = self.erase_key(device, "trunk", key).text
+            self.erase_key(device, "trunk", key)
             self.record_erasure(device, f"trunk/{key}")
-            for name in (fact.key for fact in self.model.about(self.name) if fact.value is True):
-                if name in advice:
-                    self.erase_key(device, name, key)
-                if name in self.names(device):
-                    self.record_erasure(device, f"{name}/{key}")
-                    self.record_erasure(device, f"{name}.base/{key}")
+            for name in self.names(device):
+                self.record_erasure(device, f"{name}/{key}")
+                self.record_erasure(device, f"{name}.base/{key}")
 
     def check(self, device: Device) -> None:
         bases = [row["name"] for row in device.http("tags").rows if row["name"].endswith(".base")]
