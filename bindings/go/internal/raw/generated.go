@@ -174,8 +174,8 @@ static meshsync_status go_meshsync_node_alarm(uintptr_t node_, char * message_, 
 { return meshsync_node_alarm((meshsync_node *)node_, (const char *)message_, (meshsync_error *)error_); }
 static void go_meshsync_queue_close(uintptr_t queue_)
 { meshsync_queue_close((meshsync_queue *)queue_); }
-static meshsync_status go_meshsync_storage_wait(uintptr_t node_, uint64_t timeout_ms_, char * error_)
-{ return meshsync_storage_wait((meshsync_node *)node_, timeout_ms_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_storage_drain(uintptr_t node_, char * error_)
+{ return meshsync_storage_drain((meshsync_node *)node_, (meshsync_error *)error_); }
 static size_t go_meshsync_type_members(char * type_, void * members_)
 { return meshsync_type_members((const meshsync_type *)type_, (const meshsync_column **)members_); }
 static meshsync_status go_meshsync_table_open(uintptr_t space_, char * name_, void * options_, char * table_, char * error_)
@@ -204,6 +204,8 @@ static meshsync_status go_meshsync_snapshot_open_at(uintptr_t space_, char * ver
 { return meshsync_snapshot_open_at((meshsync_space *)space_, (const char *)version_, (meshsync_snapshot **)snapshot_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_create_checked(uintptr_t space_, char * name_, char * version_, char * note_, char * result_, char * error_)
 { return meshsync_tag_create_checked((meshsync_space *)space_, (const char *)name_, (const char *)version_, (const char *)note_, (meshsync_tag_result *)result_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_tag_create_anyway(uintptr_t space_, char * name_, char * version_, char * note_, char * result_, char * error_)
+{ return meshsync_tag_create_anyway((meshsync_space *)space_, (const char *)name_, (const char *)version_, (const char *)note_, (meshsync_tag_result *)result_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_alias(uintptr_t space_, char * name_, char * of_, char * token_, char * error_)
 { return meshsync_tag_alias((meshsync_space *)space_, (const char *)name_, (const char *)of_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_delete(uintptr_t space_, char * name_, char * token_, char * error_)
@@ -251,7 +253,6 @@ const E_INVALID = -1
 const E_NOT_FOUND = -2
 const E_EXISTS = -3
 const E_LIMIT = -4
-const E_STATE = -5
 const E_UNSUPPORTED = -7
 const E_TIMEOUT = -11
 const E_EXPIRED = -13
@@ -1594,8 +1595,8 @@ func (c *Call) QueueClose(queue_ Queue) {
 	C.go_meshsync_queue_close(C.uintptr_t(queue_))
 }
 
-func (c *Call) StorageWait(node_ Node, timeout_ms_ uint64) bool {
-	return c.OK() && c.check(int32(C.go_meshsync_storage_wait(C.uintptr_t(node_), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
+func (c *Call) StorageDrain(node_ Node) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_storage_drain(C.uintptr_t(node_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) TypeMembers(type_ *Type, members_ **Column) int {
@@ -1679,6 +1680,13 @@ func (c *Call) TagCreateChecked(space_ Space, name_ *byte, version_ *byte, note_
 		result_.Size = 2320
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_tag_create_checked(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), (*C.char)(unsafe.Pointer(version_)), (*C.char)(unsafe.Pointer(note_)), (*C.char)(unsafe.Pointer(result_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TagCreateAnyway(space_ Space, name_ *byte, version_ *byte, note_ *byte, result_ *TagResult) bool {
+	if result_ != nil {
+		result_.Size = 2320
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_tag_create_anyway(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), (*C.char)(unsafe.Pointer(version_)), (*C.char)(unsafe.Pointer(note_)), (*C.char)(unsafe.Pointer(result_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) TagAlias(space_ Space, name_ *byte, of_ *byte, token_ *Token) bool {

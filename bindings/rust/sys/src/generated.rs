@@ -25,6 +25,9 @@ pub const MESHSYNC_FIELDS_MAX: usize = 4096;
 pub const MESHSYNC_FIELD_TYPE_BYTES_MAX: usize = 30;
 pub const MESHSYNC_FILE_KEY_BYTES_MAX: usize = 478;
 pub const MESHSYNC_FILE_PATH_BYTES_MAX: usize = 4096;
+pub const MESHSYNC_HELD_BY_COPY: usize = 103;
+pub const MESHSYNC_HELD_BY_DAMAGED_FILE: usize = 102;
+pub const MESHSYNC_HELD_BY_READER: usize = 101;
 pub const MESHSYNC_HELD_BY_STORAGE: usize = 100;
 pub const MESHSYNC_KEY_COLUMNS_MAX: usize = 8;
 pub const MESHSYNC_LEVEL_MAX: usize = 15;
@@ -135,6 +138,9 @@ pub const MESHSYNC_REASON_TXN_FULL: meshsync_reason = 5;
 pub const MESHSYNC_REASON_VALUE_TOO_LARGE: meshsync_reason = 6;
 pub const MESHSYNC_REASON_DELETE_GUARD: meshsync_reason = 7;
 pub const MESHSYNC_REASON_RULES_BROKEN: meshsync_reason = 8;
+pub const MESHSYNC_REASON_NO_MATCH: meshsync_reason = 15;
+pub const MESHSYNC_REASON_DIRECTORY: meshsync_reason = 16;
+pub const MESHSYNC_REASON_UNPROVEN: meshsync_reason = 17;
 pub const MESHSYNC_REASON_NO_TABLE: meshsync_reason = 20;
 pub const MESHSYNC_REASON_NO_COLUMN: meshsync_reason = 21;
 pub const MESHSYNC_REASON_NO_KEY_COLUMN: meshsync_reason = 22;
@@ -146,12 +152,18 @@ pub const MESHSYNC_REASON_STORE_DAMAGED: meshsync_reason = 40;
 pub const MESHSYNC_REASON_JOURNAL_DAMAGED: meshsync_reason = 41;
 pub const MESHSYNC_REASON_JOURNAL_NEWER: meshsync_reason = 42;
 pub const MESHSYNC_REASON_KEY_FILE_DAMAGED: meshsync_reason = 43;
+pub const MESHSYNC_REASON_FILE_UNREADABLE: meshsync_reason = 50;
+pub const MESHSYNC_REASON_CHANGES_PENDING: meshsync_reason = 51;
 pub const MESHSYNC_REASON_NO_PEER: meshsync_reason = 60;
 pub const MESHSYNC_REASON_CONNECTION_REFUSED: meshsync_reason = 61;
 pub const MESHSYNC_REASON_PROXY: meshsync_reason = 62;
 pub const MESHSYNC_REASON_HANDSHAKE: meshsync_reason = 63;
 pub const MESHSYNC_REASON_READ_KEY_UNLISTED: meshsync_reason = 64;
 pub const MESHSYNC_REASON_PEER_TOO_OLD: meshsync_reason = 65;
+pub const MESHSYNC_REASON_SYNC_INCOMPLETE: meshsync_reason = 70;
+pub const MESHSYNC_REASON_ONLY_COPY: meshsync_reason = 71;
+pub const MESHSYNC_REASON_FOLDER_INCOMPLETE: meshsync_reason = 78;
+pub const MESHSYNC_REASON_TAG_INCOMPLETE: meshsync_reason = 79;
 pub const MESHSYNC_REASON_HELD_OUTDATED: meshsync_reason = 80;
 pub const MESHSYNC_REASON_HELD_IGNORED: meshsync_reason = 81;
 pub const MESHSYNC_REASON_LINK_OUTSIDE: meshsync_reason = 82;
@@ -194,6 +206,7 @@ pub const MESHSYNC_INSTALL_NO_ROOM: meshsync_install_state = 3;
 pub type meshsync_leave = i32;
 pub const MESHSYNC_LEAVE_KEEP: meshsync_leave = 0;
 pub const MESHSYNC_LEAVE_ERASE: meshsync_leave = 1;
+pub const MESHSYNC_LEAVE_DISCARD: meshsync_leave = 2;
 pub type meshsync_clash = i32;
 pub const MESHSYNC_CLASH_REGISTER: meshsync_clash = 2;
 pub const MESHSYNC_CLASH_COUNTER: meshsync_clash = 4;
@@ -243,6 +256,10 @@ pub type meshsync_revoke = i32;
 pub const MESHSYNC_REVOKE_DEVICE: meshsync_revoke = 0;
 pub const MESHSYNC_REVOKE_INVITED: meshsync_revoke = 1;
 pub const MESHSYNC_REVOKE_STOLEN: meshsync_revoke = 2;
+pub const MESHSYNC_REVOKE_OFFLINE: meshsync_revoke = 4;
+pub const MESHSYNC_REVOKE_START: meshsync_revoke = 8;
+pub const MESHSYNC_REVOKE_KEEP_TICKETS: meshsync_revoke = 16;
+pub const MESHSYNC_REVOKE_ALL_TICKETS: meshsync_revoke = 32;
 pub type meshsync_dtype = i32;
 pub const MESHSYNC_DTYPE_BOOL: meshsync_dtype = 1;
 pub const MESHSYNC_DTYPE_I1: meshsync_dtype = 2;
@@ -299,6 +316,8 @@ pub const MESHSYNC_ARCHIVE_ENCRYPT: meshsync_archive_flag = 262144;
 pub const MESHSYNC_ARCHIVE_PLAINTEXT: meshsync_archive_flag = 524288;
 pub const MESHSYNC_ARCHIVE_AUDIT: meshsync_archive_flag = 1048576;
 pub const MESHSYNC_ARCHIVE_COMPRESS: meshsync_archive_flag = 2097152;
+pub const MESHSYNC_ARCHIVE_NO_CONTENT: meshsync_archive_flag = 4194304;
+pub const MESHSYNC_ARCHIVE_ANYWAY: meshsync_archive_flag = 8388608;
 pub type meshsync_gap = i32;
 pub const MESHSYNC_GAP_NONE: meshsync_gap = 0;
 pub const MESHSYNC_GAP_JOINED: meshsync_gap = 1;
@@ -394,6 +413,9 @@ pub type meshsync_difference_type = i32;
 pub const MESHSYNC_DIFFERENCE_ADDED: meshsync_difference_type = 1;
 pub const MESHSYNC_DIFFERENCE_CHANGED: meshsync_difference_type = 2;
 pub const MESHSYNC_DIFFERENCE_REMOVED: meshsync_difference_type = 3;
+pub type meshsync_erase_flag = i32;
+pub const MESHSYNC_ERASE_IF_PRESENT: meshsync_erase_flag = 1;
+pub const MESHSYNC_ERASE_ONLY_HERE: meshsync_erase_flag = 2;
 pub type meshsync_folder_reset = i32;
 pub const MESHSYNC_FOLDER_RESET_IGNORE: meshsync_folder_reset = 1;
 pub const MESHSYNC_FOLDER_RESET_ALL_LINKS: meshsync_folder_reset = 2;
@@ -659,6 +681,8 @@ pub type meshsync_realloc_fn = Option<unsafe extern "C" fn(*mut c_void, *mut c_v
 pub type meshsync_secret_fn = Option<unsafe extern "C" fn(*mut c_void, i32, *mut u8, *mut usize, *mut meshsync_error) -> meshsync_status>;
 /// Receives one contact, which is valid during the call. It must not call the library.
 pub type meshsync_contact_fn = Option<unsafe extern "C" fn(*const meshsync_contact, *mut c_void) -> meshsync_status>;
+/// Receives a collection and a path. Returns 0 to continue, or else cancels the call.
+pub type meshsync_erasure_path_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, *const meshsync_path) -> i32>;
 /// Receives a collection and an encoded path. Returns 0 to continue, or else cancels the call.
 pub type meshsync_survivor_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, meshsync_bytes) -> i32>;
 /// Receives one path on the calling thread. Returns 0 to continue, or any other value to stop.
@@ -673,6 +697,8 @@ pub type meshsync_close_fn = Option<unsafe extern "C" fn(*mut c_void)>;
 pub type meshsync_event_fn = Option<unsafe extern "C" fn(*mut c_void, *mut meshsync_node, *const meshsync_event)>;
 /// Receives progress on the calling thread, about ten times a second. It returns 0 to continue, or any other value to end the call with MESHSYNC_E_CANCELLED, as the interrupt handler also can.
 pub type meshsync_workcopy_progress_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_workcopy_progress) -> i32>;
+/// Receives the absolute path of a file. Returns 0 to continue, or else cancels the call.
+pub type meshsync_workcopy_file_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char) -> i32>;
 /// Receives the number of rows that a long call has processed. The function runs on the calling thread. It returns 0 to continue, or any other value to cancel the call.
 pub type meshsync_rows_fn = Option<unsafe extern "C" fn(*mut c_void, u64) -> i32>;
 /// Receives a row that has several siblings. The function may replace row-\>cells by other cells, in any order, which must stay valid until its next call. It runs on the calling thread, and may read from the snapshot, for example through another handle of the table. An error ends the read.
@@ -1157,9 +1183,11 @@ pub struct meshsync_grant {
     pub level: u64,
     /// NULL, or the label that the space requires, which a device needs to become a member. It keeps the label until it is revoked. Since 0.3.
     pub label: *const c_char,
+    /// MESHSYNC_REVOKE_OFFLINE, MESHSYNC_REVOKE_START or 0. Since 0.6.
+    pub flags: u64,
 }
 default!(meshsync_grant, size);
-layout!(meshsync_grant 40: size 0, device 8, rights 16, level 24, label 32);
+layout!(meshsync_grant 48: size 0, device 8, rights 16, level 24, label 32, flags 40);
 /// One access decision: a grant or a revocation.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1193,7 +1221,7 @@ pub struct meshsync_invite {
     pub inviter: [u8; 32],
     /// When the ticket was created, in Unix milliseconds by the issuer's clock.
     pub made_ms: u64,
-    /// The expiry time in Unix milliseconds (not seconds), or 0 for never. A time in seconds is taken as a date in 1970, so the ticket has already expired.
+    /// The expiry time, as in meshsync_space_invite(). A listed invitation has 0 if it never expires.
     pub expires_ms: u64,
     /// Maximum number of devices that the ticket admits, or 0 for no limit.
     pub uses: u64,
@@ -1464,9 +1492,13 @@ pub struct meshsync_content_peer {
     pub reported: i32,
     /// 1 if its rules want every content.
     pub wants_all: i32,
+    /// 1 if it has no room for the missing contents. Peers of earlier releases do not report this. Since 0.6.
+    pub lacks_room: i32,
+    /// 1 if one of its folders has stopped, holds back deletions, or has paths that cannot be synced. Since 0.6, like `lacks_room`.
+    pub folder_blocked: i32,
 }
 default!(meshsync_content_peer, size);
-layout!(meshsync_content_peer 80: size 0, missing_count 8, missing_bytes 16, received_bytes 24, sent_bytes 32, device 40, reported 72, wants_all 76);
+layout!(meshsync_content_peer 88: size 0, missing_count 8, missing_bytes 16, received_bytes 24, sent_bytes 32, device 40, reported 72, wants_all 76, lacks_room 80, folder_blocked 84);
 /// The contents of a bundle, and the result of applying it.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1481,7 +1513,7 @@ pub struct meshsync_bundle_info {
     pub accepted: u64,
     /// Number of changes that this node already had.
     pub duplicate: u64,
-    /// Number of changes waiting for missing dependencies.
+    /// Number of changes that were not applied, because they need earlier ones.
     pub pending: u64,
     /// Number of changes rejected as forged or malformed.
     pub rejected: u64,
@@ -1497,7 +1529,7 @@ pub struct meshsync_bundle_info {
     pub files: u64,
     /// Their total size. Since 0.3.
     pub file_bytes: u64,
-    /// Contents left out for lack of MESHSYNC_ARCHIVE_CONTENT, or skipped as unreferenced or unwanted. Since 0.3.
+    /// Contents left out because of the flags, or skipped as unreferenced or unwanted. Since 0.3.
     pub files_omitted: u64,
     /// Contents left out because the creator lacks them, or still wanted after applying. Since 0.3.
     pub files_missing: u64,
@@ -1520,13 +1552,15 @@ pub struct meshsync_backup_info {
     pub files: u64,
     /// Their total size.
     pub file_bytes: u64,
-    /// Contents left out for lack of MESHSYNC_ARCHIVE_CONTENT.
+    /// Contents left out because of the flags, or in the cold tier.
     pub files_omitted: u64,
     /// Contents in use that the node lacked, or had only as cache.
     pub files_missing: u64,
+    /// 1 if the node hosted mailboxes, which a backup omits. Since 0.6.
+    pub was_relay: u64,
 }
 default!(meshsync_backup_info, size);
-layout!(meshsync_backup_info 40: size 0, files 8, file_bytes 16, files_omitted 24, files_missing 32);
+layout!(meshsync_backup_info 48: size 0, files 8, file_bytes 16, files_omitted 24, files_missing 32, was_relay 40);
 /// The result of meshsync_space_catch_up_get().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1815,9 +1849,11 @@ pub struct meshsync_contact {
     pub departed: i32,
     /// Always 0.
     pub reserved: i32,
+    /// For a device that has stopped or is unreachable: the number of this node's changes that it has not acknowledged. UINT64_MAX for any other device, and for one that has not synced directly with this node since the node started. Since 0.6.
+    pub lag_changes: u64,
 }
 default!(meshsync_contact, size);
-layout!(meshsync_contact 64: size 0, device 8, changed_ms 40, session_ms 48, departed 56, reserved 60);
+layout!(meshsync_contact 72: size 0, device 8, changed_ms 40, session_ms 48, departed 56, reserved 60, lag_changes 64);
 /// Restricts a diff. If all members are 0, the whole space is compared.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1899,9 +1935,11 @@ pub struct meshsync_erasure {
     pub paths_count: usize,
     /// The reason to record in the history, or NULL.
     pub why: *const c_char,
+    /// Bits of enum meshsync_erase_flag. Since 0.6.
+    pub flags: u64,
 }
 default!(meshsync_erasure, size);
-layout!(meshsync_erasure 40: size 0, collection 8, paths 16, paths_count 24, why 32);
+layout!(meshsync_erasure 48: size 0, collection 8, paths 16, paths_count 24, why 32, flags 40);
 /// The progress of erasures on this node.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1912,7 +1950,7 @@ pub struct meshsync_erase_report {
     pub values: u64,
     /// The version of the erasure, for meshsync_wait(), or an empty token if none was written.
     pub version: meshsync_token,
-    /// MESHSYNC_HELD_BY_NOTHING if all erasures of the space are complete on this node. MESHSYNC_HELD_BY_ADMINISTRATOR if an erasure awaits an administrator's acknowledgement.
+    /// MESHSYNC_HELD_BY_NOTHING if all erasures of the space are complete on this node. MESHSYNC_HELD_BY_ADMINISTRATOR if an erasure awaits an administrator's acknowledgement. The other values are defined above, and in storage.h.
     pub held_by: i32,
     /// The administrator whose acknowledgement is missing, or zeros.
     pub device: [u8; 32],
@@ -2772,7 +2810,7 @@ pub struct meshsync_undo_report {
 }
 default!(meshsync_undo_report, size);
 layout!(meshsync_undo_report 840: size 0, changes 8, changed 16, restored 24, left 32, lost 40, added 48, commits 56, version 64, files_missing 320, warning 328);
-/// The result of meshsync_tag_create_checked().
+/// The result of meshsync_tag_create_checked() and meshsync_tag_create_anyway().
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_tag_result {
@@ -3342,7 +3380,7 @@ pub struct meshsync_dependent {
     pub path: meshsync_path,
     /// Why it is listed, as a sentence.
     pub reason: *const c_char,
-    /// The command that removes it, quoted for a POSIX shell. It is empty for a "source".
+    /// The command that removes it, quoted for a POSIX shell. It is empty if there is none.
     pub command: *const c_char,
 }
 default!(meshsync_dependent);
@@ -3361,9 +3399,11 @@ pub struct meshsync_dependents_options {
     pub interrupt: meshsync_interrupt_fn,
     /// Passed to both functions.
     pub user: *mut c_void,
+    /// 1 to make meshsync_erase_with_copies() accept the copies that remain, and never list them again. Since 0.6.
+    pub dismiss: u64,
 }
 default!(meshsync_dependents_options, size);
-layout!(meshsync_dependents_options 40: size 0, folder 8, found 16, interrupt 24, user 32);
+layout!(meshsync_dependents_options 48: size 0, folder 8, found 16, interrupt 24, user 32, dismiss 40);
 /// What a submission contained. These numbers are exact, so they must not be published.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3598,7 +3638,7 @@ layout!(meshsync_quantile 24: value 0, low 8, high 16);
 pub struct meshsync_drift {
     /// The column.
     pub name: *const c_char,
-    /// With `drifted`: "drift" (the distribution), "nulls", "type", "missing" or "added". Otherwise "stable", "too_few_rows", "undecided" (a profile is too coarse), "not_compared" or "key".
+    /// With `drifted`: "drift" (the distribution), "nulls", "type", "missing" or "added". Otherwise "stable", "too_few_rows", "undecided" (a profile is too coarse), "not_compared", "empty" or "key". A gate may ignore only the last two.
     pub verdict: *const c_char,
     /// The verdict for display, or "" if it is "stable".
     pub note: *const c_char,
@@ -4129,10 +4169,14 @@ unsafe extern "C" {
     pub fn meshsync_space_upgrade(space: *mut meshsync_space, when: meshsync_upgrade, error: *mut meshsync_error) -> meshsync_status;
     /// Upgrade a space to which is 2 or 3, under the rules of meshsync_space_upgrade().
     pub fn meshsync_space_upgrade_to(space: *mut meshsync_space, version: u64, when: meshsync_upgrade, error: *mut meshsync_error) -> meshsync_status;
-    /// Set the rights of a device from now on. The grant replaces all earlier decisions about the device. The device's earlier writes are kept.
+    /// Set the rights of a device from now on. The grant replaces all earlier decisions about the device. The device's earlier writes are kept. A grant that takes rights away first syncs, as meshsync_access_revoke() does.
     pub fn meshsync_access_grant(space: *mut meshsync_space, grant: *const meshsync_grant, error: *mut meshsync_error) -> meshsync_status;
     /// Revoke a device, which removes it from the space. The device's writes that this node has already received are kept. All its other writes are ignored (excluded) on every node. Nodes that know of the revocation send the device no new data, but the device keeps the data that it already has.
     pub fn meshsync_access_revoke(space: *mut meshsync_space, device: *const u8, what: meshsync_revoke, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate, in order of id, over the invitations that meshsync_access_revoke() would withdraw. For the first call, set to all zeros. Returns MESHSYNC_E_END after the last invitation, and fails if this device may not revoke
+    pub fn meshsync_access_next_ticket(space: *mut meshsync_space, device: *const u8, what: meshsync_revoke, id: *mut u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate, in order of id, over the devices of which this node has writes without effect, because the device lacked the right to make them. For the first call, set to all zeros. Returns MESHSYNC_E_END after the last device.
+    pub fn meshsync_access_next_excluded(space: *mut meshsync_space, device: *mut u8, changes: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate, in order of id, over the members that MESHSYNC_REVOKE_INVITED would remove together with For the first call, set access-\>device to all zeros. Returns MESHSYNC_E_END after the last member. In each result, `inviter` is the issuer of the member's ticket, and `author` is the device that admitted the member.
     pub fn meshsync_access_invited(space: *mut meshsync_space, device: *const u8, access: *mut meshsync_access, error: *mut meshsync_error) -> meshsync_status;
     /// Grant a new device the rights of an old device and revoke the old device, in one atomic change.
@@ -4143,6 +4187,10 @@ unsafe extern "C" {
     pub fn meshsync_access_replace_with(space: *mut meshsync_space, old_device: *const u8, new_device: *const u8, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_access_recover(), and grant this device the label that the space requires.
     pub fn meshsync_access_recover_with(space: *mut meshsync_space, key: *const c_char, instead: *const u8, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_access_replace_with(), with a choice of how to sync and which tickets to withdraw.
+    pub fn meshsync_access_replace_flags(space: *mut meshsync_space, old_device: *const u8, new_device: *const u8, label: *const c_char, flags: u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_access_recover_with(), with the flags of meshsync_access_replace_flags().
+    pub fn meshsync_access_recover_flags(space: *mut meshsync_space, key: *const c_char, instead: *const u8, label: *const c_char, flags: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over all access decisions of a space, in order of device id and newest first for each device. The list includes superseded decisions, and decisions whose author was not authorized to make them. For the first call, set all fields of except `size` to zero. Returns MESHSYNC_E_END after the last decision.
     pub fn meshsync_decision_next(space: *mut meshsync_space, decision: *mut meshsync_decision, error: *mut meshsync_error) -> meshsync_status;
     /// Create a ticket like meshsync_space_invite(), with a choice of expiry time, number of uses and rights. A ticket never makes a device an administrator. A device that has joined but not yet synced can create tickets. If that device turns out to lack the invite right, its tickets admit nobody.
@@ -4151,8 +4199,10 @@ unsafe extern "C" {
     pub fn meshsync_invite_next(space: *mut meshsync_space, invite: *mut meshsync_invite, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_invite_next(), but skip the invitations that are not open.
     pub fn meshsync_invite_next_open(space: *mut meshsync_space, invite: *mut meshsync_invite, error: *mut meshsync_error) -> meshsync_status;
-    /// Withdraw an invitation, so that its ticket admits no more devices. Only the issuer can withdraw an invitation. Devices that this node has already seen join remain members.
+    /// Withdraw an invitation, so that its ticket admits no more devices. Its issuer and any administrator can do that. Devices that this node has already seen join remain members.
     pub fn meshsync_invite_withdraw(space: *mut meshsync_space, id: *const u8, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_invite_withdraw(), with MESHSYNC_REVOKE_OFFLINE or MESHSYNC_REVOKE_START.
+    pub fn meshsync_invite_withdraw_flags(space: *mut meshsync_space, id: *const u8, flags: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Get the NumPy name of an element type, such as "f4". The name "bf16" is not known to NumPy.
     pub fn meshsync_dtype_name(dtype: i32) -> *const c_char;
     /// Return the size of one element in bytes, or 0 for an invalid type. Any.
@@ -4201,6 +4251,8 @@ unsafe extern "C" {
     pub fn meshsync_content_prefetch_range(space: *mut meshsync_space, value: *const meshsync_value, offset: u64, len: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until this node has a version and all contents that its rules and pins want. If is not 0, also wait until each content that is live or tagged is durable on other nodes that pin it or apply MESHSYNC_WANT_ALL to it. Nodes behind hubs count; caches, relays and bundles do not. A content that was written after the version counts only if it is pinned or tagged, or has replaced one of the version. The progress covers all missing contents. With the option `collection`, only that collection's files in the version and their replacements count.
     pub fn meshsync_content_wait(space: *mut meshsync_space, token: *const meshsync_token, k: u32, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Complete a meshsync_wait() for peers: wait until k other nodes also keep each file of the version that this node has. A connected peer whose rules select only some files counts once it asks for none. Unlike meshsync_content_wait(), this waits for no download.
+    pub fn meshsync_content_wait_sent(space: *mut meshsync_space, token: *const meshsync_token, k: u32, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Replace this node's rules for a space. They are stored, and are not replicated.
     pub fn meshsync_content_set_rules(space: *mut meshsync_space, rules: *const meshsync_content_rule, count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// Get a rule by its zero-based index. Returns MESHSYNC_E_END past the last rule.
@@ -4227,13 +4279,13 @@ unsafe extern "C" {
     pub fn meshsync_bundle_apply(node: *mut meshsync_node, file: *const c_char, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_bundle_apply(), but also accepts changes whose values were removed (redacted) by an erasure (see erase.h). Use this only for a file that you trust. Redacting a value does not invalidate the signature, so anyone who can modify the file can remove any value from it. This node's digest would then differ from those of other nodes.
     pub fn meshsync_bundle_apply_trusted(node: *mut meshsync_node, file: *const c_char, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Like meshsync_bundle_create(), with options. MESHSYNC_ARCHIVE_CONTENT adds the live and tagged contents whose references are new to the other node, and those that names as missing. Nothing is fetched from peers.
+    /// Like meshsync_bundle_create(), with options.
     pub fn meshsync_bundle_create_with(space: *mut meshsync_space, file: *const c_char, base: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_bundle_apply(), with options. Both functions verify and store the contents of a bundle after its changes. If that fails, the changes and the verified bytes are kept.
     pub fn meshsync_bundle_apply_with(node: *mut meshsync_node, file: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
     /// Create a space from a bundle, without a ticket, and apply the bundle. This lets a third party verify and read an exported history (see docs/guides/audit.md).
     pub fn meshsync_bundle_adopt(node: *mut meshsync_node, file: *const c_char, name: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_bundle_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Like meshsync_node_backup(), with options. MESHSYNC_ARCHIVE_CONTENT adds the contents that the node keeps or has pinned, including earlier versions and the files of synced folders.
+    /// Like meshsync_node_backup(), with options.
     pub fn meshsync_node_backup_with(node: *mut meshsync_node, file: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_backup_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_restore(), with options. Both functions restore the rules, the pins and any contents in the backup. The node fetches the other contents from its peers.
     pub fn meshsync_restore_with(file: *const c_char, folder: *const c_char, content_path: *const c_char, options: *const meshsync_content_options, info: *mut meshsync_backup_info, error: *mut meshsync_error) -> meshsync_status;
@@ -4315,6 +4367,8 @@ unsafe extern "C" {
     pub fn meshsync_known_peers_with(options: *const meshsync_options, count: *mut u32, error: *mut meshsync_error) -> meshsync_status;
     /// Delete keys and destroy all their values that this node has seen. The values are destroyed on this node and on every node that receives the change. Concurrent writes to the keys survive. The limits on mass deletion (meshsync_policy) do not apply.
     pub fn meshsync_erase(space: *mut meshsync_space, erasure: *const meshsync_erasure, report: *mut meshsync_erase_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the paths that meshsync_erase() would erase, including the files of directories and the paths in branches. Fails as that function does if the erasure is invalid or matches nothing.
+    pub fn meshsync_erasure_paths(space: *mut meshsync_space, erasure: *const meshsync_erasure, callback: meshsync_erasure_path_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Get the version of the last erasure that this node had completed when the snapshot was opened. An erasure removes values from earlier versions and tags, so data cached from them is valid only until this function returns a different version.
     pub fn meshsync_snapshot_erased(snapshot: *mut meshsync_snapshot, version: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the registers and maps of a space in order of name, including dropped ones. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last one.
@@ -4341,8 +4395,10 @@ unsafe extern "C" {
     pub fn meshsync_folder_stall_at(space: *mut meshsync_space, collection: *const c_char, index: u32, stall: *mut meshsync_folder_stall, error: *mut meshsync_error) -> meshsync_status;
     /// List the conflicts, problems and other notable paths of a folder. Stopping early is not an error.
     pub fn meshsync_folder_list(space: *mut meshsync_space, collection: *const c_char, kinds: u32, callback: meshsync_folder_item_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
-    /// Scan the directory, and wait until its changes are committed and it has all wanted files that this node knows of. The call does not wait for peers to receive anything. Conflicts, problems and held files or deletions do not make it fail; see meshsync_folder_get_info().
+    /// Scan the directory, and wait until its changes are committed and it has all wanted files that this node knows of. The call does not wait for peers to receive anything. Open logs and databases are committed as for a tag. Conflicts, absent files, sockets and files that were added to a receive-only folder do not make it fail.
     pub fn meshsync_folder_sync(space: *mut meshsync_space, collection: *const c_char, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Wait until other nodes keep the files of a collection, as in meshsync_content_wait(), and until the files are in place in the directories of nodes. If fewer reachable nodes have a folder for the collection, wait for all of those. A node of release 0.5 counts as having none. Call meshsync_folder_sync() first, to commit the local changes.
+    pub fn meshsync_folder_wait(space: *mut meshsync_space, collection: *const c_char, k: u32, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Request absent files. They then stay in the directory, and are kept up to date until they are released. Use meshsync_folder_sync() to wait for them.
     pub fn meshsync_folder_get(space: *mut meshsync_space, collection: *const c_char, pattern: *const c_char, count: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Remove files from the directory without deleting them from the collection. Files with changes that are not committed stay. The content store takes over each content, and keeps it until its rules allow it to go, so releasing never destroys the only copy.
@@ -4351,7 +4407,7 @@ unsafe extern "C" {
     pub fn meshsync_folder_restore(space: *mut meshsync_space, collection: *const c_char, pattern: *const c_char, count: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Commit deletions that the delete guard holds back.
     pub fn meshsync_folder_approve(space: *mut meshsync_space, collection: *const c_char, pattern: *const c_char, count: *mut u64, error: *mut meshsync_error) -> meshsync_status;
-    /// Commit files that are held because they may be stale: they were, or may have been, deleted, replaced or erased elsewhere. Held files are listed as problems, and the `reason` of an idle folder has their number. A file whose key has another value becomes a conflict. Held deletions stay held.
+    /// Commit files that are held because they may be stale: they were, or may have been, deleted, replaced or erased elsewhere. Held files are listed as problems, and the `reason` of an idle folder has their number. A file whose key has another value becomes a conflict. Held deletions stay held. So does a file whose key the history shows as deleted or erased, unless selects it.
     pub fn meshsync_folder_publish(space: *mut meshsync_space, collection: *const c_char, pattern: *const c_char, count: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Get the key under which a file is stored. A path of up to MESHSYNC_FILE_KEY_BYTES_MAX bytes is its own key. A longer path is shortened with a hash, and its reference must hold the full path.
     pub fn meshsync_file_key(path: *const c_char, key: *mut u8, key_len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
@@ -4383,7 +4439,7 @@ unsafe extern "C" {
     pub fn meshsync_process_forked();
     /// Get the node id, which is the public key of the device.
     pub fn meshsync_node_id(node: *const meshsync_node, id: *mut u8) -> meshsync_status;
-    /// Write a consistent backup of the whole node to a new file with mode 0600. The backup includes the node's identity key and the addresses of its peers. The node keeps working during the backup.
+    /// Write a consistent backup of the whole node to a new file with mode 0600. The backup includes the node's identity key, the addresses of its peers, and the files that it keeps, except those in a cold tier. The node keeps working during the backup. For options, see bundle.h.
     pub fn meshsync_node_backup(node: *mut meshsync_node, file: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Restore a node from a backup into a folder that is empty or does not exist.
     pub fn meshsync_restore(file: *const c_char, folder: *const c_char, error: *mut meshsync_error) -> meshsync_status;
@@ -4433,7 +4489,7 @@ unsafe extern "C" {
     pub fn meshsync_node_sync(node: *mut meshsync_node, bytes_max: u64, timeout_ms: u64, report: *mut meshsync_sync_report, error: *mut meshsync_error) -> meshsync_status;
     /// Get a token for the current version of a space, which covers all data that this node has. The token is valid on every node of the space.
     pub fn meshsync_space_version(space: *mut meshsync_space, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until this node has stored a version durably. If is 1 or more, also wait until each change of the version is stored durably on k peers.
+    /// Wait until this node has stored a version durably. If is 1 or more, also wait until each change of the version is stored durably on k peers. The bytes of files travel separately; see meshsync_content_wait_sent().
     pub fn meshsync_wait(space: *mut meshsync_space, token: *const meshsync_token, k: u32, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until both this node and one specific peer have stored a version durably.
     pub fn meshsync_wait_peer(space: *mut meshsync_space, token: *const meshsync_token, peer: *const u8, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
@@ -4533,14 +4589,18 @@ unsafe extern "C" {
     pub fn meshsync_spool_read(fd: i32, key: meshsync_bytes, offset: u64, buffer: *mut c_void, len: usize, error: *mut meshsync_error) -> meshsync_status;
     /// Give a space a storage, and upload its changes. The next visit uploads its files. Adding the current storage again writes no change.
     pub fn meshsync_storage_add(space: *mut meshsync_space, url: *const c_char, label: *const c_char, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Stop using the storage of a space. If it can be reached, a last envelope tells the other members. Its objects stay, and later erasures do not reach them.
+    /// Stop using the storage of a space. This node first reads its changes, and downloads the live and tagged files that the node's rules keep. For a pushed path without rules of the user, those are all files. A last envelope tells the other members. The objects stay, and later erasures do not reach them.
     pub fn meshsync_storage_remove(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_storage_remove(), but download nothing, as for a storage that is lost. The data that only the storage has is unreadable until meshsync_storage_add() adds it again.
+    pub fn meshsync_storage_abandon(space: *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
     /// Tell this node alone where it finds the space's storage, such as a disk with another mount point. The node remembers the URL until the space gets another storage.
     pub fn meshsync_storage_locate(space: *mut meshsync_space, url: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Visit the storage: apply the other members' changes, and upload the changes, files and keys that it lacks. After a success, the device can go offline.
     pub fn meshsync_storage_sync(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until the node's own visits have uploaded its changes and their files, in all spaces. Unlike meshsync_storage_sync(), this waits for no download. meshsync_node_close() does the same for up to 20 seconds, but can only log a failure. meshsync_node_close_async() does not wait.
+    /// Wait until the node's own visits have uploaded its changes and their files, in all spaces. Unlike meshsync_storage_sync(), this waits for no download. See also meshsync_storage_drain().
     pub fn meshsync_storage_wait(node: *mut meshsync_node, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Do the wait with which meshsync_node_close() begins, and return the failure that it can only log. A node that uploads by itself gets up to 20 seconds of meshsync_storage_wait(). Any other node succeeds at once. The close then does not wait again. meshsync_node_close_async() never waits.
+    pub fn meshsync_storage_drain(node: *mut meshsync_node, error: *mut meshsync_error) -> meshsync_status;
     /// Get a space back from its storage with the recovery key alone, and make this device an administrator. The key is not stored. A repeat continues after a failure.
     pub fn meshsync_storage_recover(node: *mut meshsync_node, name: *const c_char, url: *const c_char, key: *const c_char, label: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Describe the storage of a space, without contacting it.
@@ -4593,8 +4653,10 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_open_at(space: *mut meshsync_space, version: *const c_char, snapshot: *mut *mut meshsync_snapshot, error: *mut meshsync_error) -> meshsync_status;
     /// Create a tag, which gives a version of a space a name. Reading the tagged version returns the same data on every node. A tag is stored as one small change and is immutable. For a name that can be moved, use meshsync_tag_alias().
     pub fn meshsync_tag_create(space: *mut meshsync_space, name: *const c_char, version: *const c_char, note: *const c_char, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Create a tag like meshsync_tag_create(), and report the files whose bytes could not be secured. If there are none, this node or another one keeps every file until the tag is deleted.
+    /// Create a tag like meshsync_tag_create(). If files prevent that, list more of them than an error message can hold.
     pub fn meshsync_tag_create_checked(space: *mut meshsync_space, name: *const c_char, version: *const c_char, note: *const c_char, result: *mut meshsync_tag_result, error: *mut meshsync_error) -> meshsync_status;
+    /// Create a tag like meshsync_tag_create(), even if it may lack files.
+    pub fn meshsync_tag_create_anyway(space: *mut meshsync_space, name: *const c_char, version: *const c_char, note: *const c_char, result: *mut meshsync_tag_result, error: *mut meshsync_error) -> meshsync_status;
     /// Create an alias for a tag or for another alias, or move an existing alias. Snapshots that are opened at the alias from now on show the new target. Other nodes follow as soon as they receive this change.
     pub fn meshsync_tag_alias(space: *mut meshsync_space, name: *const c_char, of: *const c_char, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Log a warning with the component "rollout" if the version of a tag has failed in a roll-out, or if that cannot be determined. meshsync_tag_alias(), meshsync_rollout_set() and tagging an earlier version do this themselves. To get the warning beforehand, call meshsync_rollout_check().
@@ -4637,6 +4699,8 @@ unsafe extern "C" {
     pub fn meshsync_workcopy_space_log(space: *mut meshsync_space, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_workcopy_diff(), but for a space. Neither version may be NULL.
     pub fn meshsync_workcopy_space_diff(space: *mut meshsync_space, before: *const c_char, after: *const c_char, report: *mut *mut meshsync_workcopy_report, error: *mut meshsync_error) -> meshsync_status;
+    /// List the files that an erasure has removed from the space, and that its working copies on this machine still have. The node knows each path that was pushed or pulled through it.
+    pub fn meshsync_workcopy_erased_files(space: *mut meshsync_space, callback: meshsync_workcopy_file_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Free a report and those that follow it. NULL is a no-op. Any.
     pub fn meshsync_workcopy_report_free(report: *mut meshsync_workcopy_report);
     /// Copy rows to an Arrow struct array. Its first child is the key, named "key", or the columns of a typed key come first. Each child's metadata has its type under the name "meshsync.type". All buffers are aligned, and all offsets have 64 bits. A missing float is stored as NaN and any other missing number as 0, with its validity bit cleared.
@@ -4673,6 +4737,10 @@ unsafe extern "C" {
     pub fn meshsync_cache_select(table: *mut meshsync_table, columns: *const *const c_char, columns_count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter", "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because it cannot search for values that are destroyed. The callback also runs if the erasure fails.
+    pub fn meshsync_erase_with_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, report: *mut meshsync_erase_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the version whose table encodes the typed keys of an erasure. For a table that was dropped, that is its last readable version.
+    pub fn meshsync_erasure_key_version(space: *mut meshsync_space, collection: *const c_char, version: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// List the state that refers to a collection by name, and stays when the collection is dropped. The kinds are "branch", "rules", "policy", "folder", "content_rule" and "source".
     pub fn meshsync_collection_dependents(space: *mut meshsync_space, collection: *const c_char, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
     /// Publish a task. The same definition always gives the same task.
@@ -4693,7 +4761,7 @@ unsafe extern "C" {
     pub fn meshsync_task_check_budget(task: *mut meshsync_task, error: *mut meshsync_error) -> meshsync_status;
     /// Charge the budget, and publish the masked sum of the added rows. The rows are discarded even if the call fails, so that none counts twice. The errors below cost nothing. After a success, check meshsync_task_warning().
     pub fn meshsync_task_submit(task: *mut meshsync_task, round: u32, receipt: *mut meshsync_task_receipt, error: *mut meshsync_error) -> meshsync_status;
-    /// Get the mean of a round: its sum divided by max(count, 1). A void round has the mean zero.
+    /// Get the mean of a round: its sum divided by max(count, 1).
     pub fn meshsync_task_result(task: *mut meshsync_task, round: u32, mean: *mut f64, count: usize, outcome: *mut meshsync_task_outcome, error: *mut meshsync_error) -> meshsync_status;
     /// Return the layout of the mean that meshsync_task_result() last gave, or NULL if it has no names. That is the first to exist of: the handle's layout, the task's, this device's, and the first contributor's. The text is valid until the next result or the close.
     pub fn meshsync_task_result_layout(task: *const meshsync_task) -> *const c_char;
