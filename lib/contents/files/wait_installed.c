@@ -21,7 +21,7 @@ void msy_folder_question_encode(enum msy_folder_question question, const char *c
 }
 
 struct installed_wait {
-    struct msy_content_call call;
+    struct msy_content_call *call;
     const char *collection;
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint32_t tips_count;
@@ -46,7 +46,7 @@ static meshsync_status installed_ask(struct installed_wait *wait, enum msy_folde
     msy_folder_question_encode(question, wait->collection, root.id);
     struct msy_files_request request = {
         .op = MSY_FILES_HOLDERS, .flags = MSY_FILES_CHANGE, .data = msy_root_write(&root, encoded)};
-    return msy_content_call_await(&wait->call, &request, &wait->answer, sizeof wait->answer);
+    return msy_content_call_await(wait->call, &request, &wait->answer, sizeof wait->answer);
 }
 
 /* Returns NULL unless the device of this answer is known to have the folder. */
@@ -86,17 +86,17 @@ static meshsync_status installed_survey(struct installed_wait *wait)
 static meshsync_status installed_time_out(struct installed_wait *wait)
 {
     const struct installed_device *device = wait->devices;
-    meshsync_space *space = wait->call.space;
+    meshsync_space *space = wait->call->space;
     struct msy_store_txn *txn = NULL;
     char label[MSY_DEVICE_LABEL_BYTES];
-    const meshsync_status status = msy_node_begin_read(space->node, &txn, &wait->call.error);
+    const meshsync_status status = msy_node_begin_read(space->node, &txn, &wait->call->error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     while (device->tips == wait->tips_count) {
         device++;
     }
-    (void)msy_fail(&wait->call.error, MESHSYNC_E_TIMEOUT,
+    (void)msy_fail(&wait->call->error, MESHSYNC_E_TIMEOUT,
                    "timed out: the files are stored, but are not all in the directory of device "
                    "%s: run 'meshnode folder status' there",
                    msy_device_label(txn, msy_space_in(txn, space->number), device->id, label));
@@ -119,36 +119,50 @@ static meshsync_status installed_await(struct installed_wait *wait, uint32_t k)
             const struct installed_device *device = installed_find(wait, i);
             state.activity += device != NULL && device->tips < wait->tips_count;
         }
-        status = status == MESHSYNC_OK ? msy_content_call_waited(&wait->call, &state) : status;
+        status = status == MESHSYNC_OK ? msy_content_call_waited(wait->call, &state) : status;
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_TIMEOUT && wait->installed < wait->count
                        ? installed_time_out(wait)
                        : status;
         }
-        (void)msy_progress_sleep(&wait->call.space->node->progress, pause_ms);
+        (void)msy_progress_sleep(&wait->call->space->node->progress, pause_ms);
     }
+}
+
+static meshsync_status installed_run(struct msy_content_call *call, const char *collection,
+                                     uint32_t k, const meshsync_token *token)
+{
+    const struct msy_alloc *alloc = &call->space->node->alloc;
+    struct installed_wait *wait = msy_new(alloc, sizeof *wait);
+    if (wait == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    wait->call = call;
+    wait->collection = collection;
+    meshsync_status status = msy_token_read(token, wait->tips, &wait->tips_count);
+    status = status == MESHSYNC_OK && wait->tips_count > 0 ? installed_await(wait, k) : status;
+    msy_free(alloc, wait, sizeof *wait);
+    return status;
 }
 
 meshsync_status meshsync_folder_wait(meshsync_space *space, const char *collection, uint32_t k,
                                      const meshsync_content_options *options, meshsync_error *error)
 {
-    struct installed_wait wait = {.collection = collection};
-    struct msy_content_call *call = &wait.call;
+    struct msy_content_call call;
     meshsync_token token;
-    meshsync_status status = msy_content_call_begin(call, space, options, 0);
-    status = status == MESHSYNC_OK ? msy_check_name(collection, "collection name", &call->error)
-                                   : status;
-    status = status == MESHSYNC_OK ? meshsync_space_version(space, &token, &call->error) : status;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    status =
+        status == MESHSYNC_OK ? msy_check_name(collection, "collection name", &call.error) : status;
+    status = status == MESHSYNC_OK ? meshsync_space_version(space, &token, &call.error) : status;
     if (status == MESHSYNC_OK) {
-        meshsync_content_options scoped = call->options;
+        meshsync_content_options scoped = call.options;
         scoped.size = sizeof scoped;
         scoped.collection = collection;
-        status = meshsync_content_wait(space, NULL, k, &scoped, &call->error);
-        call->advanced_ms = msy_node_mono_ms(call->space->node);
+        status = meshsync_content_wait(space, NULL, k, &scoped, &call.error);
+        call.advanced_ms = msy_node_mono_ms(call.space->node);
     }
-    if (status == MESHSYNC_OK && k > 0 && msy_files_space_exists(call->space)) {
-        status = msy_token_read(&token, wait.tips, &wait.tips_count);
-        status = status == MESHSYNC_OK && wait.tips_count > 0 ? installed_await(&wait, k) : status;
+    if (status == MESHSYNC_OK && k > 0 && msy_files_space_exists(call.space)) {
+        status = installed_run(&call, collection, k, &token);
     }
-    return msy_content_call_end(call, status, "waiting for peers", error);
+    return msy_content_call_end(&call, status, "waiting for peers", error);
 }

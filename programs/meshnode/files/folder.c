@@ -464,7 +464,9 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
         if (status != MESHSYNC_OK &&
             meshsync_error_reason(&error) == MESHSYNC_REASON_FOLDER_INCOMPLETE) {
             progress_clear(progress);
-            (void)meshsync_folder_get_info(ctx->space, info->collection, info, NULL);
+            if (meshsync_folder_get_info(ctx->space, info->collection, info, NULL) != MESHSYNC_OK) {
+                return cli_error(ctx, status, &error);
+            }
             (void)cli_fail_because(ctx, status, MESHSYNC_REASON_FOLDER_INCOMPLETE,
                                    "%s is not synced completely: %s", info->directory,
                                    error.message);
