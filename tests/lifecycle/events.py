@@ -244,8 +244,9 @@ def revocation(world: World) -> None:
         world.sync([admin, device])
     if not admin.exposed and not device.recovering:
         work(world, 2, device)
-    if world.only_at(device):
-        world.sync([device])  # Otherwise the model cannot tell which changes were sent.
+    if world.only_at(device):  # The model must know which changes were sent, and to whom.
+        writers = [other for other in world.devices if other.writes and other is not device]
+        world.sync([device, writers[-1]])
     lacking = {fact for fact in device.knows if fact.author == device.name} - admin.knows
     device.stop()
     count = len(world.model.facts)

@@ -132,7 +132,7 @@ static meshsync_status installed_await(struct installed_wait *wait, uint32_t k)
 static meshsync_status installed_run(struct msy_content_call *call, const char *collection,
                                      uint32_t k, const meshsync_token *token)
 {
-    const struct msy_alloc *alloc = &call->space->node->alloc;
+    struct msy_alloc *alloc = &call->space->node->alloc;
     struct installed_wait *wait = msy_new(alloc, sizeof *wait);
     if (wait == NULL) {
         return MESHSYNC_E_NO_MEMORY;
