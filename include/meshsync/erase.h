@@ -93,7 +93,7 @@ typedef struct meshsync_erase_report {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID      An argument is missing or malformed, or a key names a directory
- *                                 without the slash (MESHSYNC_REASON_DIRECTORY). Nothing was erased.
+ *                                 without the slash (MESHSYNC_REASON_DIRECTORY).
  * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist, or a path matches nothing
  *                                 (MESHSYNC_REASON_NO_MATCH). Nothing was erased.
  * @retval MESHSYNC_E_TYPE         The collection is a counter or a set, or a path into a register

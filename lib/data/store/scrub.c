@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sodium.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -64,7 +63,8 @@ static meshsync_status scrub_range(void *user, uint64_t from, uint64_t len, cons
     for (uint64_t done = 0; done < len && result == 0; done += sizeof at->chunk) {
         size_t some = len - done < sizeof at->chunk ? (size_t)(len - done) : sizeof at->chunk;
         result = known == NULL ? msy_fs_read_at(at->fd, at->chunk, some, from + done, &some) : 0;
-        if (result == 0 && !sodium_is_zero(known != NULL ? known + done : at->chunk, some)) {
+        const uint8_t *bytes = known != NULL ? known + done : at->chunk;
+        if (result == 0 && some > 0 && (bytes[0] != 0 || memcmp(bytes, bytes + 1, some - 1) != 0)) {
             memset(at->chunk, 0, some);
             result = msy_fs_write_at(at->fd, msy_bytes(at->chunk, some), from + done);
             at->unsynced_count++;

@@ -50,7 +50,7 @@ struct remaining {
     struct msy_ml_arena arena;
     meshsync_path *paths;
     size_t paths_count, paths_capacity;
-    const char *sought; /* The reason of a publication, until it is found. */
+    const char *sought; /* The command of a publication, until it is found. */
 };
 
 /* ---- Lists ---- */
@@ -172,7 +172,12 @@ static meshsync_dependent remaining_public(const struct remaining_copy *copy)
 static int32_t remaining_see_publication(void *user, const meshsync_dependent *one)
 {
     struct remaining *at = user;
-    at->sought = at->sought != NULL && strcmp(at->sought, one->reason) == 0 ? NULL : at->sought;
+    /* The first command names the place. The second depends on the caller's folder. */
+    const char *second = strstr(one->command, " && meshnode ");
+    const size_t len = second != NULL ? (size_t)(second - one->command) : strlen(one->command);
+    if (at->sought != NULL && strncmp(at->sought, one->command, len) == 0) {
+        at->sought = NULL;
+    }
     return 0;
 }
 
@@ -189,7 +194,7 @@ static meshsync_status remaining_check(struct remaining *at, const struct remain
     } else if (remaining_is(copy, REMAINING_KIND, "published")) {
         struct msy_command call = {.options = {.found = remaining_see_publication, .user = at},
                                    .error = at->error};
-        at->sought = one.reason;
+        at->sought = one.command;
         status = msy_published_report(&call, at->space, one.collection);
         *remains = at->sought == NULL;
         free(call.text);

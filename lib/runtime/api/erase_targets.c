@@ -13,7 +13,6 @@
 #include "base/dynamic_array.h"
 #include "base/interrupt.h"
 #include "base/path_encoding.h"
-#include "node/erasure_driver.h"
 #include "node/table_hooks.h"
 #include "wire/value_content.h"
 

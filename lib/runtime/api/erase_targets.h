@@ -5,7 +5,7 @@
 
 #include <meshsync/erase.h>
 
-#include "node/common.h"
+#include "node/node.h"
 
 struct msy_erase_target {
     meshsync_erasable collection;
