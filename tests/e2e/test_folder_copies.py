@@ -2,7 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a directory that was moved, restored or added again undoes nobody's changes."""
 
-import json
 import os
 import shutil
 import subprocess

@@ -15,7 +15,7 @@ from . import _arguments, _core
 from ._arguments import flag, text
 from ._contents import Contents, LocalPath, local_path
 from ._deadline import Deadline
-from ._errors import Invalid, Timeout
+from ._errors import Invalid, Timeout, WrongState
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
 

@@ -30,7 +30,6 @@ from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._create_table import CreateTableMixin
 from ._erasure import ErasureMixin, dependents, log_notes
 from ._errors import (
-    Error,
     Exists,
     Invalid,
     MergeMissing,

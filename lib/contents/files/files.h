@@ -58,8 +58,9 @@ struct msy_folder_hooks {
 enum { MSY_FILES_FIRST_FOLDER_OP = 256 };
 extern const struct msy_folder_hooks msy_folder_hooks; /* Defined by lib/directories/folder. */
 
-/* What devices ask about each other's directories (docs/internals/folders.md). These numbers are sent. Only the last question names a change, so a device of release 0.5 denies
- * the others, and is not waited for. */
+/* What devices ask about each other's directories (docs/internals/folders.md). These numbers are
+ * sent. Only the last question names a change, so a device of release 0.5 denies the others, and is
+ * not waited for. */
 enum msy_folder_question {
     MSY_QUESTION_HAS_FOLDER = 1,
     MSY_QUESTION_IS_WORKING = 2,

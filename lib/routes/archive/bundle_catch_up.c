@@ -63,9 +63,10 @@ static meshsync_status bundle_count_absent(meshsync_bytes list, struct msy_store
     return status;
 }
 
-/* A change that had to wait may have been released since, so only the log tells which are left. */
-static meshsync_status bundle_recount_pending(struct msy_bundle *bundle, struct msy_store_txn *txn,
-                                              uint32_t space)
+/* A change that had to wait may have been released since, so only the log tells which are left.
+ * Inlined, this would add a change's header to the large frame of its caller. */
+static __attribute__((noinline)) meshsync_status
+bundle_recount_pending(struct msy_bundle *bundle, struct msy_store_txn *txn, uint32_t space)
 {
     meshsync_bundle_info *info = &bundle->info;
     meshsync_bytes content = {NULL, 0}, list;

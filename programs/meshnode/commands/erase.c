@@ -120,11 +120,13 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
         cli_warn(ctx,
                  "the owner of the storage must delete any backups, snapshots and replicas of it");
     }
-    letters_erase(ctx);
+    code = letters_erase(ctx);
     if (erasure != NULL) {
         letters_warn_of_keyless(ctx);
     }
-    code = report.held_by == MESHSYNC_HELD_BY_NOTHING ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
+    if (code == CLI_EXIT_DONE && report.held_by != MESHSYNC_HELD_BY_NOTHING) {
+        code = CLI_EXIT_NEGATIVE;
+    }
     if (!ctx->json) {
         erase_print(ctx, &report);
     } else if (!json_line(ctx, erase_json(&report, &copies))) {

@@ -136,12 +136,14 @@ meshsync_status letters_follow_erasures(meshsync_node *node, meshsync_error *err
     return status;
 }
 
-void letters_erase(struct cli_context *ctx)
+int letters_erase(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    if (letters_follow_erasures(ctx->node, &error) != MESHSYNC_OK) {
-        cli_warn(ctx, "dead letters may still hold erased values: %s", error.message);
-    }
+    const meshsync_status status = letters_follow_erasures(ctx->node, &error);
+    return status == MESHSYNC_OK
+               ? CLI_EXIT_DONE
+               : cli_fail(ctx, status, "dead letters may still hold erased values: %s",
+                          error.message);
 }
 
 static meshsync_status erasing_visit_keyless(void *user, const char *stored, meshsync_bytes value)

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Branches: a copy is independent of its source, each merge advances its base, and an erasure
-reaches every copy, even a deleted one. A key of the model is "collection/key" or "branch.base/key"."""
+reaches every copy, even a deleted one.
+
+A key of the model is "collection/key" or "branch.base/key"."""
 
 from device import Device
 from feature import Feature
