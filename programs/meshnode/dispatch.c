@@ -276,7 +276,7 @@ static int dispatch_on_store(struct cli_context *ctx)
     }
     audit_direct(ctx, code);
     if (ctx->node != NULL && !dispatch_reads(ctx) && code == CLI_EXIT_DONE) {
-        letters_erase(ctx); /* A sync or a bundle may have brought an erasure. */
+        code = letters_erase(ctx); /* A sync or a bundle may have brought an erasure. */
     }
     const meshsync_status status = cli_close_node(ctx);
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);

@@ -988,7 +988,7 @@ def test(checks):
                   "audit-", "token", "config-check", "reload", "connector-",
                   "doctor", "survey", "ui", "relay-", "storage-", "mailbox", "key-status",
                   "key-rotate", "key-discard", "task",
-                  "folder-", "content-", "get-file", "progress", "path-")
+                  "folder-", "content-", "get-file", "progress", "path-", "counts")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
         checks.equal(unused, [], "every form in docs/reference/cli.md was seen")

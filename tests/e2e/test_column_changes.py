@@ -22,6 +22,7 @@ def fields(checks, place):
     assert node.start(extra=("--config", config))
     assert until(lambda: do(node, "mset", "s", "t", "j", "a", "1") and
                  do(node, "del", "s", "t", "j") and '"j"' in events.read_text(), 60)
+    resets = events.read_text().count('"reset"')
     dropped = node.json("collection", "s", "t", "--drop-column", "b")
     checks.that("erases nothing" in dropped.err, "a drop says so", dropped)
     do(node, "collection", "s", "t", "--rename-column", "a=z")
@@ -34,8 +35,8 @@ def fields(checks, place):
     checks.equal(node.run("sql", "s", "SELECT * FROM t", "--format", "csv").out.split(),
                  ["key,z,c", "k,7,3"], "so has SQL")
     checks.that(until(lambda: '{"z":7,"c":3}' in events.read_text(), 60), "and a sink")
-    checks.that(until(lambda: "connector resync" in Path(node.log).read_text(), 60),
-                "which reports the rows that it sent before")
+    checks.that(until(lambda: events.read_text().count('"reset"') > resets, 60),
+                "which starts over, since it has sent rows with the old names")
     do(node, "undo", "s", dropped.one()["version"])
     do(node, "erase", "s", "t", "k", "--field", "z")
     do(node, "collection", "s", "t", "--add-column", "a:str")

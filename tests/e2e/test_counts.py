@@ -94,7 +94,7 @@ def discarding(checks, place):
     run(node, "collection s own --type register --history live")
     for value in "abc":
         run(node, f"put s own secret {value}")
-    for keys, values in (("secret secret missing", 3), ("secret", 0)):
+    for keys, values in (("secret secret missing --if-present", 3), ("secret", 0)):
         checks.equal(one(node, f"erase s own {keys}")["values"], values, f"erased values of {keys}")
 
     def stored():

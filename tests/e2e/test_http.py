@@ -11,7 +11,7 @@ import re
 import socket
 
 from http_support import JSON, Api, C, S, aborted, next_event, quote, status_of
-from support import ROOT, Place, main, until
+from support import ROOT, Place, Shapes, main, until
 
 K = C + "/r/keys/"
 
@@ -452,11 +452,17 @@ def text_conflicts(checks, api):
                  "the conflict is resolved")
 
 
+def counts(checks, api):
+    found = {line["name"]: line for line in api.get(S + "/counts").lines()}
+    checks.equal(Shapes().wrong("counts", found["r"]), "", "the documented form")
+    checks.equal([found[name]["keys"] for name in "rcet"], [1, 1, 1, 0], "the keys of each type")
+
+
 def test(checks):
     with Place("http") as place:
         api = Api(checks, place)
         api.fill()
-        for part in (keys, values, conditions, wider_conditions, habits, files, refusals,
+        for part in (counts, keys, values, conditions, wider_conditions, habits, files, refusals,
                      workflows, tokens, sites, events, reader_falls_back, text_conflicts):
             part(checks, api)
 

@@ -183,7 +183,7 @@ def test_a_revocation_finds_the_open_tickets_among_closed_ones(pair):
         for uses in (None, 1, 2):
             space.invite(uses=uses)
         for invitation in space.invitations():
-            space.withdraw(invitation)
+            space.withdraw(invitation, offline=True)
         for uses in (None, 1, 2):
             space.invite(uses=uses)
             space.invite(uses=uses, expires=timedelta(days=1))
@@ -191,7 +191,7 @@ def test_a_revocation_finds_the_open_tickets_among_closed_ones(pair):
         time.sleep(1.1)
         still_open = [one for one in space.invitations() if one.open]
         assert len(still_open) == 6
-        assert space.revoke(b.id).open_tickets == still_open
+        assert space.revoke(b.id, offline=True).open_tickets == still_open
 
 
 def test_deletes_reach_the_values_of_every_earlier_opening(pair, tmp_path):

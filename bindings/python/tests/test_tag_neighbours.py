@@ -165,8 +165,11 @@ def test_requested_tags_share_their_values(tmp_path, route):
         for name in "bababa" if route == "relay" else "":
             before = hub.mailboxes()[0].stored_bytes
             with ms.open(tmp_path / name, metered=True) as node:
-                node.sync()
-                node.sync()
+                for _ in range(2):
+                    try:
+                        node.sync()
+                    except ms.Timeout as error:  # The other node has yet to answer a request.
+                        assert error.reason is ms.Reason.SYNC_INCOMPLETE
             sent += max(0, hub.mailboxes()[0].stored_bytes - before)
         with ms.open(tmp_path / "a") as a, ms.open(tmp_path / "b", network=route == "relay"):
             a.space("lab").wait(version, timeout=90)

@@ -88,10 +88,13 @@ meshsync_status meshsync_erasure_key_version(meshsync_space *space, const char *
         return msy_ml_given(NULL, "version", error);
     }
     version[0] = '\0';
-    if (meshsync_collection_find(space, collection, &info, NULL) != MESHSYNC_E_NOT_FOUND) {
-        return MESHSYNC_OK; /* The erasure reports any other failure. */
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    meshsync_status status = meshsync_collection_find(space, collection, &info, &cause);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status == MESHSYNC_OK ? status
+                                     : msy_fail_from(error, status, &cause, "%s", cause.message);
     }
-    meshsync_status status = meshsync_table_open(space, collection, &options, &at.table, error);
+    status = meshsync_table_open(space, collection, &options, &at.table, error);
     status = status == MESHSYNC_OK ? last_in_history(&at) : status;
     status = status == MESHSYNC_OK && version[0] == '\0' ? last_in_tags(&at) : status;
     meshsync_table_close(at.table);

@@ -460,9 +460,10 @@ meshsync_status meshsync_erase_with_copies(meshsync_space *space, const meshsync
     struct msy_command call;
     struct remaining at = {.space = space, .erasure = &full, .error = &inner};
     const uint8_t *id = meshsync_space_id(space);
+    if (id == NULL) {
+        return meshsync_erase(space, NULL, NULL, error); /* It names what is wrong with `space`. */
+    }
     meshsync_status status = msy_command_init(&call, options, &inner);
-    status =
-        status == MESHSYNC_OK && id == NULL ? meshsync_erase(space, NULL, NULL, &inner) : status;
     if (status == MESHSYNC_OK && erasure != NULL) {
         status = msy_check_read_sized(erasure, &full, sizeof full, "erasure", &inner);
         status =
@@ -471,7 +472,7 @@ meshsync_status meshsync_erase_with_copies(meshsync_space *space, const meshsync
     if (status == MESHSYNC_OK && erasure != NULL && call.options.dismiss) {
         status = msy_fail(&inner, MESHSYNC_E_INVALID, "copies are dismissed without keys to erase");
     }
-    if (status == MESHSYNC_OK && id != NULL) {
+    if (status == MESHSYNC_OK) {
         at.options = call.options;
         meshsync_hex_format(id, MESHSYNC_SPACE_ID_BYTES, stpcpy(at.name, "meshsync.copies-"));
         status = erasure != NULL ? remaining_erase(&at, &done) : remaining_check_all(&at, &done);

@@ -367,7 +367,10 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return only_copy_error(ctx, status, &error);
     }
     connectors_check_spaces();
-    letters_erase(ctx);
+    const int erased = letters_erase(ctx);
+    if (erased != CLI_EXIT_DONE) {
+        return erased;
+    }
     if (!ctx->json) {
         io_printf(&ctx->io, "left space '%s'; its data %s\n", argv[0],
                   erase ? "is erased here" : "stays readable here");

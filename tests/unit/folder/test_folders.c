@@ -616,8 +616,8 @@ static void test_a_reader_only_receives(void **state)
 {
     (void)state;
     hosts_begin(2);
-    const meshsync_grant grant = {sizeof grant, api_own(hosts[B].node)->id, MESHSYNC_ROLE_READER, 0,
-                                  NULL};
+    const meshsync_grant grant = {
+        sizeof grant, api_own(hosts[B].node)->id, MESHSYNC_ROLE_READER, 0, NULL, 0};
     API_OK(meshsync_access_grant(hosts[A].space, &grant, &error));
     user_write(A, "x", "1");
     user_write(A, "y", "2");

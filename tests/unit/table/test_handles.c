@@ -537,7 +537,7 @@ static void test_what_each_role_may_do(void **state)
     meshsync_table *table = NULL;
     for (int i = 0; i < 2; i++) {
         const uint64_t rights = MESHSYNC_ACTION_READ | (i == 0 ? MESHSYNC_ACTION_WRITE : 0);
-        const meshsync_grant grant = {sizeof grant, devices[i], rights, 0, NULL};
+        const meshsync_grant grant = {sizeof grant, devices[i], rights, 0, NULL, 0};
         API_OK(meshsync_node_id(nodes[i + 1], devices[i]));
         API_OK(meshsync_access_grant(spaces[0], &grant, &error));
     }
