@@ -95,6 +95,7 @@ typedef enum meshsync_reason {
     MESHSYNC_REASON_NO_MATCH = 15,           /**< A key to erase is nowhere in the history. */
     MESHSYNC_REASON_DIRECTORY = 16,          /**< A key to erase names a directory. */
     MESHSYNC_REASON_UNPROVEN = 17,           /**< A value arrived as erased, without the erasure. */
+    MESHSYNC_REASON_ERASURE_PENDING = 18,    /**< An erasure is committed, but not complete. */
     MESHSYNC_REASON_NO_TABLE = 20,           /**< The collection or table does not exist. */
     MESHSYNC_REASON_NO_COLUMN = 21,          /**< A query names an unknown column. */
     MESHSYNC_REASON_NO_KEY_COLUMN = 22,      /**< The input of a load lacks a key column. */
