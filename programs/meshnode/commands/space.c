@@ -367,9 +367,9 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return only_copy_error(ctx, status, &error);
     }
     connectors_check_spaces();
-    const int erased = letters_erase(ctx);
-    if (erased != CLI_EXIT_DONE) {
-        return erased;
+    code = letters_erase(ctx);
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
     if (!ctx->json) {
         io_printf(&ctx->io, "left space '%s'; its data %s\n", argv[0],
