@@ -45,11 +45,11 @@ static int clone_upload(struct sharing *sharing, bool has_files)
                : sharing_check(sharing, status);
 }
 
-/* A writer's copy is not complete while it has a file that it cannot commit. */
-static int clone_check_committed(struct sharing *sharing, const meshsync_folder_info *folder)
+/* The folder decides which of its problems make the copy differ from the share. */
+static int clone_check_synced(struct sharing *sharing, const meshsync_folder_info *folder)
 {
     struct cli_context *ctx = sharing->ctx;
-    const meshsync_status status = folder == NULL || folder->receive_only || folder->problems == 0
+    const meshsync_status status = folder == NULL || folder->problems == 0
                                        ? MESHSYNC_OK
                                        : meshsync_folder_sync(ctx->space, folder->collection,
                                                               SHARING_CONNECT_MS, &sharing->error);
@@ -72,8 +72,8 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
     int code = sharing_check(sharing, meshsync_space_get_info(ctx->space, &info, &sharing->error));
     if (code == CLI_EXIT_DONE && (info.rights & MESHSYNC_ACTION_WRITE) != 0) {
         code = clone_upload(sharing, folder != NULL);
-        code = code == CLI_EXIT_DONE ? clone_check_committed(sharing, folder) : code;
     }
+    code = code == CLI_EXIT_DONE ? clone_check_synced(sharing, folder) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
