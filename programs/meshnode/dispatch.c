@@ -474,7 +474,7 @@ static int dispatch_guard_backup(struct cli_context *ctx, int stream_fd)
     const bool is_encrypted =
         meshsync_key_inspect(ctx->dir, &key, NULL) == MESHSYNC_OK && key.is_encrypted != 0;
     const meshsync_status status =
-        is_encrypted ? MESHSYNC_OK : msy_backup_check_place(file, &error);
+        is_encrypted ? MESHSYNC_OK : msy_backup_check_place(NULL, file, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

@@ -133,6 +133,18 @@ def places(checks, place, a, work):
                               stderr=subprocess.PIPE, check=False)
     checks.equal((done.returncode, (pushed / "redirected").read_bytes()), (5, b""), "a redirection")
     checks.equal(a.run("backup", str(pushed / "deep" / "x.private")).code, 0, "an ignored file")
+    (pushed / "deep" / ".meshignore").write_text("nested\n")
+    checks.equal(a.run("backup", str(pushed / "deep" / "nested")).code, 0, "by a subdirectory")
+    own = pathlib.Path(place.path("own"))
+    own.mkdir()
+    (own / ".meshignore").write_text("*.private\n")
+    must(other, "folder", "add", "pushed", str(own), "--ignore", "*.own", "--ignore", "!x.private")
+    for state in "stopped", "running":
+        assert state == "stopped" or other.start()
+        checks.equal([other.run("backup", str(own / name)).code
+                      for name in (f"{state}.own", f"{state}.private", "x.private", "x")],
+                     [0, 0, 5, 5], f"the own patterns of a {state} node's folder")
+    other.stop()
 
 
 def kept(checks, place):

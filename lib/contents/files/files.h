@@ -51,6 +51,10 @@ struct msy_folder_hooks {
     /* True if the collection has a folder that is syncing, so that a file which is missing or
      * differs there is a change that awaits its commit. A client may call this too. */
     bool (*is_working)(meshsync_space *space, meshsync_bytes collection);
+    /* If the space has a folder at the resolved path, copies that folder's own ignore patterns to
+     * `text`, which has MSY_IGNORE_BYTES_MAX + 1 bytes. A client may call this too. */
+    meshsync_status (*patterns)(meshsync_space *space, const char *directory, char *text,
+                                meshsync_error *error);
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

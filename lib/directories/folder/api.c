@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions of synced folders. They check their arguments, and leave the work to the
  * folder thread or, in a client, to the owner. */
+#include <stdio.h>
+
 #include "api/check_arguments.h"
 #include "files/ignore.h"
 #include "folder/conclude.h"
@@ -19,6 +21,7 @@ struct call {
     enum msy_folder_command command;
     const char *pattern;
     uint64_t count;
+    char *text;
 };
 
 static meshsync_status api_enter(struct call *call, meshsync_space *space)
@@ -150,6 +153,37 @@ meshsync_status meshsync_folder_remove(meshsync_space *space, const char *collec
                      ? api_send(&call, (struct msy_folder_remote){.op = MSY_FOLDER_OP_REMOVE})
                      : msy_folders_run(call.folders, msy_folders_remove, &request, &call.error);
     }
+    return api_leave(&call, status, error);
+}
+
+static meshsync_status api_patterns_job(struct msy_folders *folders, void *user,
+                                        meshsync_error *error)
+{
+    const struct call *call = user;
+    const struct msy_folder_slot *slot =
+        msy_folders_find(folders, call->space, call->collection, error);
+    if (slot == NULL) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    const struct msy_buf *patterns = &slot->folder->local_ignore;
+    (void)snprintf(call->text, MSY_IGNORE_BYTES_MAX + 1, "%s",
+                   patterns->len > 0 ? (const char *)patterns->data : "");
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_folder_copy_patterns(meshsync_space *space, const char *collection, char *text,
+                                         meshsync_error *error)
+{
+    struct call call = {.collection = collection, .text = text};
+    const struct msy_folder_remote remote = {
+        .op = MSY_FOLDER_OP_PATTERNS, .result = text, .result_size = MSY_IGNORE_BYTES_MAX + 1};
+    meshsync_status status = api_enter_folder(&call, space);
+    if (status == MESHSYNC_OK) {
+        status = call.is_client
+                     ? api_send(&call, remote)
+                     : msy_folders_run(call.folders, api_patterns_job, &call, &call.error);
+    }
+    text[MSY_IGNORE_BYTES_MAX] = '\0';
     return api_leave(&call, status, error);
 }
 

@@ -227,6 +227,25 @@ static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection)
     return is_working;
 }
 
+static meshsync_status hooks_patterns(meshsync_space *space, const char *directory, char *text,
+                                      meshsync_error *error)
+{
+    meshsync_folder_info *info = msy_new(&space->node->alloc, sizeof *info);
+    if (info == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    meshsync_status status = MESHSYNC_OK;
+    info->size = sizeof *info;
+    for (uint32_t i = 0; meshsync_folder_at(space->handle, i, info, NULL) == MESHSYNC_OK; i++) {
+        if (strcmp(info->directory, directory) == 0) {
+            status = msy_folder_copy_patterns(space->handle, info->collection, text, error);
+            break;
+        }
+    }
+    msy_free(&space->node->alloc, info, sizeof *info);
+    return status;
+}
+
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .is_blocked = msy_folders_any_blocked,
                                                   .close = msy_folders_stop,
@@ -237,6 +256,7 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .check_storage = hooks_check_storage,
                                                   .is_working = hooks_is_working,
                                                   .has = hooks_has,
+                                                  .patterns = hooks_patterns,
                                                   .request = msy_folder_remote_serve,
                                                   .completed = hooks_completed,
                                                   .answer = msy_folder_peers_answer,

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/callback_wrappers.h"
+#include "files/ignore.h"
 #include "fs/fs.h"
 #include "ipc/client.h"
 
@@ -308,6 +309,19 @@ static meshsync_status remote_serve_info(meshsync_space *space,
     return status;
 }
 
+static meshsync_status remote_serve_patterns(meshsync_space *space, const char *collection,
+                                             struct msy_buf *reply, meshsync_error *error)
+{
+    char *text = msy_new(&space->node->alloc, MSY_IGNORE_BYTES_MAX + 1);
+    if (text == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_status status = msy_folder_copy_patterns(space->handle, collection, text, error);
+    status = remote_put_text(status, reply, text);
+    msy_free(&space->node->alloc, text, MSY_IGNORE_BYTES_MAX + 1);
+    return status;
+}
+
 meshsync_status msy_folder_remote_serve(meshsync_space *space,
                                         const struct msy_share_message *message, int fd,
                                         struct msy_buf *reply, meshsync_error *error)
@@ -327,6 +341,7 @@ meshsync_status msy_folder_remote_serve(meshsync_space *space,
         return meshsync_folder_sync(space->handle, collection, call.number, error);
     case MSY_FOLDER_OP_INFO: return remote_serve_info(space, &call, reply, error);
     case MSY_FOLDER_OP_LIST: return remote_serve_list(space, &call, reply, error);
+    case MSY_FOLDER_OP_PATTERNS: return remote_serve_patterns(space, collection, reply, error);
     default: return MESHSYNC_E_PROTOCOL;
     }
 }

@@ -14,7 +14,8 @@ enum msy_folder_op {
     MSY_FOLDER_OP_COMMAND, /* number (the command), data (the pattern, if any): uint64_t. */
     MSY_FOLDER_OP_SYNC,    /* number (the timeout). */
     MSY_FOLDER_OP_INFO,    /* number (the index, if there is no collection): the info. */
-    MSY_FOLDER_OP_LIST     /* data (a position): items, and the next position. */
+    MSY_FOLDER_OP_LIST,    /* data (a position): items, and the next position. */
+    MSY_FOLDER_OP_PATTERNS /* No arguments: the folder's own ignore patterns, as a text. */
 };
 
 struct msy_folder_remote {
@@ -45,5 +46,8 @@ meshsync_status msy_folder_list_from(meshsync_space *space, const char *collecti
 meshsync_status msy_folder_run_command(meshsync_space *space, const char *collection,
                                        enum msy_folder_command command, const char *pattern,
                                        uint64_t *count, meshsync_error *error);
+/* Copies the option `ignore` to `text`, which has MSY_IGNORE_BYTES_MAX + 1 bytes. */
+meshsync_status msy_folder_copy_patterns(meshsync_space *space, const char *collection, char *text,
+                                         meshsync_error *error);
 
 #endif

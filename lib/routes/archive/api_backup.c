@@ -211,10 +211,10 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     status = status == MESHSYNC_OK ? msy_node_may_write(node, inner) : status;
     status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "meshsync_sim_backup()", inner)
                                    : status;
-    if (status == MESHSYNC_OK && msy_node_store_key(node) == NULL) {
-        status = msy_backup_check_place(file, inner);
-    }
     status = status == MESHSYNC_OK ? msy_files_archive_enter(&archive, node) : status;
+    if (status == MESHSYNC_OK && msy_node_store_key(node) == NULL) {
+        status = msy_backup_check_place(node, file, inner);
+    }
     if (status == MESHSYNC_OK && archive.has_contents) {
         backup_commit_folders(node);
     }
