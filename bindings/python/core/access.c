@@ -135,14 +135,45 @@ static meshsync_status access_add_contact(const meshsync_contact *contact, void 
 {
     const uint64_t ms =
         contact->session_ms > contact->changed_ms ? contact->session_ms : contact->changed_ms;
-    PyObject *one = Py_BuildValue("(NKN)", core_hex(contact->device, sizeof contact->device),
-                                  (unsigned long long)ms, PyBool_FromLong(contact->departed));
+    PyObject *lag = contact->lag_changes != UINT64_MAX
+                        ? PyLong_FromUnsignedLongLong(contact->lag_changes)
+                        : Py_NewRef(Py_None);
+    PyObject *one = Py_BuildValue("(NKNN)", core_hex(contact->device, sizeof contact->device),
+                                  (unsigned long long)ms, PyBool_FromLong(contact->departed), lag);
     const int failed = one == NULL || PyList_Append(all, one) != 0;
     Py_XDECREF(one);
     return failed ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
 }
 
-/* access_contacts(space): lists (device, contact_ms, departed). */
+/* access_has_tokens(node): whether meshnode has stored API tokens in the node. */
+static PyObject *access_has_tokens(PyObject *module, PyObject *args)
+{
+    struct core_node *node = NULL;
+    meshsync_space *space = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_error error = {.status = 0};
+    uint64_t count = 0;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!", core.node, &node) || core_check(node) != 0) {
+        return NULL;
+    }
+    for (uint32_t i = 0; meshsync_local_at(node->handle, i, &space) == MESHSYNC_OK; i++) {
+        if (strcmp(meshsync_space_name(space), "_local") != 0) {
+            continue;
+        }
+        meshsync_status status = meshsync_snapshot_open(space, &snapshot, &error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_snapshot_count(snapshot, "tokens", &count, &error);
+            meshsync_snapshot_close(snapshot);
+        }
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+            return core_raise(status, &error);
+        }
+    }
+    return PyBool_FromLong(count > 0);
+}
+
+/* access_contacts(space): lists (device, contact_ms, departed, lag). */
 static PyObject *access_contacts(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -537,6 +568,7 @@ static PyObject *access_withdraw(PyObject *module, PyObject *args)
 static PyMethodDef access_functions[] = {
     {"access", access_list, METH_VARARGS, NULL},
     {"access_explain", access_explain, METH_VARARGS, NULL},
+    {"access_has_tokens", access_has_tokens, METH_VARARGS, NULL},
     {"access_contacts", access_contacts, METH_VARARGS, NULL},
     {"access_invited", access_invited, METH_VARARGS, NULL},
     {"access_decisions", access_decisions, METH_VARARGS, NULL},

@@ -640,10 +640,11 @@ static PyObject *content_peer_at(PyObject *module, PyObject *args)
         return none_if(status == MESHSYNC_E_END);
     }
     return Py_BuildValue(
-        "NNNKKKK", core_hex(peer.device, sizeof peer.device), PyBool_FromLong(peer.reported),
+        "NNNKKKKNN", core_hex(peer.device, sizeof peer.device), PyBool_FromLong(peer.reported),
         PyBool_FromLong(peer.wants_all), (unsigned long long)peer.missing_count,
         (unsigned long long)peer.missing_bytes, (unsigned long long)peer.received_bytes,
-        (unsigned long long)peer.sent_bytes);
+        (unsigned long long)peer.sent_bytes, PyBool_FromLong(peer.lacks_room),
+        PyBool_FromLong(peer.folder_blocked));
 }
 
 /* ---- Bundles and backups ---- */
@@ -692,7 +693,7 @@ static PyObject *archive_restore(PyObject *module, PyObject *args)
     }
     core_secret_attach(&target, supplier);
     return CALL(call, meshsync_restore_into(file, &target, &call.options, &info, &call.error))
-               ? backup_to(&info)
+               ? Py_BuildValue("NN", backup_to(&info), PyBool_FromLong(info.was_relay != 0))
                : NULL;
 }
 

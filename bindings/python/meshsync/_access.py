@@ -84,6 +84,11 @@ class Access:
     """
     departed: bool = dataclasses.field(default=False, compare=False)
     """In the result of access(), whether the device has announced that it left the space."""
+    lag_changes: int | None = dataclasses.field(default=None, compare=False)
+    """In the result of access(), the number of this node's changes that a stopped or unreachable
+    device has not acknowledged. None for any other device, and for one that has not synced directly
+    with this node since the node started.
+    """
 
     @property
     def admitted_by(self) -> str | None:
@@ -291,11 +296,13 @@ class AccessMixin(SpaceBase):
         found = {one.device: one for one in devices(self)}
         contacts = _core.access_contacts(self)
         with contextlib.suppress(Error):  # A node without a network has only stored contacts.
-            contacts += [(peer["id"], int(time.time() * 1000), False) for peer in self.peers()]
-        for device, at_ms, departed in contacts:
-            if device in found and at_ms:
+            now_ms = int(time.time() * 1000)
+            contacts += [(peer["id"], now_ms, False, None) for peer in self.peers()]
+        for device, at_ms, departed, lag in contacts:
+            if device in found:
                 found[device] = dataclasses.replace(
-                    found[device], last_contact=from_us(at_ms * 1000), departed=departed)
+                    found[device], last_contact=from_us(at_ms * 1000) if at_ms else None,
+                    departed=departed, lag_changes=lag)
         return list(found.values())
 
     def explain(self, device: str | Access, action: str, table: str | None = None,

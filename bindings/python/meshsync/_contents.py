@@ -108,6 +108,10 @@ class ContentPeer(NamedTuple):
     missing_bytes: int
     received_bytes: int
     sent_bytes: int
+    lacks_room: bool
+    """Whether it has no room for the missing files."""
+    folder_blocked: bool
+    """Whether one of its folders has stopped, holds back deletions, or cannot sync some paths."""
 
 
 class ContentReport(NamedTuple):

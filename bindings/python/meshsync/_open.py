@@ -323,11 +323,24 @@ def _reopen_files(path: str | Location, name: str | tuple[str, str], table: str,
     return Files(space, table, None if version is None else space.at(version))._inheritable()
 
 
-def _has_storage(source: Source) -> bool:
+def _warn_of_restored(source: Source, was_relay: bool) -> None:
+    """Name the state that a restore leaves for the caller to resume."""
+    warn = logging.getLogger("meshsync").warning
+    has_storage = False
     options = {"mode": "1", "log_level": "1"}
     with contextlib.suppress(Error), _new_node(source, options, True) as node:
-        return any(node.space(name).storage() for name in node.spaces())
-    return False
+        if _core.access_has_tokens(node):
+            warn("the API tokens are suspended; 'meshnode token list' lists them, and "
+                 "'meshnode token enable NAME' resumes each")
+        has_storage = any(node.space(name).storage() for name in node.spaces())
+    if _core.maintain("known_peers", source.folder, source) == 0 and not has_storage:
+        warn("the restored node knows no peer; unless peers dial it, open it with peers= or "
+             "lan=True")
+    if was_relay:
+        warn("the node was a relay, and a backup has no mailboxes; run 'meshnode relay create "
+             "NAME' for each, and have an administrator of its space add the ticket")
+    if os.path.exists(os.path.join(source.folder, "folders")):
+        warn("the synced folders are paused; add each again to resume it")
 
 
 def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
@@ -336,8 +349,9 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
             secret_command: SecretCommand = None) -> _archives.BackupReport:
     """Restore a node from a backup file into an empty or missing folder.
 
-    Logs a warning if the restored node knows no peer. Backups made by releases 0.1 and 0.2 never
-    contain peer addresses. A protected node needs the secret that it had then, as in open().
+    Logs a warning if API tokens are suspended, folders are paused, a relay's mailboxes are lost, or
+    the restored node knows no peer. Backups made by releases 0.1 and 0.2 never contain peer
+    addresses. A protected node needs the secret that it had then, as in open().
 
     Args:
         content_path: A new directory for the node's files, if they belong on another disk.
@@ -345,17 +359,14 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
     """
     source = Source(expanded(folder), secret, secret_file, secret_command)
     with Meter(progress=progress) as meter:
-        report = _archives.BackupReport(*_core.restore(
+        counts, was_relay = _core.restore(
             _archives.backup_path(file, "restore"), expanded(folder),
-            None if content_path is None else expanded(content_path), meter.options(),
-            source))
+            None if content_path is None else expanded(content_path), meter.options(), source)
+    report = _archives.BackupReport(*counts)
     _encryption.check(source, {}, False)
     _archives.warn(report.files_omitted + report.files_missing,
                    "not in the backup; the node fetches those that it wants from its peers")
-    if _core.maintain("known_peers", source.folder, source) == 0 and not _has_storage(source):
-        logging.getLogger("meshsync").warning(
-            "the restored node knows no peer; unless peers dial it, open it with peers= or "
-            "lan=True")
+    _warn_of_restored(source, was_relay)
     return report
 
 

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Listing and explaining the rights of devices."""
 
+import os
+
 import pytest
+from test_tag_promise import eventually
 
 import meshsync as ms
 
@@ -17,6 +20,37 @@ def test_devices_and_their_rights(pair):
     assert founder.joined <= guest.invited <= guest.joined and guest.joined.tzinfo is not None
     assert there.access() == here.access()
     assert guest.last_contact >= guest.joined and not guest.departed
+
+
+def test_the_lag_of_a_device_that_is_away(pair):
+    here, there = pair
+    here.table("t")["seen"] = 1
+    here.wait(peers=1)
+    assert [one.lag_changes for one in here.access()] == [None, None]
+    there.node.close()
+    for key in "ab":
+        here.table("t")[key] = 1
+    eventually(lambda: [one.lag_changes for one in here.access()] == [None, 2])
+
+
+def test_a_peer_reports_why_it_cannot_catch_up(tmp_path):
+    def reported():
+        return [(peer.lacks_room, peer.folder_blocked) for peer in here.contents.peers()]
+
+    with (ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub,
+          ms.open(tmp_path / "small", content_bytes_max=1 << 20) as small):
+        here = hub.space("lab")
+        here.files("f").write("large", b"")
+        there = small.join(here.invite(), wait=60)
+        eventually(lambda: reported() == [(False, False)])
+        here.files("f").write("large", os.urandom(2_000_000))
+        eventually(lambda: reported() == [(True, False)])
+        del here.table("f")["large"]
+        (tmp_path / "live").mkdir()
+        there.add_folder(tmp_path / "live")
+        (tmp_path / "live").rename(tmp_path / "moved")
+        here.files("live").write("note", b"text")
+        eventually(lambda: reported() == [(False, True)])
 
 
 def test_explaining(space):

@@ -2,6 +2,7 @@
 """Backups through streams, and the peers that a restored node knows."""
 
 import os
+import shutil
 import signal
 import subprocess
 
@@ -113,3 +114,27 @@ def test_bundles_carry_files_between_offline_nodes(tmp_path, caplog):
         ours.create_bundle(tmp_path / "2", since=tmp_path / "request")
         assert b.apply_bundle(tmp_path / "2") == (0, 0, 0, 1, len(data), 0, 0)
         assert theirs.files("f").read("model") == data
+
+
+@pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")
+def test_a_restore_names_what_does_not_work_yet(tmp_path, caplog):
+    def restored(name):
+        caplog.clear()
+        with ms.open(tmp_path / "node", network=False) as node:
+            node.backup(tmp_path / f"{name}.backup")
+        ms.restore(tmp_path / f"{name}.backup", tmp_path / name)
+        return [text in caplog.text for text in ("token enable", "no mailboxes", "are paused")]
+
+    def meshnode(*words):
+        subprocess.run(["meshnode", "-d", tmp_path / "node", *words], check=True)
+
+    (tmp_path / "live").mkdir()
+    meshnode("space", "create", "lab")
+    assert restored("plain") == [False, False, False]
+    meshnode("token", "create", "ci", "--role", "read")
+    assert restored("token") == [True, False, False]
+    meshnode("token", "revoke", "ci")
+    meshnode("relay", "create", "box", "--address", "unix:relay")
+    assert restored("relay") == [False, True, False]
+    meshnode("folder", "add", "lab", tmp_path / "live")
+    assert restored("folder") == [False, True, True]
