@@ -87,6 +87,7 @@ var remedies = strings.NewReplacer(
 	"; leave it out or drop the table",
 	"; match the table with a tag such as `meshsync:\"name,type\"`, or call Space.DropTable",
 	": leave out the key, or choose", ": use string as the key type, or choose",
+	"or proceed anyway", "or set TagOptions.Anyway",
 	": add it to the schema", ": add it with EnsureTable",
 	": open it with a schema", ": create it with EnsureTable",
 	": commit with the option mass", ": use AllowMassDelete of Tx or DropOptions",

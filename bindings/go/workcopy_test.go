@@ -5,8 +5,10 @@
 package meshsync
 
 import (
+	"cmp"
 	"context"
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -52,7 +54,8 @@ func TestPushAndPull(t *testing.T) {
 	equal(t, len(must(PullAll(ctx, here))), 1)
 	equal(t, string(must(os.ReadFile("d/a"))), "333")
 
-	ticket := must(must(node.Space(first.Space)).Invite(InviteOptions{Role: RolePusher}))
+	lasting := InviteOptions{Role: RolePusher, Expires: Never}
+	ticket := must(must(node.Space(first.Space)).Invite(lasting))
 	must(Clone(ctx, ticket, "e", &PathOptions{Directory: "other", At: "v1", Only: []string{"a"}}))
 	equal(t, string(must(os.ReadFile("e/a"))), "1")
 	fails(t, errOf(os.Stat("e/b")), os.ErrNotExist)
@@ -74,4 +77,20 @@ func TestPushToDirectory(t *testing.T) {
 	must(must(opened.Space("f")).Invite(InviteOptions{}))
 	fails(t, opened.Close(), ErrUnreachable)
 	check(opened.Close())
+}
+
+func TestATagThatMayLackFilesIsMadeOnlyOnRequest(t *testing.T) {
+	folder, live := t.TempDir(), t.TempDir()
+	for _, words := range [][]string{{"space", "create", "lab"}, {"folder", "add", "lab", live}} {
+		program := cmp.Or(os.Getenv("MESHNODE"), "meshnode")
+		check(exec.Command(program, append([]string{"-d", folder}, words...)...).Run())
+	}
+	check(os.RemoveAll(live))
+	node := must(Open(folder, &Options{Offline: true}))
+	defer node.Close()
+	space := must(node.Space("lab"))
+	_, _, err := space.Tag(ctx, "v1", TagOptions{})
+	fails(t, err, ErrState, "TagOptions.Anyway")
+	_, warning, err := space.Tag(ctx, "v1", TagOptions{Anyway: true})
+	equal(t, []any{must(warning, err) != "", len(must(space.Tags()))}, []any{true, 1})
 }

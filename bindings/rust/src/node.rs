@@ -168,10 +168,15 @@ impl Node {
     }
 
     /// Drops this handle, and fails with [`ErrorKind::Busy`] if that did not close the node.
+    ///
+    /// Like a drop, it waits up to 20 seconds for uploads. If a storage still lacks changes, the
+    /// node is closed, and the error gives the cause.
     pub fn close(self) -> Result<()> {
         let message =
             "the node is in use; drop its clones, spaces, transactions, files and watches";
-        Arc::into_inner(self.0).map(drop).ok_or_else(|| Error::new(ErrorKind::Busy, message))
+        let open = Arc::into_inner(self.0).ok_or_else(|| Error::new(ErrorKind::Busy, message))?;
+        // SAFETY: the node is open until `open` is dropped.
+        unsafe { call!(meshsync_storage_drain(open.raw)) }
     }
 
     /// The handle for the functions in [`sys`]. Do not close it.
@@ -199,7 +204,8 @@ impl Node {
 
     /// Waits until the buckets and directories of all spaces have this node's changes.
     ///
-    /// Dropping a started node does so for up to 20 seconds, but cannot report a failure.
+    /// Dropping a started node does so for up to 20 seconds, but only [`Node::close`] can report a
+    /// failure.
     pub fn wait_storage(&self, timeout: Duration) -> Result<()> {
         // SAFETY: the node is open.
         unsafe { call!(meshsync_storage_wait(self.as_raw(), millis(timeout))) }

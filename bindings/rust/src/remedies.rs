@@ -18,6 +18,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("with meshsync_content_add()", "with Space::create_file"),
     ("with meshsync_array_pack()", "with Value::from_array"),
     ("with meshsync_row_pack()", "with Table::insert"),
+    ("or proceed anyway", "or call Space::tag_anyway"),
     ("use wait to learn", "use Space::wait to learn"),
     ("do a space upgrade", "run 'meshnode space upgrade'"),
     ("upgrade it to version 3", "run 'meshnode space upgrade SPACE --version 3'"),

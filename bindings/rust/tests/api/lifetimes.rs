@@ -176,8 +176,11 @@ fn another_process_cannot_change_borrowed_bytes() -> Outcome {
     for snapshot in &snapshots {
         values.extend(snapshot.open_collection(NOTES)?.iter().map(|item| item.unwrap().1));
     }
-    for line in ["erase lab notes flushed recent", "space leave lab --erase --force"] {
-        meshnode(&folder, line)?;
+    // The erasure stays unfinished while the snapshots are open.
+    for (code, line) in
+        [(1, "erase lab notes flushed recent"), (0, "space leave lab --erase --force")]
+    {
+        meshnode_exits(code, &folder, line)?;
         assert!(values == vec![Value::from(&[1; 9000]); 4], "{line}");
     }
     assert!(space.begin_read().is_err());

@@ -63,10 +63,14 @@ fn get(space: &Space, key: &str) -> Result<Option<Value<'static>>> {
 
 /// Runs a command on a node that shares its folder.
 fn meshnode(folder: &Folder, line: &str) -> Outcome {
+    meshnode_exits(0, folder, line)
+}
+
+fn meshnode_exits(code: i32, folder: &Folder, line: &str) -> Outcome {
     let mut command =
         std::process::Command::new(std::env::var("MESHNODE").unwrap_or("meshnode".into()));
     let done = command.current_dir(&folder.0).args(["-d", "."]).args(line.split(' ')).output()?;
-    assert!(done.status.success(), "{line}: {done:?}");
+    assert_eq!(done.status.code(), Some(code), "{line}: {done:?}");
     Ok(())
 }
 

@@ -65,7 +65,8 @@ fn a_reader_gets_files_but_cannot_write() -> Outcome {
     let node = offline().open(&other.0)?;
     let expired = a.invite(Invite { expires: Some(std::time::UNIX_EPOCH), ..Default::default() });
     fails(expired.and_then(|ticket| node.join(&ticket, None)), ErrorKind::Invalid, "expire");
-    let b = node.join(&a.invite(Invite { role: Role::Reader, ..Default::default() })?, None)?;
+    let lasting = Invite { role: Role::Reader, uses: 0, expires: Some(Invite::never()) };
+    let b = node.join(&a.invite(lasting)?, None)?;
     let (mut file, text) = (a.create_file()?, "weights ".repeat(9000));
     std::io::copy(&mut text.as_bytes(), &mut file)?;
     let version = put(&a, "model", file.finish()?)?;

@@ -6,7 +6,7 @@ use std::{fs, ops::ControlFlow};
 
 use meshsync::workcopy::*;
 
-use crate::{ChangeKind, ErrorKind, Outcome, fails, folder, offline};
+use crate::{ChangeKind, ErrorKind, Outcome, fails, folder, meshnode, offline};
 
 #[test]
 fn push_and_pull() -> Outcome {
@@ -72,7 +72,22 @@ fn push_to_directory() -> Outcome {
     let (opened, timeout) = (meshsync::Node::open(&node)?, std::time::Duration::from_secs(60));
     opened.wait_storage(timeout)?;
     fs::rename(&moved, home.0.join("away"))?;
-    let _ = opened.space("f")?.tag("stranded", None, "")?;
+    opened.space("f")?.tag_anyway("stranded", None, "")?;
     assert_eq!(opened.wait_storage(timeout).unwrap_err().kind(), meshsync::ErrorKind::Unreachable);
+    assert_eq!(opened.close().unwrap_err().kind(), meshsync::ErrorKind::Unreachable);
+    Ok(meshsync::Node::builder().offline().open(&node)?.close()?) // It makes no uploads.
+}
+
+#[test]
+fn a_tag_that_may_lack_files_is_made_only_on_request() -> Outcome {
+    let (home, live) = (folder(), folder());
+    fs::create_dir(&live.0)?;
+    offline().open(&home.0)?.space("lab")?;
+    meshnode(&home, &format!("folder add lab {}", live.0.display()))?;
+    drop(live);
+    let space = offline().open(&home.0)?.space("lab")?;
+    fails(space.tag("v1", None, ""), ErrorKind::State, "Space::tag_anyway");
+    assert!(space.tags()?.is_empty() && space.tag_anyway("v1", None, "")?.warning.is_some());
+    assert_eq!(space.tags()?.len(), 1);
     Ok(())
 }
