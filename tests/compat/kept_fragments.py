@@ -30,7 +30,8 @@ def keep(kept):
         source, node = place.node("source"), place.node("node")
         source.run("space", "create", "s")
         source.run("collection", "s", "c", "--type", "register")
-        node.run("space", "join", source.run("space", "invite", "s").out.strip())
+        ticket = source.run("space", "invite", "s", "--expires", "never").out.strip()
+        node.run("space", "join", ticket)
         source.start()
         sync(node, source)
         value = [VALUE] if kept == KEPT else ["--content", "--file", place.write("in", FILE)]

@@ -78,11 +78,16 @@ def check_filled(checks: Checks, home: Home) -> None:
     home.do("content verify s")
 
 
+def lasting_ticket(home: Home) -> str:
+    """The tickets of release 0.5 never expire, and its option takes only times."""
+    return home.do("space invite s" + ("" if sys.argv[1] == "0.5" else " --expires never"))
+
+
 def write_archives(homes: dict[str, Home]) -> None:
     plain, encrypted, member = homes["plain"], homes["encrypted"], homes["member"]
     fill(plain)
     fill(encrypted, "--encrypt", "--cost", "minimal")
-    plain.write("ticket", plain.do("space invite s"))
+    plain.write("ticket", lasting_ticket(plain))
     member.do("space join -", plain.text("ticket"))
     member.do("bundle request s ../plain/request.bundle")
     plain.do(f"access grant s {member.do('id')} writer")
@@ -131,7 +136,7 @@ def write_sharing(homes: dict[str, Home], bucket: Path) -> None:
     live.do("folder sync s")
     fill(rows)
     rows.do(f"storage add s {DISK}")
-    rows.write("ticket", rows.do("space invite s"))
+    rows.write("ticket", lasting_ticket(rows))
     rows.do("storage sync s")
     with s3_server() as server:
         homes["cloud"].env |= server.environment()

@@ -41,10 +41,11 @@ def keep():
             do(hub, "tag", "s", tag)
         do(hub, "tag", "s", "prod", "--as", "v1")
         do(hub, "rollout", "s", "prod", "v2", "--percent", "100")
-        do(reader, "space", "join", do(hub, "space", "invite", "s", "--role", "reader")["ticket"])
+        invite = "space", "invite", "s", "--expires", "never"
+        do(reader, "space", "join", do(hub, *invite, "--role", "reader")["ticket"])
         do(reader, "sync")
         for _ in range(30):
-            do(hub, "space", "invite", "s")
+            do(hub, *invite)
         assert reader.start()
         do(reader, "rollout", "s", "prod", "--begin")
         do(reader, "rollout", "s", "prod", "--failed")

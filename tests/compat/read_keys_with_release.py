@@ -29,7 +29,7 @@ def keep():
         owner.listen("--audit", "off")
         owner.write("key", owner.key("d"))
         for _ in range(30):  # These records make the node store its access index.
-            do(owner.node, "space", "invite", "d")
+            do(owner.node, "space", "invite", "d", "--expires", "never")
         owner.node.stop()
         os.chdir(releases.ROOT)
         for name in ("key", "d.mesh", *(f"meshnode-data/{part}" for part in (

@@ -33,7 +33,8 @@ def keep():
         owner.write("revoked", owner.key("d", "old"))
         owner.write("key", owner.key("d"))
         owner.must("share", "d", "--revoke-key", "old")
-        owner.write("ticket", owner.must("share", "d", "--write", "--json").one()["ticket"])
+        shared = owner.must("share", "d", "--write", "--expires", "never", "--json")
+        owner.write("ticket", shared.one()["ticket"])
         owner.push("d", files(2))
         for name in ("key", "revoked", "ticket", "disk", "d.mesh", *(
                 f"meshnode-data/{part}" for part in ("data.mdb", "identity.key", "writer.lock"))):
