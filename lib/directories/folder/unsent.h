@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files that this device committed without the right to do so, as it learned only later. */
+#ifndef MSY_FOLDER_UNSENT_H
+#define MSY_FOLDER_UNSENT_H
+
+#include "folder/versions.h"
+
+/* Turns each file whose own commit was excluded back into a local edit, since it may be the only
+ * copy. Returns true if there was one. The key is then queued to be examined again. */
+bool msy_unsent_keep(struct msy_folder *folder, struct msy_folder_entry *entry);
+
+#endif

@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A copy keeps its own work when it loses a right, and 'clone' says whether the copy differs."""
+
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import support
+from sharers import Machine
+
+
+def writer_with_unsent_files(place: support.Place) -> tuple[Machine, Machine, str]:
+    a, b = Machine(place, "a"), Machine(place, "b")
+    for name in "edited", "moved":
+        a.write(f"d/{name}", name)
+    ticket = a.serve("d", "--write")[1]
+    b.must("clone", ticket)
+    b.write("d/thesis", os.urandom(200_000))
+    b.write("d/edited", "mine")
+    (b.home / "d/moved").rename(b.home / "d/renamed")
+    b.must("folder", "sync", "d")  # The node is offline, so this only commits.
+    return a, b, ticket
+
+
+def demoted(checks: support.Checks, place: support.Place) -> None:
+    a, b, ticket = writer_with_unsent_files(place)
+    mine, device = b.tree("d"), b.must("id").out.strip()
+    a.must("access", "grant", "d", device, "reader")
+    checks.equal(b.run("clone", ticket).code, 1, "the copy differs")
+    checks.that(b.tree("d").items() >= mine.items(), "the files stay", sorted(b.tree("d")))
+    checks.that("thesis" in b.must("folder", "status", "d").out, "and are listed")
+    a.must("access", "grant", "d", device, "writer")
+    b.must("clone", ticket)
+    a.must("folder", "sync", "d")
+    checks.that(a.tree("d").items() >= mine.items(), "a writer again delivers them",
+                sorted(a.tree("d")))
+
+
+def revoked(checks: support.Checks, place: support.Place) -> None:
+    a, b, ticket = writer_with_unsent_files(place)
+    mine = b.tree("d")
+    a.must("access", "revoke", "d", b.must("id").out.strip())
+    checks.equal(b.run("clone", ticket).code, 5, "the device learns of its revocation")
+    checks.equal(b.run("folder", "sync", "d").code, 1, "the folder is not synced")
+    b.must("space", "leave", "d", "--erase")
+    checks.that(b.tree("d").items() >= mine.items(), "the files stay", sorted(b.tree("d")))
+
+
+def edited_and_deleted(checks: support.Checks, place: support.Place) -> None:
+    a, b = Machine(place, "a"), Machine(place, "b")
+    for name in "edited", "other":
+        a.write(f"d/{name}", name)
+    ticket = a.serve("d")[1]
+    b.must("clone", ticket)
+    b.write("d/added", "mine")
+    b.must("clone", ticket)
+    b.write("d/edited", "mine")
+    (a.home / "d/edited").unlink()
+    a.must("folder", "sync", "d")
+    done = b.run("clone", ticket)
+    checks.that(done.code == 1 and "edited" in done.err and "up to date" not in done.out,
+                "the sharer has deleted a file that a reader has edited", done)
+    (b.home / "d/edited").unlink()
+    b.must("clone", ticket)
+
+
+CASES = [demoted, revoked, edited_and_deleted]
+
+
+def test(checks: support.Checks) -> None:
+    def run(case: str) -> None:
+        with support.Place(f"lost-rights-{case}") as place:
+            globals()[case](checks, place)
+
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(run, sys.argv[1:] or [case.__name__ for case in CASES]))
+
+
+if __name__ == "__main__":
+    support.main(test)
