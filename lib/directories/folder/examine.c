@@ -18,6 +18,7 @@
 #include "folder/sequence.h"
 #include "folder/stage.h"
 #include "folder/stale.h"
+#include "folder/unsent.h"
 #include "folder/whole.h"
 #include "fs/fs.h"
 
@@ -612,7 +613,8 @@ static void examine_compare(struct examine *at)
         (void)examine_name(at, i);
         at->facts->files_count = 0;
     }
-    if (!examine_files(at) || msy_stale_check(at->folder, at->entry)) {
+    if (!examine_files(at) || msy_unsent_keep(at->folder, at->entry) ||
+        msy_stale_check(at->folder, at->entry)) {
         return;
     }
     if (msy_stale_withdraw(at->folder, at->entry)) {
