@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the absolute, zero-terminated paths of a space's working copies in a private file of the
- * node, and finds the erased files that they still have. */
+ * node. Finds the erased files that they still have, and the others for backups and bundles. */
 #include "workcopy/erased_copies.h"
 
 #include <stdio.h>
@@ -10,6 +10,7 @@
 #include <meshsync/private.h>
 
 #include "api/check_arguments.h"
+#include "archive/working_files.h"
 #include "workcopy/erased.h"
 #include "workcopy/manifest.h"
 #include "workcopy/project.h"
@@ -22,6 +23,9 @@ struct paths {
     struct msy_buf list;
     char name[sizeof PATHS_PREFIX + 2 * MESHSYNC_SPACE_ID_BYTES];
     meshsync_status status;
+    meshsync_workcopy_file_fn on_erased; /* A search sets this or the next. */
+    msy_working_file_fn on_file;
+    void *user;
 };
 
 static meshsync_status paths_load(struct paths *at)
@@ -89,24 +93,41 @@ static void paths_add_pin(void *user, const char *pin)
     (void)paths_add(user, pin, strlen(pin) - strlen(MSY_WC_PIN_SUFFIX));
 }
 
-static meshsync_status paths_report(struct msy_wc_call *call, meshsync_workcopy_file_fn callback,
-                                    void *user)
+static meshsync_status paths_report_file(const struct paths *at, const struct msy_wc_entry *entry,
+                                         bool is_file)
 {
+    struct msy_wc_call *call = at->call;
+    struct stat found;
+    const int len = snprintf(call->scratch, sizeof call->scratch, "%s%s%s", call->place.path,
+                             is_file ? "" : "/", is_file ? "" : entry->path);
+    if (len >= (int)sizeof call->scratch) {
+        return MESHSYNC_OK;
+    }
+    if (at->on_file != NULL) {
+        return entry->kind == MSY_CONTENT_FILE ? at->on_file(at->user, &entry->root, call->scratch)
+                                               : MESHSYNC_OK;
+    }
+    return lstat(call->scratch, &found) == 0 && !S_ISDIR(found.st_mode) &&
+                   at->on_erased(at->user, call->scratch) != 0
+               ? msy_fail(call->error, MESHSYNC_E_CANCELLED, "the callback cancelled the list")
+               : MESHSYNC_OK;
+}
+
+static meshsync_status paths_report(const struct paths *at)
+{
+    struct msy_wc_call *call = at->call;
     struct msy_wc_listing base = {0}, erased = {0};
+    const struct msy_wc_listing *files = at->on_file != NULL ? &base : &erased;
     const struct msy_wc_ref *version = &call->record.state.base;
     meshsync_status status = msy_wc_listing_load(call, version, &base);
     if (status == MESHSYNC_OK) {
         status = msy_wc_erased_files(call, MSY_WC_FILES, version->name, &base, &erased);
     }
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < erased.count; i++) {
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < files->count; i++) {
         struct msy_wc_entry entry;
-        struct stat found;
-        msy_wc_listing_at(&erased, i, &entry);
-        const int len = snprintf(call->scratch, sizeof call->scratch, "%s%s%s", call->place.path,
-                                 erased.is_file ? "" : "/", erased.is_file ? "" : entry.path);
-        if (len < (int)sizeof call->scratch && lstat(call->scratch, &found) == 0 &&
-            !S_ISDIR(found.st_mode) && callback(user, call->scratch) != 0) {
-            status = msy_fail(call->error, MESHSYNC_E_CANCELLED, "the callback cancelled the list");
+        msy_wc_listing_at(files, i, &entry);
+        if (files == &erased || !msy_wc_listing_find(&erased, entry.path, NULL)) {
+            status = paths_report_file(at, &entry, files->is_file);
         }
     }
     msy_wc_listing_fini(&base);
@@ -115,9 +136,9 @@ static meshsync_status paths_report(struct msy_wc_call *call, meshsync_workcopy_
 }
 
 /* The path may be gone, or belong to other data by now. */
-static meshsync_status paths_visit(struct msy_wc_call *call, const char *path,
-                                   meshsync_workcopy_file_fn callback, void *user)
+static meshsync_status paths_visit(const struct paths *at, const char *path)
 {
+    struct msy_wc_call *call = at->call;
     meshsync_status status = MESHSYNC_OK;
     if (msy_wc_place_open(&call->place, call->alloc, path, NULL) == MESHSYNC_OK) {
         call->shown = call->place.shown;
@@ -125,30 +146,25 @@ static meshsync_status paths_visit(struct msy_wc_call *call, const char *path,
         if (status == MESHSYNC_OK &&
             memcmp(call->record.state.space, meshsync_space_id(call->space),
                    MESHSYNC_SPACE_ID_BYTES) == 0) {
-            status = paths_report(call, callback, user);
+            status = paths_report(at);
         }
         msy_wc_record_close(&call->record);
     }
     msy_wc_place_close(&call->place);
-    return status;
+    /* An archive reports the files that it lacks itself, and the path may be any pin's. */
+    return at->on_file != NULL && status != MESHSYNC_E_NO_MEMORY ? MESHSYNC_OK : status;
 }
 
-meshsync_status meshsync_workcopy_erased_files(meshsync_space *space,
-                                               meshsync_workcopy_file_fn callback, void *user,
-                                               meshsync_error *error)
+static meshsync_status paths_search(meshsync_space *own, struct paths at, meshsync_error *error)
 {
     meshsync_error inner = {.status = MESHSYNC_OK};
     meshsync_collection_info info = {.size = sizeof info};
-    meshsync_space *own = NULL;
-    meshsync_status status = msy_check_space(space, &own, error);
-    if (status != MESHSYNC_OK || callback == NULL) {
-        return status != MESHSYNC_OK ? status : msy_check_given(NULL, "callback", error);
-    }
+    meshsync_space *space = own->handle;
     if (meshsync_collection_find(space, MSY_VERSIONS_COLLECTION, &info, NULL) ==
         MESHSYNC_E_NOT_FOUND) {
         return MESHSYNC_OK;
     }
-    struct paths at = {.call = msy_new(&own->node->alloc, sizeof *at.call)};
+    at.call = msy_new(&own->node->alloc, sizeof *at.call);
     if (at.call == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
@@ -163,9 +179,42 @@ meshsync_status meshsync_workcopy_erased_files(meshsync_space *space,
     }
     const char *list = (const char *)at.list.data;
     for (size_t i = 0; at.status == MESHSYNC_OK && i < at.list.len; i += strlen(list + i) + 1) {
-        at.status = paths_visit(at.call, list + i, callback, user);
+        at.status = paths_visit(&at, list + i);
     }
     msy_buf_fini(&at.list);
     msy_free(&own->node->alloc, at.call, sizeof *at.call);
     return msy_check_forward(at.status, &inner, "searching the pushed paths", error);
 }
+
+meshsync_status meshsync_workcopy_erased_files(meshsync_space *space,
+                                               meshsync_workcopy_file_fn callback, void *user,
+                                               meshsync_error *error)
+{
+    meshsync_space *own = NULL;
+    const meshsync_status status = msy_check_space(space, &own, error);
+    if (status != MESHSYNC_OK || callback == NULL) {
+        return status != MESHSYNC_OK ? status : msy_check_given(NULL, "callback", error);
+    }
+    return paths_search(own, (struct paths){.on_erased = callback, .user = user}, error);
+}
+
+/* A directory that is gone holds nothing. A bucket is not contacted. */
+static bool paths_have_storage(meshsync_space *space)
+{
+    meshsync_storage_info info = {.size = sizeof info};
+    if (meshsync_storage_get(space, &info, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const char *url = info.local_url[0] != '\0' ? info.local_url : info.url;
+    return url[0] != '/' || access(url, F_OK) == 0;
+}
+
+static meshsync_status paths_list_files(meshsync_space *space, msy_working_file_fn visit,
+                                        void *user, meshsync_error *error)
+{
+    return paths_have_storage(space->handle)
+               ? MESHSYNC_OK
+               : paths_search(space, (struct paths){.on_file = visit, .user = user}, error);
+}
+
+const struct msy_workcopy_hooks msy_workcopy_hooks = {.files = paths_list_files};

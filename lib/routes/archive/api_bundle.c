@@ -113,11 +113,16 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
     for (size_t i = 0; status == MESHSYNC_OK && msy_selection_at(&call->selection, i, &root, &base);
          i++) {
         struct msy_cstore_info info = {.is_complete = false};
+        struct msy_cstore *source = store;
         status = store != NULL ? msy_cstore_info(store, &root, &info) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK && !info.is_complete && info.is_used && archive->has_contents) {
+            status = msy_working_files_find(archive, &source, &info);
+        }
         if (status != MESHSYNC_OK || !info.is_complete) {
             archive->counts.missing += 1;
         } else if (writes) {
-            status = msy_archive_order_put(&order, &info, &base);
+            status = source == store ? msy_archive_order_put(&order, &info, &base)
+                                     : msy_files_archive_put(archive, source, &info, &base);
         } else if (archive->has_contents) {
             archive->call.progress.total_count += 1;
             archive->call.progress.total_bytes += root.size;

@@ -12,15 +12,21 @@
 #include "files/rules.h"
 #include "files/series.h"
 #include "node/cold_record.h"
+#include "node/other_members.h"
 
 /* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
 #define MSY_BUNDLE_CONTENTS_MAX (1u << 25)
+
+enum { SELECTION_STALL_MS = 3000 };
 
 static const struct msy_content_root selection_no_base;
 
 void msy_selection_init(struct msy_selection *selection)
 {
     struct msy_alloc *alloc = &selection->space->node->alloc;
+    selection->checks = selection->archive->has_contents && selection->store != NULL &&
+                        !msy_pack_hooks.has_storage(selection->space);
+    selection->is_alone = selection->checks && !msy_other_members_exist(selection->space);
     msy_buf_init(&selection->items, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof(struct msy_selected));
     msy_buf_init(&selection->bases, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof selection_no_base);
     msy_buf_init(&selection->ignored, alloc, MESHSYNC_VALUE_BYTES_MAX);
@@ -129,30 +135,73 @@ static bool selection_is_new(const struct msy_vector *theirs, struct msy_view *v
            !covers;
 }
 
-/* Fails if this node wrote a file and is meant to keep it, but lacks it. No other node need ever
- * have fetched it. A storage or a cold tier would have it. */
-static meshsync_status selection_check_own(const struct msy_selection *selection,
-                                           struct msy_view *view, uint32_t index,
-                                           const struct msy_cstore_place *place,
-                                           const struct msy_content_root *root)
+static bool selection_may_be_lost(const struct msy_selection *selection,
+                                  const struct msy_cstore_info *info)
 {
-    struct msy_cstore_info info;
-    meshsync_sibling sibling;
-    if (!selection->archive->has_contents || selection->store == NULL) {
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = msy_cstore_info(selection->store, root, &info);
-    if (status != MESHSYNC_OK || !msy_selection_is_absent(&info) ||
-        msy_pack_hooks.has_storage(selection->space)) {
+    return !info->is_complete &&
+           ((info->flags & MSY_CSTORE_KEEP) != 0 || (info->is_live && selection->is_alone));
+}
+
+static int32_t selection_tick(void *archive, const meshsync_content_progress *progress)
+{
+    (void)progress;
+    return msy_files_archive_tick(archive) != MESHSYNC_OK;
+}
+
+/* A file that is merely on its way must not fail the archive of a busy node. */
+static meshsync_status selection_fetch(struct msy_files_archive *archive,
+                                       const struct msy_reference *reference, bool *has_arrived)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .stall_ms = SELECTION_STALL_MS,
+                                              .progress = selection_tick,
+                                              .user = archive};
+    meshsync_reference encoded;
+    struct msy_content_call encoding = {.space = archive->space};
+    meshsync_status status = msy_content_encode(&encoding, reference, &encoded);
+    if (status != MESHSYNC_OK) {
         return status;
     }
+    status = meshsync_content_fetch(archive->space->handle, &encoded.value, 1, &options, NULL);
+    *has_arrived = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
+}
+
+/* Fails if this node lacks a file that it is meant to keep, and that is current or its own. Its own
+ * file also counts if no member can have taken it over. A storage or a cold tier would have it. */
+static meshsync_status selection_check(const struct msy_selection *selection, struct msy_view *view,
+                                       uint32_t index, const struct msy_cstore_place *place,
+                                       const struct msy_reference *reference)
+{
+    struct msy_files_archive *archive = selection->archive;
+    struct msy_cstore *store = selection->store;
+    struct msy_cstore_info info;
+    meshsync_sibling sibling;
     bool has_tier = false;
+    if (!selection->checks) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_cstore_info(store, &reference->root, &info);
+    if (status != MESHSYNC_OK || !selection_may_be_lost(selection, &info)) {
+        return status;
+    }
     status = msy_cold_record_find(view->txn, &has_tier);
     status = status == MESHSYNC_OK ? msy_view_sibling(view, index, &sibling, NULL) : status;
-    return status == MESHSYNC_OK && !has_tier &&
-                   memcmp(sibling.device, selection->space->node->id, sizeof sibling.device) == 0
-               ? msy_files_archive_lost(selection->archive, &info, place)
-               : status;
+    if (status != MESHSYNC_OK || has_tier) {
+        return status;
+    }
+    const bool is_own = memcmp(sibling.device, archive->node->id, sizeof sibling.device) == 0;
+    if (!is_own && !(info.is_live && (info.flags & MSY_CSTORE_KEEP) != 0)) {
+        return MESHSYNC_OK;
+    }
+    status = msy_working_files_find(archive, &store, &info);
+    if (status != MESHSYNC_OK || info.is_complete ||
+        msy_files_archive_spares(archive, &info, place)) {
+        return status;
+    }
+    bool has_arrived = false;
+    status = selection->is_alone ? status : selection_fetch(archive, reference, &has_arrived);
+    return status == MESHSYNC_OK && !has_arrived ? msy_files_archive_lost(archive, place) : status;
 }
 
 static meshsync_status selection_visit(void *user, struct msy_view *view,
@@ -168,9 +217,8 @@ static meshsync_status selection_visit(void *user, struct msy_view *view,
         bool selects = false;
         if (selection->theirs != NULL) {
             selects = selection_is_new(selection->theirs, view, index - 1);
-            status = selects
-                         ? selection_check_own(selection, view, index - 1, place, &reference.root)
-                         : status;
+            status =
+                selects ? selection_check(selection, view, index - 1, place, &reference) : status;
         } else {
             status = selection_is_missing(selection, place, &reference.root, &selects);
         }
@@ -241,6 +289,22 @@ meshsync_status msy_selection_add_new(struct msy_selection *selection,
 {
     selection->theirs = theirs;
     return selection_scan_all(selection);
+}
+
+meshsync_status msy_selection_check_all(struct msy_files_archive *archive, struct msy_cstore *store)
+{
+    static const struct msy_vector nothing;
+    struct msy_selection selection = {.archive = archive, .space = archive->space, .store = store};
+    struct msy_cstore_info info = {.flags = 0};
+    msy_selection_init(&selection);
+    meshsync_status status = selection.checks ? msy_cstore_next(store, &info) : MESHSYNC_E_END;
+    while (status == MESHSYNC_OK && !selection_may_be_lost(&selection, &info)) {
+        status = msy_cstore_next(store, &info);
+    }
+    /* Only the references tell who wrote an absent content. */
+    status = status == MESHSYNC_OK ? msy_selection_add_new(&selection, &nothing) : status;
+    msy_selection_fini(&selection);
+    return msy_files_ended(status);
 }
 
 static meshsync_status selection_add_queue(struct msy_selection *selection, uint8_t priority,

@@ -18,14 +18,10 @@ struct msy_selection {
     struct msy_cstore *store; /* NULL if the space has none. */
     struct msy_buf items, bases, rules, ignored;
     uint32_t added;
+    bool checks;                     /* It looks for files that the node should have. */
+    bool is_alone;                   /* The space has no other member. */
     const struct msy_vector *theirs; /* NULL while selecting missing contents. */
 };
-
-/* True if the node is meant to keep the content, and lacks it. */
-static inline bool msy_selection_is_absent(const struct msy_cstore_info *info)
-{
-    return !info->is_complete && (info->flags & MSY_CSTORE_KEEP) != 0;
-}
 
 /* Set the first three members before. */
 void msy_selection_init(struct msy_selection *selection);
@@ -36,10 +32,13 @@ meshsync_status msy_selection_add(struct msy_selection *selection,
                                   const struct msy_content_root *base);
 /* Each of these two adds contents and then drops duplicates: the wanted ones that this node lacks,
  * or the live and tagged ones with a reference that `theirs` does not cover. The second fails
- * if one of those is absent and was written by this node. */
+ * if this node lacks one of those that it should have. */
 meshsync_status msy_selection_add_missing(struct msy_selection *selection);
 meshsync_status msy_selection_add_new(struct msy_selection *selection,
                                       const struct msy_vector *theirs);
+/* Fails like msy_selection_add_new() for all contents of archive->space. */
+meshsync_status msy_selection_check_all(struct msy_files_archive *archive,
+                                        struct msy_cstore *store);
 /* Returns false past the last content. */
 bool msy_selection_at(const struct msy_selection *selection, size_t index,
                       struct msy_content_root *root, struct msy_content_root *base);

@@ -68,6 +68,7 @@ meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsyn
         msy_buf_fini(&exporter->body);
         msy_free(&archive->node->alloc, exporter, sizeof *exporter);
     }
+    msy_working_files_free(archive->working);
     msy_frames_fini(&archive->frames);
     msy_thread_unguard(&archive->guard);
     if (status == MESHSYNC_OK) {
@@ -305,8 +306,17 @@ static meshsync_status archive_prepare(struct msy_files_archive *archive)
     return msy_codec_new(alloc, &archive->exporter->codec);
 }
 
+bool msy_files_archive_spares(const struct msy_files_archive *archive,
+                              const struct msy_cstore_info *info,
+                              const struct msy_cstore_place *place)
+{
+    /* What the user has overwritten or deleted in a folder is not lost. */
+    return (archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0 ||
+           (info->has_copies && !info->is_stored &&
+            msy_folder_hooks.is_working(archive->space, place->collection));
+}
+
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
-                                       const struct msy_cstore_info *info,
                                        const struct msy_cstore_place *place)
 {
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
@@ -314,12 +324,6 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
     char name[sizeof raw];
     meshsync_bytes path = place->path;
     meshsync_bytes key = msy_key_name("");
-    /* What the user has overwritten or deleted in a folder is not lost. */
-    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0 ||
-        (info->has_copies && !info->is_stored &&
-         msy_folder_hooks.is_working(archive->space, place->collection))) {
-        return MESHSYNC_OK;
-    }
     if (path.len <= sizeof scratch) {
         (void)msy_path_next(&path, scratch, &key);
     }
@@ -327,14 +331,14 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
                    (int)place->collection.len, (const char *)place->collection.data, (int)key.len,
                    (const char *)key.data);
     msy_text_escape(raw, name, sizeof name);
-    return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
-                            MESHSYNC_REASON_FILE_UNREADABLE,
-                            "the file '%s' is damaged or gone, and may have no other copy: fetch "
-                            "it, write it again or delete it, or leave it out (--anyway)",
-                            name);
+    return msy_fail_because(
+        &archive->call.error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_FILE_UNREADABLE,
+        "the file '%s' is damaged or missing, and may have no other copy: fetch "
+        "or restore it, delete it, or leave it out (--anyway)",
+        name);
 }
 
-/* Only an earlier version may be left out. */
+/* Only an earlier version, or cache, may be left out. */
 static meshsync_status archive_check_unreadable(struct msy_files_archive *archive,
                                                 struct msy_cstore *store,
                                                 const struct msy_cstore_info *info)
@@ -342,6 +346,9 @@ static meshsync_status archive_check_unreadable(struct msy_files_archive *archiv
     struct msy_files_space own = {.store = store};
     struct msy_cstore_use use = {.replaced_ms = 0};
     bool is_tagged = false;
+    if ((info->flags & MSY_CSTORE_KEEP) == 0 && !info->is_pinned) {
+        return MESHSYNC_OK;
+    }
     msy_buf_init(&own.row, &archive->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
     meshsync_status status = msy_policy_is_tagged(&own, &info->root, &is_tagged);
     msy_buf_fini(&own.row);
@@ -349,8 +356,9 @@ static meshsync_status archive_check_unreadable(struct msy_files_archive *archiv
         return status;
     }
     status = msy_cstore_use_next(store, &info->root, &use);
-    return status == MESHSYNC_OK ? msy_files_archive_lost(archive, info, &use.place)
-                                 : msy_files_ended(status);
+    return status == MESHSYNC_OK && !msy_files_archive_spares(archive, info, &use.place)
+               ? msy_files_archive_lost(archive, &use.place)
+               : msy_files_ended(status);
 }
 
 meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,

@@ -6,6 +6,7 @@
 
 #include <meshsync/bundle.h>
 
+#include "archive/working_files.h"
 #include "files/api_call.h"
 #include "files/archive_import.h"
 #include "files/frames.h"
@@ -25,6 +26,7 @@ struct msy_files_archive {
     struct msy_files_archive_counts counts;
     struct msy_frames frames;
     struct msy_exporter *exporter;
+    struct msy_working_files *working;
     struct msy_thread_guard guard;
 };
 
@@ -53,9 +55,12 @@ void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_
 meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
                                       const struct msy_cstore_info *info,
                                       const struct msy_content_root *base);
-/* Fails because the file at `place` cannot be read, unless the caller accepts that. */
+/* True if the archive may lack a content that it should have. */
+bool msy_files_archive_spares(const struct msy_files_archive *archive,
+                              const struct msy_cstore_info *info,
+                              const struct msy_cstore_place *place);
+/* Fails because the file at `place` cannot be read. */
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
-                                       const struct msy_cstore_info *info,
                                        const struct msy_cstore_place *place);
 /* Ends the current DATA frame, if any. */
 meshsync_status msy_files_archive_flush(struct msy_files_archive *archive);

@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Backups and bundles have the files that a node can read, also those of pushed paths, and fail
+without one that it should have. Arguments select cases."""
+
+import shutil
+import sys
+
+from support import Place, main
+from working_copies import User, noise, remove
+
+TREE = {"a": noise(1), "twin": noise(1), "sub/large": noise(2, 3 << 20), "tiny": b"1"}
+ARCHIVES = (("backup",), ("bundle", "create", "d"))
+
+
+def restores(user, tree, *words):
+    """Replaces the user's node and files with what a backup has."""
+    answer = user.must("backup", "saved", *words)
+    for name in ("d", ".meshwork", "meshnode-data"):
+        remove(user.home / name)
+    user.must("restore", "saved")
+    user.pulls(tree, "--offline", *(("--only", "a") if len(tree) == 1 else ()))
+    return answer
+
+
+def refuses(user, name):
+    for words in ARCHIVES:
+        answer = user.run(*words, "partial")
+        user.checks.that(answer.code == 1 and name in answer.err, f"{words} misses {name}", answer)
+        user.must(*words, "-", "--anyway")
+
+
+def counts(user, *words):
+    made = user.must(*words, "counted", "--json").one()
+    remove(user.home / "counted")
+    return made["files"], made["files_missing"]
+
+
+def lost_storage(ada, _):
+    storage = ada.home / "storage"
+    ada.push(TREE, "--to", storage)
+    ada.checks.equal(counts(ada, "backup"), (0, 2), "a storage's files are left out")
+    shutil.rmtree(storage)
+    ada.checks.equal(counts(ada, "backup"), (2, 0), "unless it is gone")
+    ada.must("storage", "remove", "d", "--force")
+    ada.add({"a": noise(3)})
+    for words in ARCHIVES:
+        ada.checks.equal(counts(ada, *words), (2, 0), f"{words} finds an unchanged twin")
+    ada.add({"twin": noise(4)})
+    refuses(ada, "d/files/a")
+    ada.add(TREE)
+    ada.checks.that("left out" not in restores(ada, TREE).err, "nothing is left out")
+
+
+def lost_sharer(ada, ben):
+    ada.push(TREE)
+    sharer, ticket = ada.serve("d", "--write")
+    ben.must("clone", ticket, "d")
+    tree = {**TREE, "own": noise(5)}
+    ben.push(tree)
+    sharer.stop()
+    ben.add({"own": noise(6)})
+    ben.must("backup", "-")  # The sharer has taken that file over.
+    ben.add(tree)
+    restores(ben, tree)
+
+
+def partial_clone(ada, ben):
+    ada.push(TREE)
+    sharer, ticket = ada.serve("d")
+    ben.must("clone", ticket, "d", "--only", "a")
+    sharer.stop()
+    restores(ben, {"a": TREE["a"]})
+
+
+def held_deletions(ada, _):
+    ada.make({f"f{i}": noise(i, 200) for i in range(150)})
+    ada.must("space", "create", "d")
+    ada.must("folder", "add", "d", "d", "--collection", "d")
+    ada.must("folder", "sync", "d")
+    for file in ada.d.glob("f*"):
+        file.unlink()
+    refuses(ada, "d/d/f")
+    ada.must("folder", "approve", "d")
+    ada.must("backup", "-")
+
+
+def test(checks):
+    for case in (lost_storage, lost_sharer, partial_clone, held_deletions):
+        if case.__name__ in sys.argv or len(sys.argv) == 1:
+            with Place("archived-paths") as place:
+                try:
+                    case(User(checks, place, "ada"), User(checks, place, "ben"))
+                except AssertionError as failure:
+                    checks.that(False, f"{case.__name__} runs to its end", failure)
+
+
+if __name__ == "__main__":
+    main(test)
