@@ -16,6 +16,7 @@
 #include "archive/backup_restore.h"
 #include "archive/content_order.h"
 #include "archive/content_select.h"
+#include "files/pack_hooks.h"
 #include "files/settings.h"
 #include "files/spaces.h"
 #include "fs/fs.h"
@@ -44,47 +45,41 @@ static void backup_seek(struct msy_files_archive *archive, const struct msy_file
 
 /* ---- Writing ---- */
 
-/* Only the references tell who wrote an absent content. */
-static meshsync_status backup_check_absent(struct msy_files_archive *archive,
-                                           struct msy_cstore *store)
-{
-    static const struct msy_vector nothing;
-    struct msy_selection selection = {.archive = archive, .space = archive->space, .store = store};
-    msy_selection_init(&selection);
-    const meshsync_status status = msy_selection_add_new(&selection, &nothing);
-    msy_selection_fini(&selection);
-    return status;
-}
-
 /* Counts the contents of a store, or writes them. Replaced ones are included, so a file that is
  * replaced during the backup is still there. */
 static meshsync_status backup_put_contents(struct msy_files_archive *archive,
                                            struct msy_cstore *store, bool writes)
 {
     static const struct msy_content_root no_base;
-    struct msy_cstore_info info = {.flags = 0};
+    struct msy_cstore_info next = {.flags = 0};
     struct msy_archive_order order;
     const bool has_cold = (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
-    bool has_absent = false;
-    meshsync_status status = MESHSYNC_OK;
+    const bool has_cache = !msy_pack_hooks.has_storage(archive->space);
+    meshsync_status status = writes ? MESHSYNC_OK : msy_selection_check_all(archive, store);
     msy_archive_order_begin(&order, archive, store);
-    while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &info)) == MESHSYNC_OK) {
-        if (!info.is_complete || ((info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned)) {
+    while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &next)) == MESHSYNC_OK) {
+        struct msy_cstore *source = store;
+        struct msy_cstore_info info = next;
+        const bool is_kept = (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned;
+        if (!is_kept && !(info.is_live && has_cache)) {
+            info.is_complete = false;
+        }
+        if (!info.is_complete && info.is_used && archive->has_contents) {
+            status = msy_working_files_find(archive, &source, &info);
+        }
+        if (!info.is_complete) {
             archive->counts.missing += info.is_live || info.is_queued ? 1 : 0;
-            has_absent = has_absent || msy_selection_is_absent(&info);
         } else if (!archive->has_contents || (info.is_cold && !has_cold)) {
             archive->counts.omitted += 1;
         } else if (writes) {
-            status = msy_archive_order_put(&order, &info, &no_base);
+            status = source == store ? msy_archive_order_put(&order, &info, &no_base)
+                                     : msy_files_archive_put(archive, source, &info, &no_base);
         } else {
             archive->call.progress.total_count += 1;
             archive->call.progress.total_bytes += info.root.size;
         }
     }
     status = msy_archive_order_end(&order, msy_files_ended(status));
-    if (status == MESHSYNC_OK && writes && has_absent) {
-        status = backup_check_absent(archive, store);
-    }
     return status == MESHSYNC_OK ? msy_files_archive_flush(archive) : status;
 }
 
