@@ -9,7 +9,7 @@ import os
 from typing import Any, NamedTuple
 
 from . import _core
-from ._arguments import warn
+from ._arguments import flag, warn
 from ._errors import Error, Invalid
 from ._file_paths import encoded
 from ._files import Files
@@ -143,7 +143,9 @@ class ErasureMixin(_core.Space):
             warn_unless_caught_up(self)
             keys = _stored_keys(self, table, keys)
         rows: list[tuple[str, str, str, str, str]] = []
-        flags = (_IF_PRESENT if if_present else 0) | (_ONLY_HERE if only_here else 0)
+        flags = (_IF_PRESENT * flag("if_present", if_present)
+                 | _ONLY_HERE * flag("only_here", only_here))
+        dismiss = flag("dismiss", dismiss)
         _core.sweep()  # An open snapshot would keep the erased pages.
         try:
             values, version, held_by, device, name = _core.erase(
