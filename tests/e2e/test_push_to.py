@@ -273,6 +273,16 @@ def removal(checks, team):
     checks.equal(size(team.disk) // SIZE, 3, "the erased file has left the storage")
 
 
+def detached(checks, team):
+    ada = team.ada
+    ada.write("images/a", "1")
+    ada.must("push", "images", "--to", team.disk)
+    ada.must("storage", "remove", "images")
+    answer = ada.run("pull", "images", "--storage", team.disk)
+    fails(checks, answer, 1, "was removed")
+    checks.that("--storage" not in answer.err, "the given storage is not advised", answer)
+
+
 def replaced(checks, team):
     ada, ben = team.publish()
     ada.must("pull")
@@ -419,7 +429,8 @@ def bucket(checks, team):
 
 def test(checks):
     for case in (streaming, mistakes, outage, pins, frees_the_node, damaged_before_clean,
-                 served_before, losses, removal, replaced, names, restored, fallback, bucket):
+                 served_before, losses, removal, detached, replaced, names, restored, fallback,
+                 bucket):
         if case.__name__ in sys.argv or (len(sys.argv) == 1 and case is not bucket):
             with Place("push-to") as place:
                 case(checks, Team(checks, place))

@@ -59,6 +59,7 @@ meshsync_status msy_wc_storage_read(struct msy_wc_call *call)
     if (call->options.storage != NULL &&
         (status = meshsync_storage_locate(call->space, call->options.storage, call->error)) !=
             MESHSYNC_OK) {
+        storage->problem = *call->error; /* A pull would take E_NOT_FOUND for a silent sharer. */
         return status;
     }
     status = MESHSYNC_E_BUSY; /* The log says so if the storage has moved. */
@@ -142,7 +143,7 @@ void msy_wc_storage_close(struct msy_wc_call *call, meshsync_status outcome)
     /* The author of a pin must not choose where a member's next push goes. */
     if ((outcome == MESHSYNC_E_TIMEOUT || outcome == MESHSYNC_E_UNREACHABLE ||
          outcome == MESHSYNC_E_NOT_FOUND) &&
-        call->space != NULL && call->pin.storage[0] != '\0' &&
+        call->space != NULL && call->pin.storage[0] != '\0' && call->options.storage == NULL &&
         (meshsync_storage_get(call->space, &info, NULL) != MESHSYNC_OK ||
          strcmp(info.url, call->pin.storage) != 0)) {
         msy_wc_note(call,
