@@ -54,6 +54,29 @@ static bool new_space_is_unused(meshsync_space *space, const char *own)
     return status == MESHSYNC_E_END;
 }
 
+/* True if an attempt of any kind has ended before it had data, a version or a ticket. */
+static bool new_space_is_abandoned(meshsync_space *space)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_collection_info found = {.size = sizeof found};
+    meshsync_invite invite = {.size = sizeof invite};
+    meshsync_tag tag = {.size = sizeof tag};
+    meshsync_status status = meshsync_space_get_info(space, &info, NULL);
+    if (status != MESHSYNC_OK || info.joined == 0 || info.left != 0 || info.members > 1 ||
+        meshsync_invite_next(space, &invite, NULL) != MESHSYNC_E_END ||
+        meshsync_tag_next(space, "", &tag, NULL) != MESHSYNC_E_END) {
+        return false;
+    }
+    for (uint32_t i = 0; (status = meshsync_collection_at(space, i, &found, NULL)) == MESHSYNC_OK;
+         i++) {
+        if (strcmp(found.name, MSY_SHARE_MANIFEST) != 0 &&
+            (found.entries > 0 || new_space_was_written(space, found.name))) {
+            return false;
+        }
+    }
+    return status == MESHSYNC_E_END;
+}
+
 static meshsync_status new_space_reserve(meshsync_space *local, const char *name, const char *path,
                                          meshsync_error *error)
 {
@@ -76,10 +99,18 @@ meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new
         meshsync_space *found = NULL;
         (void)snprintf(name, sizeof name, number == 1 ? "%s" : "%s-%u", wanted->stem, number);
         if (meshsync_space_find(node, name, &found, NULL) == MESHSYNC_OK) {
-            const bool resumes = new_space_is_reserved(local, name, wanted->path) &&
-                                 new_space_is_unused(found, wanted->collection);
-            *space = resumes ? found : NULL;
-            continue;
+            if (!new_space_is_reserved(local, name, wanted->path)) {
+                continue;
+            }
+            if (new_space_is_unused(found, wanted->collection)) {
+                *space = found;
+                break;
+            }
+            /* A push and a share lay their spaces out differently. */
+            if (!new_space_is_abandoned(found) ||
+                meshsync_space_leave(found, MESHSYNC_LEAVE_DISCARD, NULL) != MESHSYNC_OK) {
+                continue;
+            }
         }
         status = new_space_reserve(local, name, wanted->path, error);
         status = status == MESHSYNC_OK ? meshsync_space_create(node, name, space, error) : status;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Creates the space of a path that is pushed or shared for the first time. The node first records
  * for which path it reserves the name. If the command is killed before it has linked the path to
- * the space, its repeat finds that space, instead of leaving it empty under the path's name. */
+ * the space, its repeat finds that space, instead of leaving it empty under the path's name. A
+ * share discards what a failed push has left, and the reverse. */
 #ifndef MSY_WORKCOPY_NEW_SPACE_H
 #define MSY_WORKCOPY_NEW_SPACE_H
 
