@@ -65,7 +65,25 @@ def edited_and_deleted(checks: support.Checks, place: support.Place) -> None:
     b.must("clone", ticket)
 
 
-CASES = [demoted, revoked, edited_and_deleted]
+def revoked_pusher(checks: support.Checks, place: support.Place) -> None:
+    a, done, unsent = (Machine(place, name) for name in ("a", "done", "unsent"))
+    a.write("d/file", "shared")
+    a.must("push", "d")
+    ticket = a.serve("d", "--write")[1]
+    for machine in done, unsent:
+        machine.must("clone", ticket, "d")
+    for machine, options in (done, ()), (unsent, ("--offline",)):
+        machine.write("d/work", os.urandom(200_000))
+        machine.must("push", "d", *options)
+        a.must("access", "revoke", "d", machine.must("id").out.strip())
+        checks.equal(machine.run("pull", "d", "--at", "main").code, 5, "it is revoked")
+    done.must("space", "leave", "d", "--erase")
+    refused = unsent.run("space", "leave", "d", "--erase")
+    checks.that(refused.code == 5 and "ask an administrator" in refused.err, "the remedy", refused)
+    checks.that("work" in unsent.tree("d"), "the unsent file stays")
+
+
+CASES = [demoted, revoked, edited_and_deleted, revoked_pusher]
 
 
 def test(checks: support.Checks) -> None:

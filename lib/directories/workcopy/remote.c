@@ -18,6 +18,7 @@
 
 enum {
     REMOTE_POLL_MS = 10,
+    REMOTE_HANDOVER_MS = 2000, /* Without progress. */
     REMOTE_SLICE_MS = 100,
     REMOTE_DIAL_MS = 4000,   /* For an address that neither accepts nor refuses. */
     REMOTE_FURTHER_MS = 500, /* For further members, once one has answered. */
@@ -392,6 +393,25 @@ static bool remote_has_contents(const struct msy_wc_call *call)
     return has;
 }
 
+/* Only a hand-over leaves a record that a member has the files, which a later leave relies on. The
+ * version is delivered even if the member declines it. */
+static meshsync_status remote_await_handover(struct msy_wc_call *call)
+{
+    meshsync_content_status content = {.size = sizeof content};
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t fewest = UINT64_MAX, end_ms = UINT64_MAX;
+    while (status == MESHSYNC_OK && msy_clock_mono_ms() < end_ms &&
+           meshsync_content_get_status(call->space, &content, NULL) == MESHSYNC_OK &&
+           content.handover_count > 0) {
+        if (content.handover_count < fewest) {
+            fewest = content.handover_count;
+            end_ms = msy_clock_mono_ms() + REMOTE_HANDOVER_MS;
+        }
+        status = msy_wc_pause(call, REMOTE_POLL_MS);
+    }
+    return status;
+}
+
 static meshsync_status remote_await_member(struct msy_wc_call *call,
                                            const struct msy_wc_delivery *delivery)
 {
@@ -424,7 +444,7 @@ static meshsync_status remote_await_member(struct msy_wc_call *call,
         msy_wc_note(call, "some files of earlier versions are on no other machine");
         return remote_has_peer(call) ? msy_wc_tick(call) : call->error->status;
     }
-    return status;
+    return status == MESHSYNC_OK ? remote_await_handover(call) : status;
 }
 
 static meshsync_status remote_await_relay(struct msy_wc_call *call)

@@ -185,12 +185,18 @@ static bool deliver_to_relay(struct delivery *own)
 
 static meshsync_status deliver_refuse(const struct delivery *own, meshsync_error *error)
 {
-    const char *remedy = own->info.left != 0                ? "join the space again and sync"
-                         : own->cause.status != MESHSYNC_OK ? own->cause.message
-                         : !own->others.exist && own->info.joined != 0
-                             ? "the space has no other member; let another device join it"
-                         : own->has_peers ? "no connected node keeps them; sync with one that does"
-                                          : "sync with another member first";
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    const bool is_removed =
+        msy_wait_refusal(own->space->node, own->space->number, &refusal) == MESHSYNC_OK &&
+        refusal.reason == MESHSYNC_REFUSAL_REMOVED;
+    const char *remedy =
+        own->info.left != 0 ? "join the space again and sync"
+        : is_removed ? "this device was removed and cannot sync; ask an administrator for access"
+        : own->cause.status != MESHSYNC_OK ? own->cause.message
+        : !own->others.exist && own->info.joined != 0
+            ? "the space has no other member; let another device join it"
+        : own->has_peers ? "no connected node keeps them; sync with one that does"
+                         : "sync with another member first";
     return msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_ONLY_COPY,
                             "this node may have the only copy of %s%.40s%s, so nothing was erased: "
                             "%s",
