@@ -283,9 +283,21 @@ def unusable_replacement(scene, checks):
     checks.equal(hub.run("relay", "delete", "two").out, "deleted mailbox two\n", "deleting")
 
 
+def not_listed_yet(scene, checks):
+    _, a = begin(scene)
+    b = scene.member(a, "b")
+    assert b.start()
+    checks.that(until(lambda: "does not list" in str(status(b)), SECONDS), "the status says why")
+    b.stop()
+    with open(b.log) as log:
+        warnings = [line for line in log if "revoked" in line and "warn" in line]
+    checks.equal(warnings, [], "a member that is new to the relay gets no warning")
+
+
 def test(checks):
     run_scenes(checks, never_together, retention, labelled, running, metered, moving, rotation,
-               revoking_when_full, compacting_when_full, unfetched_writes, unusable_replacement)
+               revoking_when_full, compacting_when_full, unfetched_writes, unusable_replacement,
+               not_listed_yet)
 
 
 if __name__ == "__main__":

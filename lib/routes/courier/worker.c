@@ -193,8 +193,12 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     worker->at = courier->entering ? (struct msy_ledger_numbers){.cursor = 0} : courier->ledger.at;
     worker->described = msy_vector_copy(&worker->held, &courier->ledger.held) == MESHSYNC_OK;
     couriers_unlock(node);
+    /* A peer that has admitted this device needs a moment to list it at the relay. */
+    const bool is_new = status == MESHSYNC_E_REFUSED && courier->view.member &&
+                        courier->was_guest && courier->ledger.at.synced_ms == 0;
     if (changed) {
-        msy_log_about(&node->log, status == MESHSYNC_OK || waits ? MSY_LOG_INFO : MSY_LOG_WARN,
+        msy_log_about(&node->log,
+                      status == MESHSYNC_OK || waits || is_new ? MSY_LOG_INFO : MSY_LOG_WARN,
                       "relay", &ids, "%s",
                       status == MESHSYNC_OK ? "syncing through the relay" : shift->error.message);
     }
