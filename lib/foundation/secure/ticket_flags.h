@@ -5,5 +5,9 @@
 
 /* The space holds a pushed path, so 'meshnode clone' pulls a version. */
 #define MSY_TICKET_PUSHED 0x80000000u
+/* The share is a folder, so 'meshnode clone' can refuse an occupied path before it joins. */
+#define MSY_TICKET_FOLDER 0x40000000u
+/* The ticket's name is also the default path of a clone. */
+#define MSY_TICKET_NAMES_PATH 0x20000000u
 
 #endif

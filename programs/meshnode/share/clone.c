@@ -33,7 +33,7 @@ struct clone {
         uint8_t space[MESHSYNC_SPACE_ID_BYTES];
         char name[MESHSYNC_NAME_BYTES_MAX + 1];
         uint32_t rights;
-        bool is_pushed;
+        uint32_t hints; /* See secure/ticket_flags.h. */
     } ticket;
     meshsync_space_relay relay;
     meshsync_error storage; /* The result of the visit; E_NOT_FOUND without a storage. */
@@ -322,7 +322,13 @@ static int clone_prepare(struct sharing *sharing)
         marker_read(clone->folder.directory, id, NULL)) {
         update_begin(&sharing->update, clone->folder.directory);
     }
-    return clone_join(clone);
+    const bool has_path = sharing->path[0] != '\0';
+    const uint32_t needed = MSY_TICKET_FOLDER | (has_path ? 0 : MSY_TICKET_NAMES_PATH);
+    const int code =
+        known == NULL && (clone->ticket.hints & needed) == needed
+            ? destination_check(sharing->ctx, has_path ? sharing->path : clone->ticket.name, id)
+            : CLI_EXIT_DONE;
+    return code == CLI_EXIT_DONE ? clone_join(clone) : code;
 }
 
 static int clone_add_folder(struct clone *clone)
@@ -562,7 +568,7 @@ static meshsync_status clone_decode_ticket(struct clone *clone)
         memcpy(clone->ticket.space, ticket->space, sizeof clone->ticket.space);
         memcpy(clone->ticket.name, ticket->name, sizeof clone->ticket.name);
         clone->ticket.rights = ticket->role;
-        clone->ticket.is_pushed = (ticket->uses_max & MSY_TICKET_PUSHED) != 0;
+        clone->ticket.hints = ticket->uses_max;
     }
     msy_ticket_wipe(ticket);
     free(ticket);
@@ -620,7 +626,7 @@ int cmd_clone(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         const char *path = argc > 1 ? argv[1] : NULL;
         code = clone_has_read_key(&clone) || cli_given(&ctx->args, CLI_OPT_AT) ||
-                       clone.ticket.is_pushed
+                       (clone.ticket.hints & MSY_TICKET_PUSHED) != 0
                    ? pushed_clone(ctx, clone.sharing.ticket, path)
                    : clone_live(&clone, path);
     }

@@ -60,6 +60,16 @@ static bool destination_is_vacant(const char *path)
     return vacant;
 }
 
+int destination_check(struct cli_context *ctx, const char *path, const uint8_t *space_id)
+{
+    return destination_is_vacant(path) || marker_read(path, space_id, NULL)
+               ? CLI_EXIT_DONE
+               : cli_fail(ctx, MESHSYNC_E_EXISTS,
+                          "%s exists, and is neither empty nor a clone of this folder; choose a "
+                          "new directory, and give its path after the ticket",
+                          path);
+}
+
 /* Waits for the previous node, which may belong to a job that is about to end. */
 static int destination_take_over(struct sharing *sharing, struct marker *marker)
 {
@@ -129,13 +139,10 @@ int destination_claim(struct sharing *sharing, bool *resumes)
     if (*resumes) {
         return CLI_EXIT_DONE;
     }
-    if (!is_copy && !is_vacant) {
-        return cli_fail(ctx, MESHSYNC_E_EXISTS,
-                        "%s exists, and is neither empty nor a clone of this folder; choose a new "
-                        "directory",
-                        sharing->path);
+    int code = destination_check(ctx, sharing->path, space_id);
+    if (code == CLI_EXIT_DONE && is_copy && !is_own) {
+        code = destination_take_over(sharing, &marker);
     }
-    const int code = is_copy && !is_own ? destination_take_over(sharing, &marker) : CLI_EXIT_DONE;
     /* The user has deleted the earlier clone, or another node has had it meanwhile. */
     return code == CLI_EXIT_DONE && is_known
                ? sharing_check(sharing, meshsync_folder_remove(ctx->space, name, &sharing->error))

@@ -10,5 +10,7 @@
 int destination_choose(struct sharing *sharing);
 /* Prepares meshsync_folder_add(). Sets *resumes if the node already has the folder. */
 int destination_claim(struct sharing *sharing, bool *resumes);
+/* Fails unless a folder of the space may be cloned to `path`. The node need not have joined. */
+int destination_check(struct cli_context *ctx, const char *path, const uint8_t *space_id);
 
 #endif
