@@ -65,6 +65,18 @@ def edited_and_deleted(checks: support.Checks, place: support.Place) -> None:
     b.must("clone", ticket)
 
 
+def occupied(checks: support.Checks, place: support.Place) -> None:
+    a, b = Machine(place, "a"), Machine(place, "b")
+    a.write("d/file", "shared")
+    ticket = a.serve("d", "--write")[1]
+    for name, path in ("d", ()), ("other", ("other",)):
+        b.write(f"{name}/file", "mine")
+        done = b.run("clone", ticket, *path)
+        checks.that(done.code == 5 and "neither empty" in done.err, f"{name} is refused", done)
+        checks.equal(b.run("--json", "space", "list").out, "", "the node has not joined")
+    b.must("clone", ticket, "new")
+
+
 def revoked_pusher(checks: support.Checks, place: support.Place) -> None:
     a, done, unsent = (Machine(place, name) for name in ("a", "done", "unsent"))
     a.write("d/file", "shared")
@@ -83,7 +95,7 @@ def revoked_pusher(checks: support.Checks, place: support.Place) -> None:
     checks.that("work" in unsent.tree("d"), "the unsent file stays")
 
 
-CASES = [demoted, revoked, edited_and_deleted, revoked_pusher]
+CASES = [demoted, revoked, edited_and_deleted, occupied, revoked_pusher]
 
 
 def test(checks: support.Checks) -> None:

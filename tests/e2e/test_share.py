@@ -33,7 +33,7 @@ def folders(checks, a, b, c):
         b.must("clone", "-", "copy", data=ticket)
         checks.equal(b.tree("copy"), a.tree("data"), "a new or deleted copy is filled")
     checks.equal(len(b.must("space", "list", "--json").lines()), 1, "a ticket gives one share")
-    checks.equal(b.run("put", "mine", "data", "k", "v").code, 5, "the ticket is read-only")
+    checks.equal(b.run("put", "copy", "data", "k", "v").code, 5, "the ticket is read-only")
     refused(checks, b.run("share", "copy", "--listen", "127.0.0.1:0"), "cannot invite")
 
     found = {item["code"] for item in a.run("doctor", "--json").one()["findings"]}

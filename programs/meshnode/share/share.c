@@ -23,6 +23,8 @@
 #include "http/server.h"
 #include "import_export/import.h"
 #include "import_export/mirror.h"
+#include "secure/ticket_flags.h"
+#include "secure/ticket_format.h"
 #include "share/marker.h"
 #include "share/project.h"
 #include "share/pushed.h"
@@ -577,6 +579,23 @@ int share_begin_serving(struct sharing *sharing, const char *ticket)
     return code;
 }
 
+static meshsync_status share_hint_folder(struct sharing *sharing, char *text)
+{
+    struct msy_ticket *ticket = malloc(sizeof *ticket);
+    if (ticket == NULL) {
+        return daemon_fail(&sharing->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    meshsync_status status = msy_ticket_decode(text, strlen(text), ticket, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        const bool names_path = strcmp(ticket->name, sharing->manifest.name) == 0;
+        ticket->uses_max |= MSY_TICKET_FOLDER | (names_path ? MSY_TICKET_NAMES_PATH : 0);
+        status = msy_ticket_encode(ticket, text, &sharing->error);
+    }
+    msy_ticket_wipe(ticket);
+    free(ticket);
+    return status;
+}
+
 int share_invite(struct sharing *sharing)
 {
     struct cli_context *ctx = sharing->ctx;
@@ -591,6 +610,9 @@ int share_invite(struct sharing *sharing)
         const meshsync_status status =
             meshsync_invite_create(ctx->space, &invite, ticket, &sharing->error);
         code = sharing_check(sharing, status);
+    }
+    if (code == CLI_EXIT_DONE && strcmp(sharing->manifest.format, "folder") == 0) {
+        code = sharing_check(sharing, share_hint_folder(sharing, ticket));
     }
     if (code == CLI_EXIT_DONE && !sharing->has_storage &&
         meshsync_ticket_address_at(ticket, 0, address, NULL) == MESHSYNC_E_END) {
