@@ -259,6 +259,23 @@ def many_letters(checks, place):
     checks.equal(len(source.letters()), 2000, "and is durable before the position")
 
 
+def shared_ids(checks, place):
+    source = Source(place, "shared-ids")
+    node = source.node
+    source.commit(declare("t", a="i1", b="i1"), put("1", {"a": 0, "b": 0}, "t"))
+    lines = [patch("1", {"a": 1000}, "t"), patch("1", {"b": 2000}, "t"),
+             *({"reject": "7", "reason": "no", "raw": raw} for raw in ("old", "new"))]
+    source.commit(*lines)
+    source.commit(*lines)
+    checks.equal(sorted(letter["id"] for letter in node.dead_letters("in")),
+                 ["7", "7", "t/1", "t/1"], "a letter replaces only one with the same message")
+    node.must("collection", "s", "t", "--columns", "a:i8,b:i8", "--widen")
+    node.must("connector", "retry", "in")
+    wait(lambda: node.connector("in")["dead_letters"] == 2)
+    checks.equal((node.values("t"), [letter["message"] for letter in node.dead_letters("in")]),
+                 ({"1": {"a": 1000, "b": 2000}}, ["old", "new"]), "a retry applies each once")
+
+
 def retry_after_delete(checks, place):
     source = Source(place, "revive")
     node = source.node
@@ -510,7 +527,7 @@ def test(checks):
         concurrently(checks, [partial_commits,
                               operations, random_stream, dead_letters, malformed, oversize,
                               snapshots, full_store, schedule, example, many_letters,
-                              full_letters, oversize_letter,
+                              full_letters, oversize_letter, shared_ids,
                               retry_after_delete, edited_position, rules], place)
 
 

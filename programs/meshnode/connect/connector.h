@@ -203,11 +203,13 @@ struct dead_letter {
     meshsync_bytes key;     /* The key itself, not an encoded path. Used with `collection`. */
     meshsync_bytes message; /* A source's raw message. */
     bool whole; /* The upstream keeps no copy, so the connector fails rather than truncate it. */
-    uint64_t time_us; /* Set by connector_next_retry(). */
-    bool outdated;    /* Likewise; see connector_outdate_letters(). */
+    uint64_t time_us;      /* Set by connector_next_retry(). */
+    bool outdated;         /* Likewise; see connector_outdate_letters(). */
+    const char *stored_as; /* Likewise: its key in the store. */
 };
 
-/* Queues a letter, which replaces one with the same id. A sink fails once its letters are full. */
+/* Queues a letter, which replaces one with the same id and message. A sink fails once its letters
+ * are full. */
 bool connector_reject(struct connector *connector, const struct dead_letter *letter);
 /* A source must read no further while this returns true. */
 bool connector_letters_full(const struct connector *connector);
@@ -221,6 +223,6 @@ bool connector_flush_letters(struct connector *connector);
  * until the next call. Call this after each connector_wait(); it is cheap. */
 const struct dead_letter *connector_next_retry(struct connector *connector);
 /* Deletes a letter whose retry was acknowledged. */
-bool connector_delivered(struct connector *connector, const char *id);
+bool connector_delivered(struct connector *connector, const struct dead_letter *letter);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores each dead letter under "letter/ROLE/NAME/" and a hash of its id. base/dead_letter.h
- * defines the value. */
+/* Stores each dead letter under "letter/ROLE/NAME/" and a hash of its id and message.
+ * base/dead_letter.h defines the value. */
 #include "connect/letters.h"
 
 #include <inttypes.h>
@@ -17,12 +17,22 @@
 
 enum { LETTER_TEXT_BYTES = 2048 };
 
-static void letters_key(const char *label, const char *id, char key[STATE_KEY_BYTES])
+/* A source's id does not identify its message: a driver may send none, and a stream that is created
+ * again repeats them. Without a letter, this gives the prefix of the keys. */
+static void letters_key(const char *label, const struct dead_letter *letter,
+                        char key[STATE_KEY_BYTES])
 {
     uint8_t hash[16];
     char hex[2 * sizeof hash + 1] = "";
-    if (id != NULL) {
-        (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)id, strlen(id), NULL, 0);
+    if (letter != NULL) {
+        crypto_generichash_state state;
+        (void)crypto_generichash_init(&state, NULL, 0, sizeof hash);
+        (void)crypto_generichash_update(&state, (const uint8_t *)letter->id, strlen(letter->id));
+        if (letter->message.len > 0) {
+            (void)crypto_generichash_update(&state, (const uint8_t *)"", 1);
+            (void)crypto_generichash_update(&state, letter->message.data, letter->message.len);
+        }
+        (void)crypto_generichash_final(&state, hash, sizeof hash);
         (void)sodium_bin2hex(hex, sizeof hex, hash, sizeof hash);
     }
     (void)snprintf(key, STATE_KEY_BYTES, MSY_LETTERS "%s%s%s", label != NULL ? label : "",
@@ -232,7 +242,7 @@ meshsync_status letters_add(const struct connector *connector, struct letters_ba
     if (text == NULL) {
         return letters_need(false, error);
     }
-    letters_key(connector->settings->label, letter->id, key);
+    letters_key(connector->settings->label, letter, key);
     meshsync_status status = batch_get(connector->node, batch, key, &earlier, error);
     status =
         status == MESHSYNC_OK ? batch_put(batch, key, json_string_nocheck(text), error) : status;
@@ -304,12 +314,13 @@ meshsync_status letters_outdate(const struct connector *connector, struct letter
     return status == MESHSYNC_OK ? index_outdate(connector->node, batch, part, error) : status;
 }
 
-meshsync_status letters_delete(const struct connector *connector, const char *id, size_t *bytes,
-                               meshsync_error *error)
+meshsync_status letters_delete(const struct connector *connector, const struct dead_letter *letter,
+                               size_t *bytes, meshsync_error *error)
 {
-    char key[STATE_KEY_BYTES];
+    char derived[STATE_KEY_BYTES];
     char *text = NULL;
-    letters_key(connector->settings->label, id, key);
+    letters_key(connector->settings->label, letter, derived);
+    const char *key = letter->stored_as != NULL ? letter->stored_as : derived;
     meshsync_status status = state_get(connector->node, key, &text, error);
     *bytes = text != NULL ? strlen(text) : 0;
     if (status == MESHSYNC_OK) {

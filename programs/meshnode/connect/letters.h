@@ -56,8 +56,8 @@ meshsync_status letters_flush(meshsync_node *node, struct letters_batch *batch,
                               meshsync_error *error);
 void letters_batch_fini(struct letters_batch *batch);
 /* Sets *bytes to the letter's size. Returns MESHSYNC_E_NOT_FOUND if there is no such letter. */
-meshsync_status letters_delete(const struct connector *connector, const char *id, size_t *bytes,
-                               meshsync_error *error);
+meshsync_status letters_delete(const struct connector *connector, const struct dead_letter *letter,
+                               size_t *bytes, meshsync_error *error);
 /* Deletes this connector's letters up to a time. */
 meshsync_status letters_purge(meshsync_node *node, const char *label, uint64_t until_us,
                               meshsync_error *error);

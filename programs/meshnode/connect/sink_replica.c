@@ -318,7 +318,7 @@ static bool replica_hold(struct sink *sink, const json_t *held)
         char id[32];
         (void)snprintf(id, sizeof id, "held-%zu", i);
         good = i < count ? replica_letter(sink, id, json_array_get(letters, i))
-                         : connector_delivered(sink->connector, id);
+                         : connector_delivered(sink->connector, &(struct dead_letter){.id = id});
     }
     if (!pending || replica->pending_ms == 0) {
         replica->pending_ms = pending ? local_now_us() / 1000 : 0;

@@ -82,7 +82,7 @@ static bool window_settle(struct sink *sink)
         sink->acked.written_lsn = sink->replica.reset_lsn;
         good = sink_position_save(sink);
     } else if (mark->kind == SINK_RETRY && !mark->rejected) {
-        good = connector_delivered(sink->connector, mark->letter);
+        good = connector_delivered(sink->connector, &(struct dead_letter){.id = mark->letter});
     }
     free(mark);
     return good;

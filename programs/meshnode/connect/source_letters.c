@@ -185,5 +185,5 @@ bool source_retry(struct source *source, const struct dead_letter *letter)
         return true;
     }
     return (token.len == 0 || record_committed(source->record, &token)) &&
-           connector_delivered(connector, letter->id);
+           connector_delivered(connector, letter);
 }

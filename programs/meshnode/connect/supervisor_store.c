@@ -266,7 +266,7 @@ bool connector_reject(struct connector *connector, const struct dead_letter *let
     return connector_active(connector);
 }
 
-bool connector_delivered(struct connector *connector, const char *id)
+bool connector_delivered(struct connector *connector, const struct dead_letter *letter)
 {
     struct supervisor *own = connector->supervisor;
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -275,7 +275,7 @@ bool connector_delivered(struct connector *connector, const char *id)
     }
     (void)pthread_mutex_lock(&own->store_lock);
     size_t bytes = 0;
-    const meshsync_status status = letters_delete(connector, id, &bytes, &error);
+    const meshsync_status status = letters_delete(connector, letter, &bytes, &error);
     if (status == MESHSYNC_OK) {
         own->letters_count -= own->letters_count > 0;
         own->letters_bytes -= bytes < own->letters_bytes ? bytes : own->letters_bytes;
@@ -340,6 +340,7 @@ const struct dead_letter *connector_next_retry(struct connector *connector)
             .key = own->retry.key.bytes,
             .message = meshsync_bytes_of(json_text_at(json, "message")),
             .outdated = json_is_true(json_object_get(json, "outdated")),
+            .stored_as = ref->key,
             .time_us = ref->time_us};
         return &own->retry.letter;
     }
