@@ -105,6 +105,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_storage_locate(meshsync
  * @retval MESHSYNC_E_UNREACHABLE    The storage does not answer, or is not at its URL.
  * @retval MESHSYNC_E_REFUSED        This device lacks a key or a right.
  * @retval MESHSYNC_E_STORE_CORRUPT  An object is damaged or missing, so this node may be behind.
+ * @retval MESHSYNC_E_TIMEOUT        With MESHSYNC_REASON_SYNC_INCOMPLETE, the uploads are done, but
+ *                                   this node still lacks a file that its rules want.
  * @threads Any except the network thread. Blocks on the storage.
  * @since 0.5
  */

@@ -278,6 +278,20 @@ def lost_packs(scene, checks):
     checks.equal(a.run("storage", "sync", "file").err, "", "a push uploads its files again")
 
 
+def wanted_files(scene, checks):
+    disk, a, b = begin(scene)
+    text = put_file(scene, a, "k")
+    sync(a)
+    shutil.rmtree(disk / "packs")
+    do(b, "put", "s", "c", "own", "v")
+    for words in ("storage", "sync", "s"), ("sync",):
+        answer = b.run(*words, seconds=SECONDS)
+        checks.that(answer.code == 1 and "files" in answer.err, f"{words} lacks a file", answer)
+    do(b, "wait", "s", "--storage")
+    sync(a, b)
+    checks.equal((value(a, "own"), value(b, "k")), ("v", text), "everything else was exchanged")
+
+
 def tags_after_acknowledging(scene, checks):
     def tag_and_replace(key):
         do(b, "tag", "s", key)
@@ -479,7 +493,7 @@ def live_share(scene, checks):
     assert a.start()
     do(a, "share", folder / "s", "--write")
     do(a, "storage", "add", "s", folder / "disk")
-    clone = "clone", do(a, "share", folder / "s", "--write")["ticket"], folder / "copy"
+    clone = "clone", do(a, "share", folder / "s", "--write")["ticket"], folder / "copy", "--anyway"
     a.stop()
     (folder / "mount").symlink_to("disk")
     do(b, *clone, "--storage", folder / "mount", seconds=SECONDS)
@@ -499,7 +513,7 @@ def test(checks):
     run_scenes(checks, guide, never_together, setbacks, erasure, revocation, late_guest, configured,
                live_share, labelled, erasure_beside_an_offline_tag, erasure_on_nfs, recovery,
                erasure_after_compaction, labelled_recovery, encrypted, tags_after_acknowledging,
-               erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs,
+               erasure_on_the_nfs_server, pruning_on_the_nfs_server, lost_packs, wanted_files,
                tag_of_a_swept_file, erasure_before_the_data_of_a_tag, erasure_beside_a_lost_tag)
 
 

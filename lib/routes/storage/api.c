@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include "api/check_arguments.h"
+#include "files/references.h"
+#include "files/spaces.h"
 #include "node/git_ignore.h"
 #include "storage/backend.h"
 #include "storage/directory.h"
@@ -270,16 +272,59 @@ meshsync_status meshsync_storage_locate(meshsync_space *space, const char *url,
 
 /* ---- Visiting ---- */
 
+/* A visit ends when the storage has no more to give, although a wanted file may be elsewhere. */
+static meshsync_status api_check_files(meshsync_space *space, const meshsync_content_options *given,
+                                       meshsync_error *error)
+{
+    /* For a peer to begin sending, and for the owner, which downloads in place of a client. */
+    enum { SETTLE_MS = 1000, OWNER_MS = 10000 };
+    meshsync_content_options options = {.size = sizeof options};
+    meshsync_error why = {.status = MESHSYNC_OK};
+    bool has_files = msy_files_space_exists(space);
+    meshsync_status status = has_files ? MESHSYNC_OK : msy_references_sample(space, &has_files);
+    if (status == MESHSYNC_OK && given != NULL) {
+        status = msy_check_read_sized(given, &options, sizeof options, "options", error);
+    }
+    if (status != MESHSYNC_OK || !has_files) {
+        return status;
+    }
+    options.flags = 0;
+    options.stall_ms = space->node->read_only ? OWNER_MS : SETTLE_MS;
+    status = meshsync_content_wait(space->handle, NULL, 0, &options, &why);
+    if (status != MESHSYNC_E_TIMEOUT) {
+        return status == MESHSYNC_OK ? status
+                                     : msy_fail_from(error, status, &why, "%s", why.message);
+    }
+    /* The wait also covers the values of tags, which a later visit of another member brings. */
+    meshsync_content_status files = {.size = sizeof files};
+    status = meshsync_content_get_status(space->handle, &files, error);
+    if (status != MESHSYNC_OK || files.missing_count == 0) {
+        return status;
+    }
+    return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                            "this node wants files that it did not get from the storage; sync on a "
+                            "device that has them: %s",
+                            why.message);
+}
+
 static meshsync_status api_sync(struct msy_storage *storage, const struct storage_call *call,
                                 meshsync_error *error)
 {
-    (void)call;
+    meshsync_collection_info versions = {.size = sizeof versions};
     storage->state->is_sync = true;
-    return msy_storage_has_flag(storage, MESHSYNC_STORAGE_RECEIVE) &&
-                   msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR)
-               ? msy_fail(error, MESHSYNC_E_INVALID,
-                          "a visit that only receives cannot compact or repair")
-               : msy_storage_visit(storage, error);
+    if (msy_storage_has_flag(storage, MESHSYNC_STORAGE_RECEIVE) &&
+        msy_storage_has_flag(storage, MESHSYNC_STORAGE_COMPACT | MESHSYNC_STORAGE_REPAIR)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "a visit that only receives cannot compact or repair");
+    }
+    const meshsync_status status = msy_storage_visit(storage, error);
+    /* The files of a pushed path are fetched by a pull, or in the background. */
+    if (status != MESHSYNC_OK || msy_storage_has_flag(storage, MESHSYNC_STORAGE_NO_FILES) ||
+        meshsync_collection_find(storage->space->handle, MSY_VERSIONS_COLLECTION, &versions,
+                                 NULL) == MESHSYNC_OK) {
+        return status;
+    }
+    return api_check_files(storage->space, call->options, error);
 }
 
 meshsync_status meshsync_storage_sync(meshsync_space *space,

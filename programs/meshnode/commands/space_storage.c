@@ -146,12 +146,25 @@ int space_storage_publish(struct cli_context *ctx, meshsync_space *space)
                                             error.message);
 }
 
+/* Leaves a lack of wanted files in *lack, since everything else was exchanged. */
+static meshsync_status storage_sync_once(struct progress *progress, meshsync_space *space,
+                                         meshsync_error *lack, meshsync_error *error)
+{
+    const meshsync_status status = meshsync_storage_sync(space, progress_options(progress), error);
+    const bool lacks =
+        status != MESHSYNC_OK && meshsync_error_reason(error) == MESHSYNC_REASON_SYNC_INCOMPLETE;
+    progress_clear(progress);
+    *lack = lacks ? *error : (meshsync_error){.status = MESHSYNC_OK};
+    return lacks ? MESHSYNC_OK : status;
+}
+
 /* Folders commit their changes before the visit, and install what arrived after it. */
-int space_storage_exchange(struct progress *progress, meshsync_space *space)
+int space_storage_exchange(struct progress *progress, meshsync_space *space, bool needs_files)
 {
     struct cli_context *ctx = progress->ctx;
     meshsync_storage_info info = {.size = sizeof info};
     meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_error lack;
     meshsync_status status = meshsync_storage_get(space, &info, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
@@ -160,8 +173,7 @@ int space_storage_exchange(struct progress *progress, meshsync_space *space)
     if (!ctx->running) {
         sources_publish(ctx->node);
     }
-    status = meshsync_storage_sync(space, progress_options(progress), &error);
-    progress_clear(progress);
+    status = storage_sync_once(progress, space, &lack, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -170,11 +182,13 @@ int space_storage_exchange(struct progress *progress, meshsync_space *space)
     status = meshsync_storage_get(space, &info, &error);
     if (status == MESHSYNC_OK && info.unsent_changes > 0) { /* Such as conflict copies. */
         progress->options.flags = 0;
-        status = meshsync_storage_sync(space, progress_options(progress), &error);
-        progress_clear(progress);
+        status = storage_sync_once(progress, space, &lack, &error);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    if (needs_files && lack.status != MESHSYNC_OK) {
+        return cli_error(ctx, lack.status, &lack);
     }
     return is_synced ? CLI_EXIT_DONE
                      : cli_fail(ctx, MESHSYNC_E_TIMEOUT,
@@ -199,7 +213,9 @@ static int storage_visit(struct cli_context *ctx, const char *name, const char *
         code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
     }
     progress.options.flags = flags;
-    code = code == CLI_EXIT_DONE ? space_storage_exchange(&progress, space) : code;
+    /* A new storage cannot have the files of other devices yet. */
+    const bool needs_files = url == NULL && flags != MESHSYNC_STORAGE_COMPACT;
+    code = code == CLI_EXIT_DONE ? space_storage_exchange(&progress, space, needs_files) : code;
     code = code == CLI_EXIT_DONE ? storage_show(ctx, space) : code;
     return alarms_end(ctx, alarms, code);
 }

@@ -25,7 +25,7 @@ bool space_storage_exists(meshsync_space *space);
 bool space_storage_any(meshsync_node *node);
 struct progress;
 /* Does the work of 'storage sync', without its output. Returns an exit code. */
-int space_storage_exchange(struct progress *progress, meshsync_space *space);
+int space_storage_exchange(struct progress *progress, meshsync_space *space, bool needs_files);
 /* Uploads a change to a pushed path's storage, if it has one. Returns an exit code. */
 int space_storage_publish(struct cli_context *ctx, meshsync_space *space);
 /* Adds the storage, if there is one, to the output of 'status'. Returns false if out of memory. */

@@ -45,7 +45,7 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     }
     code = code == CLI_EXIT_DONE ? progress_begin(&progress, ctx, "syncing") : code;
     if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_STORED)) {
-        code = space_storage_exchange(&progress, space);
+        code = space_storage_exchange(&progress, space, false);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
