@@ -148,6 +148,47 @@ def whole_trees(ada, ben):
     ben.must(*node, "folder", "add", "s", ben.home)
 
 
+def inner_trees(ada, ben):
+    ada.make({"a": b"1", "x/p/.gitignore": b".env\n", "x/p/.env": b"s", "x/p/.git/config": b"s"})
+    ben.write("d/x/p/.ssh/id", "s")
+    for user, says in (ada, "tree x/p, "), (ben, "home directory x/p, "):
+        user.must("init")
+        user.must("space", "create", "s")
+        for words in (("push", "d"), ("share", "d", *LISTEN), ("folder", "add", "s", "d")):
+            refuses(user, says, *words, code=5)
+        user.checks.equal(spaces(user), ["s"], "a refusal leaves no space")
+    for above in "d", "d/x", "d/x/p":
+        ada.write(f"{above}/.meshignore", "")
+        ada.must("push", "d")
+        remove(ada.home / above / ".meshignore")
+    refuses(ada, "tree x/p, ", "push", "d")
+    ben.write("d/x/p/.git/config", "s")
+    ben.write("d/old/a", "1")
+    ben.must("folder", "add", "s", "d", "--ignore", "p/", "--collection", "s")
+    ben.must("folder", "sync", "s")
+
+    def published():
+        return [key for key in keys_of(ben, "s") if ".git" in key or ".env" in key]
+
+    ben.git("init", "-q", "--template=", cwd="d/old")
+    ben.must("folder", "sync", "s")
+    before = published()
+    ben.checks.that("old/.git/config" in before, "a repository of synced files is synced", before)
+    ben.git("remote", "add", "origin", "/srv/password.git", cwd="d/old")
+    ada.write("d/x/p/large", noise(1))
+    (ada.home / "d/x/p").rename(ben.home / "d/old/new")
+    held = ben.run("folder", "sync", "s")
+    ben.checks.that(held.code == 1 and "Git work tree" in held.out, "the cause is named", held)
+    ben.checks.equal(published(), before, "a work tree that arrives is held")
+    ben.checks.that("password" not in ben.must("get", "s", "s", "old/.git/config").out,
+                    "and so is a remote")
+    ben.write("d/old/.meshignore", ".env\n")
+    ben.must("folder", "sync", "s")
+    ben.checks.equal([key in published() for key in ("old/new/.git/config", "old/new/.env")],
+                     [True, False], "until an ignore file above it decides")
+    ben.must("content", "verify", "s")
+
+
 def unreachable(ada, ben):
     one, two = {"a": b"1"}, {"a": noise(2), "new": noise(3)}
     ada.push(one, "--tag", "v1")
@@ -202,8 +243,8 @@ def killed(ada, _):
 
 
 def test(checks):
-    for case in (pushed_keys, folder_keys, nested_push, nested_share, whole_trees, unreachable,
-                 killed):
+    for case in (pushed_keys, folder_keys, nested_push, nested_share, whole_trees, inner_trees,
+                 unreachable, killed):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("publishing") as place:
                 try:

@@ -213,7 +213,8 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
 
 static int32_t commands_reason(const struct msy_folder_record *record)
 {
-    if (record->wait == MSY_WAIT_OUTDATED && record->hold != MSY_HOLD_NODE) {
+    if (record->wait == MSY_WAIT_OUTDATED && record->hold != MSY_HOLD_NODE &&
+        record->hold != MSY_HOLD_GIT) {
         return record->hold == MSY_HOLD_PRIVATE || record->hold == MSY_HOLD_NESTED
                    ? MESHSYNC_REASON_HELD_IGNORED
                    : MESHSYNC_REASON_HELD_OUTDATED;

@@ -613,8 +613,13 @@ static void examine_compare(struct examine *at)
         (void)examine_name(at, i);
         at->facts->files_count = 0;
     }
+    const bool was_private = at->waited == MSY_WAIT_OUTDATED && record->hold >= MSY_HOLD_PRIVATE;
     if (!examine_files(at) || msy_unsent_keep(at->folder, at->entry) ||
         msy_stale_check(at->folder, at->entry)) {
+        return;
+    }
+    if (was_private) { /* The file was not read, since it was expected to stay held. */
+        msy_folder_postpone(at->folder, record, at->flags, 0);
         return;
     }
     if (msy_stale_withdraw(at->folder, at->entry)) {
@@ -770,7 +775,7 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
                 examine_pair(batch, entry, &hint);
             }
             /* New patterns apply to the other keys. */
-            if (last != NULL && strcmp(msy_file_name(last->path), MSY_FOLDER_IGNORE_FILE) == 0) {
+            if (last != NULL && msy_private_is_rule(last->path)) {
                 folder->scan_ms = 0;
             }
             if (msy_patterns_is_source(folder, (const char *)row.bytes)) {

@@ -12,6 +12,7 @@
 #include "files/ignore.h"
 #include "folder/patterns.h"
 #include "folder/secrets.h"
+#include "folder/versions.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "secure/crypto.h"
@@ -179,6 +180,35 @@ static bool private_is_node(struct msy_folder *folder, const char *directory)
            msy_secrets_is_key_file(key);
 }
 
+static bool private_exists(struct msy_folder *folder, const char *local)
+{
+    struct msy_disk_stamp stamp;
+    return msy_disk_stat(&folder->disk, local, &stamp) == 0;
+}
+
+/* A work tree that arrives as a whole brings its history and its ignored files. A repository that
+ * is created around synced files has only those, until it gets a remote, whose URL may have a
+ * password. Clears *is_plain if the answer can change with the next file. */
+static bool private_is_in_git(struct msy_folder *folder, const char *top, const char *path,
+                              bool *is_plain)
+{
+    const char *git = msy_rows_join(&folder->rows, top, ".git");
+    const size_t len = strlen(git);
+    const char *config = "";
+    if (!private_exists(folder, git)) {
+        return false;
+    }
+    if (!msy_folder_has_children(folder, top)) {
+        return true;
+    }
+    if (strncmp(path, git, len) != 0 || path[len] != '/') {
+        return false;
+    }
+    *is_plain = false;
+    return msy_patterns_read(folder, msy_rows_join(&folder->rows, git, "config"), &config) != 0 ||
+           strstr(config, "[remote") != NULL || strstr(config, "://") != NULL;
+}
+
 enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *path,
                                        bool is_directory)
 {
@@ -191,6 +221,8 @@ enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *pa
         return is_marked ? MSY_HOLD_PRIVATE : MSY_HOLD_NONE;
     }
     bool is_in_node = private_is_node(folder, "");
+    const bool is_decided = private_exists(folder, MSY_FOLDER_IGNORE_FILE);
+    bool is_in_git = false;
     for (; above[0] != 0; above = msy_folder_parent(folder, above)) {
         const char *nested = msy_rows_join(&folder->rows, above, MSY_FOLDER_IGNORE_FILE);
         const char *text = "";
@@ -205,9 +237,22 @@ enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *pa
         is_marked = is_marked || private_is_marked(folder, above);
         is_in_node = is_in_node || private_is_node(folder, above);
         is_plain &= !exists;
+        is_in_git = !is_decided && !exists &&
+                    (is_in_git || private_is_in_git(folder, above, path, &is_plain));
     }
-    folder->plain_directory = is_plain && !is_marked && !is_in_node ? directory : 0;
-    return is_in_node ? MSY_HOLD_NODE : is_marked ? MSY_HOLD_PRIVATE : MSY_HOLD_NONE;
+    is_in_git = !is_decided && (is_in_git || private_is_in_git(folder, "", path, &is_plain));
+    folder->plain_directory = is_plain && !is_marked && !is_in_node && !is_in_git ? directory : 0;
+    return is_in_node  ? MSY_HOLD_NODE
+           : is_in_git ? MSY_HOLD_GIT
+           : is_marked ? MSY_HOLD_PRIVATE
+                       : MSY_HOLD_NONE;
+}
+
+bool msy_private_is_rule(const char *path)
+{
+    const char *config = strstr(path, ".git/config");
+    return strcmp(msy_file_name(path), MSY_FOLDER_IGNORE_FILE) == 0 ||
+           (config != NULL && strcmp(config, ".git/config") == 0);
 }
 
 void msy_private_approve(struct msy_folder *folder, const char *path, const char *pattern)

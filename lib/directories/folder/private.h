@@ -28,6 +28,8 @@ void msy_private_uncover(struct msy_folder *folder, const char *path, bool is_di
 /* Returns MSY_HOLD_NONE, or MSY_HOLD_PRIVATE or a later one, for a new or edited file. */
 enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *path,
                                        bool is_directory);
+/* True for a file on which msy_private_check() bases its answer for other files. */
+bool msy_private_is_rule(const char *path);
 /* Removes the marks of a path and of those of its directories that the pattern selects. */
 void msy_private_approve(struct msy_folder *folder, const char *path, const char *pattern);
 

@@ -47,10 +47,11 @@ enum msy_folder_hold {
     MSY_HOLD_ERASED = 3,  /* The key was erased. */
     MSY_HOLD_UNREAD = 4,  /* The file could not be read during the merge. */
     MSY_HOLD_APPROVED = 5,
-    MSY_HOLD_PRIVATE = 6, /* The path has a mark (folder/private.h). */
-    MSY_HOLD_NESTED = 7,  /* An ignore file in a subdirectory above it cannot be read. */
-    MSY_HOLD_NODE = 8,    /* It is in the directory of a node. */
-    MSY_HOLD_EXCLUDED = 9 /* An ignore file in a subdirectory names it. The record has no note. */
+    MSY_HOLD_PRIVATE = 6,  /* The path has a mark (folder/private.h). */
+    MSY_HOLD_NESTED = 7,   /* An ignore file in a subdirectory above it cannot be read. */
+    MSY_HOLD_NODE = 8,     /* It is in the directory of a node. */
+    MSY_HOLD_EXCLUDED = 9, /* An ignore file in a subdirectory names it. The record has no note. */
+    MSY_HOLD_GIT = 10      /* It is in a Git work tree, and no ignore file is above it. */
 };
 
 struct msy_folder_record {

@@ -549,7 +549,9 @@ static void registry_check_owner(struct msy_folder *folder, const struct msy_fol
 static void registry_check_secrets(struct msy_folder *folder)
 {
     if (msy_folder_ok(folder)) {
-        (void)msy_secrets_check_directory(folder->alloc, folder->directory, &folder->rows.error);
+        (void)msy_secrets_check_tree(folder->alloc, folder->directory,
+                                     (const char *)folder->local_ignore.data,
+                                     folder->disk.copies_links, &folder->rows.error);
     }
 }
 

@@ -19,7 +19,9 @@
 
 /* Enough for the output of a command that prints a recovery key. A longer text is a document. */
 enum { SECRETS_START_BYTES = 2048 };
-enum { SECRETS_NAMES_BYTES = 48 }; /* Leaves a message the length for its remedy. */
+/* These leave a message the length for its remedy. */
+enum { SECRETS_NAMES_BYTES = 32, SECRETS_PLACE_BYTES = 56 };
+enum { SECRETS_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 
 #define SECRETS_KEY_MAGIC "MSYKEY"
 enum { SECRETS_KEY_VERSION_AT = 6, SECRETS_KEY_FLAGS_AT = 7 };
@@ -82,26 +84,8 @@ bool msy_secrets_has_key(int file)
 struct secrets_search {
     struct msy_buf patterns;
     char names[SECRETS_NAMES_BYTES];
-    char home[PATH_MAX];
     char text[MSY_IGNORE_BYTES_MAX];
 };
-
-static bool secrets_holds_home(struct secrets_search *search, int fd)
-{
-    const char *given = getenv("HOME");
-    char *home = search->home;
-    struct stat own, above;
-    if (given == NULL || given[0] != '/' || msy_fs_realpath(given, home) == NULL ||
-        fstat(fd, &own) != 0) {
-        return false;
-    }
-    for (; home[0] != '\0'; *strrchr(home, '/') = '\0') {
-        if (stat(home, &above) == 0 && above.st_dev == own.st_dev && above.st_ino == own.st_ino) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static int secrets_note_ignored(void *user, int dir_fd, const char *name)
 {
@@ -131,41 +115,127 @@ static void secrets_name_ignored(struct secrets_search *search, int fd)
     msy_fs_close(file);
 }
 
-static meshsync_status secrets_check(struct secrets_search *search, int fd, meshsync_error *error)
+static bool secrets_is_home(int fd)
 {
-    struct stat about;
-    if (fstatat(fd, MSY_FOLDER_IGNORE_FILE, &about, AT_SYMLINK_NOFOLLOW) == 0) {
-        return MESHSYNC_OK;
-    }
-    if (secrets_holds_home(search, fd)) {
-        return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "this would publish your whole home directory, with files such as .ssh; "
-                        "list the private paths in a " MSY_FOLDER_IGNORE_FILE
-                        " at its top (an empty one excludes nothing)");
-    }
-    if (fstatat(fd, ".git", &about, 0) != 0) {
-        return MESHSYNC_OK;
-    }
-    secrets_name_ignored(search, fd);
-    return msy_fail(error, MESHSYNC_E_REFUSED,
-                    "this would publish a whole Git work tree, with the files that Git ignores; "
-                    "list the private paths (such as .git%s) in a " MSY_FOLDER_IGNORE_FILE
-                    " at its top (an empty one excludes nothing)",
-                    search->names);
+    const char *home = getenv("HOME");
+    struct stat own, given;
+    return fstatat(fd, ".ssh", &own, 0) == 0 ||
+           (home != NULL && home[0] == '/' && stat(home, &given) == 0 && fstat(fd, &own) == 0 &&
+            given.st_dev == own.st_dev && given.st_ino == own.st_ino);
 }
 
-meshsync_status msy_secrets_check_directory(struct msy_alloc *alloc, const char *directory,
-                                            meshsync_error *error)
+static meshsync_status secrets_refuse(struct msy_alloc *alloc, int fd, const char *path,
+                                      meshsync_error *error)
 {
+    char place[SECRETS_PLACE_BYTES] = "";
+    if (path[0] != '\0') {
+        place[0] = ' ';
+        msy_text_escape(path, place + 1, sizeof place - 1);
+    }
+    if (secrets_is_home(fd)) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "this would publish the whole home directory%s, with files such as .ssh; "
+                        "list the private paths in a " MSY_FOLDER_IGNORE_FILE
+                        " at its top (an empty one excludes nothing)",
+                        place);
+    }
     struct secrets_search *search = msy_new(alloc, sizeof *search);
     if (search == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     msy_buf_init(&search->patterns, alloc, MSY_IGNORE_SETS_BYTES_MAX);
-    const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const meshsync_status status = fd >= 0 ? secrets_check(search, fd, error) : MESHSYNC_OK;
-    msy_fs_close(fd);
+    secrets_name_ignored(search, fd);
+    (void)msy_fail(error, MESHSYNC_E_REFUSED,
+                   "this would publish the whole Git work tree%s, with its ignored files; "
+                   "list private paths (such as .git%s) in a " MSY_FOLDER_IGNORE_FILE
+                   " at its top (an empty one excludes nothing)",
+                   place, search->names);
     msy_buf_fini(&search->patterns);
     msy_free(alloc, search, sizeof *search);
+    return MESHSYNC_E_REFUSED;
+}
+
+meshsync_status msy_secrets_check_directory(struct msy_alloc *alloc, int dir_fd, const char *name,
+                                            const char *path, bool *is_decided,
+                                            meshsync_error *error)
+{
+    struct stat about;
+    const int fd = openat(dir_fd, name, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    *is_decided = fd >= 0 && fstatat(fd, MSY_FOLDER_IGNORE_FILE, &about, AT_SYMLINK_NOFOLLOW) == 0;
+    const bool is_private =
+        fd >= 0 && !*is_decided && (fstatat(fd, ".git", &about, 0) == 0 || secrets_is_home(fd));
+    const meshsync_status status =
+        is_private ? secrets_refuse(alloc, fd, path, error) : MESHSYNC_OK;
+    msy_fs_close(fd);
+    return status;
+}
+
+struct secrets_walk {
+    struct msy_buf patterns;
+    bool follows_links; /* Only the first of each path, which cannot lead in circles. */
+    uint32_t depth;
+    meshsync_status status;
+    meshsync_error *error;
+    char path[PATH_MAX];
+};
+
+static int secrets_visit(void *user, int dir_fd, const char *name);
+
+static void secrets_enter(struct secrets_walk *walk, int dir_fd, const char *name)
+{
+    bool is_decided = false;
+    walk->status = msy_secrets_check_directory(walk->patterns.alloc, dir_fd, name, walk->path,
+                                               &is_decided, walk->error);
+    if (walk->status == MESHSYNC_OK && !is_decided && walk->depth < SECRETS_DEPTH_MAX) {
+        walk->depth++;
+        /* A directory that cannot be listed cannot be published either. */
+        (void)msy_fs_each(dir_fd, name, secrets_visit, walk);
+        walk->depth--;
+    }
+}
+
+static int secrets_visit(void *user, int dir_fd, const char *name)
+{
+    struct secrets_walk *walk = user;
+    const size_t len = strlen(walk->path);
+    const bool follows = walk->follows_links;
+    struct stat about;
+    if (walk->status != MESHSYNC_OK || strcmp(name, MSY_FOLDER_META) == 0 ||
+        len + 1 + strlen(name) >= sizeof walk->path ||
+        fstatat(dir_fd, name, &about, AT_SYMLINK_NOFOLLOW) != 0 ||
+        !(S_ISDIR(about.st_mode) || (follows && S_ISLNK(about.st_mode)))) {
+        return 0;
+    }
+    (void)snprintf(walk->path + len, sizeof walk->path - len, "%s%s", len > 0 ? "/" : "", name);
+    walk->follows_links = follows && S_ISDIR(about.st_mode);
+    if (!msy_ignore_match_entry(msy_buf_bytes(&walk->patterns), msy_key_name(walk->path), true)) {
+        secrets_enter(walk, dir_fd, name);
+    }
+    walk->follows_links = follows;
+    walk->path[len] = '\0';
+    return 0;
+}
+
+meshsync_status msy_secrets_check_tree(struct msy_alloc *alloc, const char *directory,
+                                       const char *ignore, bool follows_links,
+                                       meshsync_error *error)
+{
+    struct secrets_walk *walk = msy_new(alloc, sizeof *walk);
+    if (walk == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    walk->follows_links = follows_links;
+    walk->error = error;
+    msy_buf_init(&walk->patterns, alloc, MSY_IGNORE_SETS_BYTES_MAX);
+    walk->status = msy_ignore_parse(msy_key_name(ignore), &walk->patterns);
+    if (walk->status == MESHSYNC_OK) {
+        secrets_enter(walk, AT_FDCWD, directory);
+    } else {
+        (void)msy_fail(error, walk->status, "cannot read the ignore patterns: %s",
+                       meshsync_strerror(walk->status));
+    }
+    const meshsync_status status = walk->status;
+    msy_buf_fini(&walk->patterns);
+    msy_free(alloc, walk, sizeof *walk);
     return status;
 }

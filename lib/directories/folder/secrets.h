@@ -12,9 +12,15 @@
 bool msy_secrets_has_key(int file);
 /* True if the bytes begin like a key file, protected or not. */
 bool msy_secrets_is_key_file(meshsync_bytes start);
-/* Returns E_REFUSED if an absolute path is the top of a Git work tree, or is or contains the user's
- * home directory, unless it has a .meshignore. */
-meshsync_status msy_secrets_check_directory(struct msy_alloc *alloc, const char *directory,
+/* Returns E_REFUSED if a directory is the top of a Git work tree, or a home directory, unless it
+ * has a .meshignore. That sets *is_decided, and also covers the directories below. The message
+ * shows `path`, which is "" for the published directory itself. */
+meshsync_status msy_secrets_check_directory(struct msy_alloc *alloc, int dir_fd, const char *name,
+                                            const char *path, bool *is_decided,
                                             meshsync_error *error);
+/* The same for a directory and all below it that the patterns in `ignore` do not exclude. */
+meshsync_status msy_secrets_check_tree(struct msy_alloc *alloc, const char *directory,
+                                       const char *ignore, bool follows_links,
+                                       meshsync_error *error);
 
 #endif

@@ -430,6 +430,9 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
         : hold == MSY_HOLD_NODE
             ? "held, as it is in a node's directory: move that out of the folder, "
               "or add it to " MSY_FOLDER_IGNORE_FILE
+        : hold == MSY_HOLD_GIT ? "held, as it is in a Git work tree: list the private paths, such "
+                                 "as .git, in a " MSY_FOLDER_IGNORE_FILE
+                                 " (an empty one excludes nothing)"
         : hold == MSY_HOLD_DELETED
             ? "held, as it was deleted elsewhere: delete it, " STALE_NAME_TEXT
         : hold == MSY_HOLD_ERASED && record->origin != NULL

@@ -548,7 +548,9 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
                            "files that may be stale or private are held (%llu): delete them, %s",
                            (unsigned long long)totals->stale,
-                           folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
+                           folder->may_write ? MSY_FOLDER_PUBLISH_TEXT
+                               "; a Git work tree needs a " MSY_FOLDER_IGNORE_FILE
+                                             : "or move them away");
         } else if (totals->held > 0) {
             msy_folder_guard_explain(folder);
         } else if (folder->is_revoked) {

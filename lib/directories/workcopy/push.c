@@ -70,7 +70,9 @@ static meshsync_status push_check_place(struct msy_wc_call *call, const char *pa
     status = status == MESHSYNC_OK ? msy_wc_refuse_part(place, "push", call->error) : status;
     status = status == MESHSYNC_OK ? msy_wc_storage_check_target(call) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_secrets_check_directory(call->alloc, place->path, call->error);
+        bool is_decided = false;
+        status = msy_secrets_check_directory(call->alloc, place->parent_fd, place->name, "",
+                                             &is_decided, call->error);
     }
     msy_wc_place_close(place);
     place->parent_fd = -1;
@@ -409,6 +411,7 @@ static meshsync_status push_scan(struct msy_wc_push *push)
     struct msy_wc_edits *edits = &push->edits;
     struct msy_wc_entry entry;
     bool has_files = false;
+    edits->scan.guards_secrets = true;
     edits->scan.defers_hashes = call->record.state.only[0] == '\0';
     edits->scan.follows_no_links = !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_COPY_LINKS);
     meshsync_status status = msy_wc_listing_load(call, &call->record.state.base, &edits->base);

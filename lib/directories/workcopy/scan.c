@@ -36,6 +36,7 @@ struct scan_level {
     uint32_t depth;
     struct msy_buf ignore; /* The patterns of a subdirectory. */
     bool is_outside, was_ignored, has_entries;
+    bool is_decided;  /* It, or a directory above it, has an ignore file. */
     bool is_excluded; /* By the patterns of a subdirectory, which may be about a parent. */
 };
 
@@ -253,6 +254,14 @@ static meshsync_status scan_directory(struct scan_level *at, int dir_fd, const c
     if (at->depth > SCAN_DEPTH_MAX) {
         return scan_refuse(walk, "is nested too deeply");
     }
+    if (walk->scan->guards_secrets && !at->is_decided && !at->was_ignored) {
+        const meshsync_status status = msy_secrets_check_directory(
+            walk->call->alloc, dir_fd, name, at->len > 0 ? walk->path : "", &at->is_decided,
+            walk->call->error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
     const uint32_t count = walk->scan->files.count;
     msy_buf_init(&at->ignore, walk->call->alloc, MSY_IGNORE_SETS_BYTES_MAX);
     walk->status = scan_read_patterns(at, dir_fd, name);
@@ -371,6 +380,7 @@ static int scan_visit(void *user, int dir_fd, const char *name)
                             .depth = parent->depth + 1,
                             .is_outside = parent->is_outside,
                             .was_ignored = parent->was_ignored,
+                            .is_decided = parent->is_decided,
                             .is_excluded = parent->is_excluded};
     parent->has_entries = true;
     if (walk->status != MESHSYNC_OK || strcmp(name, ".git") == 0 ||

@@ -18,7 +18,8 @@ struct msy_wc_scan {
     /* Releases before 0.6 pushed the files that the ignore file of a subdirectory names. A pull
      * must be able to update and remove those of its base. */
     bool finds_base;
-    bool defers_hashes; /* Files that are not in the cache get an id of zeros. */
+    bool guards_secrets; /* Applies msy_secrets_check_directory() to each directory. */
+    bool defers_hashes;  /* Files that are not in the cache get an id of zeros. */
 
     /* Results. */
     struct msy_wc_listing files; /* Without ignored files, .git, nodes, sockets, pipes, devices. */
