@@ -88,13 +88,41 @@ def peers(checks: support.Checks, place: support.Place) -> None:
         checks.that(done.code != 0 and "link" in done.err, f"{words} fails there", done)
 
 
+def absent_holder(checks: support.Checks, place: support.Place) -> None:
+    a, b = place.node("a"), place.node("b")
+    here = Path(place.path("here"))
+    do(a, "space", "create", "lab")
+    do(b, "space", "join", do(a, "space", "invite", "lab").one()["ticket"])
+    do(b, "content", "want", "lab", "ask")
+    do(a, "folder", "add", "lab", here, "--collection", "data")
+    assert a.start() and b.start(peers=[a.address()])
+
+    def add(name: str) -> None:
+        (here / name).write_bytes(os.urandom(5000))
+        do(a, "folder", "sync", "lab")
+        do(a, "wait", "lab", "--peers", "1")
+
+    add("one")
+    do(b, "tag", "lab", "v1")
+    add("two")
+    a.stop()
+    before = do(b, "put", "lab", "data", "k", "v").one()["version"]
+    for words in (), ("--at", before):
+        done = b.run("tag", "lab", "v2", *words)
+        checks.that(done.code == 1 and "data/two" in done.err, "nobody has a file", done)
+    checks.equal(do(b, "wait", "lab").one()["version"], before, "no tag was written meanwhile")
+    do(b, "tag", "lab", "v2", "--anyway")  # As if the call had been killed after its write.
+    done = b.run("tag", "lab", "v2")
+    checks.that(done.code != 0 and "data/two" in done.err, "a repeat checks the files", done)
+
+
 def test(checks: support.Checks) -> None:
     def run(case: str) -> None:
         with support.Place(f"folder-results-{case}") as place:
             globals()[case](checks, place)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(run, sys.argv[1:] or ["mapped_file", "programs", "peers"]))
+        list(pool.map(run, sys.argv[1:] or ["mapped_file", "programs", "peers", "absent_holder"]))
 
 
 if __name__ == "__main__":

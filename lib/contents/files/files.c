@@ -459,34 +459,99 @@ static meshsync_status files_check_shared(meshsync_space *space, struct msy_tag_
                           meshsync_strerror(status));
 }
 
+/* A space that shows no sign of files does not pay for reading all its data. */
+static meshsync_status files_find_any(meshsync_space *space, bool *has_files)
+{
+    *has_files = space->node->simulation == NULL && msy_files_space_exists(space);
+    return *has_files || space->node->simulation != NULL || space->local ||
+                   msy_node_may_block(space->node, true, NULL) != MESHSYNC_OK
+               ? MESHSYNC_OK
+               : msy_references_sample(space, has_files);
+}
+
+/* Spares a tag that will be refused the copying of files. */
+static bool files_has_tag(meshsync_space *space, const char *name)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_tag tag;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_find(txn, msy_space_in(txn, space->number), msy_key_name(name), &tag);
+        msy_node_end_read(txn);
+    }
+    return status == MESHSYNC_OK;
+}
+
+/* Finds the files that would make a tag fail, while nobody can see the tag yet. */
+static meshsync_status files_prepare_tag(meshsync_space *space, const struct msy_new_tag *tag,
+                                         struct msy_tag_risks *risks, bool *has_files,
+                                         meshsync_error *error)
+{
+    if (tag->result != NULL && msy_files_space_exists(space) && files_has_tag(space, tag->name)) {
+        *has_files = space->node->simulation == NULL;
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = tag->is_current ? files_commit(space, risks, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && tag->is_current) {
+        status = files_check_shared(space, risks, error);
+    }
+    if (status != MESHSYNC_OK || tag->result == NULL) {
+        return status;
+    }
+    status = files_find_any(space, has_files);
+    if (status == MESHSYNC_OK && *has_files && tag->must_be_whole && risks->count == 0) {
+        status = msy_tag_risks_foresee(space, tag->version, risks);
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "no tag was made, because its files were not checked: %s",
+                          meshsync_strerror(status));
+}
+
+/* Has the files of a written tag copied out of folders. A NULL `risks` skips the check. */
+static meshsync_status files_finish_tag(meshsync_space *space, const char *name,
+                                        struct msy_tag_risks *risks)
+{
+    const meshsync_status status = space->node->simulation == NULL && msy_files_space_exists(space)
+                                       ? files_secure(space)
+                                       : MESHSYNC_OK;
+    if (risks == NULL || (status != MESHSYNC_OK && status != MESHSYNC_E_DISK_FULL)) {
+        return status;
+    }
+    const meshsync_status found = msy_tag_risks_find(space, name, risks);
+    return status == MESHSYNC_OK ? found : status;
+}
+
+/* The call that wrote the tag may have been killed, so a repeat finishes its work. */
+static meshsync_status files_repeat_tag(meshsync_space *space, const char *name,
+                                        struct msy_tag_risks *risks, meshsync_error *error)
+{
+    const meshsync_status status = files_finish_tag(space, name, risks);
+    return status == MESHSYNC_OK && risks->count == 0
+               ? MESHSYNC_E_EXISTS
+               : msy_fail(error, MESHSYNC_E_EXISTS,
+                          "tag \"%.64s\" exists, but may lack files: delete it, or bring them "
+                          "back: %.120s",
+                          name, risks->count > 0 ? risks->names : meshsync_strerror(status));
+}
+
 static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag *tag,
                                  meshsync_error *error)
 {
     struct msy_tag_risks risks = {.count = 0};
-    meshsync_status status = tag->is_current ? files_commit(space, &risks, error) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && tag->is_current) {
-        status = files_check_shared(space, &risks, error);
-    }
+    bool has_files = false;
+    meshsync_status status = files_prepare_tag(space, tag, &risks, &has_files, error);
     if (tag->result != NULL) { /* The write may refuse because of these files. */
         msy_tag_risks_report(&risks, tag->result);
     }
     status = status == MESHSYNC_OK ? tag->write(space, tag->user, error) : status;
-    if (status != MESHSYNC_OK || space->node->simulation != NULL) {
+    if (status == MESHSYNC_E_EXISTS && has_files) {
+        return files_repeat_tag(space, tag->name, &risks, error);
+    }
+    if (status != MESHSYNC_OK) {
         return status;
     }
-    /* A space that shows no sign of files does not pay for reading all its data. */
-    bool has_files = msy_files_space_exists(space);
-    if (has_files) {
-        status = files_secure(space);
-    } else if (tag->result != NULL && !space->local &&
-               msy_node_may_block(space->node, true, NULL) == MESHSYNC_OK) {
-        status = msy_references_sample(space, &has_files);
-    }
-    if (has_files && tag->result != NULL &&
-        (status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL)) {
-        const meshsync_status found = msy_tag_risks_find(space, tag->name, &risks);
-        status = status == MESHSYNC_OK ? found : status;
-    }
+    status = files_finish_tag(space, tag->name, has_files ? &risks : NULL);
     if (tag->result != NULL) {
         msy_tag_risks_report(&risks, tag->result);
     }

@@ -303,6 +303,23 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
     return status;
 }
 
+/* True if this node keeps a content in its store, or with `is_untagged` would once it is tagged. */
+static meshsync_status holders_is_kept_here(struct msy_files_space *own,
+                                            const struct msy_cstore_info *info, bool is_untagged,
+                                            uint8_t *is_kept)
+{
+    struct msy_policy_verdict verdict;
+    const bool is_here =
+        info->is_stored || msy_cold_space_lists(own, info) || (is_untagged && info->is_local);
+    *is_kept = is_here && (info->flags & MSY_CSTORE_KEEP) != 0;
+    if (*is_kept != 0 || !is_here || !is_untagged) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_policy_judge(own, &info->root, &verdict);
+    *is_kept = verdict.want == MESHSYNC_WANT_ALL;
+    return status;
+}
+
 meshsync_status msy_holders_find_kept(struct msy_files_space *own,
                                       const struct msy_files_request *request,
                                       struct msy_files_kept *kept)
@@ -310,7 +327,10 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
     struct msy_transfer_peer peer;
     struct msy_content_root root;
     struct msy_cursor in;
-    struct survey *survey = survey_new(own, MSY_TRANSFER_RETAINS, 1);
+    bool is_live[sizeof kept->is_kept] = {false};
+    const bool is_untagged = (request->flags & MSY_FILES_UNTAGGED) != 0;
+    struct survey *survey =
+        survey_new(own, is_untagged ? MSY_TRANSFER_KEEPS : MSY_TRANSFER_RETAINS, 1);
     if (survey == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -321,9 +341,10 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
          status == MESHSYNC_OK && i < sizeof kept->is_kept && msy_root_read(&in, &root); i++) {
         struct msy_cstore_info info;
         status = msy_cstore_info(own->store, &root, &info);
-        kept->is_kept[i] = status == MESHSYNC_OK &&
-                           (info.is_stored || msy_cold_space_lists(own, &info)) &&
-                           (info.flags & MSY_CSTORE_KEEP) != 0;
+        is_live[i] = status == MESHSYNC_OK && info.is_live;
+        status = status == MESHSYNC_OK
+                     ? holders_is_kept_here(own, &info, is_untagged, &kept->is_kept[i])
+                     : status;
         asks = asks && survey_ask(own, survey, &root) == MESHSYNC_OK; /* The caller asks again. */
     }
     kept->has_sources = !msy_follower_is_idle(own) ||
@@ -331,7 +352,9 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
                         msy_transfer_peer(own->files->transfer, own->space->number, 0, &peer);
     status = status == MESHSYNC_OK ? survey_await(own, survey, &request->progress) : status;
     for (uint32_t i = 0; i < survey->count; i++) {
-        kept->is_kept[i] |= survey->copies[i] > 0;
+        /* No peer promises to keep a replaced content until a tag has it. */
+        kept->is_kept[i] |=
+            survey->copies[i] > 0 || (is_untagged && !is_live[i] && survey->has_holder[i]);
     }
     survey_free(own, survey);
     return status;

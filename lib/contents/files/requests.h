@@ -62,7 +62,8 @@ enum msy_files_request_flag {
     MSY_FILES_HINT = 256,     /* DEMAND: fetch in the background, like bytes that are read ahead. */
     MSY_FILES_RETAINED = 512, /* COPIES: only contents that this node retains outside folders. */
     MSY_FILES_PROMISED = 1024, /* With RETAINED: only those that it has added or taken over. */
-    MSY_FILES_WANTED = 2048    /* COPIES: only contents that are here, and that peers want. */
+    MSY_FILES_WANTED = 2048,   /* COPIES: only contents that are here, and that peers want. */
+    MSY_FILES_UNTAGGED = 4096  /* KEPT: also count the copies that a new tag would secure. */
 };
 
 struct msy_files_added {

@@ -28,6 +28,7 @@ struct risks_search {
     struct msy_reference_difference scan;
     struct msy_kept_tag kept; /* Loses its name once a file is not kept here. */
     struct msy_packs *packs;  /* NULL unless the space has a storage that answers. */
+    bool is_untagged;         /* The tag is not written yet. */
     bool has_asked, has_given_up, has_tried_storage;
     size_t count;
     uint8_t roots[MSY_TAG_RISKS_BATCH][MSY_ROOT_BYTES];
@@ -96,10 +97,12 @@ static bool risks_is_in_storage(struct risks_search *search, size_t index)
 }
 
 /* Asks about the gathered files, and leaves those that are not kept. */
-static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, bool *has_sources)
+static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, bool is_untagged,
+                                 bool *has_sources)
 {
     const struct msy_files_request request = {
         .op = MSY_FILES_KEPT,
+        .flags = is_untagged ? MSY_FILES_UNTAGGED : 0,
         .number = asks_peers,
         .wait_ms = MSY_FILES_SLICE_MS,
         .data = msy_bytes(search->roots, search->count * MSY_ROOT_BYTES),
@@ -134,8 +137,9 @@ static uint64_t risks_patience_ms(const struct risks_search *search)
 static meshsync_status risks_settle(struct risks_search *search)
 {
     bool has_sources = false;
-    meshsync_status status =
-        search->count > 0 ? risks_ask(search, false, &has_sources) : MESHSYNC_OK;
+    meshsync_status status = search->count > 0
+                                 ? risks_ask(search, false, search->is_untagged, &has_sources)
+                                 : MESHSYNC_OK;
     uint64_t moved_ms = msy_clock_mono_ms();
     for (int i = 0;
          status == MESHSYNC_OK && search->count > 0 && has_sources && !search->has_given_up; i++) {
@@ -145,7 +149,10 @@ static meshsync_status risks_settle(struct risks_search *search)
         }
         search->has_asked = true;
         status = msy_content_call_tick(&search->call);
-        status = status == MESHSYNC_OK ? risks_ask(search, true, &has_sources) : status;
+        /* One question finds the copies in folders, and the other those that await a hand-over. */
+        const bool is_untagged = search->is_untagged && i % 2 == 0;
+        status =
+            status == MESHSYNC_OK ? risks_ask(search, true, is_untagged, &has_sources) : status;
         moved_ms = search->count < before ? msy_clock_mono_ms() : moved_ms;
         search->has_given_up = msy_clock_mono_ms() - moved_ms >= risks_patience_ms(search);
     }
@@ -205,10 +212,9 @@ static void risks_exchange_kept(struct risks_search *search, bool sets)
 
 /* Skips the files of the kept tag, and makes the new tag the candidate to replace it. */
 static meshsync_status risks_narrow(struct risks_search *search, const struct msy_view *view,
-                                    const char *name)
+                                    const struct msy_tag *tag)
 {
     struct msy_kept_tag *kept = &search->kept;
-    struct msy_tag tag;
     struct msy_tag other;
     uint8_t id[MSY_TAG_ID_BYTES];
     risks_exchange_kept(search, false);
@@ -219,18 +225,55 @@ static meshsync_status risks_narrow(struct risks_search *search, const struct ms
         is_known = memcmp(id, kept->id, sizeof id) == 0 &&
                    (other.lists_excluded || !msy_store_has_excluded(view->txn));
     }
-    const meshsync_status status = msy_tag_resolve(view->txn, view->space, name, &tag, NULL);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    msy_tag_id(&tag, kept->id);
-    memcpy(kept->name, tag.name, sizeof kept->name);
-    return msy_references_compare(&search->scan, view->txn, view->space, &tag,
+    msy_tag_id(tag, kept->id);
+    memcpy(kept->name, tag->name, sizeof kept->name);
+    return msy_references_compare(&search->scan, view->txn, view->space, tag,
                                   is_known ? &other : NULL);
 }
 
-meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
-                                   struct msy_tag_risks *risks)
+/* The same for the tag that the current state would get. */
+static meshsync_status risks_narrow_current(struct risks_search *search,
+                                            const struct msy_view *view)
+{
+    struct msy_tag draft = {.name = ""};
+    struct msy_buf tips;
+    struct msy_cursor in;
+    uint64_t entries = 0;
+    msy_buf_init(&tips, &search->call.space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    meshsync_status status = msy_cut_write(view->txn, view->space, UINT64_MAX, &tips);
+    status = status == MESHSYNC_OK
+                 ? msy_collections_digest(view->txn, view->space, draft.digest, &entries)
+                 : status;
+    msy_cursor_init(&in, msy_buf_bytes(&tips));
+    if (status == MESHSYNC_OK && msy_cut_parse_tips(&in, &draft.tips)) {
+        status = risks_narrow(search, view, &draft);
+    }
+    msy_buf_fini(&tips);
+    return status;
+}
+
+static meshsync_status risks_scan(struct risks_search *search, meshsync_snapshot *snapshot,
+                                  const char *version)
+{
+    struct msy_view *view = &snapshot->view;
+    struct msy_tag tag;
+    meshsync_status status = MESHSYNC_OK;
+    msy_paths_reset(&search->scan.paths, true);
+    if (version == NULL) {
+        status = risks_narrow_current(search, view);
+    } else if (msy_tag_resolve(view->txn, view->space, version, &tag, NULL) == MESHSYNC_OK) {
+        status = risks_narrow(search, view, &tag);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_call_tick(&search->call)) == MESHSYNC_OK) {
+        msy_store_release(snapshot->txn, 0);
+        status = msy_references_scan_difference(&search->scan, view, risks_visit, search);
+    }
+    return status;
+}
+
+static meshsync_status risks_find(meshsync_space *space, const char *version, bool is_untagged,
+                                  struct msy_tag_risks *risks)
 {
     meshsync_snapshot *snapshot = NULL;
     struct risks_search *search = msy_new(&space->node->alloc, sizeof *search);
@@ -238,28 +281,25 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
         return MESHSYNC_E_NO_MEMORY;
     }
     search->risks = risks;
+    search->is_untagged = search->has_asked = is_untagged;
     msy_paths_init(&search->scan.paths, &space->node->alloc);
     meshsync_status status =
         msy_content_call_begin(&search->call, (meshsync_space *)space->handle, NULL, 0);
     if (status == MESHSYNC_OK) { /* risks_ask() meets any failure again. */
         (void)msy_files_acquire(space, false, &search->own, NULL);
     }
-    status = status == MESHSYNC_OK ? msy_references_open(space, tag, &snapshot) : status;
+    status = status == MESHSYNC_OK ? msy_references_open(space, version, &snapshot) : status;
     if (status == MESHSYNC_OK) {
-        status = risks_narrow(search, &snapshot->view, tag);
-        while (status == MESHSYNC_OK &&
-               (status = msy_content_call_tick(&search->call)) == MESHSYNC_OK) {
-            msy_store_release(snapshot->txn, 0);
-            status =
-                msy_references_scan_difference(&search->scan, &snapshot->view, risks_visit, search);
-        }
+        status = risks_scan(search, snapshot, version);
         msy_snapshot_free(snapshot);
+    } else if (is_untagged && (msy_references_unreadable(status) || status == MESHSYNC_E_INVALID)) {
+        status = MESHSYNC_OK; /* Writing the tag names the cause. */
     } else if (msy_references_unreadable(status)) {
         msy_tag_risks_add(risks, "*", "*", "this node cannot read the tag");
         status = MESHSYNC_OK;
     }
     status = status == MESHSYNC_E_END ? risks_settle(search) : status;
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !is_untagged) {
         risks_exchange_kept(search, true);
     }
     msy_paths_fini(&search->scan.paths);
@@ -268,4 +308,16 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
     status = msy_content_call_end(&search->call, status, "tagging", NULL);
     msy_free(&space->node->alloc, search, sizeof *search);
     return status;
+}
+
+meshsync_status msy_tag_risks_foresee(meshsync_space *space, const char *version,
+                                      struct msy_tag_risks *risks)
+{
+    return risks_find(space, version, true, risks);
+}
+
+meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
+                                   struct msy_tag_risks *risks)
+{
+    return risks_find(space, tag, false, risks);
 }

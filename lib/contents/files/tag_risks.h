@@ -12,6 +12,10 @@ struct msy_tag_risks {
     uint64_t count, named;
     char names[1792];
 };
+/* Before a version (NULL is the current one) is tagged, adds its files of which no reachable node
+ * has a copy that the tag would secure. Adds none if the version cannot be read. */
+meshsync_status msy_tag_risks_foresee(meshsync_space *space, const char *version,
+                                      struct msy_tag_risks *risks);
 /* Adds the tag's files that neither this node nor a reachable one keeps in its content store. */
 meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
                                    struct msy_tag_risks *risks);

@@ -319,20 +319,7 @@ static meshsync_status tag_commit(meshsync_space *space, const void *user, meshs
                : status;
 }
 
-/* Spares a tag that will be refused the copying of files. */
-static bool tag_name_is_taken(meshsync_space *space, const char *name)
-{
-    struct msy_store_txn *txn = NULL;
-    struct msy_tag tag;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, NULL);
-    if (status == MESHSYNC_OK) {
-        status = msy_tag_find(txn, msy_space_in(txn, space->number), msy_key_name(name), &tag);
-        msy_node_end_read(txn);
-    }
-    return status == MESHSYNC_OK;
-}
-
-/* Nodes secure the files of a tag only once it exists, so a tag that then fails is deleted. */
+/* Every file had a copy before the write, but one can be lost until it has left its folder. */
 static meshsync_status tag_retract(meshsync_space *handle, const char *name, meshsync_status status,
                                    meshsync_error *error)
 {
@@ -366,8 +353,9 @@ static meshsync_status tag_create(meshsync_space *handle, struct tag_spec spec,
         return status;
     }
     const struct msy_new_tag tag = {.name = spec.name,
-                                    .is_current = spec.version == NULL &&
-                                                  !tag_name_is_taken(space, spec.name),
+                                    .version = spec.version,
+                                    .must_be_whole = !spec.is_anyway,
+                                    .is_current = spec.version == NULL,
                                     .write = tag_commit,
                                     .user = &spec,
                                     .result = spec.result};

@@ -17,7 +17,9 @@ struct msy_files_usage {
 /* A tag that is to be created. */
 struct msy_new_tag {
     const char *name;
-    bool is_current; /* It names the current state, so the folders are committed first. */
+    const char *version; /* NULL is the current state. */
+    bool must_be_whole;  /* Its files are looked for before the write. */
+    bool is_current;     /* It names the current state, so the folders are committed first. */
     meshsync_status (*write)(meshsync_space *space, const void *user, meshsync_error *error);
     const void *user;
     struct meshsync_tag_result *result; /* NULL skips the search for files at risk. */
