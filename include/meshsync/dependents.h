@@ -65,7 +65,8 @@ meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
  * "unsearched" a search that failed.
  *
  * @param erasure  The data to erase, or NULL to list the copies that earlier calls have left. The
- *                 report then has MESHSYNC_HELD_BY_COPY until each is removed or dismissed.
+ *                 call then fails with MESHSYNC_REASON_ERASURE_PENDING, and the report has
+ *                 MESHSYNC_HELD_BY_COPY, until each is removed or dismissed.
  *
  * @threads Any, but not in a callback. Blocks on the disk.
  * @since 0.6

@@ -89,9 +89,12 @@ typedef struct meshsync_erase_report {
  *
  * @param erasure  The data to erase, or NULL to continue earlier erasures and report whether any is
  *                 still pending.
- * @param report   Written only on success. May be NULL.
+ * @param report   Written on success, and with MESHSYNC_REASON_ERASURE_PENDING. May be NULL.
  *
- * @retval MESHSYNC_OK
+ * @retval MESHSYNC_OK             All erasures of the space are complete on this node.
+ * @retval MESHSYNC_E_BUSY         With MESHSYNC_REASON_ERASURE_PENDING: the deletion is committed,
+ *                                 but values remain for the cause in the report. To let the node
+ *                                 finish in the background, accept this reason.
  * @retval MESHSYNC_E_INVALID      An argument is missing or malformed, or a key names a directory
  *                                 without the slash (MESHSYNC_REASON_DIRECTORY).
  * @retval MESHSYNC_E_NOT_FOUND    The collection does not exist, or a path matches nothing

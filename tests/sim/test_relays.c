@@ -8,6 +8,7 @@
 #include <meshsync/sim.h>
 
 #include "archive/bundle_envelope.h"
+#include "base/erase_pending.h"
 #include "courier/admission.h"
 #include "courier/step.h"
 #include "node/control_write.h"
@@ -241,7 +242,8 @@ static void erase(uint32_t at, const char *key)
     const meshsync_path path = api_path(parts, key, NULL);
     const meshsync_erasure erasure = {sizeof erasure,           "r", &path, 1, NULL,
                                       MESHSYNC_ERASE_IF_PRESENT};
-    API_OK(meshsync_erase(sites[at].space, &erasure, NULL, &error));
+    API_OK(
+        msy_erase_allow_pending(meshsync_erase(sites[at].space, &erasure, NULL, &error), &error));
 }
 
 static uint64_t compact(uint32_t at)

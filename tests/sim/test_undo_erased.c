@@ -13,6 +13,7 @@
 
 #include <meshsync/meshsync.h>
 
+#include "base/erase_pending.h"
 #include "sim/cluster.h"
 
 enum { ERASER, UNDOER, THIRD, NODES };
@@ -91,7 +92,7 @@ static void erase(uint32_t node, char *version)
     const meshsync_erasure erasure = {
         .size = sizeof erasure, .collection = collection, .paths = &key, .paths_count = 1};
     meshsync_erase_report report = {.size = sizeof report};
-    OK(meshsync_erase(spaces[node], &erasure, &report, &error));
+    OK(msy_erase_allow_pending(meshsync_erase(spaces[node], &erasure, &report, &error), &error));
     meshsync_token_format(&report.version, version);
 }
 

@@ -48,11 +48,25 @@ static PyObject *erase_paths(struct core_space *space, const meshsync_erasure *e
     if (report.version.len > 0) {
         meshsync_token_format(&report.version, version);
     }
-    return status != MESHSYNC_OK
-               ? core_raise(status, &error)
-               : Py_BuildValue("KsiNs", (unsigned long long)report.values, version,
-                               (int)report.held_by, core_hex(report.device, sizeof report.device),
-                               report.name);
+    if (status != MESHSYNC_OK && meshsync_error_reason(&error) != MESHSYNC_REASON_ERASURE_PENDING) {
+        return core_raise(status, &error);
+    }
+    PyObject *result =
+        Py_BuildValue("KsiNs", (unsigned long long)report.values, version, (int)report.held_by,
+                      core_hex(report.device, sizeof report.device), report.name);
+    if (status == MESHSYNC_OK || result == NULL) {
+        return result;
+    }
+    PyObject *type = NULL, *pending = NULL, *traceback = NULL;
+    (void)core_raise(status, &error);
+    PyErr_Fetch(&type, &pending, &traceback);
+    PyErr_NormalizeException(&type, &pending, &traceback);
+    if (PyObject_SetAttrString(pending, "erased", result) != 0) {
+        PyErr_Clear();
+    }
+    PyErr_Restore(type, pending, traceback);
+    Py_DECREF(result);
+    return NULL;
 }
 
 static PyObject *erase_with_keys(struct core_space *space, meshsync_erasure erasure, PyObject *keys,
@@ -81,7 +95,7 @@ static PyObject *erase_with_keys(struct core_space *space, meshsync_erasure eras
 }
 
 /* erase(space, table or None, tuple of keys, why, flags, dismiss, folder, list for the copies)
- * -> (values, version, held_by, device, name) */
+ * -> (values, version, held_by, device, name), which ErasurePending has as `erased` */
 static PyObject *erase_run(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from . import _core
 from ._arguments import flag, warn
-from ._errors import Error, Invalid
+from ._errors import ErasurePending, Error, Invalid
 from ._file_paths import encoded
 from ._files import Files
 from ._history import converter
@@ -116,7 +116,8 @@ class ErasureMixin(_core.Space):
     """Adds erase() to Space."""
 
     def erase(self, table: str | None = None, *keys: Any, why: str | None = None,
-              if_present: bool = False, only_here: bool = False, dismiss: bool = False) -> Erased:
+              if_present: bool = False, only_here: bool = False, dismiss: bool = False,
+              allow_pending: bool = False) -> Erased:
         """Delete keys and irreversibly destroy all their past values, on all nodes.
 
         The values also disappear from histories, tags and related branches. The result's `copies`
@@ -132,6 +133,10 @@ class ErasureMixin(_core.Space):
             if_present: Accept keys of which this node has no trace, instead of raising NotFound.
             only_here: Spare the related branches.
             dismiss: Without keys, accept the copies that remain, and never list them again.
+            allow_pending: Return the result even if the erasure is not complete on this node.
+
+        Raises:
+            ErasurePending: The deletion is committed, but values remain. `erased` has the result.
         """
         if table is None and keys:
             raise Invalid("keys were given without a table: name the table to erase them from")
@@ -145,11 +150,15 @@ class ErasureMixin(_core.Space):
         rows: list[tuple[str, str, str, str, str]] = []
         flags = (_IF_PRESENT * flag("if_present", if_present)
                  | _ONLY_HERE * flag("only_here", only_here))
-        dismiss = flag("dismiss", dismiss)
+        dismiss, allow_pending = flag("dismiss", dismiss), flag("allow_pending", allow_pending)
         _core.sweep()  # An open snapshot would keep the erased pages.
+        pending = None
         try:
             values, version, held_by, device, name = _core.erase(
                 self, table, keys, why, flags, dismiss, os.fsencode(self.node.path), rows)
+        except ErasurePending as error:
+            pending = error
+            values, version, held_by, device, name = error.erased
         except BaseException:
             log_notes([_note(Dependent(*row)) for row in rows])
             raise
@@ -166,4 +175,7 @@ class ErasureMixin(_core.Space):
         log_notes(notes)
         erased = Erased(values, version, _HOLDERS.get(held_by, device) if held_by else None, name)
         erased.copies = found
+        if pending is not None and not allow_pending:
+            pending.erased = erased
+            raise pending
         return erased

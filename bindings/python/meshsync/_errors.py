@@ -29,6 +29,7 @@ class Reason(enum.IntEnum):
     NO_MATCH = 15
     DIRECTORY = 16
     UNPROVEN = 17
+    ERASURE_PENDING = 18
     NO_TABLE = 20
     NO_COLUMN = 21
     NO_KEY_COLUMN = 22
@@ -119,6 +120,13 @@ class Busy(Error):
     """Too many operations are in progress. Try again later."""
 
 
+class ErasurePending(Busy):
+    """The deletion is committed, but the erased values are not all destroyed yet."""
+
+    erased: Any = None
+    """The Erased that the call would have returned. Its `waits_for` names the cause."""
+
+
 class Timeout(Error, TimeoutError):
     """A wait timed out.
 
@@ -194,6 +202,7 @@ _REMEDIES: dict[Reason | str, str] = {
                     'through that process, pass client=True or client="auto"',
     "EXPIRED": "take another snapshot, or raise snapshot_ms_max in meshsync.open()",
     Reason.VALUE_TOO_LARGE: "use space.files()",
+    Reason.ERASURE_PENDING: "space.erase(). To accept a pending erasure, pass allow_pending=True",
     Reason.STORE_DAMAGED: REPAIR,
     Reason.JOURNAL_DAMAGED: SALVAGE,
     Reason.JOURNAL_NEWER: SALVAGE,
@@ -222,7 +231,8 @@ def of_status(code: int, name: str, errno: int, message: str, reason: int = 0) -
     remedy = _REMEDIES.get(cause or short)
     if remedy and remedy not in message:  # Do not repeat it.
         message = f"{message}: {remedy}"
-    error = _CLASSES.get(short, Error)(message)
+    kind = ErasurePending if cause == Reason.ERASURE_PENDING else _CLASSES.get(short, Error)
+    error = kind(message)
     error.reason = cause
     error.code = code
     error.name = name

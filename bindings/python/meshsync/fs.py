@@ -766,10 +766,10 @@ class MeshFileSystem(PlansReads):
                 warn("maxdepth has no effect without recursive=True")
         self._delete(self._files_of(path, recursive, maxdepth))
 
-    def erase(self, path: str, why: str | None = None) -> Erased:
+    def erase(self, path: str, why: str | None = None, *, allow_pending: bool = False) -> Erased:
         """Delete a file and irreversibly destroy all its versions, on all nodes.
 
-        The file may already be deleted. See Space.erase() for `why` and the result.
+        The file may already be deleted. See Space.erase() for the options and the result.
         """
         at = self._path(path)
         self._check_writable(at, erases=True)
@@ -787,8 +787,9 @@ class MeshFileSystem(PlansReads):
         if parts is None:
             raise _missing(at)
         # The manifests go last, because repeating an interrupted call needs them.
-        values = space.erase(at.table, *parts, why=why, if_present=True).values if parts else 0
-        erased = space.erase(at.table, at.stored_key, why=why)
+        values = space.erase(at.table, *parts, why=why, if_present=True,
+                             allow_pending=True).values if parts else 0
+        erased = space.erase(at.table, at.stored_key, why=why, allow_pending=allow_pending)
         total = erased._replace(values=erased.values + values)
         total.copies = erased.copies
         return total

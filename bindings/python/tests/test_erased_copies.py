@@ -147,7 +147,7 @@ def test_a_store_that_was_set_aside_is_listed_and_kept(node, space):
     for file in files:
         file.write_text(MARK)
     copies = space.erase("people", "ann").copies
-    assert space.erase().waits_for == "damaged"
+    assert space.erase(allow_pending=True).waits_for == "damaged"
     assert all(file.exists() for file in files)
     shell(*(one.command for one in copies if one.kind == "damaged"))
     assert not any(file.exists() for file in files) and space.erase().waits_for is None
@@ -167,7 +167,12 @@ def test_a_reader_in_another_process_keeps_its_snapshot(node, space, end):
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as reader, \
             ms.open(node.path, network=False) as owner:
         assert reader.stdout.readline() == "open\n"
-        assert owner.space("lab").erase("t", *values).waits_for == "reader"
+        with pytest.raises(ms.ErasurePending, match="committed.*allow_pending") as pending:
+            owner.space("lab").erase("t", *values)
+        assert pending.value.reason == ms.Reason.ERASURE_PENDING
+        assert (pending.value.erased.values, pending.value.erased.waits_for) == (2, "reader")
+        with pytest.raises(ms.ErasurePending):
+            owner.space("lab").erase()
         if end == "reopen":
             owner.close()
         assert reader.communicate("\n", 120)[0] == f"{len(MARK)} 1000\n"
@@ -281,17 +286,17 @@ def test_a_copy_from_an_offline_device_is_reported(pair, caplog, renames, repeat
         space = node.space("lab")
         space.wait(here.version, timeout=120)
         here.wait(space.version, timeout=120)
-        until(lambda: space.erase().waits_for == "copy")
+        until(lambda: space.erase(allow_pending=True).waits_for == "copy")
         until(lambda: repeats == 1 or "a copy of an erased file remains" in caplog.text)
-        assert len(space.erase().copies) == 1
+        assert len(space.erase(allow_pending=True).copies) == 1
     (command,) = printed(cli(folder, "erase", "lab", code=1))
     assert command.endswith(" erase lab docs new")
-    assert len(here.erase().copies) == 1 + renames  # The known copy is still listed.
+    assert len(here.erase(allow_pending=True).copies) == 1 + renames  # The known copy is still listed.
     here.erase("docs", "new", "known copy")
     with ms.open(folder) as node:
         space = node.space("lab")
         space.wait(here.version, timeout=120)
-        until(lambda: space.erase().waits_for is None)
+        until(lambda: space.erase(allow_pending=True).waits_for is None)
         assert not space.erase().copies and not here.erase().copies
     assert_clean(folder)
 
@@ -309,7 +314,8 @@ def test_histories_hide_a_value_while_its_erasure_waits(pair, tmp_path):
     here.table("t").update({"ann": MARK, "ben": "neighbour"})
     there.wait(here.version, timeout=120)
     here.node.close()
-    assert there.erase("t", "ann").waits_for is not None
+    with pytest.raises(ms.ErasurePending, match="administrator"):
+        there.erase("t", "ann")
     there.table("t")["ann"] = "written later"
     folder, export = there.node.path, tmp_path / "export"
     there.node.close()
@@ -369,7 +375,7 @@ def test_a_tag_hides_a_value_while_its_erasure_waits(pair, compacted):
     if compacted:
         there.compact()
     here.node.close()
-    assert there.erase("people", "ann").waits_for is not None
+    assert there.erase("people", "ann", allow_pending=True).waits_for is not None
     with there.at("v1") as tagged:
         assert list(tagged["people"]) == list("abcde") and "ann" not in tagged["people"]
         assert tagged["people"].columns().rows == 5
@@ -384,7 +390,7 @@ def test_histories_hide_values_while_a_large_erasure_waits(pair):
             here.table("many")[key] = MARK + key
     there.wait(here.version, timeout=120)
     here.node.close()
-    assert there.erase("many", *keys[1:]).waits_for is not None
+    assert there.erase("many", *keys[1:], allow_pending=True).waits_for is not None
     shown = [key for key in keys[::-1] if MARK in repr(list(there.table("many").history(key)))]
     assert shown == keys[:1]
 
@@ -394,10 +400,10 @@ def test_a_checkout_goes_while_its_erasure_waits(pair):
     there.wait(fill(here), timeout=120)
     checkout = Path(there.files("docs").checkout("d"))
     here.node.close()
-    assert there.erase("docs", "d/ann").waits_for is not None and not checkout.exists()
+    assert there.erase("docs", "d/ann", allow_pending=True).waits_for is not None and not checkout.exists()
     there.files("docs").write("d/ann", bytes(10_000))
     checkout = Path(there.files("docs").checkout("d"))
-    assert there.erase().waits_for is not None and checkout.exists()
+    assert there.erase(allow_pending=True).waits_for is not None and checkout.exists()
 
 
 @pytest.mark.parametrize("compacted", [False, True])
@@ -448,7 +454,7 @@ def test_a_copy_that_only_a_peer_remembers(pair, end):
         assert MARK in cli(there.node.path, "history", "lab", "b", "ann").stdout
         assert not here.erase("b", "ann", if_present=True).copies
     there.wait(here.version, timeout=120)
-    until(lambda: there.erase().waits_for is None)
+    until(lambda: there.erase(allow_pending=True).waits_for is None)
     there.node.close()
     assert_clean(there.node.path)
 
@@ -486,7 +492,7 @@ def test_a_dropped_table_with_a_typed_key(node, space, compacted):
     space.drop("t")
     if compacted:
         space.compact(keep=0, force=True)
-    with pytest.raises(ms.NotFound, match="nowhere"):
+    with pytest.raises(ms.NotFound, match=r"\(8\) is nowhere"):
         space.erase("t", 8)
     space.erase("t", 7)
     assert_clean(node.path)
@@ -738,6 +744,6 @@ def test_a_wait_for_files_skips_a_tagged_file_whose_erasure_is_unfinished(tmp_pa
             send(here, b)
             with pytest.raises(ms.Timeout):
                 there.contents.wait(timeout=1)
-            assert here.erase("f", name).waits_for
+            assert here.erase("f", name, allow_pending=True).waits_for
         send(here, b)
         there.contents.wait(timeout=30)

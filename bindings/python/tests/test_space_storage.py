@@ -61,7 +61,7 @@ def test_moved_disk(spaces, tmp_path):
 
 def test_erasure_awaits_each_writer(spaces, caplog):
     here, there = spaces
-    assert here.erase("t", "k").waits_for == there.node.id
+    assert here.erase("t", "k", allow_pending=True).waits_for == there.node.id
     assert here.storage().erasure_pending
     here.revoke(there.node.id, withdraw_tickets=True)
     assert here.erase().waits_for is None and not here.storage().erasure_pending

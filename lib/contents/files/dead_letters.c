@@ -6,6 +6,7 @@
 #include <meshsync/meshsync.h>
 
 #include "base/dead_letter.h"
+#include "base/erase_pending.h"
 #include "node/table_hooks.h"
 
 enum { DEAD_BATCH_KEYS = 32 };
@@ -34,8 +35,10 @@ static meshsync_status dead_flush(struct dead_search *at)
     const meshsync_erasure erasure = {
         sizeof erasure, MSY_CONNECTOR_STATE, at->paths, at->count, NULL, MESHSYNC_ERASE_IF_PRESENT};
     at->count = 0;
-    return erasure.paths_count > 0 ? meshsync_erase(at->local, &erasure, NULL, &at->error)
-                                   : MESHSYNC_OK;
+    return erasure.paths_count > 0
+               ? msy_erase_allow_pending(meshsync_erase(at->local, &erasure, NULL, &at->error),
+                                         &at->error)
+               : MESHSYNC_OK;
 }
 
 static meshsync_status dead_visit(struct dead_search *at, const meshsync_event *event)

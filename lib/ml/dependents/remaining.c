@@ -11,6 +11,7 @@
 
 #include <meshsync/private.h>
 
+#include "base/erase_pending.h"
 #include "ml/dependents/copies.h"
 #include "ml/dependents/published.h"
 #include "ml/dependents/versions.h"
@@ -399,7 +400,8 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
         return status;
     }
     meshsync_error failure = {.status = MESHSYNC_OK};
-    const meshsync_status erased = meshsync_erase(at->space, at->erasure, report, &failure);
+    const meshsync_status erased =
+        msy_erase_allow_pending(meshsync_erase(at->space, at->erasure, report, &failure), &failure);
     at->status = MESHSYNC_OK;
     status = erased == MESHSYNC_OK ? remaining_search(at, NULL) : MESHSYNC_OK;
     /* A failed erasure may have destroyed the values, so the copies are reported all the same. */
@@ -418,7 +420,8 @@ static meshsync_status remaining_check_all(struct remaining *at, meshsync_erase_
 {
     struct remaining_copy copy;
     bool has_any = false;
-    meshsync_status status = meshsync_erase(at->space, NULL, report, at->error);
+    meshsync_status status =
+        msy_erase_allow_pending(meshsync_erase(at->space, NULL, report, at->error), at->error);
     status = status == MESHSYNC_OK ? remaining_search(at, at->erasure) : status;
     status = status == MESHSYNC_OK ? remaining_search(at, NULL) : status;
     status = status == MESHSYNC_OK ? remaining_load(at) : status;
@@ -485,7 +488,5 @@ meshsync_status meshsync_erase_with_copies(meshsync_space *space, const meshsync
     if (status != MESHSYNC_OK && error != NULL) {
         *error = inner;
     }
-    return status == MESHSYNC_OK && report != NULL
-               ? msy_check_write_sized(report, &done, sizeof done, "report", error)
-               : status;
+    return status == MESHSYNC_OK ? msy_erase_conclude(&done, report, error) : status;
 }

@@ -6,6 +6,7 @@
 #include "api/check_arguments.h"
 #include "api/erase_targets.h"
 #include "base/branch_records.h"
+#include "base/erase_pending.h"
 #include "base/internal_collections.h"
 #include "node/storage_hooks.h"
 #include "node/table_hooks.h"
@@ -208,9 +209,7 @@ meshsync_status meshsync_erase(meshsync_space *space, const meshsync_erasure *er
     status = erase_run(space, erasure, &done, msy_check_inner(&inner));
     status = msy_check_forward(status, &inner, "erasing", error);
     msy_progress_leave(&space->node->progress);
-    return status == MESHSYNC_OK && report != NULL
-               ? msy_check_write_sized(report, &done, sizeof done, "report", error)
-               : status;
+    return status == MESHSYNC_OK ? msy_erase_conclude(&done, report, error) : status;
 }
 
 static meshsync_status erase_next(struct msy_store_txn *txn, uint32_t space,

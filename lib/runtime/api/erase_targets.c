@@ -417,14 +417,17 @@ static meshsync_status targets_take_below(struct targets *at)
     return status;
 }
 
-/* Returns the end of a key as text for a message, or "" for one that is not plain ASCII. */
+/* Returns the end of a key as text for a message, or the start of one that is not plain ASCII. */
 static const char *targets_show(meshsync_bytes key, char out[TARGETS_SHOWN_BYTES])
 {
     const size_t len = key.len < TARGETS_SHOWN_BYTES - 8 ? key.len : TARGETS_SHOWN_BYTES - 8;
     const char *text = (const char *)key.data + key.len - len;
     for (size_t i = 0; i < len; i++) {
-        if (text[i] < ' ' || text[i] > '~') {
-            return "";
+        if (text[i] < ' ' || text[i] > '~' || key.data[0] > '~') {
+            char described[64];
+            (void)snprintf(out, TARGETS_SHOWN_BYTES, " (%.44s)",
+                           msy_table_hooks.describe_key(key, described));
+            return out;
         }
     }
     (void)snprintf(out, TARGETS_SHOWN_BYTES, " (%s%.*s)", len < key.len ? "..." : "", (int)len,

@@ -19,6 +19,8 @@ struct msy_table_hooks {
     /* msy_letter_find(). */
     meshsync_status (*find_letter)(meshsync_space *space, const char *collection,
                                    meshsync_bytes key, bool *is_found, meshsync_error *error);
+    /* msy_key_describe(), which writes up to 64 bytes. */
+    const char *(*describe_key)(meshsync_bytes key, char out[64]);
 };
 extern const struct msy_table_hooks msy_table_hooks;
 

@@ -429,4 +429,5 @@ static void sweep_follow(meshsync_space *space)
 const struct msy_table_hooks msy_table_hooks = {.erase = sweep_erase,
                                                 .follow = sweep_follow,
                                                 .is_letter_erased = msy_letter_is_erased,
-                                                .find_letter = msy_letter_find};
+                                                .find_letter = msy_letter_find,
+                                                .describe_key = msy_key_describe};

@@ -61,7 +61,9 @@ meshsync_status dependents_erase(struct cli_context *ctx, const meshsync_erasure
     const meshsync_status status =
         meshsync_erase_with_copies(ctx->space, erasure, &options, report, error);
     free(folder);
-    return status;
+    const bool is_pending =
+        status != MESHSYNC_OK && meshsync_error_reason(error) == MESHSYNC_REASON_ERASURE_PENDING;
+    return is_pending ? MESHSYNC_OK : status; /* The command words the report itself. */
 }
 
 void dependents_warn(const struct dependents *found)

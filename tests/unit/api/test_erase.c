@@ -199,7 +199,7 @@ static void test_a_snapshot_names_its_last_erasure(void **state)
     (void)state;
     api_put(space, "k", "v");
     API_OK(meshsync_snapshot_open(space, &snapshots[0], &error));
-    API_OK(erase_in("r", "k", NULL, &report, &error));
+    API_FAILS(MESHSYNC_E_BUSY, erase_in("r", "k", NULL, &report, &error));
     API_OK(meshsync_snapshot_open(space, &snapshots[1], &error));
     API_OK(meshsync_snapshot_erased(snapshots[0], &version, &error));
     assert_int_equal(version.len, 0);
@@ -340,8 +340,10 @@ static void test_no_byte_remains(void **state)
         write_mixed(round, true);
     }
     API_OK(meshsync_snapshot_open(space, &snapshot, &error));
-    API_OK(erase_in("r", "s/", NULL, &report, &error));
+    assert_int_equal(erase_in("r", "s/", NULL, &report, &error), MESHSYNC_E_BUSY);
+    assert_int_equal(meshsync_error_reason(&error), MESHSYNC_REASON_ERASURE_PENDING);
     assert_int_equal(report.held_by, MESHSYNC_HELD_BY_READER);
+    API_FAILS(MESHSYNC_E_BUSY, meshsync_erase(space, NULL, NULL, &error));
     const meshsync_path path = api_path(parts, "s/71", NULL);
     API_OK(meshsync_get(snapshot, "r", &path, &entry, &error));
     assert_memory_equal(entry.value.bytes.data, "SECRETSECRET", 12);

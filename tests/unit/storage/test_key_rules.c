@@ -169,7 +169,7 @@ static void a_reader_awaits_the_last_search_of_the_packs(void **state)
         (meshsync_revoke)(MESHSYNC_REVOKE_OFFLINE | MESHSYNC_REVOKE_KEEP_TICKETS), &error));
     team.at[0].requests_left = -1;
     API_OK(team_sync(0, MESHSYNC_STORAGE_NO_FILES, &error));
-    API_OK(meshsync_erase(SPACE(2), NULL, &report, &error));
+    API_FAILS(MESHSYNC_E_BUSY, meshsync_erase(SPACE(2), NULL, &report, &error));
     assert_int_equal(report.held_by, MESHSYNC_HELD_BY_STORAGE);
     assert_memory_equal(report.device, team.at[0].id, 32);
     SYNC(0);
