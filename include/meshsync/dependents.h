@@ -61,8 +61,8 @@ meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
  * Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because
  * it cannot search for values that are destroyed. The callback also runs if the erasure fails.
  *
- * Besides the kinds of meshsync_erasure_copies(), "file" is a file in a pushed path, and
- * "unsearched" a search that failed.
+ * Besides the kinds of meshsync_erasure_copies(), "file" is a file in a pushed path, or the source
+ * or a clone of a share, and "unsearched" a search that failed.
  *
  * @param erasure  The data to erase, or NULL to list the copies that earlier calls have left. The
  *                 call then fails with MESHSYNC_REASON_ERASURE_PENDING, and the report has

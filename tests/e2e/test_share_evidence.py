@@ -130,6 +130,40 @@ def single_file(checks, a, b):
     refused(checks, b.run("clone", ticket), "erased the file")
 
 
+def listed(machine, space):
+    answer = machine.run("erase", space, "--json")
+    return answer.code, [one["kind"] for one in json.loads(answer.out)["copies"]]
+
+
+def erased_file(checks, a, b):
+    a.write("m.bin", "SECRET" * 9000)
+    _, ticket = a.serve("m.bin")
+    first_line(b.start("clone", ticket, "m.bin", "--follow"))
+    a.must("erase", "m", "m", "m.bin")
+    checks.that(until(lambda: not (b.home / "m.bin").exists(), 60), "a follower removes its file")
+    checks.equal(listed(a, "m"), (1, ["file"]), "the source is listed")
+    (a.home / "m.bin").unlink()
+    checks.equal(listed(a, "m"), (0, []), "until it is gone")
+
+
+def erased_row(checks, a, b):
+    a.write("t.csv", "id,v\n1,a\n2,b\n3,c\n")
+    _, ticket = a.serve("t.csv", "--key", "id")
+    b.must("clone", ticket, "t.csv")
+    a.must("erase", "t", "t", "1")
+    a.share("t.csv", "--key", "id")
+    b.must("sync")
+    checks.equal([listed(a, "t"), listed(b, "t")], [(1, ["file"])] * 2, "both files are listed")
+    b.must("clone", ticket, "t.csv")
+    checks.equal((listed(b, "t"), b.text("t.csv")), ((0, []), "id,v\n2,b\n3,c\n"), "a new clone")
+    a.must("erase", "t", "--dismiss")
+    a.must("erase", "t", "t", "2")
+    checks.equal(listed(a, "t"), (1, ["file"]), "a dismissal does not cover the next erasure")
+    a.write("t.csv", "id,v\n3,c\n")
+    a.share("t.csv", "--key", "id", "--overwrite")
+    checks.equal(listed(a, "t"), (0, []), "a source that was shared again")
+
+
 def tags(checks, a, b):
     a.write("t.csv", "id,v\n1,a\n")
     shared = json.loads(first_line(a.start("share", "t.csv", "--key", "id", "--json", "--listen",
@@ -204,7 +238,7 @@ def test(checks):
 
     with ThreadPoolExecutor(4) as pool:  # The cases mostly wait.
         list(pool.map(attempt, (suspended, slow_sharer, outage, relayed, rotated, restored,
-                                single_file, tags)))
+                                single_file, erased_file, erased_row, tags)))
 
 
 if __name__ == "__main__":

@@ -12,5 +12,9 @@ meshsync_status msy_copies_report_damaged(struct msy_command *call, const char *
 meshsync_status msy_copies_of_pushed(meshsync_space *space,
                                      const meshsync_dependents_options *options,
                                      meshsync_error *error);
+/* Reports the sources and clones of a shared file or table that are older than an erasure. */
+meshsync_status msy_copies_of_shared(meshsync_space *space,
+                                     const meshsync_dependents_options *options,
+                                     meshsync_error *error);
 
 #endif

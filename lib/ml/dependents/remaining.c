@@ -256,9 +256,15 @@ static meshsync_status remaining_search(struct remaining *at, const meshsync_era
                                                  .found = remaining_collect,
                                                  .interrupt = remaining_poll,
                                                  .user = at};
-    return remaining_note_failure(
-        at, erasure != NULL ? meshsync_erasure_copies(at->space, erasure, &options, at->error)
-                            : msy_copies_of_pushed(at->space, &options, at->error));
+    if (erasure != NULL) {
+        return remaining_note_failure(
+            at, meshsync_erasure_copies(at->space, erasure, &options, at->error));
+    }
+    const meshsync_status status =
+        remaining_note_failure(at, msy_copies_of_pushed(at->space, &options, at->error));
+    return status == MESHSYNC_OK
+               ? remaining_note_failure(at, msy_copies_of_shared(at->space, &options, at->error))
+               : status;
 }
 
 static int32_t remaining_add_path(void *user, const char *collection, const meshsync_path *path)

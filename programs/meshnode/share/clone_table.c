@@ -241,10 +241,41 @@ static int saving_copy(struct sharing *sharing, const meshsync_value *value, int
     return failure != 0 ? saving_fail(sharing, failure) : sharing_check(sharing, status);
 }
 
+/* Removes an unedited clone of a single file that was erased. 'erase' lists one that stays. */
+static void saving_remove_erased(struct sharing *sharing)
+{
+    const meshsync_bytes key = meshsync_bytes_of(sharing->manifest.name);
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    const meshsync_error failure = sharing->error;
+    struct file_record last;
+    struct stat about;
+    uint8_t hash[SHARING_HASH_BYTES];
+    const int fd = open(sharing->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return;
+    }
+    if (meshsync_history_open(sharing->ctx->space, sharing->manifest.collection,
+                              &(meshsync_path){&key, 1}, &history, NULL) == MESHSYNC_OK &&
+        meshsync_history_next(history, &change, NULL) == MESHSYNC_OK && change.erasure &&
+        file_record_read(sharing, &last) == MESHSYNC_OK &&
+        sharing_space(sharing->ctx->node, last.space) == sharing->ctx->space &&
+        fstat(fd, &about) == 0 && sharing_hash(fd, hash) &&
+        memcmp(hash, last.file, sizeof hash) == 0 && saving_is_untouched(sharing->path, &about)) {
+        (void)unlink(sharing->path);
+    }
+    meshsync_history_close(history);
+    (void)close(fd);
+    sharing->error = failure;
+}
+
 static int saving_bytes(struct sharing *sharing, int fd, uint8_t hash[SHARING_HASH_BYTES])
 {
     struct owned_value value = {.memory = NULL};
     const meshsync_status status = source_get_value(sharing, &value);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        saving_remove_erased(sharing);
+    }
     const int code = status == MESHSYNC_OK ? saving_copy(sharing, &value.value, fd, hash)
                                            : sharing_check(sharing, status);
     owned_value_fini(&value);
@@ -381,6 +412,8 @@ int clone_table(struct sharing *sharing, bool *written)
                              ? "csv, tsv, json or jsonl"
                              : NULL;
     int code = output_format_check(sharing->ctx, sharing->path, format);
+    struct msy_share_marks marks;
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, source_mark(sharing, &marks)) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -394,6 +427,9 @@ int clone_table(struct sharing *sharing, bool *written)
     if (code == CLI_EXIT_DONE && io_alive(&sharing->ctx->io) &&
         (is_file || memcmp(before, sharing->manifest.version, sizeof before) == 0)) {
         code = saving_publish(sharing, &file, fd, &now);
+        if (code == CLI_EXIT_DONE) {
+            code = sharing_check(sharing, source_note_copy(sharing, sharing->path, false, &marks));
+        }
         *written = true;
     }
     if (fd >= 0) {

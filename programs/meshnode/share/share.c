@@ -405,13 +405,17 @@ static int share_table(struct sharing *sharing)
     const meshsync_lineage lineage = {.size = sizeof lineage, .job = SHARE_JOB};
     struct mirror mirror = {.begin = share_begin_update, .user = sharing, .lineage = &lineage};
     char *argv[] = {space, table, ctx->args.argv[0]};
-    const int code = import_run(ctx, argv, &mirror);
+    struct msy_share_marks marks;
+    int code = sharing_check(sharing, source_mark(sharing, &marks));
+    code = code == CLI_EXIT_DONE ? import_run(ctx, argv, &mirror) : code;
     mirror_fini(&mirror);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     status = sharing_digest(sharing, table, now.other);
     status = status == MESHSYNC_OK ? file_record_write(sharing, &now) : status;
+    status =
+        status == MESHSYNC_OK ? source_note_copy(sharing, sharing->path, true, &marks) : status;
     return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
 }
 

@@ -56,11 +56,42 @@ bool source_describe(struct msy_shared_file *file)
     return hashed;
 }
 
+meshsync_status source_mark(struct sharing *sharing, struct msy_share_marks *marks)
+{
+    return msy_share_marks_get(sharing->ctx->space, sharing->manifest.collection, marks,
+                               &sharing->error);
+}
+
+meshsync_status source_note_copy(struct sharing *sharing, const char *path, bool is_source,
+                                 const struct msy_share_marks *marks)
+{
+    const uint8_t *id = meshsync_space_id(sharing->ctx->space);
+    struct msy_share_copy last = {.is_source = 0};
+    uint8_t hash[SHARING_HASH_BYTES];
+    (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)path, strlen(path), NULL, 0);
+    const meshsync_bytes key = is_source ? (meshsync_bytes){id, MESHSYNC_SPACE_ID_BYTES}
+                                         : (meshsync_bytes){hash, sizeof hash};
+    const meshsync_status status =
+        local_record_read(sharing, MSY_SHARE_COPY_COLLECTION, key, &last, sizeof last);
+    struct msy_share_copy copy = {.marks = marks != NULL ? *marks : last.marks,
+                                  .is_source = is_source};
+    memcpy(copy.space, id, sizeof copy.space);
+    (void)snprintf(copy.collection, sizeof copy.collection, "%s", sharing->manifest.collection);
+    (void)snprintf(copy.path, sizeof copy.path, "%s", path);
+    return status != MESHSYNC_OK || memcmp(&copy, &last, sizeof copy) == 0
+               ? status
+               : local_record_write(sharing, MSY_SHARE_COPY_COLLECTION, key,
+                                    (meshsync_bytes){(const uint8_t *)&copy, sizeof copy});
+}
+
 meshsync_status source_remember(struct sharing *sharing, const struct msy_shared_file *file)
 {
     const meshsync_bytes key = {meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
-    return local_record_write(sharing, MSY_SHARED_FILE_COLLECTION, key,
-                              (meshsync_bytes){(const uint8_t *)file, sizeof *file});
+    const meshsync_status status = source_note_copy(sharing, file->path, true, NULL);
+    return status != MESHSYNC_OK
+               ? status
+               : local_record_write(sharing, MSY_SHARED_FILE_COLLECTION, key,
+                                    (meshsync_bytes){(const uint8_t *)file, sizeof *file});
 }
 
 meshsync_status source_get_value(struct sharing *sharing, struct owned_value *value)
@@ -104,16 +135,21 @@ meshsync_status source_store(struct sharing *sharing, const struct msy_shared_fi
         return daemon_fail(&sharing->error, MESHSYNC_E_REFUSED,
                            "the file " MSY_SECRETS_KEY_TEXT "; copy it in another way");
     }
-    const meshsync_status status =
-        meshsync_content_add(space, file->path, options, &reference, &sharing->error);
+    struct msy_share_marks marks;
+    meshsync_status status = source_mark(sharing, &marks);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_content_add(space, file->path, options, &reference, &sharing->error);
+    }
     if (status == MESHSYNC_OK && msy_shared_file_problem(file) != NULL) {
         return daemon_fail(&sharing->error, MESHSYNC_E_BUSY,
                            "the file is being written; share it once it is complete");
     }
-    return status != MESHSYNC_OK ? status
-                                 : records_put(space, sharing->manifest.collection,
-                                               meshsync_bytes_of(sharing->manifest.name),
-                                               reference.value, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = records_put(space, sharing->manifest.collection,
+                             meshsync_bytes_of(sharing->manifest.name), reference.value,
+                             &sharing->error);
+    }
+    return status == MESHSYNC_OK ? source_note_copy(sharing, file->path, true, &marks) : status;
 }
 
 bool source_warn(struct cli_context *ctx, meshsync_space *space)

@@ -4,6 +4,7 @@
 #ifndef MESHNODE_SHARE_SOURCE_H
 #define MESHNODE_SHARE_SOURCE_H
 
+#include "base/share_copy.h"
 #include "daemon/daemon.h"
 #include "files/shared_file.h"
 #include "share/sharing.h"
@@ -26,6 +27,11 @@ bool source_is_busy(const char *notice);
 bool source_describe(struct msy_shared_file *file);
 /* Records that the share agrees with the file as it was described. */
 meshsync_status source_remember(struct sharing *sharing, const struct msy_shared_file *file);
+/* Describes the share, before its file is read or written. */
+meshsync_status source_mark(struct sharing *sharing, struct msy_share_marks *marks);
+/* Records the source or a clone for later erasures. Without `marks`, only the path changes. */
+meshsync_status source_note_copy(struct sharing *sharing, const char *path, bool is_source,
+                                 const struct msy_share_marks *marks);
 /* Copies the reference to a single file. Returns E_NOT_FOUND if it was deleted or erased. */
 meshsync_status source_get_value(struct sharing *sharing, struct owned_value *value);
 /* Stores the bytes of a described file as the only key of the share. */
