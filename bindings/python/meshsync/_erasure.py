@@ -27,7 +27,7 @@ class Dependent(NamedTuple):
 
     kind: str
     """Is "branch", "copy", "dropped", "profile", "letter", "published", "source", "damaged",
-    "file" or "unsearched"."""
+    "file", "link", "report" or "unsearched"."""
     space: str
     """The name of its space."""
     table: str
@@ -82,9 +82,8 @@ def log_notes(notes: list[str]) -> None:
 
 
 def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Replace the long paths of files by their keys, and warn of links."""
+    """Replace the long paths of files by their keys."""
     found = list(keys)
-    paths = {key for key in keys if isinstance(key, str)}
     with contextlib.suppress(Error, ValueError):  # Not every table can hold files.
         files = Files(space, table, None)
         for at, path in enumerate(keys):
@@ -93,11 +92,6 @@ def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]
             key = _core.file_key(encoded(path))
             if key not in (None, path) and (path in files or next(files._table.history(key), None)):
                 found[at] = key
-            with contextlib.suppress(Error):  # The text of a long link may not be here.
-                target = None if key is None else files._links(0).resolve(path)
-                if target is not None and not target.error and target.path not in paths:
-                    warn(f"{path!r} leads through a symbolic link to {target.path!r}, which is not "
-                         "erased: pass that path too")
     return tuple(found)
 
 

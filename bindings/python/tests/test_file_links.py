@@ -104,17 +104,23 @@ def test_a_checkout_brings_the_targets_along(space, files, tmp_path):
             files.checkout("out", include=name)
 
 
+def test_an_erased_link_to_a_directory_lists_its_files(space, files):
+    copies = [one for one in space.erase("t", "best").copies if one.kind == "link"]
+    assert [one.command.split()[-1] for one in copies] == ["runs/5/w.bin"]
+
+
 def test_listing_and_deleting_take_a_link_as_itself(space, files):
     assert [file.kind for file in files.list("best")] == [files.info("best").kind] == ["link"]
     assert files.list("best/") == files.list("best/w.bin") == [files.info("best/w.bin")]
     assert "best/w.bin" in files and files.ready("snap/w.bin").size == 5000
     with pytest.raises(ms.FileNotFound, match="runs/5/w"):
         files.delete("best/w.bin")
-    with pytest.warns(ms.ArgumentWarning, match="blobs/big"):
-        space.erase("t", "snap/w.bin")
+    (copy,) = [one for one in space.erase("t", "snap/w.bin").copies if one.kind == "link"]
+    assert copy.command.endswith("blobs/big")
+    assert space.erase(allow_pending=True).waits_for == "copy"
     files.delete("best/", recursive=True)
     assert "best" not in files and "latest/w.bin" in files
-    assert b"'blobs/tiny'" in meshnode(space, "erase", "lab", "t", "snap/c.json").stderr
+    assert b"lab t blobs/tiny" in meshnode(space, "erase", "lab", "t", "snap/c.json").stderr
 
 
 @pytest.mark.parametrize("pattern", ["snap", "alias/*"])

@@ -182,6 +182,19 @@ def test_a_reader_falls_back_at_once(fleet, exchange):
     assert load(reader) == "v9"
 
 
+def test_the_report_of_a_reader_keeps_an_erasure_unfinished(fleet, exchange):
+    office, reader = fleet("reader")
+    office.rollout("prod", "v8", percent=100)
+    exchange(office, reader)
+    fail(reader)
+    exchange(office, reader)
+    for keys in ("meshsync.rollouts", "prod"), ():
+        with pytest.raises(ms.ErasurePending) as pending:
+            office.erase(*keys)
+        assert [one.kind for one in pending.value.erased.copies] == ["report"]
+    assert office.erase(dismiss=True).waits_for is None
+
+
 def test_readers_roll_back_a_fleet_and_gain_no_right(fleet, exchange):
     office, a, b, c = spaces = fleet("reader", "reader", "reader")
     office.rollout("prod", "v8", devices="van-*", max_failures=2)

@@ -11,6 +11,7 @@
 #include <meshsync/profile.h>
 #include <meshsync/workcopy.h>
 
+#include "base/link_walk.h"
 #include "ml/dependents/letters.h"
 #include "ml/dependents/published.h"
 #include "ml/dependents/relatives.h"
@@ -26,7 +27,7 @@ enum {
 };
 
 /* If a path is found twice, the first of these kinds is reported. */
-enum copies_kind { COPIES_EQUAL, COPIES_PROFILE, COPIES_SAME_KEY, COPIES_UNSEEN };
+enum copies_kind { COPIES_EQUAL, COPIES_LINKED, COPIES_PROFILE, COPIES_SAME_KEY, COPIES_UNSEEN };
 
 struct copies_hit {
     struct msy_relative *collection;
@@ -168,6 +169,9 @@ static const char *copies_explain(const struct copies *search, const struct copi
     if (hit->kind == COPIES_EQUAL) {
         kind = "copy";
         text = "has or had the same file or value";
+    } else if (hit->kind == COPIES_LINKED) {
+        kind = "link";
+        text = "still has a file to which an erased symbolic link led";
     } else if (hit->kind == COPIES_PROFILE) {
         kind = "profile";
         text = "has or had a profile of the same columns, which may contain the values";
@@ -534,6 +538,93 @@ meshsync_status msy_copies_report_damaged(struct msy_command *call, const char *
     return status;
 }
 
+/* ---- The targets of links ---- */
+
+struct copies_links {
+    struct msy_versions at;
+    meshsync_snapshot *snapshot;
+    meshsync_status status;
+    struct msy_link_walk walk;
+};
+
+static enum msy_walk_step copies_look(void *user, struct msy_link_walk *walk)
+{
+    struct copies_links *links = user;
+    meshsync_error *error = links->at.call->error;
+    const meshsync_content_options local = {.size = sizeof local, .flags = MESHSYNC_CONTENT_LOCAL};
+    meshsync_content_description file = {.size = sizeof file};
+    meshsync_content *content = NULL;
+    meshsync_entry entry;
+    uint8_t bytes[MESHSYNC_FILE_KEY_BYTES_MAX];
+    meshsync_bytes key = {bytes, 0};
+    if (meshsync_file_key(walk->path, bytes, &key.len, NULL) != MESHSYNC_OK) {
+        return MSY_WALK_STOP;
+    }
+    meshsync_snapshot_release(links->snapshot);
+    if (meshsync_get(links->snapshot, links->at.collection->name, &(meshsync_path){&key, 1}, &entry,
+                     NULL) != MESHSYNC_OK ||
+        (meshsync_content_describe(&entry.value, &file, NULL) == MESHSYNC_OK &&
+         file.kind == MESHSYNC_CONTENT_DIRECTORY)) {
+        return MSY_WALK_ENTER;
+    }
+    if (file.kind != MESHSYNC_CONTENT_SYMLINK) {
+        links->status =
+            walk->links > 0 ? copies_add(&links->at, entry.key, COPIES_LINKED) : MESHSYNC_OK;
+        return MSY_WALK_STOP;
+    }
+    links->status = meshsync_content_open(links->at.space, &entry.value, &local, &content, error);
+    if (links->status == MESHSYNC_OK) {
+        links->status = meshsync_content_read(content, 0, walk->target, sizeof walk->target,
+                                              &walk->target_len, error);
+    }
+    meshsync_content_close(content);
+    return links->status == MESHSYNC_OK ? MSY_WALK_FOLLOW : MSY_WALK_STOP;
+}
+
+static meshsync_status copies_add_directory(struct copies_links *links)
+{
+    meshsync_error *error = links->at.call->error;
+    const meshsync_scan_options below = {.size = sizeof below,
+                                         .prefix = msy_bytes(links->walk.path, links->walk.len)};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status =
+        meshsync_scan_open(links->snapshot, links->at.collection->name, &below, &scan, error);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
+        status = copies_add(&links->at, entry.key, COPIES_LINKED);
+    }
+    meshsync_scan_close(scan);
+    return msy_versions_ended(status);
+}
+
+/* Other paths may share a target, so it is listed and not erased. */
+static meshsync_status copies_find_targets(struct copies *search)
+{
+    const struct msy_relative *erased = search->relatives.erased;
+    if (erased->info.type != MESHSYNC_REGISTER || erased->info.dropped) {
+        return MESHSYNC_OK;
+    }
+    struct copies_links *links = calloc(1, sizeof *links);
+    if (links == NULL) {
+        return msy_ml_no_memory(search->call.error);
+    }
+    links->at = copies_walk(search, erased);
+    meshsync_status status =
+        meshsync_snapshot_open(erased->space, &links->snapshot, search->call.error);
+    for (size_t i = 0; i < search->paths_count && status == MESHSYNC_OK; i++) {
+        const meshsync_bytes key = search->paths[i].parts[0];
+        const enum msy_walk_end end =
+            key.len > 0 ? msy_walk_links(&links->walk, key.data, key.len, copies_look, links)
+                        : MSY_WALK_NO_PATH;
+        status = end == MSY_WALK_DONE && links->walk.links > 0 ? copies_add_directory(links)
+                                                               : links->status;
+    }
+    meshsync_snapshot_close(links->snapshot);
+    free(links);
+    return status;
+}
+
 /* ---- Pushed paths ---- */
 
 struct copies_pushed {
@@ -618,6 +709,7 @@ static meshsync_status copies_search(struct copies *search, const meshsync_space
     status = status == MESHSYNC_OK ? copies_find_unseen(search) : status;
     status = status == MESHSYNC_OK && search->has_files ? copies_find_files(search) : status;
     status = status == MESHSYNC_OK ? copies_find_profiles(search) : status;
+    status = status == MESHSYNC_OK ? copies_find_targets(search) : status;
     /* After a failure, the copies that were found are still worth knowing. */
     const meshsync_status reported =
         status != MESHSYNC_E_CANCELLED ? copies_report(search) : status;

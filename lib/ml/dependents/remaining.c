@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <meshsync/fleet.h>
 #include <meshsync/private.h>
 
 #include "base/erase_pending.h"
@@ -267,6 +268,31 @@ static meshsync_status remaining_search(struct remaining *at, const meshsync_era
                : status;
 }
 
+/* A reader reports in a control record, which cannot be redacted. */
+static meshsync_status remaining_search_reports(struct remaining *at, meshsync_bytes alias)
+{
+    char topic[MESHSYNC_TOPIC_BYTES_MAX], text[MESHSYNC_REPORT_BYTES_MAX], reason[MSY_REASON_BYTES];
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = MESHSYNC_OK;
+    (void)snprintf(topic, sizeof topic, MSY_ROLLOUTS "/%.*s", (int)alias.len,
+                   (const char *)alias.data);
+    while ((status = meshsync_access_next(at->space, &access, at->error)) == MESHSYNC_OK &&
+           (status = meshsync_report_at(at->space, access.device, topic, 0, text, at->error)) ==
+               MESHSYNC_E_END) {
+    }
+    if (status != MESHSYNC_OK) {
+        return remaining_note_failure(at, msy_versions_ended(status));
+    }
+    (void)snprintf(reason, sizeof reason,
+                   "the logs keep readers' reports on %.100s until each reader has reported again "
+                   "and each node has run 'space compact'; dismiss this copy then",
+                   topic);
+    const char *space = meshsync_space_name(at->space);
+    return remaining_append(
+        at, &at->found,
+        (const char *[]){"report", space != NULL ? space : "", MSY_ROLLOUTS, "", reason, "", "0"});
+}
+
 static int32_t remaining_add_path(void *user, const char *collection, const meshsync_path *path)
 {
     struct remaining *at = user;
@@ -310,6 +336,7 @@ static bool remaining_is_tracked(const struct remaining *at, const struct remain
     }
     return remaining_is(copy, REMAINING_KIND, "published") ||
            remaining_is(copy, REMAINING_KIND, "unsearched") ||
+           remaining_is(copy, REMAINING_KIND, "report") ||
            (copy->path.parts_count > 0 && !remaining_is(copy, REMAINING_KIND, "source"));
 }
 
@@ -397,6 +424,11 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
     if (status == MESHSYNC_OK && !msy_collection_is_reserved(expanded.collection)) {
         status = remaining_search(at, &expanded);
     }
+    const bool of_rollouts = strcmp(expanded.collection, MSY_ROLLOUTS) == 0;
+    for (size_t i = 0; status == MESHSYNC_OK && of_rollouts && i < at->paths_count; i++) {
+        status = remaining_search_reports(at, at->paths[i].parts[0]);
+    }
+    const bool has_reports = of_rollouts && at->found.len > 0;
     if (status == MESHSYNC_OK && remaining_has_tracked(at)) {
         status = remaining_update(at, remaining_store_found);
         /* An erasure is one way to free a full disk. The caller still gets the list. */
@@ -408,6 +440,9 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
     meshsync_error failure = {.status = MESHSYNC_OK};
     const meshsync_status erased =
         msy_erase_allow_pending(meshsync_erase(at->space, at->erasure, report, &failure), &failure);
+    if (has_reports && report->held_by == MESHSYNC_HELD_BY_NOTHING) {
+        report->held_by = MESHSYNC_HELD_BY_COPY; /* These are the erased values themselves. */
+    }
     at->status = MESHSYNC_OK;
     status = erased == MESHSYNC_OK ? remaining_search(at, NULL) : MESHSYNC_OK;
     /* A failed erasure may have destroyed the values, so the copies are reported all the same. */

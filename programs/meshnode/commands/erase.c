@@ -5,11 +5,9 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "base/internal_collections.h"
 #include "commands.h"
 #include "commands/space_storage.h"
 #include "connect/letters_erase.h"
-#include "files/links.h"
 #include "lookup.h"
 #include "ml/dependents.h"
 #include "print.h"
@@ -96,7 +94,6 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
         return code;
     }
     struct dependents copies = {.ctx = ctx};
-    const bool reports = erasure != NULL && strcmp(erasure->collection, MSY_ROLLOUTS) == 0;
     const meshsync_status status = dependents_erase(ctx, erasure, &copies, &report, &error);
     dependents_warn(&copies);
     if (status != MESHSYNC_OK && meshsync_error_reason(&error) == MESHSYNC_REASON_NO_MATCH) {
@@ -111,10 +108,6 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
         ctx->error_members = NULL;
         json_decref(copies.list);
         return code;
-    }
-    if (reports) {
-        cli_warn(ctx, "a reader's report stays in each node's log until that reader has reported "
-                      "again and the node has run 'space compact'");
     }
     if (space_storage_exists(space)) {
         cli_warn(ctx,
@@ -233,7 +226,6 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
         status = key_from_text(&tables, argv[1], cli_bytes(&ctx->args, argv[2 + i]), KEY_WHOLE,
                                &keys[i]);
         erase_long_path(argv[2 + i], &keys[i]);
-        links_warn_of_erasure(ctx, argv[1], argv[2 + i]);
     }
     code = status == MESHSYNC_OK ? code : cli_error(ctx, status, &tables.error);
     for (size_t i = 0; i < fields_count && code == CLI_EXIT_DONE; i++) {

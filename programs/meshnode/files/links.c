@@ -18,8 +18,7 @@ enum {
 struct links_walk {
     struct reading *reading;
     const char *collection, *pin;
-    uint64_t flags; /* For reading the target of a link. */
-    uint64_t *hlc;  /* Gets the newest write on the way, unless it is NULL. */
+    uint64_t *hlc; /* Gets the newest write on the way, unless it is NULL. */
     meshsync_status status;
     const char *problem; /* Why the last resolution returned MESHSYNC_E_NOT_FOUND. */
     bool is_file;        /* Otherwise at.path is empty or ends with a slash. */
@@ -96,7 +95,7 @@ static meshsync_status links_read_target(struct links_walk *walk)
     struct reading *reading = walk->reading;
     const meshsync_value *value = &walk->entry.value;
     const uint64_t size = links_describe(value).bytes;
-    meshsync_content_options options = {.size = sizeof options, .flags = walk->flags};
+    meshsync_content_options options = {.size = sizeof options};
     meshsync_content *content = NULL;
     meshsync_status status = MESHSYNC_OK;
     walk->at.target_len = 0;
@@ -201,7 +200,6 @@ static struct links_walk *links_new(struct reading *reading, const char *collect
         walk->reading = reading;
         walk->collection = collection;
         walk->pin = pin;
-        walk->flags = 0;
         walk->hlc = NULL;
     }
     return walk;
@@ -270,24 +268,6 @@ meshsync_status links_follow(struct reading *reading, const char *collection, co
     }
     free(walk);
     return status;
-}
-
-void links_warn_of_erasure(struct cli_context *ctx, const char *collection, const char *key)
-{
-    struct reading reading = {.ctx = ctx, .space = ctx->space};
-    struct links_walk *walk = links_new(&reading, collection, NULL);
-    if (walk != NULL &&
-        meshsync_snapshot_open(ctx->space, &reading.snapshot, NULL) == MESHSYNC_OK) {
-        walk->flags = MESHSYNC_CONTENT_LOCAL; /* An erasure never waits. */
-        if (links_resolve(walk, meshsync_bytes_of(key)) == MESHSYNC_OK && walk->at.links > 0) {
-            cli_warn(
-                ctx,
-                "'%s' leads through a symbolic link to '%.*s', which is erased only if you name it",
-                key, (int)walk->at.len, walk->at.path);
-        }
-    }
-    meshsync_snapshot_close(reading.snapshot);
-    free(walk);
 }
 
 /* ---- Selecting ---- */

@@ -40,7 +40,4 @@ meshsync_status links_select(struct reading *reading, struct links_selection *se
 /* True if a path is one of the targets, or is in a directory that is. */
 bool links_has_target(const json_t *targets, const char *path);
 
-/* Warns that erasing a key spares the file that it leads to, if that has another key. */
-void links_warn_of_erasure(struct cli_context *ctx, const char *collection, const char *key);
-
 #endif
