@@ -205,7 +205,7 @@ def test_decisions_warn_until_a_restored_node_has_caught_up(lab, caplog):
         "invite": lambda: space.invite(uses=1),
         "withdraw": lambda: space.withdraw(space.invitations()[-1]),
         "undo": lambda: space.undo(to="v1", dry_run=True),
-        "erase": lambda: space.erase("t", "other", if_present=True),
+        "erase": lambda: space.erase("t", "other", if_present=True, allow_pending=True),
         "rollout": lambda: space.rollout("prod", "v2", percent=100),
     }
     command = ["meshnode", "-d", lab.folder / "a", "access", "revoke", "lab", device, "--dry-run"]

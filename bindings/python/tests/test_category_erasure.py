@@ -89,11 +89,11 @@ def test_concurrent_erasures_of_the_last_two_rows_destroy_their_category(sites, 
     sites.spaces[1].create_table("t", frame(pa, [0], ["shared name"]), key="id")
     sites.sync()
     for key, space in enumerate(sites.spaces):
-        space.erase("t", key)
+        space.erase("t", key, allow_pending=True)
         assert "shared name" in categories(space.table("t"))
     sites.sync()
     for space in sites.spaces:
-        space.erase()
+        space.erase(allow_pending=True)
     sites.sync()
     sites.close()
     for path in sites.paths:
@@ -104,7 +104,7 @@ def test_a_running_node_finishes_what_concurrent_erasures_left(sites, pa, tmp_pa
     sites.spaces[0].create_table("t", frame(pa, [0, 0, 1], ["shared name", "kept name"]), key="id")
     sites.sync()
     for key, space in enumerate(sites.spaces):
-        space.erase("t", key)
+        space.erase("t", key, allow_pending=True)
     sites.spaces[1].create_bundle(tmp_path / "bundle", encrypt=False)
     sites.close()
     with ms.open(sites.paths[0], listen="127.0.0.1:0") as node:

@@ -338,7 +338,7 @@ def test_every_member_learns_of_a_copy_in_a_bucket(pair, bucket):
 
 def test_an_erasure_during_the_write_publishes_nothing(space, site, monkeypatch):
     table = numbers(space, "v1", 2000, 1)
-    during_write(monkeypatch, lambda: space.erase("numbers", 1999))
+    during_write(monkeypatch, lambda: space.erase("numbers", 1999, allow_pending=True))
     with pytest.raises(ms.Conflict, match="erased"):
         table.publish(site.url, tag="v1")
     assert site.files() == {}
@@ -717,7 +717,7 @@ def test_a_commit_without_a_reply_that_a_rival_follows(space, bucket, monkeypatc
 @each_format
 def test_an_erasure_after_the_last_row_is_reported(space, directory, monkeypatch, format):
     def erase(*_):
-        space.erase("numbers", 2)
+        space.erase("numbers", 2, allow_pending=True)
         space.table(_publish._RECORDS).clear()  # As the erasure's command does.
 
     table = numbers(space, "v1", 3, 1)

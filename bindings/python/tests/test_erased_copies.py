@@ -87,9 +87,9 @@ def derive(space):
     assert marked(folder) >= {"frozen", "content"}
 
 
-def erase(space):
-    space.erase("people", "ann")
-    space.erase("docs", "d/ann")
+def erase(space, **options):
+    space.erase("people", "ann", **options)
+    space.erase("docs", "d/ann", **options)
 
 
 @pytest.mark.parametrize("way", [erase, lambda space: space.leave(erase=True, force=True)])
@@ -133,7 +133,7 @@ def test_a_handled_erasure_deletes_nothing_later(node, space):
     space.table("people-2", {"n": int})["ann"] = {"n": 1}
     kept = [freeze(space, "people-2")]
     with space.snapshot() as before:
-        erase(space)
+        erase(space, allow_pending=True)
         assert before.freeze("people").rows == 6 and "frozen" not in marked(node.path)
     kept.append(freeze(space))
     node.close()
@@ -146,7 +146,7 @@ def test_a_store_that_was_set_aside_is_listed_and_kept(node, space):
     files = [Path(node.path, name) for name in ("data.mdb.damaged-1", "journal.damaged-1")]
     for file in files:
         file.write_text(MARK)
-    copies = space.erase("people", "ann").copies
+    copies = space.erase("people", "ann", allow_pending=True).copies
     assert space.erase(allow_pending=True).waits_for == "damaged"
     assert all(file.exists() for file in files)
     shell(*(one.command for one in copies if one.kind == "damaged"))
@@ -707,7 +707,7 @@ def test_a_reinstated_erasure_empties_a_folder(tmp_path, exchange):
     with doomed_device(tmp_path, exchange) as (here, there, revoke):
         folder = here.add_folder(tmp_path / "folder", "docs")
         folder.sync()
-        there.erase("docs", "ann")
+        there.erase("docs", "ann", allow_pending=True)
         revoke()
         here.files("docs").write("ben", b"other")
         here.erase("docs", "ben")

@@ -126,7 +126,7 @@ class History(Sites):
             table.index(self.random.choice(["n", "s", "id"]))
 
     def erase(self, _):
-        self[0].erase("t", self.key(), if_present=True)
+        self[0].erase("t", self.key(), if_present=True, allow_pending=True)
 
     def compact(self, site):
         self.bulk(site)

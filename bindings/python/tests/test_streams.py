@@ -203,7 +203,7 @@ def test_an_erasure_reaches_an_open_stream(space, tagged, size):
         space.tag("v1")
     batches = (space.at("v1")["t"] if tagged else table).batches(size)
     table["031"] = (-1, "")
-    space.erase("t", "030")
+    space.erase("t", "030", allow_pending=True)
     assert [n for batch in batches for n in batch["n"]] == [n for n in range(40) if n != 30]
 
 

@@ -132,7 +132,8 @@ static void a_reinstated_erasure_destroys_its_file(void **state)
     hand_over("a", 1, &a);
     site_bring(EDGE, FOUNDER);
     site_close(FOUNDER);
-    API_OK(site_erase(EDGE, "a", &error)); /* Its redaction awaits the founder. */
+    API_FAILS(MESHSYNC_E_BUSY,
+              site_erase(EDGE, "a", &error)); /* Its redaction awaits the founder. */
     site_bring(EDGE, HUB);
     revoke_edge();
     site_bring(HUB, FOUNDER);

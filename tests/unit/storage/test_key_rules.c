@@ -9,6 +9,7 @@
 #include <meshsync/rotation.h>
 #include <meshsync/ticket.h>
 
+#include "base/erase_pending.h"
 #include "secure/crypto.h"
 #include "secure/ticket_format.h"
 #include "wire/change_trim.h"
@@ -119,7 +120,7 @@ static void erase(int member, const char *key)
     meshsync_bytes part;
     const meshsync_path path = api_path(&part, key, NULL);
     const meshsync_erasure erasure = {sizeof erasure, "r", &path, 1, NULL, 0};
-    API_OK(meshsync_erase(SPACE(member), &erasure, NULL, &error));
+    API_OK(msy_erase_allow_pending(meshsync_erase(SPACE(member), &erasure, NULL, &error), &error));
 }
 
 static void an_excluded_erasure_does_not_stand_in_for_the_next(void **state)

@@ -217,7 +217,7 @@ static void erasure_waits_for_every_writer(void **state)
     team.at[0].cannot_delete = true;
     API_FAILS(MESHSYNC_E_UNREACHABLE, meshsync_erase(SPACE(0), &erasure, NULL, &error));
     team.at[0].cannot_delete = false;
-    API_OK(meshsync_erase(SPACE(0), NULL, NULL, &error));
+    API_FAILS(MESHSYNC_E_BUSY, meshsync_erase(SPACE(0), NULL, NULL, &error));
     assert_false(holder->is_present);
     SYNC(1);
     API_OK(meshsync_space_leave(SPACE(2), MESHSYNC_LEAVE_KEEP, &error));
