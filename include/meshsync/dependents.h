@@ -42,8 +42,8 @@ typedef struct meshsync_dependents_options {
 
 /**
  * List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys
- * the values to compare. The kinds are "branch", "copy", "dropped", "profile", "link",
- * "letter", "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
+ * the values to compare. The kinds are "branch", "copy", "dropped", "profile", "link", "letter",
+ * "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
  *
  * If the collection is NULL, this lists the results of meshsync_erasure_survivors() as "copy".
  *
@@ -62,7 +62,8 @@ meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
  * it cannot search for values that are destroyed. The callback also runs if the erasure fails.
  *
  * Besides the kinds of meshsync_erasure_copies(), "file" is a file in a pushed path, or the source
- * or a clone of a share, "report" the roll-out reports of readers, and "unsearched" a search that failed.
+ * or a clone of a share, "report" the roll-out reports of readers, and "unsearched" a search that
+ * failed.
  *
  * @param erasure  The data to erase, or NULL to list the copies that earlier calls have left. The
  *                 call then fails with MESHSYNC_REASON_ERASURE_PENDING, and the report has

@@ -769,8 +769,7 @@ class MeshFileSystem(PlansReads):
     def erase(self, path: str, why: str | None = None, *, allow_pending: bool = False) -> Erased:
         """Delete a file and irreversibly destroy all its versions, on all nodes.
 
-        The file may already be deleted. See Space.erase() for the options and the result.
-        """
+        The file may already be deleted. See Space.erase() for the options and the result."""
         at = self._path(path)
         self._check_writable(at, erases=True)
         if self._intrans:

@@ -291,7 +291,7 @@ def test_a_copy_from_an_offline_device_is_reported(pair, caplog, renames, repeat
         assert len(space.erase(allow_pending=True).copies) == 1
     (command,) = printed(cli(folder, "erase", "lab", code=1))
     assert command.endswith(" erase lab docs new")
-    assert len(here.erase(allow_pending=True).copies) == 1 + renames  # The known copy is still listed.
+    assert len(here.erase(allow_pending=True).copies) == 1 + renames  # With the known copy.
     here.erase("docs", "new", "known copy")
     with ms.open(folder) as node:
         space = node.space("lab")
@@ -400,7 +400,8 @@ def test_a_checkout_goes_while_its_erasure_waits(pair):
     there.wait(fill(here), timeout=120)
     checkout = Path(there.files("docs").checkout("d"))
     here.node.close()
-    assert there.erase("docs", "d/ann", allow_pending=True).waits_for is not None and not checkout.exists()
+    assert there.erase("docs", "d/ann", allow_pending=True).waits_for is not None
+    assert not checkout.exists()
     there.files("docs").write("d/ann", bytes(10_000))
     checkout = Path(there.files("docs").checkout("d"))
     assert there.erase(allow_pending=True).waits_for is not None and checkout.exists()
