@@ -18,7 +18,7 @@ def fields(checks, place):
     do(node, "put", "s", "t", "k", '{"a":1,"b":2,"c":3}')
     events = Path(place.write("events", ""))
     config = place.write("conf", "[sink out]\ndriver = exec\nspace = s\ncollections = t\n"
-                                 f"command = sh -c \"cat >> {events}\"\n")
+                                 f"start = snapshot\ncommand = sh -c \"cat >> {events}\"\n")
     assert node.start(extra=("--config", config))
     assert until(lambda: do(node, "mset", "s", "t", "j", "a", "1") and
                  do(node, "del", "s", "t", "j") and '"j"' in events.read_text(), 60)
