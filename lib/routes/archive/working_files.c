@@ -99,7 +99,7 @@ static meshsync_status working_register(struct msy_files_archive *archive, const
     struct msy_cstore_added added;
     struct stat found;
     meshsync_status status = MESHSYNC_OK;
-    if (source.fd >= 0 && fstat(source.fd, &found) == 0 && S_ISREG(found.st_mode) &&
+    if (source.fd >= 0 && msy_fs_stat(source.fd, &found) == 0 && S_ISREG(found.st_mode) &&
         (uint64_t)found.st_size == size) {
         status = msy_cstore_add_file(archive->working->store, &source, &added, NULL);
     }
