@@ -5,9 +5,12 @@ peer that was offline, a new node, and a node that receives a bundle. In a space
 administrators, only they can erase, and the value disappears once all of them have acknowledged
 it."""
 
+import itertools
 import json
 import os
 import random
+import shutil
+import signal
 import subprocess
 import tempfile
 from pathlib import Path
@@ -16,6 +19,27 @@ from support import ENCRYPTED, Place, Shapes, converged, digests, main, until
 
 KEYS = 600
 ERASED = [f"k{i}" for i in range(0, KEYS, 15)]
+
+# Kills the process before its write number KILL_AT of nothing but zeros to the data file.
+KILLER = r"""
+#define _GNU_SOURCE
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/uio.h>
+#include <unistd.h>
+ssize_t pwrite(int fd, const void *data, size_t len, off_t at) {
+    static int count;
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    if (len > 0 && *(const char *)data == 0 && !memcmp(data, (const char *)data + 1, len - 1) &&
+        readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/data.mdb") &&
+        ++count == atoi(getenv("KILL_AT"))) raise(SIGKILL);
+    return pwritev(fd, &(struct iovec){(void *)data, len}, 1, at);
+}
+ssize_t pwrite64(int, const void *, size_t, off64_t) __attribute__((alias("pwrite")));
+"""
 
 
 def text(key, number):
@@ -213,7 +237,35 @@ def other_copies(checks):
         checks.equal(node.run("get", "scans", "files", "p70").out.strip(), "public", "others stay")
 
 
+def killed_while_scrubbing(checks):
+    with Place("erase-killed") as place:
+        node, shim = place.node("node"), place.path("killer.so")
+        subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", shim], input=KILLER, text=True,
+                       check=True)
+        node.run("space", "create", "home")
+        node.run("collection", "home", "notes", "--type", "register")
+        for number in 0, 1:
+            writes(checks, place, node, number)
+        kept = [line for line in node.json("scan", "home", "notes").lines()
+                if "SECRET" not in str(line)]
+        shutil.copytree(node.folder, place.path("before"))
+        for point in itertools.count():
+            env = {**os.environ, "LD_PRELOAD": shim, "KILL_AT": str(7 ** point),
+                   "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+            if node.run("erase", "home", "notes", *ERASED, env=env).code != -signal.SIGKILL:
+                break
+            when = f"after a kill at write {7 ** point}"
+            checks.equal(node.run("erase", "home").code, 0, f"the erasure completes {when}")
+            checks.equal(on_disk(node.folder, b"SECRET"), [], f"no value remains {when}")
+            checks.equal(node.run("verify", "home").code, 0, f"the store is sound {when}")
+            checks.that(node.json("scan", "home", "notes").lines() == kept, f"others stay {when}")
+            shutil.rmtree(node.folder)
+            shutil.copytree(place.path("before"), node.folder)
+        checks.that(point >= 3, "the scrub was killed at several points", point)
+
+
 def test(checks):
+    killed_while_scrubbing(checks)
     what_matches(checks)
     other_copies(checks)
     everywhere(checks)
