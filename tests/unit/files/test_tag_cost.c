@@ -202,12 +202,12 @@ static void test_a_tag_after_a_deleted_one_reads_what_changed(void **state)
 {
     (void)state;
     site_open(0);
-    for (unsigned n = 0; n < MANY; n++) {
+    for (unsigned n = 0; n < 4 * MANY; n++) {
         commit_row(0, NULL);
     }
     for (unsigned n = 0; n < 3; n++) {
         commit_row(0, n == 2 ? "train" : NULL);
-        assert_in_range(tag_reads(0, "t"), 1, n == 1 ? MANY / 2 : UINT32_MAX);
+        assert_in_range(tag_reads(0, "t"), 1, n == 1 ? MANY : UINT32_MAX);
         assert_int_equal(keeps_lineage(0, "t"), n == 2);
         API_OK(meshsync_tag_delete(sites[0].space, "t", NULL, &error));
     }
