@@ -85,8 +85,21 @@ def held_deletions(ada, _):
     ada.must("backup", "-")
 
 
+def unfetched(ada, ben):
+    ada.make({"a": TREE["a"]})
+    sharer, ticket = ada.serve("d")
+    ben.must("space", "join", ticket)
+    ben.must("sync")
+    sharer.stop()
+    ada.add({"k": noise(7)})
+    ada.must("folder", "sync", "d")
+    ada.must("bundle", "create", "d", ben.home / "bare", "--no-content")
+    ben.must("bundle", "apply", "bare")
+    refuses(ben, "d/d/k")
+
+
 def test(checks):
-    for case in (lost_storage, lost_sharer, partial_clone, held_deletions):
+    for case in (lost_storage, lost_sharer, partial_clone, held_deletions, unfetched):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("archived-paths") as place:
                 try:
