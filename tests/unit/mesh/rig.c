@@ -803,7 +803,7 @@ void rig_tell(struct rig *rig, uint32_t index, struct msy_replica_event *event)
 
 /* --- looking --------------------------------------------------------------------------------- */
 
-bool rig_lives(struct rig *rig, uint32_t node, const char *key)
+meshsync_status rig_get(struct rig *rig, uint32_t node, const char *key)
 {
     const struct msy_merge_port merge = {NULL, NULL};
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
@@ -819,6 +819,12 @@ bool rig_lives(struct rig *rig, uint32_t node, const char *key)
         msy_view_get(&view, msy_key_name("c"), msy_bytes(path, len), &entry, NULL);
     msy_view_fini(&view);
     msy_store_abort(txn);
+    return status;
+}
+
+bool rig_lives(struct rig *rig, uint32_t node, const char *key)
+{
+    const meshsync_status status = rig_get(rig, node, key);
     assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND);
     return status == MESHSYNC_OK;
 }

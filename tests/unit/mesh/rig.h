@@ -145,6 +145,8 @@ void rig_delete(struct rig *rig, uint32_t node, const char *key);
 /* Commits what the test has put together. */
 void rig_commit(struct rig *rig, uint32_t node, struct msy_request *request);
 bool rig_lives(struct rig *rig, uint32_t node, const char *key);
+/* The status of reading that key. */
+meshsync_status rig_get(struct rig *rig, uint32_t node, const char *key);
 /* A node forgets all that it may. */
 void rig_forget(struct rig *rig, uint32_t node);
 /* Gives the node's replica an event in its space, as a changed program could. */

@@ -247,7 +247,8 @@ static void a_value_that_is_withheld_raises_an_alarm(void **state)
 {
     (void)state;
     withhold(MSY_RECORD_TRIMMED);
-    assert_true(rig_lives(&rig, 1, "k2") && !rig_lives(&rig, 1, "k3"));
+    assert_true(rig_lives(&rig, 1, "k2"));
+    assert_int_equal(rig_get(&rig, 1, "k3"), MESHSYNC_E_BUSY);
     assert_true(rig.nodes[1].alarms > 0);
 }
 
