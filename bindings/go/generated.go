@@ -56,6 +56,7 @@ const (
 	ReasonNoMatch           Reason = 15
 	ReasonDirectory         Reason = 16
 	ReasonUnproven          Reason = 17
+	ReasonErasurePending    Reason = 18
 	ReasonNoTable           Reason = 20
 	ReasonNoColumn          Reason = 21
 	ReasonNoKeyColumn       Reason = 22

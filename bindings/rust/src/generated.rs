@@ -49,6 +49,7 @@ c_enum! { Reason "Tells apart errors of one kind."
     NoMatch = MESHSYNC_REASON_NO_MATCH,
     Directory = MESHSYNC_REASON_DIRECTORY,
     Unproven = MESHSYNC_REASON_UNPROVEN,
+    ErasurePending = MESHSYNC_REASON_ERASURE_PENDING,
     NoTable = MESHSYNC_REASON_NO_TABLE,
     NoColumn = MESHSYNC_REASON_NO_COLUMN,
     NoKeyColumn = MESHSYNC_REASON_NO_KEY_COLUMN,

@@ -141,6 +141,7 @@ pub const MESHSYNC_REASON_RULES_BROKEN: meshsync_reason = 8;
 pub const MESHSYNC_REASON_NO_MATCH: meshsync_reason = 15;
 pub const MESHSYNC_REASON_DIRECTORY: meshsync_reason = 16;
 pub const MESHSYNC_REASON_UNPROVEN: meshsync_reason = 17;
+pub const MESHSYNC_REASON_ERASURE_PENDING: meshsync_reason = 18;
 pub const MESHSYNC_REASON_NO_TABLE: meshsync_reason = 20;
 pub const MESHSYNC_REASON_NO_COLUMN: meshsync_reason = 21;
 pub const MESHSYNC_REASON_NO_KEY_COLUMN: meshsync_reason = 22;
@@ -4735,7 +4736,7 @@ unsafe extern "C" {
     pub fn meshsync_cache_uncommitted(snapshot: *mut meshsync_snapshot, collection: *const c_char, since: u64, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Name the columns that a cache keeps, to fill it faster. meshsync_table_next() on this handle may then omit a row's context, its other cells, and declared cells that it does not store. Find cells by name. Omitted cells are not checked.
     pub fn meshsync_cache_select(table: *mut meshsync_table, columns: *const *const c_char, columns_count: usize, error: *mut meshsync_error) -> meshsync_status;
-    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter", "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
+    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "link", "letter", "published", "source" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
     /// Erase like meshsync_erase(), and list the copies that remain. The node keeps the list, because it cannot search for values that are destroyed. The callback also runs if the erasure fails.
     pub fn meshsync_erase_with_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, report: *mut meshsync_erase_report, error: *mut meshsync_error) -> meshsync_status;
