@@ -38,7 +38,12 @@ def notify(world: World, step: str, device: Device) -> None:
 def back_up(world: World, device: Device) -> None:
     world.say(f"backup: {device}")
     world.shell.remove(f"{device}/backup")
-    device.cli(f"backup {device}/backup" + world.random.choice((" --no-content", "")))
+    line = f"backup {device}/backup" + world.random.choice((" --no-content", ""))
+    reply = device.cli(line, check=False)
+    if reply.code != 0:  # A change may have arrived before the bytes of its file.
+        if "FILE_UNREADABLE" not in reply.text or not world.on_their_way(device):
+            raise Mismatch(f"the backup of {device} failed: {reply.text}")
+        device.cli(f"{line} --anyway")
     device.backup = set(device.knows), device.encrypted
     notify(world, "backup", device)
 

@@ -397,18 +397,23 @@ static bool remote_has_contents(const struct msy_wc_call *call)
  * version is delivered even if the member declines it. */
 static meshsync_status remote_await_handover(struct msy_wc_call *call)
 {
-    meshsync_content_status content = {.size = sizeof content};
+    meshsync_content_status *content = msy_new(call->alloc, sizeof *content);
+    if (content == NULL) {
+        return msy_fail(call->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    content->size = sizeof *content;
     meshsync_status status = MESHSYNC_OK;
     uint64_t fewest = UINT64_MAX, end_ms = UINT64_MAX;
     while (status == MESHSYNC_OK && msy_clock_mono_ms() < end_ms &&
-           meshsync_content_get_status(call->space, &content, NULL) == MESHSYNC_OK &&
-           content.handover_count > 0) {
-        if (content.handover_count < fewest) {
-            fewest = content.handover_count;
+           meshsync_content_get_status(call->space, content, NULL) == MESHSYNC_OK &&
+           content->handover_count > 0) {
+        if (content->handover_count < fewest) {
+            fewest = content->handover_count;
             end_ms = msy_clock_mono_ms() + REMOTE_HANDOVER_MS;
         }
         status = msy_wc_pause(call, REMOTE_POLL_MS);
     }
+    msy_free(call->alloc, content, sizeof *content);
     return status;
 }
 

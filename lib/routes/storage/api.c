@@ -296,9 +296,15 @@ static meshsync_status api_check_files(meshsync_space *space, const meshsync_con
                                      : msy_fail_from(error, status, &why, "%s", why.message);
     }
     /* The wait also covers the values of tags, which a later visit of another member brings. */
-    meshsync_content_status files = {.size = sizeof files};
-    status = meshsync_content_get_status(space->handle, &files, error);
-    if (status != MESHSYNC_OK || files.missing_count == 0) {
+    meshsync_content_status *files = msy_new(&space->node->alloc, sizeof *files);
+    if (files == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    files->size = sizeof *files;
+    status = meshsync_content_get_status(space->handle, files, error);
+    const bool lacks_files = files->missing_count > 0;
+    msy_free(&space->node->alloc, files, sizeof *files);
+    if (status != MESHSYNC_OK || !lacks_files) {
         return status;
     }
     return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_SYNC_INCOMPLETE,
