@@ -81,6 +81,13 @@ def do(node: Node, *words: object, data: str | None = None) -> list[dict[str, An
     return answer.lines()
 
 
+def sync_once(node: Node, *words: object) -> None:
+    """One round through a relay, which may leave a request that another node has yet to answer."""
+    answer = node.json(*words)
+    assert (answer.code == 0 or answer.error().get("reason") == "MESHSYNC_REASON_SYNC_INCOMPLETE"
+            ), f"{node.folder}: {words}: {answer}"
+
+
 def spaces(node: Node) -> list[str]:
     return [space["name"] for space in do(node, "space", "list")]
 
@@ -90,6 +97,9 @@ def rows(node: Node, space: str) -> dict[str, str]:
     found = {}
     for name in (one["name"] for one in do(node, "collection", "list", space)):
         answer = node.json("export", space, name)
+        if answer.code != 0 and answer.error().get("reason") == "MESHSYNC_REASON_UNPROVEN":
+            found[name] = "unproven"
+            continue
         # Release 0.2 could write a row that fits several schemas, and no release guesses.
         assert answer.code == 0 or answer.error().get("name") == "MESHSYNC_E_TYPE", answer
         lines = answer.lines()
@@ -191,7 +201,8 @@ def write_back(node: Node, peer: Node, space: str, sync: Callable[[], object]) -
     """The new peer gets the node's rows, and the node gets the peer's write."""
     def has_rows() -> bool:
         sync()
-        return rows(peer, space) == rows(node, space)
+        found = rows(node, space)
+        return rows(peer, space) == found and "unproven" not in found.values()
 
     assert until(has_rows, SECONDS), "the new peer's rows"
     do(peer, "collection", space, "newcomer", "--type", "register")
@@ -272,7 +283,7 @@ def check_bundle(site: Site, path: Path) -> Any:
 def through(site: Site, node: Node, space: str, *sync: object) -> None:
     """Syncs with a new peer while neither runs."""
     peer = invited(site, node, space)
-    write_back(node, peer, space, lambda: [do(one, *sync) for one in (node, peer) * 2])
+    write_back(node, peer, space, lambda: [sync_once(one, *sync) for one in (node, peer) * 2])
 
 
 def check_mailboxes(site: Site, path: Path) -> Any:
@@ -285,7 +296,7 @@ def check_mailboxes(site: Site, path: Path) -> Any:
               for space in spaces(node) if not (status := node.json("relay", "status", space)).code]
     assert relay.start(listen={address for *_, address in routes} or ["127.0.0.1:0"], extra=APART)
     for name, _, _ in routes * 2:
-        do(members[name], "sync")
+        sync_once(members[name], "sync")
     found |= {name: verified(members[name]) for name, _, _ in routes}
     for name, space, _ in routes[:1]:
         node = members[name]
@@ -425,8 +436,19 @@ def check_the_rest(checks: Checks, readings: dict[str, Any]) -> None:
                         f"a test names {path.name}")
 
 
+def correct(readings: dict[str, Any]) -> None:
+    """Replaces the false successes that release 0.5 has recorded."""
+    redactions = readings["redactions-1"]
+    for name in "lacks", "twin":  # 0.5 showed one of three rows. They are whole after the sync.
+        for found in redactions[name], redactions["short"][name]:
+            found["s"]["rows"]["c"] = "unproven"
+    for name in "member/meshnode-data", "ticket":  # They lack the base, and 0.5 applied nothing.
+        assert readings["sharing-0.5"]["plain/delta.bundle"].pop(name)["s"]["rows"] == {}
+
+
 def test(checks: Checks) -> None:
     readings = json.loads(READINGS.read_text())
+    correct(readings)
     check_the_rest(checks, readings)
     for archive in archives(sys.argv[2:]):
         found = read_archive(checks, archive, MESHNODE, int(sys.argv[1]))

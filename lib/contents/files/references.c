@@ -100,7 +100,10 @@ static meshsync_status references_scan_collection(struct msy_reference_scan *sca
     struct msy_cstore_place place = {.collection = msy_key_name(scan->collection)};
     struct msy_scanner scanner;
     meshsync_entry entry;
+    /* A value that has not arrived has no file to count or to keep yet. */
+    view->takes_unproven = true;
     meshsync_status status = msy_scanner_open(&scanner, view, place.collection, &options, NULL);
+    view->takes_unproven = false;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }

@@ -144,6 +144,9 @@ meshsync_status msy_redactions_check(const struct msy_view *view, meshsync_bytes
 {
     struct msy_space_row_descriptor row;
     struct msy_unproven range = {.first = 0};
+    if (view->takes_unproven) {
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_space_descriptor(view->txn, view->space, &row);
     status = status == MESHSYNC_OK ? msy_unproven_read(view->txn, row.id, &range) : status;
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && range.space != view->space)) {

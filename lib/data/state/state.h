@@ -100,6 +100,7 @@ struct msy_view {
     bool filters;                    /* False if the collection of `schema` has no rules. */
     bool checker_known;              /* True if `checker` belongs to that collection. */
     bool unfiltered;                 /* True to suspend the rules. */
+    bool takes_unproven;             /* True to scan although a redaction lacks its proof. */
     bool hid;                        /* Set whenever the rules hide a value. */
     struct msy_leaf leaf;            /* Describes the last entry returned. */
     struct msy_sibling_order *order; /* Siblings of leaf, ascending. */
