@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the kept records with which release 0.6 protects data: the restore of a token, a backup's
 relay flag, withdrawn tickets, an erasure's copies and marks, a folder's holds, a push's
-reservation, a sink's pending reset and a large dead letter. Release 0.5 wrote the parts that are
-named after it. With --keep, this build writes them into tests/vectors instead.
+reservation, a share's files, a sink's pending reset and a large dead letter. Release 0.5 wrote the
+parts that are named after it. With --keep, this build writes them into tests/vectors instead.
 
 Some records hold absolute paths, so the test mounts a directory of its own at a fixed path. Its
 clock starts a year after the archive's date.
@@ -168,6 +168,23 @@ def check_erasures(checks: Checks, place: Place) -> None:
     checks.equal(old.values("c"), {"other": "stays", "later": "x"}, "and keeps its data")
 
 
+def write_share(place: Place) -> None:
+    node = node_in(place, "sharer")
+    write_files({"people.csv": "id,name\n1,Ann\n2,Bob\n"})
+    share = [MESHNODE, "-d", node.folder, "--json", "share", str(TOP / "people.csv"), "--key", "id"]
+    with subprocess.Popen([*share, "--listen", "127.0.0.1:0"], stdout=subprocess.PIPE) as process:
+        assert process.stdout and any(b'"ticket"' in line for line in process.stdout)
+        process.terminate()
+
+
+def check_share(checks: Checks, place: Place) -> None:
+    node = node_in(place, "sharer")
+    node.run("erase", "people", "people", "1")
+    told = node.json("erase", "people")
+    checks.that(told.code == 1 and str(TOP / "people.csv") in told.out,
+                "the source of a share is a copy", told)
+
+
 def write_folder(place: Place) -> None:
     node = node_in(place, "synced")
     node.must("space", "create", "s")
@@ -268,7 +285,7 @@ def check_connectors(checks: Checks, place: Place) -> None:
 def keep() -> None:
     with Place("defaults") as place:
         for write in (write_reservation, write_tokens, write_tickets, write_erasures, write_folder,
-                      write_connectors):
+                      write_connectors, write_share):
             write(place)
     with tarfile.open(KEPT, "w:xz") as archive:
         for path in sorted(TOP.iterdir()):
@@ -280,7 +297,7 @@ def test(checks: Checks) -> None:
     subprocess.run(["tar", "-xpof", KEPT, "-C", TOP], check=True)
     with Place("defaults") as place, mock.patch.dict(os.environ, clock_of(KEPT, 1)):
         for check in (check_tokens, check_tickets, check_erasures, check_folder, check_reservation,
-                      check_connectors):
+                      check_connectors, check_share):
             check(checks, place)
 
 

@@ -914,7 +914,7 @@ const struct api_case api_cases[] = {
     {"meshsync_txn_set_load", api_case_own_load},
     {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased meshsync_erasable_next "
      "meshsync_erasure_survivors meshsync_cache_get_state meshsync_cache_expiries "
-     "meshsync_cache_uncommitted",
+     "meshsync_cache_uncommitted meshsync_erasure_paths",
      api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
     {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "
@@ -970,7 +970,8 @@ const struct api_case api_cases[] = {
     {"meshsync_workcopy_push meshsync_workcopy_report_free", case_push},
     {"meshsync_workcopy_pull meshsync_workcopy_clone meshsync_workcopy_status "
      "meshsync_workcopy_log meshsync_workcopy_diff meshsync_workcopy_prune "
-     "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff",
+     "meshsync_workcopy_locate meshsync_workcopy_space_log meshsync_workcopy_space_diff "
+     "meshsync_workcopy_erased_files",
      case_pushed},
     {"meshsync_storage_add meshsync_storage_remove meshsync_storage_locate meshsync_storage_sync "
      "meshsync_storage_get meshsync_storage_unconfirmed_at meshsync_storage_confirm "

@@ -276,6 +276,14 @@ static int32_t refuse_survivor(void *user, const char *collection, meshsync_byte
     return 1;
 }
 
+static int32_t accept_path(void *user, const char *collection, const meshsync_path *path)
+{
+    (void)user;
+    (void)collection;
+    (void)path;
+    return 0;
+}
+
 static meshsync_status accept_key(void *user, meshsync_bytes key, uint64_t due_ms)
 {
     (void)user;
@@ -308,7 +316,9 @@ static meshsync_status past_erase(struct api_world *world, meshsync_space *space
     meshsync_snapshot *snapshot = NULL;
     meshsync_token version;
     meshsync_erasable first = {.size = sizeof first};
-    meshsync_status status = meshsync_erase(space, &erasure, NULL, &world->error);
+    meshsync_status status =
+        meshsync_erasure_paths(space, &erasure, accept_path, NULL, &world->error);
+    status = status == MESHSYNC_OK ? meshsync_erase(space, &erasure, NULL, &world->error) : status;
     status = status == MESHSYNC_OK ? meshsync_erasable_next(space, &first, &world->error) : status;
     status = status == MESHSYNC_OK
                  ? meshsync_erasure_survivors(space, refuse_survivor, NULL, &world->error)

@@ -29,6 +29,13 @@ meshsync_status case_push(struct api_world *world)
     return status;
 }
 
+static int32_t refuse_file(void *user, const char *path)
+{
+    (void)user;
+    (void)path;
+    return 1;
+}
+
 meshsync_status case_pushed(struct api_world *world)
 {
     meshsync_workcopy_options options = {.size = sizeof options, .node = world->nodes[0]};
@@ -47,6 +54,7 @@ meshsync_status case_pushed(struct api_world *world)
     AND_THEN(meshsync_workcopy_status(path, &options, NULL, error));
     AND_THEN(meshsync_workcopy_log(path, &options, NULL, error));
     AND_THEN(meshsync_workcopy_diff(path, "main", NULL, &options, NULL, error));
+    AND_THEN(meshsync_workcopy_erased_files(space, refuse_file, NULL, error));
     AND_THEN(meshsync_workcopy_space_log(space, NULL, error));
     return AND_THEN(meshsync_workcopy_space_diff(space, "", "main", NULL, error));
 }

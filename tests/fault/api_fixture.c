@@ -169,7 +169,10 @@ static bool world_hurt(struct api_world *world, const struct api_source *source,
     if (status == MESHSYNC_OK || (fired && status == MESHSYNC_E_TIMEOUT)) {
         return fired;
     }
-    if (!fired || !source->may(status)) {
+    /* A file that the disk cannot read counts as damaged, which fails a backup or a bundle. */
+    const bool is_unreadable =
+        meshsync_error_reason(&world->error) == MESHSYNC_REASON_FILE_UNREADABLE;
+    if (!fired || !source->may(is_unreadable ? MESHSYNC_E_IO : status)) {
         fail_msg("%s: %s %llu (%s): %s: %s", tried->functions, source->name, (unsigned long long)n,
                  source->words != NULL ? source->words() : "", meshsync_status_name(status),
                  world->error.message);
