@@ -7,6 +7,8 @@ UPGRADE_SECTION = "From 0.5 to 0.6"
 
 # The examples that fail on purpose, and how their step begins in that section of upgrading.md.
 BREAKS = {
+    "operating:141": "New tickets expire after 24 hours",
+    "relays:51": "`sync`, `storage sync` and `folder sync` exit with 1 if anything remains",
     "upgrading:66": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
     "upgrading:67": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
 }

@@ -394,6 +394,7 @@ COMMANDS = {
     "tag": Command("tag s new", probe="tag s", options={
         "as": Option("old", "older", "missing"), "note": Option("a", "b", "\udcff"),
         "at": replace(AT, probe="get s r k1 --at new"),
+        "anyway": Option(shown_by="tests/e2e/test_folder_results.py"),
         "delete": Option(base="tag s old"), "check": Option(base="tag s old")}),
     "undo": Command("undo s --to old", {
         "to": replace(AT, base="undo s"), "by": Option("{guest}", "{self}", "nobody"),
@@ -577,6 +578,7 @@ COMMANDS["clone"] = Command("clone {ticket} .", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
     "current": Option(shown_by=RETENTION),
+    "anyway": Option(shown_by="tests/e2e/test_share_results.py"),
     **{word: replace(option, base="clone {ticket} copy --at a --timeout 0")
        for word, option in SELECTION.items()},
     "links": Option("all", "inside", "some", shown_by=SHARING)})
