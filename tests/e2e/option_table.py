@@ -50,6 +50,7 @@ TASKS = "tests/e2e/test_federated.py"
 ON_FILES = Option(shown_by=FILES)
 PROGRESS = Option(shown_by=FILES + ' "-v"')
 ARCHIVED = Option(shown_by="tests/e2e/test_bundle_files.py")
+WITHOUT_FILES = replace(ARCHIVED, alone=True)
 FETCHING = {"timeout": replace(SECONDS, shown_by=FILES), "verbose": PROGRESS}
 FOLDER = {"collection": Option("a", "b", "", shown_by=FILES)}
 CONTENT_PATH = Option("disk", "other", "", shown_by=FILES)
@@ -221,7 +222,7 @@ COMMANDS = {
         "anyway": Option(shown_by="tests/sim/test_upgrade.c UPGRADE_ANYWAY")},
         hides=(("dry-run", "version"),)),
     "space invite": Command("space invite s", probe="space invite s --list", options={
-        "expires": Option("86400", "60", "soon"), "role": Option("reader", "writer", "king"),
+        "expires": Option("never", "60", "soon"), "role": Option("reader", "writer", "king"),
         "uses": Option("3", "4", "many"), "mine": FLAG, "list": FLAG,
         "withdraw": Option("{invite}", "yy", "zz"), "offline": SYNCS_FIRST}),
     "access explain": Command("access explain s {guest} read"),
@@ -456,14 +457,14 @@ COMMANDS = {
     "digest": Command("digest s"),
     "verify": Command("verify s"),
     "backup": Command("backup out", {
-        "content": Option(shown_by="tests/s3/test_objects.py"), "no-content": ARCHIVED,
+        "content": Option(shown_by="tests/cold/test_hub.py"), "no-content": WITHOUT_FILES,
         "anyway": ARCHIVED, "plaintext": Option(shown_by="tests/s3/test_backup.py"),
         "verbose": PROGRESS}),
     "bundle create": Command("bundle create s out", {
         "compress": Option(shown_by="tests/e2e/test_compressed_envelopes.py"),
         "encrypt": FLAG, "plaintext": Option(shown_by="tests/e2e/test_encrypted_bundles.py"),
-        "since": Option("request", "five", "five"), "content": ARCHIVED, "no-content": ARCHIVED,
-        "anyway": ARCHIVED, "verbose": PROGRESS}),
+        "since": Option("request", "five", "five"), "content": ARCHIVED,
+        "no-content": WITHOUT_FILES, "anyway": ARCHIVED, "verbose": PROGRESS}),
     "bundle request": Command("bundle request s out"),
     "bundle apply": Command("bundle apply request", {
         "trust": Option(shown_by="tests/e2e/test_erase.py"), "verbose": PROGRESS}),
