@@ -115,7 +115,9 @@ static void prepare_contents(const struct place *place)
     kit_must(meshsync_bundle_apply(node, paths[4], NULL, NULL) == MESHSYNC_OK);
     kit_must(meshsync_bundle_request(space, paths[2], NULL) == MESHSYNC_OK);
     place_path("asking", paths[5]);
-    kit_must(meshsync_node_backup_with(node, paths[5], &whole, NULL, NULL) == MESHSYNC_OK);
+    const meshsync_content_options partial = {.size = sizeof partial,
+                                              .flags = MESHSYNC_ARCHIVE_ANYWAY};
+    kit_must(meshsync_node_backup_with(node, paths[5], &partial, NULL, NULL) == MESHSYNC_OK);
     kit_must(meshsync_node_close(node) == MESHSYNC_OK);
     kit_must(meshsync_bundle_create_with(place->space, paths[0], paths[2], &whole, NULL, NULL) ==
              MESHSYNC_OK);

@@ -107,7 +107,7 @@ def needless_hold(world: World, feature: Any) -> Proof:
     world.start(newcomer)
     newcomer.cli("wait lab --agreed --peers 1")
     feature.settle(newcomer)
-    newcomer.cli("folder sync lab")
+    newcomer.cli("folder sync lab", check=False)  # It fails because of the held file.
     return lambda: feature.check(newcomer), "held.*found.*'k1', 'value-1-x'"
 
 
