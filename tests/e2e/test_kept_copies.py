@@ -57,7 +57,7 @@ def uncommitted(star):
     with open(star.data / "log", "wb", buffering=0) as log:
         log.write(os.urandom(500))
         done = star.camera.run(*WAITS[0], "--peers", "1", seconds=SECONDS)
-        star.checks.that(done.code != 0 and "/log: " in done.err, "an open file is named", done)
+        star.checks.that(done.code != 0 and "'log'" in done.err, "an open file is named", done)
     must(star.camera, *WAITS[0], "--peers", "1", "--timeout", str(SECONDS))
 
 

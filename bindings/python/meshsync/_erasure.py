@@ -16,6 +16,7 @@ from ._files import Files
 from ._history import converter
 from ._escape import escaped
 from ._log import warn_unless_caught_up
+from ._space_base import SpaceBase
 
 _WARNED_MAX = 10
 _IF_PRESENT, _ONLY_HERE = 1, 2  # enum meshsync_erase_flag
@@ -106,7 +107,7 @@ def _stored_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ..
         return tuple(of._pack(key, True) for key in _file_keys(space, table, keys))
 
 
-class ErasureMixin(_core.Space):
+class ErasureMixin(SpaceBase):
     """Adds erase() to Space."""
 
     def erase(self, table: str | None = None, *keys: Any, why: str | None = None,

@@ -153,7 +153,7 @@ class Mesh:
         table, path = self.table(i, kind), k if kind in ("counter", "register") else (k, "f")
         if op == "erase":
             self.note(key, op, i)
-            space.erase(kind, path if choice % 2 else k, if_present=True)
+            space.erase(kind, path if choice % 2 else k, if_present=True, allow_pending=True)
         elif op == "undo":
             commits = [e for e in self.events[key] if e.version is not None]
             if commits:
@@ -302,7 +302,7 @@ def test_an_erasure_can_interrupt_a_snapshot(tmp_path):
         mesh.spaces[1].compact()
         mesh.spaces[1].create_bundle(tmp_path / "snapshot")
         mesh.spaces[0].grant(mesh.nodes[1].id, "member")  # The erasure then needs no signer.
-        mesh.spaces[0].erase("register", "erased")
+        mesh.spaces[0].erase("register", "erased", allow_pending=True)
         mesh.spaces[0].create_bundle(tmp_path / "erasure")
         with ThreadPoolExecutor() as pool:
             applied = pool.submit(mesh.nodes[2].apply_bundle, tmp_path / "snapshot", trust=True)
