@@ -22,7 +22,7 @@ def tokens(place, checks, creator=None):
     do(node, "space", "join", ticket(team), "--as", "kept")
     do(node, "space", "create", "taken")
     kept, taken = (api.token(name, "read", "--space", name) for name in ("kept", "taken"))
-    do(node, "space", "leave", "taken", "--erase", "--force")
+    do(node, "space", "leave", "taken", "--erase")
     do(node, "space", "create", "taken")
     node.program = program
     api.start()

@@ -267,6 +267,8 @@ def lost_receipts(checks, place):
     a.node = place.node("replacement")
     do(a, "restore", place.path("early"))
     a.start()
+    checks.that(b"token enable admin" in a.expect(401, "GET", S).body, "a suspended token")
+    do(a, "token", "enable", "admin")
     increment(a, "early")
     increment(a, "late", 503)
     b.start(peers=[a.node.address()])

@@ -131,6 +131,11 @@ bool request_authenticate(struct request *request)
                               "the token's space was erased from this node; create a token with "
                               "'meshnode token create'");
     }
+    if (status == MESHSYNC_E_AUTH && token.suspended) {
+        return request_refuse(request, 401,
+                              "a restore has suspended the token; run 'meshnode token enable %s'",
+                              token.name);
+    }
     if (status == MESHSYNC_E_AUTH) {
         return request_refuse(
             request, 401, "the token %s; create one with 'meshnode token create%s'",
