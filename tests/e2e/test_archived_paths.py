@@ -23,8 +23,8 @@ def restores(user, tree, *words):
     return answer
 
 
-def refuses(user, name):
-    for words in ARCHIVES:
+def refuses(user, name, archives=ARCHIVES):
+    for words in archives:
         answer = user.run(*words, "partial")
         user.checks.that(answer.code == 1 and name in answer.err, f"{words} misses {name}", answer)
         user.must(*words, "-", "--anyway")
@@ -80,7 +80,8 @@ def held_deletions(ada, _):
     ada.must("folder", "sync", "d")
     for file in ada.d.glob("f*"):
         file.unlink()
-    refuses(ada, "d/d/f")
+    refuses(ada, "d/d/f", [("backup",)])
+    ada.must("bundle", "create", "d", "-")
     ada.must("folder", "approve", "d")
     ada.must("backup", "-")
 

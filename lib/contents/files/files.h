@@ -49,8 +49,9 @@ struct msy_folder_hooks {
     /* True if the collection is synced with a directory. A client may call this too. */
     bool (*has)(meshsync_space *space, const char *collection);
     /* True if the collection has a folder that is syncing, so that a file which is missing or
-     * differs there is a change that awaits its commit. A client may call this too. */
-    bool (*is_working)(meshsync_space *space, meshsync_bytes collection);
+     * differs there is a change that awaits its commit. Unless `may_hold` is set, it must also
+     * hold no deletions. A client may call this too. */
+    bool (*is_working)(meshsync_space *space, meshsync_bytes collection, bool may_hold);
     /* If the space has a folder at the resolved path, copies that folder's own ignore patterns to
      * `text`, which has MSY_IGNORE_BYTES_MAX + 1 bytes. A client may call this too. */
     meshsync_status (*patterns)(meshsync_space *space, const char *directory, char *text,

@@ -210,7 +210,7 @@ static bool hooks_has(meshsync_space *space, const char *collection)
     return has;
 }
 
-static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection)
+static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection, bool may_hold)
 {
     meshsync_folder_info *info = msy_new(&space->node->alloc, sizeof *info);
     bool is_working = false;
@@ -221,7 +221,8 @@ static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection)
     for (uint32_t i = 0;
          !is_working && meshsync_folder_at(space->handle, i, info, NULL) == MESHSYNC_OK; i++) {
         is_working = msy_bytes_equal(msy_key_name(info->collection), collection) &&
-                     info->state <= MESHSYNC_FOLDER_SYNCING && info->held_deletions == 0;
+                     info->state <= MESHSYNC_FOLDER_SYNCING &&
+                     (may_hold || info->held_deletions == 0);
     }
     msy_free(&space->node->alloc, info, sizeof *info);
     return is_working;

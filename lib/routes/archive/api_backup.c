@@ -213,6 +213,7 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     if (status == MESHSYNC_OK && archive.has_contents) {
         backup_commit_folders(node);
     }
+    archive.is_backup = true;
     archive.was_relay = status == MESHSYNC_OK && backup_has_mailboxes(node);
     status = status == MESHSYNC_OK ? msy_backup_write(node, file, &job, inner) : status;
     status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;

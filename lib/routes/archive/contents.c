@@ -310,10 +310,11 @@ bool msy_files_archive_spares(const struct msy_files_archive *archive,
                               const struct msy_cstore_info *info,
                               const struct msy_cstore_place *place)
 {
-    /* What the user has overwritten or deleted in a folder is not lost. */
+    /* What the user has overwritten or deleted in a folder is not lost, unless the deletion is held
+     * as a likely accident. A bundle must still leave, since its answer may end the hold. */
     return (archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0 ||
            (info->has_copies && !info->is_stored &&
-            msy_folder_hooks.is_working(archive->space, place->collection));
+            msy_folder_hooks.is_working(archive->space, place->collection, !archive->is_backup));
 }
 
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,

@@ -22,6 +22,7 @@ struct msy_files_archive {
     meshsync_node *node;          /* NULL in a restore. */
     meshsync_space *space;        /* The one that was acquired last. */
     bool has_contents;            /* The caller wants them to be written. */
+    bool is_backup;               /* False for a bundle or an export. */
     uint64_t was_relay;           /* As in meshsync_backup_info. */
     struct msy_files_archive_counts counts;
     struct msy_frames frames;
