@@ -188,6 +188,9 @@ static meshsync_status record_load(struct msy_wc_record *record, meshsync_error 
     if (failure == ENOENT || record->exists) {
         return MESHSYNC_OK;
     }
+    if (failure == ENOMEM) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
     if (failure != 0) {
         return msy_fs_fail(place->shown, failure, "cannot read its record in .meshwork", error);
     }
