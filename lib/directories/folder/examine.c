@@ -771,12 +771,13 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
             count++;
             const struct msy_folder_action *last =
                 batch->count > before ? &batch->actions[batch->count - 1] : NULL;
-            if (has_hints && last != NULL && !last->has_previous && !last->is_staged) {
-                examine_pair(batch, entry, &hint);
-            }
             /* New patterns apply to the other keys. */
             if (last != NULL && msy_private_is_rule(last->path)) {
                 folder->scan_ms = 0;
+            }
+            /* This can move the actions, so `last` is not valid afterwards. */
+            if (has_hints && last != NULL && !last->has_previous && !last->is_staged) {
+                examine_pair(batch, entry, &hint);
             }
             if (msy_patterns_is_source(folder, (const char *)row.bytes)) {
                 return true;
