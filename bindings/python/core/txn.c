@@ -186,16 +186,18 @@ static void txn_dealloc(PyObject *object)
     core_free(object);
 }
 
-/* _ttl(ms): sets the TTL of subsequent puts, and returns the previous setting. */
+/* _ttl(ms[, due_ms]): sets the TTL of subsequent puts, or else their expiry time, and returns the
+ * previous TTL. */
 static PyObject *txn_ttl(struct core_txn *self, PyObject *args)
 {
-    unsigned long long ttl_ms = 0;
+    unsigned long long ttl_ms = 0, due_ms = 0;
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "K", &ttl_ms) || txn_lock(self) != 0) {
+    if (!PyArg_ParseTuple(args, "K|K", &ttl_ms, &due_ms) || txn_lock(self) != 0) {
         return NULL;
     }
     const uint64_t before_ms = self->ttl_ms;
-    const meshsync_status status = meshsync_txn_set_ttl(self->handle, ttl_ms, &error);
+    const meshsync_status status = due_ms != 0 ? meshsync_txn_set_due(self->handle, due_ms, &error)
+                                               : meshsync_txn_set_ttl(self->handle, ttl_ms, &error);
     self->ttl_ms = status == MESHSYNC_OK ? ttl_ms : before_ms;
     core_unlock_object(self->space->node, &self->lock);
     return status != MESHSYNC_OK ? core_raise(status, &error)

@@ -17,10 +17,11 @@ from ._arguments import flag, warn
 from ._batches import ColumnBatches
 from ._buffers import split_kind
 from ._columns import BOTH, EXACT, PLAIN, Columns
-from ._errors import Conflict, Error, Invalid, NotFound, Unsupported, WrongType
+from ._errors import Conflict, Error, Invalid, NotFound, Unsupported, WrongState, WrongType
 from ._history import HistoryMixin, converter, stored_prefix
 from ._lazy import LazySource
-from ._policy import Span
+from ._node_base import VIEWS
+from ._policy import Span, ttl_ms
 from ._schema import Schema
 from ._space_base import SnapshotBase
 from ._table_changes import ChangesMixin
@@ -122,6 +123,20 @@ def _due(table: _core.Table, key: Key) -> datetime | None:
     if due_ms is None:
         raise NotFound(repr(key))
     return from_us(min(due_ms, _LAST_MS) * 1000) if due_ms else None
+
+
+class _HiddenEdit(Exception):
+    """A patch of a dict would discard what another node wrote."""
+
+
+def _check_hidden_edits(key: Key, row: dict[str, Any], siblings: list[Any],
+                        columns: dict[str, Any]) -> None:
+    for other in siblings:
+        patched = {**other, **columns} if isinstance(other, dict) else None
+        if patched != row and repr(patched) != repr(row):  # NaN equals only in its text.
+            raise _HiddenEdit(
+                f"nodes wrote {key!r} concurrently, and this patch would discard an edit: call "
+                "merge_conflicts(), or choose among table.entry(key).values and put() the row")
 
 
 class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any]):
@@ -296,6 +311,7 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         """
         if not isinstance(columns, Mapping):
             raise TypeError(f"columns must be a dict from column names to values, not {columns!r}")
+        may_merge = not self.space._in_txn()
         while True:
             try:
                 with self.space.txn(ttl=ttl) as txn:
@@ -304,6 +320,11 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
             except Conflict:
                 if self.space._in_txn():
                     raise
+            except _HiddenEdit as hidden:
+                if not may_merge:
+                    raise WrongState(*hidden.args) from None
+                may_merge = False
+                self.merge_conflicts()
 
     def _patch(self, key: Key, columns: dict[str, Any]) -> None:
         if self.columns_kinds is not None and self._merge in (None, list):
@@ -311,11 +332,30 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
             return
         # The library knows neither a Python merge function nor how Python stores a dict.
         row, (seen, siblings) = self._entry(key, True)
+        due_ms = self._source()._due(self.name, self._pack(key, True))
         if not siblings:  # Correcting a quarantined row keeps its other columns.
             row, (seen, siblings) = self._entry(key, True, True)
         if siblings and not isinstance(row, dict):
             raise WrongType(f"the value at {key!r} is not a row: replace it with put()")
-        self._put(key, {**(row or {}), **columns}, _IF_SEEN, seen, _UPDATE)
+        row = {**(row or {}), **columns}
+        if len(siblings) > 1 and self._reads_last_writer():
+            _check_hidden_edits(key, row, [other[0] for other in siblings], columns)
+        txn = cast(_core.Txn, self.space._txn())
+        given_ms = txn._ttl(0)
+        try:
+            if given_ms or due_ms is None:
+                txn._ttl(given_ms)
+            else:
+                txn._ttl(0 if due_ms else ttl_ms(math.inf), due_ms)
+            self._put(key, row, _IF_SEEN, seen, _UPDATE)
+        finally:
+            txn._ttl(given_ms)
+
+    def _reads_last_writer(self) -> bool:
+        """Tell whether nothing but their order decides between concurrent values."""
+        space: Any = self.space
+        return (space._collection(self.name)["view"] == VIEWS["last"]
+                and "x-prefer" not in (space.rules(self.name) or {}))
 
     def _fill_all(self, pairs: Iterable[Any]) -> None:
         """Write (key, value) pairs as Space._bulk() would, but in C."""

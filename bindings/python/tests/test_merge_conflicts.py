@@ -139,21 +139,6 @@ def test_a_nested_value_is_one_cell(sites, exchange):
     assert sites[0].merge("b").changes == 1 and a["j"] == first
 
 
-def test_a_partial_write_warns_of_the_edits_that_it_replaces(sites, exchange, caplog):
-    for name in ("patched", "loaded", "whole", "merged"):
-        a, b, _ = start(sites, exchange, ["k"], name=name)
-        a.patch("k", {"a": 1})
-        b.patch("k", {"b": 2})
-    exchange(*sites)
-    sites[0].table("patched").patch("k", {"c": 3})
-    sites[0].table("loaded").load([{"key": "k", "e": 3}], add_columns=True)
-    sites[0].table("whole")["k"] = ZEROS
-    sites[0].table("merged").merge_conflicts()
-    sites[0].node.close()
-    assert [line.split('"')[1] for line in caplog.messages if "partly written" in line] == [
-        "patched", "loaded"]
-
-
 def edited(sites, exchange, x, y):
     """Let each site edit its own cell of one row."""
     for site, cell in zip(sites, ({"x": x}, {"y": y})):
@@ -175,7 +160,7 @@ def test_equal_merges_at_two_sites_are_one_base(sites, exchange):
     assert sites[0].table("t")[1] == {"x": 0, "y": 4}
 
 
-def test_neither_a_branch_nor_a_load_replaces_a_hidden_edit_silently(sites, exchange, caplog):
+def test_a_branch_does_not_replace_a_hidden_edit(sites, exchange):
     here = sites[0]
     table = here.create_table("t", [{"id": 1, "x": 0, "y": 0, "z": 0}], key="id")
     exchange(*sites)
@@ -187,8 +172,3 @@ def test_neither_a_branch_nor_a_load_replaces_a_hidden_edit_silently(sites, exch
     table.merge_conflicts()
     here.merge("b")
     assert table[1] == {"x": 1, "y": 1, "z": 1}
-    exchange(*sites)
-    edited(sites, exchange, 2, 2)
-    table.load([{"id": 1, "x": 3, "y": 3, "z": 3}])
-    here.node.close()
-    assert "a row that a load replaces" in caplog.text

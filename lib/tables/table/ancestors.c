@@ -5,10 +5,11 @@
  * The log has each write after those that it replaced. One walk back through the writes of a key
  * therefore passes marks from the siblings to all their ancestors.
  */
+#include "table/ancestors.h"
+
 #include "api/read.h"
 #include "base/dynamic_array.h"
 #include "secure/crypto.h"
-#include "table/handle.h"
 #include "table/late_writes.h"
 
 enum {
@@ -37,6 +38,7 @@ struct ancestor_write {
 
 struct ancestors {
     meshsync_table *table;
+    struct msy_pathlog *past;
     struct ancestor *open;
     uint32_t count, cap;
     meshsync_value *found;
@@ -161,8 +163,7 @@ static meshsync_status ancestors_walk(struct ancestors *at, const meshsync_ances
         struct msy_pathlog_change *change = NULL;
         const struct msy_pathlog_op *ops = NULL;
         uint32_t count = 0;
-        status =
-            lsn != 0 ? msy_pathlog_change(&at->table->past, lsn, &change) : MESHSYNC_E_FORGOTTEN;
+        status = lsn != 0 ? msy_pathlog_change(at->past, lsn, &change) : MESHSYNC_E_FORGOTTEN;
         if (status == MESHSYNC_OK) {
             msy_pathlog_ops(change, msy_key_name(at->table->name), path, &ops, &count);
             status = count > 0 ? ancestors_visit(at, change, ops, count) : MESHSYNC_E_FORGOTTEN;
@@ -178,11 +179,23 @@ static meshsync_status ancestors_walk(struct ancestors *at, const meshsync_ances
                                                                         : status;
 }
 
+meshsync_status msy_ancestors_find(meshsync_table *table, struct msy_pathlog *past,
+                                   meshsync_bytes path, uint64_t lsn, meshsync_ancestry *ancestry)
+{
+    struct ancestors at = {.table = table, .past = past};
+    const meshsync_status status = ancestry->siblings_count <= MESHSYNC_ANCESTORS_MAX
+                                       ? ancestors_walk(&at, ancestry, path, lsn)
+                                       : MESHSYNC_E_LIMIT;
+    msy_free(table->catalog.alloc, at.open, at.cap * sizeof *at.open);
+    ancestry->ancestors = at.found;
+    ancestry->ancestors_count = at.found_count;
+    return status;
+}
+
 static meshsync_status ancestors_find(meshsync_table *table, meshsync_snapshot *snapshot,
                                       meshsync_ancestry *ancestry, meshsync_error *error)
 {
     struct msy_view *view = &snapshot->view;
-    struct ancestors at = {.table = table};
     uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
     meshsync_bytes path;
     meshsync_entry entry;
@@ -210,12 +223,7 @@ static meshsync_status ancestors_find(meshsync_table *table, meshsync_snapshot *
         table->past_stamp = view->stamp;
     }
     msy_arena_reset(&table->write_arena);
-    status = ancestry->siblings_count <= MESHSYNC_ANCESTORS_MAX
-                 ? ancestors_walk(&at, ancestry, path, view->leaf.last_lsn)
-                 : MESHSYNC_E_LIMIT;
-    msy_free(table->catalog.alloc, at.open, at.cap * sizeof *at.open);
-    ancestry->ancestors = at.found;
-    ancestry->ancestors_count = at.found_count;
+    status = msy_ancestors_find(table, &table->past, path, view->leaf.last_lsn, ancestry);
     table->stored.key = ancestry->key;
     return status == MESHSYNC_OK ? status : msy_row_fail(&table->stored, NULL, status, NULL, error);
 }

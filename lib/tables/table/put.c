@@ -495,6 +495,8 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
     if (status != MESHSYNC_OK) {
         return status;
     }
+    write.keeps_expiry = (txn->ttl_ms | txn->due_ms) == 0 &&
+                         (row->mode == MESHSYNC_ROW_UPDATE || !msy_row_write_is_whole(&write));
     write.condition.kind = row->condition.kind;
     if (row->condition.kind > MESHSYNC_IF_ABSENT) {
         write.condition.context = row->condition.context;

@@ -85,7 +85,8 @@ meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
     reader->layout = NULL;
     reader->is_row = true;
     reader->hides = false;
-    reader->indexed = reader->from_fields = reader->expires = reader->conflicts = false;
+    reader->indexed = reader->from_fields = reader->conflicts = false;
+    reader->due_ms = 0;
     return MESHSYNC_OK;
 }
 
@@ -597,7 +598,9 @@ static meshsync_status read_field_entry(struct msy_row_reader *reader, struct ms
         return MESHSYNC_OK;
     }
     reader->from_fields = true;
-    reader->expires = reader->expires || view->expiry_ms != 0;
+    if (view->expiry_ms != 0 && (reader->due_ms == 0 || view->expiry_ms < reader->due_ms)) {
+        reader->due_ms = view->expiry_ms;
+    }
     reader->conflicts = reader->conflicts || entry->siblings_count > 1;
     /* The result of a merge function lasts only until the next entry, and an uncommitted value
      * until the next write. */

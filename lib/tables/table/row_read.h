@@ -25,9 +25,9 @@ struct msy_row_reader {
         *checked; /* May already hold the row that is being read, or NULL. */
     bool is_row;
     bool from_fields;
-    bool expires;   /* True if a field has an expiry time. */
-    bool hides;     /* True if a value hides a different one only because it is later. */
-    bool conflicts; /* True if a field has siblings. */
+    uint64_t due_ms; /* The earliest expiry time of a field, or 0. */
+    bool hides;      /* True if a value hides a different one only because it is later. */
+    bool conflicts;  /* True if a field has siblings. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* The encoded key. */
     struct msy_scanner

@@ -17,6 +17,13 @@ bool msy_row_write_expires(const struct msy_row_write *write)
            (txn->ttl_ms != MESHSYNC_TTL_NONE && (txn->ttl_ms | txn->policy_ttl_ms) != 0);
 }
 
+bool msy_row_write_is_whole(const struct msy_row_write *write)
+{
+    const struct msy_catalog *catalog = &write->table->catalog;
+    return write->complete && write->count >= catalog->slots_count - catalog->untyped_count -
+                                                  catalog->names.dropped_count;
+}
+
 static meshsync_status unchanged_cell(const struct msy_row_write *write, uint32_t place,
                                       const meshsync_cell *cell, bool *same)
 {
@@ -151,8 +158,9 @@ meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const st
     struct msy_row_reader *stored = &write->table->stored;
     meshsync_status status = MESHSYNC_OK;
     *same = !write->typed->rewrite && stored->is_row && !view->hid && entry->siblings_count <= 1 &&
-            !stored->conflicts && !stored->expires && view->expiry_ms == 0 &&
-            !msy_row_write_expires(write);
+            !stored->conflicts &&
+            (write->keeps_expiry ||
+             (stored->due_ms == 0 && view->expiry_ms == 0 && !msy_row_write_expires(write)));
     const bool may_defer = *same && write->typed->may_defer;
     for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
         const meshsync_cell *cell = &write->cells[i];

@@ -4,7 +4,8 @@
  *
  * A row value includes the stored cells that the write does not set, so it is valid only while the
  * stored row stays the same. Its intent has the condition MSY_IF_UNCHANGED, followed by a bitmap of
- * the columns that the write set. With that bitmap, the commit can repeat the write.
+ * the columns that the write set, and one more bit if it set the expiry time. With that bitmap, the
+ * commit can repeat the write.
  */
 #include "table/row_write.h"
 
@@ -15,7 +16,7 @@
 #include "table/key_encoding.h"
 #include "table/notice.h"
 #include "table/row_encoding.h"
-#include "table/survey.h"
+#include "table/row_siblings.h"
 
 static meshsync_status write_no_memory(meshsync_error *error)
 {
@@ -147,11 +148,20 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 
 /* ---- Shared steps ---- */
 
-/* Encodes a value as the payload of an intent, with the expiry time that applies. */
+/* Encodes a value as the payload of an intent. It gets the expiry time *kept_ms, where 0 means
+ * none, or if that is NULL, the one of the transaction or the policy. */
 static meshsync_status write_payload(meshsync_txn *txn, const meshsync_value *value,
-                                     meshsync_bytes *payload, meshsync_error *error)
+                                     const uint64_t *kept_ms, meshsync_bytes *payload,
+                                     meshsync_error *error)
 {
     meshsync_status status = msy_txn_encode(txn, value, payload, error);
+    if (kept_ms != NULL) {
+        txn->due_ms = *kept_ms; /* The transaction has none, or the row would not keep its own. */
+        status = status == MESHSYNC_OK && *kept_ms != 0 ? msy_txn_add_expiry(txn, payload, error)
+                                                        : status;
+        txn->due_ms = 0;
+        return status;
+    }
     if (status == MESHSYNC_OK && (txn->policy_ttl_ms | txn->ttl_ms | txn->due_ms) != 0) {
         status = msy_txn_add_expiry(txn, payload, error);
         txn->ttl_applied |=
@@ -208,11 +218,7 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
                                           meshsync_error *error)
 {
     struct msy_row_reader *stored = &write->table->stored;
-    const struct msy_catalog *catalog = &write->table->catalog;
-    const bool all = write->complete && write->count >= catalog->slots_count -
-                                                            catalog->untyped_count -
-                                                            catalog->names.dropped_count;
-    if ((status == MESHSYNC_E_TYPE && all) ||
+    if ((status == MESHSYNC_E_TYPE && msy_row_write_is_whole(write)) ||
         (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
         write->table->replaced_value = write->table->replaced_value || status == MESHSYNC_OK;
         return msy_row_begin(stored, write->key, error);
@@ -247,6 +253,7 @@ struct write_base {
     bool exists;
     bool pending;      /* True if the transaction has already written the key. */
     uint64_t last_lsn; /* Of the stored leaf, unless `pending` is set. */
+    uint64_t due_ms;   /* The row's expiry time, or 0. */
 };
 
 static meshsync_status value_find_base(const struct msy_row_write *write, struct write_base *base,
@@ -265,7 +272,8 @@ static meshsync_status value_find_base(const struct msy_row_write *write, struct
             if (copy == NULL) {
                 return write_no_memory(error);
             }
-            (void)msy_value_decode_timed(msy_bytes(copy, earlier.payload.len), &base->entry.value);
+            base->due_ms =
+                msy_value_decode_timed(msy_bytes(copy, earlier.payload.len), &base->entry.value);
         }
         return MESHSYNC_OK;
     }
@@ -280,6 +288,7 @@ static meshsync_status value_find_base(const struct msy_row_write *write, struct
             status = msy_view_get(view, name, write->path, &base->entry, NULL);
         }
         base->last_lsn = view->leaf.last_lsn;
+        base->due_ms = view->expiry_ms;
         base->exists = status == MESHSYNC_OK;
     }
     write->table->stored.key = write->key;
@@ -436,18 +445,22 @@ static meshsync_status value_combine(const struct msy_row_write *write, struct w
         if (plain || result->unchanged) {
             return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
         }
-        status = write_check_stored(write, status, error);
+        const bool merges =
+            status == MESHSYNC_OK && stored->is_row && base->entry.siblings_count > 1;
+        base->due_ms = base->pending ? base->due_ms : at.view->expiry_ms;
+        status = merges ? msy_row_merge_siblings(write, &base->due_ms, error)
+                        : write_check_stored(write, status, error);
     }
     return status == MESHSYNC_OK ? value_merge(write, result, error) : status;
 }
 
-/* Sets the intent's condition to MSY_IF_UNCHANGED. No bitmap means that all columns were set. */
+/* Sets the intent's condition to MSY_IF_UNCHANGED. No bitmap means that everything was set. */
 static meshsync_status value_guard(const struct msy_row_write *write, const struct write_base *base,
                                    const struct write_result *result, struct msy_intent *intent)
 {
     const uint32_t count = result->layout->columns_count;
-    const bool all = memchr(result->roles, MSY_CELL_KEPT, count) == NULL;
-    const size_t len = MSY_UNCHANGED_BYTES + (all ? 0 : (count + 7) / 8);
+    const bool all = !write->keeps_expiry && memchr(result->roles, MSY_CELL_KEPT, count) == NULL;
+    const size_t len = MSY_UNCHANGED_BYTES + (all ? 0 : count / 8 + 1);
     uint8_t *context = (uint8_t *)msy_arena_take(&write->table->write_arena, len);
     if (context == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -457,29 +470,13 @@ static meshsync_status value_guard(const struct msy_row_write *write, const stru
     context[8] = base->pending ? MSY_UNCHANGED_ALWAYS
                  : all         ? MSY_UNCHANGED_LAYOUT
                                : MSY_UNCHANGED_EXACTLY;
-    for (uint32_t i = 0; i < count && !all; i++) {
-        context[MSY_UNCHANGED_BYTES + i / 8] |=
-            (uint8_t)((result->roles[i] != MSY_CELL_KEPT) << i % 8);
+    for (uint32_t i = 0; i <= count && !all; i++) {
+        const bool set = i < count ? result->roles[i] != MSY_CELL_KEPT : !write->keeps_expiry;
+        context[MSY_UNCHANGED_BYTES + i / 8] |= (uint8_t)(set << i % 8);
     }
     intent->condition = MSY_IF_UNCHANGED;
     intent->context = msy_bytes(context, len);
     return MESHSYNC_OK;
-}
-
-/* Writing a single whole row is the way to resolve its conflict, so that causes no warning. */
-static void value_warn_of_siblings(const struct msy_row_write *write,
-                                   const struct write_result *result)
-{
-    if (memchr(result->roles, MSY_CELL_KEPT, result->layout->columns_count) != NULL) {
-        msy_survey_warn(write->table, NULL,
-                        "had a conflict in a row that is partly written, so its other cells keep "
-                        "only the last write; to keep concurrent edits, merge conflicts first, or "
-                        "copy them from the row's history");
-    } else if (write->typed != NULL) {
-        msy_survey_warn(write->table, NULL,
-                        "had a conflict in a row that a load replaces; to keep concurrent edits, "
-                        "merge conflicts first, or copy them from the row's history");
-    }
 }
 
 meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_error *error)
@@ -519,8 +516,10 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     }
     MSY_ASSERT(record_is_added(table, write->txn, result.layout));
     status = msy_row_encode(result.layout, result.cells, &table->encoded, &value, &inner);
-    status =
-        status == MESHSYNC_OK ? write_payload(write->txn, &value, &intent.payload, &inner) : status;
+    if (status == MESHSYNC_OK) {
+        const uint64_t *kept_ms = write->keeps_expiry && base.exists ? &base.due_ms : NULL;
+        status = write_payload(write->txn, &value, kept_ms, &intent.payload, &inner);
+    }
     if (status == MESHSYNC_OK && intent.condition == MESHSYNC_IF_ANY) {
         status = value_guard(write, &base, &result, &intent);
     }
@@ -528,11 +527,14 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
         table->stored.key = write->key;
         return msy_row_fail_from(&table->stored, NULL, status, &inner, error);
     }
-    if (base.entry.siblings_count > 1 && table->stored.hides &&
-        write->condition.kind == MESHSYNC_IF_ANY) {
-        value_warn_of_siblings(write, &result);
-    }
     return msy_txn_add(write->txn, &intent, error);
+}
+
+/* Reads a bit that value_guard() wrote. */
+static bool value_was_set(const struct msy_intent *intent, uint32_t i)
+{
+    return intent->context.len == MSY_UNCHANGED_BYTES ||
+           (intent->context.data[MSY_UNCHANGED_BYTES + i / 8] >> i % 8 & 1) != 0;
 }
 
 meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
@@ -576,13 +578,18 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
                         meshsync_strerror(status));
     }
     for (uint32_t i = 0; i < write.count; i++) {
-        const bool set = intent->context.len == MSY_UNCHANGED_BYTES ||
-                         (intent->context.data[MSY_UNCHANGED_BYTES + i / 8] >> i % 8 & 1) != 0;
+        const bool set = value_was_set(intent, i);
         write.roles[i] = set ? MSY_CELL_SET : MSY_CELL_KEPT;
         write.cells[i] = set ? write.cells[i] : (meshsync_cell){.name = write.cells[i].name};
         write.complete = write.complete && set;
     }
-    return msy_row_write_value(&write, error);
+    write.keeps_expiry = !value_was_set(intent, write.count);
+    if (write.keeps_expiry) { /* If the row is gone by now, the new one gets the policy's TTL. */
+        int32_t type = 0;
+        txn->due_ms = txn->ttl_ms = 0;
+        status = msy_txn_type(txn, intent->collection, &type, error);
+    }
+    return status == MESHSYNC_OK ? msy_row_write_value(&write, error) : status;
 }
 
 /* ---- Rows as fields ---- */
@@ -591,6 +598,7 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
 struct fields_batch {
     const struct msy_row_write *write;
     struct msy_request request;
+    const uint64_t *kept_ms; /* See write_payload(). */
 };
 
 /* Adds a write of the row itself, or of the cell's field. */
@@ -625,8 +633,9 @@ static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_ty
             (kind == MESHSYNC_KIND_TIME || (kind >= MESHSYNC_KIND_U1 && kind <= MESHSYNC_KIND_U4));
         value = meshsync_value_int(cell->integer);
         status = as_integer ? status : msy_field_encode(cell, &table->encoded, &value, &inner);
-        status = status == MESHSYNC_OK ? write_payload(write->txn, &value, &intent.payload, &inner)
-                                       : status;
+        status = status == MESHSYNC_OK
+                     ? write_payload(write->txn, &value, batch->kept_ms, &intent.payload, &inner)
+                     : status;
     }
     status = status == MESHSYNC_OK ? msy_request_add(&batch->request, &intent) : status;
     return status == MESHSYNC_OK
@@ -644,8 +653,9 @@ static meshsync_status fields_collect(struct fields_batch *batch, bool exists,
     struct msy_row_reader *stored = &write->table->stored;
     const bool was_value = exists && !stored->from_fields;
     const bool forced = write->condition.kind != MESHSYNC_IF_ANY;
-    /* If any cell expires, all cells are written, so that the whole row expires at once. */
-    const bool all = was_value || (!forced && (stored->expires || msy_row_write_expires(write)));
+    /* If the expiry time changes, all cells are written, so that the whole row expires at once. */
+    const bool all = was_value || (!forced && batch->kept_ms == NULL &&
+                                   (stored->due_ms != 0 || msy_row_write_expires(write)));
     const bool rewrite = write->typed != NULL && write->typed->rewrite;
     bool empty = true;
     meshsync_status status =
@@ -729,6 +739,8 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
                      ? write_check_new(write, error)
                      : msy_row_fail(&table->stored, NULL, status, NULL, error);
     }
+    const uint64_t due_ms = table->stored.from_fields ? table->stored.due_ms : at.view->expiry_ms;
+    batch.kept_ms = exists && write->keeps_expiry ? &due_ms : NULL;
     msy_request_init(&batch.request, table->catalog.alloc);
     status = status == MESHSYNC_OK && !same ? fields_collect(&batch, exists, error) : status;
     if (write->typed != NULL) {

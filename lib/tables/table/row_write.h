@@ -18,8 +18,9 @@ struct msy_row_write {
     meshsync_cell *cells;
     uint8_t *roles; /* An enum msy_cell_role for each cell. */
     uint32_t count;
-    bool fits;     /* True if all cells that are set have their column's type in `layout`. */
-    bool complete; /* True if no cell has the role MSY_CELL_KEPT. */
+    bool fits;         /* True if all cells that are set have their column's type in `layout`. */
+    bool complete;     /* True if no cell has the role MSY_CELL_KEPT. */
+    bool keeps_expiry; /* True if an existing row keeps its expiry time, or its lack of one. */
 };
 
 enum msy_cell_role {
@@ -41,7 +42,9 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
                                     const struct msy_intent *intent, meshsync_error *error);
 
-/* Returns true if the values of the write get an expiry time. */
+/* Returns true if the write sets every column of the table. */
+bool msy_row_write_is_whole(const struct msy_row_write *write);
+/* Returns true if the transaction or the policy gives new values an expiry time. */
 bool msy_row_write_expires(const struct msy_row_write *write);
 /* Sets *same if a load can skip the row in table->stored, which was just read from `entry`.
  * Also restores the cells of the write that its source could not express. */

@@ -55,9 +55,22 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
     return MESHSYNC_OK;
 }
 
+struct msy_pathlog *msy_txn_rows_past(meshsync_txn *txn)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    if (rows->past.txn == NULL) {
+        msy_pathlog_init(&rows->past, rows->view.alloc, rows->view.txn, rows->view.space);
+    }
+    return &rows->past;
+}
+
 void msy_txn_rows_pause(meshsync_txn *txn)
 {
     struct msy_txn_rows *rows = rows_of(txn);
+    if (rows != NULL && rows->past.txn != NULL) {
+        msy_pathlog_fini(&rows->past);
+        rows->past.txn = NULL;
+    }
     if (rows != NULL && rows->view.txn != NULL) {
         msy_node_end_read(rows->view.txn);
         rows->view.txn = NULL;

@@ -5,12 +5,14 @@
 #define MSY_TABLE_TXN_ROWS_H
 
 #include "api/check_arguments.h"
+#include "leaf/path_history.h"
 
 struct msy_txn_rows {
     struct msy_txn_hooks hooks; /* Must be the first member. */
     struct msy_view view;       /* view.txn is NULL between calls. */
     bool has_view;
     struct msy_store_gap gap;
+    struct msy_pathlog past; /* Reads through view.txn. past.txn is NULL until it is needed. */
     /* While keys are written in order, none of them needs the index. `greatest` has the offset and
      * length of the greatest path in the first `scanned_bytes`, without the layout records. */
     size_t scanned_bytes, greatest_at, greatest_len;
@@ -29,6 +31,8 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
 /* Ends the view's read transaction, so that an idle transaction does not hold back the store. */
 void msy_txn_rows_pause(meshsync_txn *txn);
 void msy_txn_rows_release(meshsync_txn *txn);
+/* Gets a reader of the log, which is valid until the view is paused. */
+struct msy_pathlog *msy_txn_rows_past(meshsync_txn *txn);
 
 /* Gets the transaction's last write of a path. Returns E_NOT_FOUND if there is none. */
 meshsync_status msy_txn_rows_find(meshsync_txn *txn, meshsync_bytes collection, meshsync_bytes path,

@@ -157,6 +157,41 @@ static void write_apart(void)
     }
 }
 
+/* Returns one bit for each row that several sites have written in this round. */
+static unsigned rows_with_siblings(void)
+{
+    unsigned rows = 0;
+    for (int key = 0; key < KEYS && storage != KIT_BY_COLUMN; key++) {
+        int writers = 0;
+        for (int site = 0; site < SITES; site++) {
+            writers += models[site].written[key][0] != 0 && models[site].cells[key][0] != 0;
+        }
+        rows |= (unsigned)(writers > 1) << key;
+    }
+    return rows;
+}
+
+/* A partial write would merge the siblings, which the model does not keep. test_partial_writes.py
+ * checks that merge. */
+static void resolve(const struct model *merged, unsigned rows)
+{
+    meshsync_table *whole = rows != 0 ? kit_open(0, "a:i8 b:i8 c:i8 d:i8 e:i8", 0) : NULL;
+    for (int key = 0; key < KEYS; key++) {
+        const char name[] = {(char)('0' + key), '\0'};
+        char row[KIT_TEXT_BYTES] = "";
+        for (int i = 0; i < NAMES; i++) {
+            char cell[32];
+            (void)snprintf(cell, sizeof cell, "%c:%d ", 'a' + i, merged->cells[key][i]);
+            kit_append(row, merged->cells[key][i] != 0 ? cell : "", "");
+        }
+        if ((rows >> key & 1) != 0) {
+            kit_write(0, whole, name, row, MESHSYNC_ROW_REPLACE);
+        }
+    }
+    meshsync_table_close(whole);
+    sites_meet();
+}
+
 static void check_sites(const struct model *merged, int sites)
 {
     char columns[KIT_TEXT_BYTES];
@@ -185,6 +220,7 @@ static void run(uint64_t seed)
         write_apart();
         sites_meet();
         merge(&merged, SITES);
+        const unsigned conflicts = rows_with_siblings();
         if (round == 1 || round == 3) {
             (void)sites_compact();
         }
@@ -194,6 +230,7 @@ static void run(uint64_t seed)
             tagged = merged;
         }
         check_sites(&merged, SITES);
+        resolve(&merged, conflicts);
     }
     assert_string_equal(kit_read(1, NULL, "v1", kit_rows_in), model_rows(&tagged));
     if (revokes) {
