@@ -132,8 +132,8 @@ class _Row:
         if _is_record(value):
             names = list(_row_names(value))
             if sum(name == f"_{at}" for at, name in enumerate(names)) > 1:
-                warn("this named tuple has lost some names, as in itertuples(), so those values "
-                     "are matched by position: submit the table itself, or dicts")
+                raise Invalid("this named tuple has lost some names, as in itertuples(), so its "
+                              "values cannot be matched: submit the table itself, or dicts")
             return "record", zip(names, value, strict=True)
         if isinstance(value, (list, tuple)) and not _is_plain(value):
             return "list" if isinstance(value, list) else "tuple", enumerate(value)

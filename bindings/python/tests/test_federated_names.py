@@ -6,6 +6,7 @@ import random
 import sqlite3
 import subprocess
 import tarfile
+import warnings
 from collections import Counter, OrderedDict, namedtuple
 from contextlib import closing
 
@@ -68,7 +69,7 @@ def test_forms_that_were_arrays_still_mix_with_arrays(sites):
     with pytest.warns(RuntimeWarning, match="has the order of a"):
         assert sites.task(1).result(1).named == (2, 20)
     assert list(sites.run(2, {0: XY(1, 10), 1: XY(1, 10)}).mean) == [10, 1]
-    with pytest.warns(RuntimeWarning, match="c has no names"):
+    with warnings.catch_warnings(action="error"):
         assert list(sites.run(3, {0: XY(1, 10), 2: [3, 30]}).mean) == [2, 20]
     with pytest.raises(ms.Invalid, match="b has none"):
         sites.run(4, {0: XY(1, 10), 1: [1, 10], 2: YX(10, 1)})
@@ -100,14 +101,14 @@ def test_an_input_to_a_task_with_noise_publishes_no_names(sites):
     assert "layouts" not in sites[2].maps("meshsync.tasks")[sites.id]
 
 
-def test_database_rows_are_matched_by_name_and_lost_names_warn(sites):
+def test_database_rows_are_matched_by_name_and_lost_names_are_refused(sites):
     sites.create()
     with closing(sqlite3.connect(":memory:")) as db:
         db.row_factory = sqlite3.Row
         result = sites.run(1, {0: db.execute("select count(*), 10 b"),
                                2: db.execute("select 30 b, count(*)").fetchall()})
     assert result.named == {"count(*)": 1, "b": 20} and list(result.mean) == [20, 1]
-    with pytest.warns(Warning, match="lost some names"):
+    with pytest.raises(ms.Invalid, match="lost some names"):
         sites.task(0).submit(2, namedtuple("Row", ["a x", "b x"], rename=True)(1, 2))
 
 

@@ -177,12 +177,6 @@ static meshsync_status names_choose(const struct msy_fed_view *view,
                          names_site(task, all->first, &access));
         }
     }
-    if (all->has_unnamed && all->layout.text != NULL) {
-        msy_fed_warn(task,
-                     "the input of %s has no names, so it was matched by position; submit "
-                     "the same names at all sites",
-                     names_site(task, all->unnamed, &access));
-    }
     return status;
 }
 
