@@ -188,9 +188,8 @@ class FileSampler:
         self._finished, self._resuming = False, True
 
     def __iter__(self) -> Iterator[list[int]]:
-        if self._finished and self._step > 0:
-            raise WrongState(f"this iteration would skip the {self._step} batches before the "
-                             "checkpoint again: call set_epoch() before every epoch")
+        if self._finished:  # A checkpoint applies once.
+            self._step = 0
         data, batch = self._data, self.batch
         order = (permutation(data.digest, self.seed, self.epoch, len(data)) if self.shuffle
                  else np.arange(len(data)))
@@ -199,6 +198,8 @@ class FileSampler:
         indexes = prefetched(data._files._space,
                              (int(at) for start in starts for at in order[start:start + batch]),
                              lambda at: data._index[at][1])
-        while found := list(itertools.islice(indexes, batch)):
+        last = len(self) - 1
+        for number, found in enumerate(iter(lambda: list(itertools.islice(indexes, batch)), [])):
+            self._finished |= 0 < number == last  # A loop that counts its steps asks no further.
             yield found
         self._finished = True

@@ -16,7 +16,7 @@ from torch.utils.data import IterableDataset, get_worker_info
 
 from ._arguments import flag, integer, items, warn
 from ._buffers import DTYPES, split_kind
-from ._errors import Invalid, NotFound, WrongState
+from ._errors import Invalid, NotFound
 from ._frozen import Frozen, is_float, is_numeric
 from ._messages import counted
 from ._torch_files import Files, FileSampler, permutation
@@ -24,7 +24,7 @@ from ._torch_files import Files, FileSampler, permutation
 __all__ = ["Batches", "FileSampler", "Files"]
 
 _SHARED_BYTES = 4096  # One page, which holds any reasonable seed.
-_STARTED, _FINISHED = range(2)
+_STARTED, _FINISHED, _REPEATED, _PICKLE = range(4)
 _datasets: weakref.WeakSet[Batches] = weakref.WeakSet()
 
 
@@ -41,8 +41,8 @@ class _Position(NamedTuple):
 class _SharedPosition:
     """A position in shared memory. Persistent workers get no new copy of the dataset.
 
-    Two bytes say whether an iteration from the position has started and finished. Its pickle
-    follows.
+    Three bytes say whether an iteration from the position has started, has finished, and has been
+    followed by another, which starts at the first batch. The position's pickle follows.
     """
 
     def __init__(self, position: _Position) -> None:
@@ -51,18 +51,19 @@ class _SharedPosition:
         self.write(position)
 
     def write(self, position: _Position) -> None:
-        data = b"\0\0" + pickle.dumps(tuple(position))
+        data = bytes(_PICKLE) + pickle.dumps(tuple(position))
         if len(data) > _SHARED_BYTES:
             raise Invalid("the seed or the epoch is too large: use an integer")
         self.memory.numpy()[:len(data)] = np.frombuffer(data, "u1")
 
     def read(self) -> _Position:
-        return _Position(*pickle.loads(self.memory.numpy()[2:].tobytes()))
+        position = _Position(*pickle.loads(self.memory.numpy()[_PICKLE:].tobytes()))
+        return position._replace(step=0) if self.memory[_REPEATED] else position
 
     def holds(self, position: _Position) -> bool:
         """Compare without unpickling, because the owner may be writing another position."""
         data = pickle.dumps(tuple(position))
-        return bool(self.memory.numpy()[2:2 + len(data)].tobytes() == data)
+        return bool(self.memory.numpy()[_PICKLE:_PICKLE + len(data)].tobytes() == data)
 
 
 def _position_field(name: str, doc: str) -> Any:
@@ -102,6 +103,9 @@ class Batches(IterableDataset):
             floats only cause a warning, because they are NaN.
     """
 
+    _passes = 0  # The number of iterations that this copy has begun in a worker.
+    _finished = False  # Whether an earlier iteration from _local has reached the end.
+
     def __init__(self, frozen: Frozen, batch: int, *, seed: int = 0, rank: int = 0, world: int = 1,
                  columns: Sequence[str] | None = None, shuffle: bool = True, fill: Any = None,
                  mask: bool = False) -> None:
@@ -138,7 +142,6 @@ class Batches(IterableDataset):
                  f"batch * world = {batch * world}")
         self._local = _Position(frozen.digest, seed, 0, 0)
         self._shared = _SharedPosition(self._local)
-        self._iterated = False  # Whether this copy has been iterated in a worker.
         self._selected: Any = None  # The epoch of the last set_epoch().
         self._resuming = False  # Whether load_state() was called after that.
         frozen._folder.pinned = True
@@ -178,7 +181,7 @@ class Batches(IterableDataset):
     def _position(self) -> _Position:
         if get_worker_info() is None:
             self._own()
-            self._local = self._shared.read()
+            self._local, self._finished = self._shared.read(), bool(self._shared.memory[_FINISHED])
         return self._local
 
     def _move(self, position: _Position) -> None:
@@ -186,7 +189,7 @@ class Batches(IterableDataset):
         worker = get_worker_info()
         if worker is None or worker.id == 0:  # StatefulDataLoader restores only in the workers.
             self._shared.write(position)
-        self._local = position
+        self._local, self._finished = position, False
 
     def __getstate__(self) -> dict[str, Any]:
         self._local = self._position
@@ -262,7 +265,10 @@ class Batches(IterableDataset):
                          integer("step", state["step"], 0))
 
     def load_state(self, state: dict[str, Any]) -> None:
-        """Make the next iteration resume from a checkpoint, with any number of workers."""
+        """Make the next iteration resume from a checkpoint, with any number of workers.
+
+        Once that iteration has reached the end, later ones start at the first batch.
+        """
         self._move(self._checked(state))
         self._resuming = True
 
@@ -315,16 +321,21 @@ class Batches(IterableDataset):
 
     def __iter__(self) -> Iterator[Any]:
         worker = get_worker_info()
-        if worker is not None and self._iterated:
+        # One worker can finish before another starts. New workers therefore inherit _finished, and
+        # persistent ones tell their iterations apart by the value that they give to the flag.
+        mark = 2 + self._passes % 2 if self._passes else 1
+        if self._passes:
             self._local = self._shared.read()
-        self._iterated = worker is not None
+            self._finished = int(self._shared.memory[_FINISHED]) not in (0, mark)
+        self._passes += worker is not None
         position = self._position
         self._shared.memory[_STARTED] = 1
+        if self._finished:  # A checkpoint applies once.
+            if self._shared.memory[_FINISHED]:  # The owner has not moved on meanwhile.
+                self._shared.memory[_REPEATED] = 1
+            self._local = position = position._replace(step=0)
         turn, workers = (0, 1) if worker is None else (worker.id, worker.num_workers)
-        if turn == 0 and position.step > 0 and self._shared.memory[_FINISHED]:
-            raise WrongState(f"this iteration would skip the {position.step} batches before the "
-                             "checkpoint again: call set_epoch() before every epoch")
-        return _BatchIterator(self, position, turn, workers)
+        return _BatchIterator(self, position, turn, workers, mark)
 
 
 class _BatchIterator(Iterator[Any]):
@@ -333,8 +344,10 @@ class _BatchIterator(Iterator[Any]):
     DataLoader takes one batch from each worker in turn, which restores the overall order.
     """
 
-    def __init__(self, data: Batches, position: _Position, turn: int, workers: int) -> None:
+    def __init__(self, data: Batches, position: _Position, turn: int, workers: int,
+                 mark: int) -> None:
         self._data = data
+        self._mark = mark
         self._workers = workers
         self._start = position if turn == 0 else None  # Only one worker reports the end.
         self._position = position._replace(step=position.step + turn)
@@ -342,9 +355,12 @@ class _BatchIterator(Iterator[Any]):
 
     def __next__(self) -> Any:
         data, step = self._data, self._position.step
+        # A loop that counts its steps stops at the last batch, but a look at the first one does not
+        # use up a checkpoint.
+        ends = step + (self._order is not None) >= data._steps()
+        if ends and self._start is not None and data._shared.holds(self._start):
+            data._shared.memory[_FINISHED] = self._mark
         if step >= data._steps():
-            if self._start is not None and data._shared.holds(self._start):
-                data._shared.memory[_FINISHED] = 1
             raise StopIteration
         if self._order is None:
             self._order = data._order(self._position)

@@ -6,7 +6,9 @@ import json
 import pickle
 import tarfile
 from datetime import UTC, datetime
+from itertools import islice
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from conftest import start
@@ -114,14 +116,51 @@ def test_a_look_at_one_batch_keeps_the_checkpoint(frozen, workers, persistent):
     assert numbers(loader) == whole
 
 
-def test_mistakes_that_skip_batches_are_refused(frozen):
+def test_a_state_beyond_the_iteration_is_refused(frozen):
     data = Batches(frozen, 4, shuffle=False)
     data.load_state(data.state(5))
     with pytest.raises(ms.Invalid, match="more than the 6 batches"):
         data.state(7)
-    numbers(data)
-    with pytest.raises(ms.WrongState, match="call set_epoch"):
-        numbers(data)
+
+
+@pytest.mark.parametrize(("workers", "persistent"), [(0, False), (2, False), (2, True)])
+def test_a_checkpoint_applies_once(frozen, workers, persistent):
+    data, whole = Batches(frozen, 4, seed=3), epoch_of(frozen, 0)
+    loader = torch.utils.data.DataLoader(
+        data, None, num_workers=workers, persistent_workers=persistent,
+        multiprocessing_context="fork" if workers else None)
+    for step in 5, 9, 11:
+        data.load_state(data.state(step))
+        assert numbers(loader) == whole[step:] and data.state(11 - step)["step"] == 11
+        for _ in range(2):
+            assert numbers(loader) == whole and data.state(1)["step"] == 1
+
+
+def test_a_worker_that_starts_after_another_has_ended_still_resumes(frozen, monkeypatch):
+    data, whole = Batches(frozen, 4, seed=3), epoch_of(frozen, 0)
+    workers = [object.__new__(Batches) for _ in range(2)]
+    state = data.state(7)
+    data.load_state(state)
+    for worker in workers:
+        vars(worker).update(data.__getstate__())
+
+    def shares():
+        with monkeypatch.context() as patch:
+            for number, worker in enumerate(workers):
+                info = SimpleNamespace(id=number, num_workers=2)
+                patch.setattr("meshsync.torch.get_worker_info", lambda info=info: info)
+                yield numbers(worker)
+
+    for _ in range(2):
+        assert list(shares()) == [whole[7::2], whole[8::2]]
+        assert list(shares()) == list(shares()) == [whole[::2], whole[1::2]]
+        data.load_state(state)
+
+
+def test_a_loop_that_counts_its_steps_uses_up_the_checkpoint(frozen):
+    data, whole = Batches(frozen, 4, seed=3), epoch_of(frozen, 0)
+    data.load_state(data.state(8))
+    assert numbers(islice(data, 3)) == whole[8:] and numbers(data) == whole
 
 
 def test_a_state_has_plain_integers(frozen):

@@ -78,8 +78,10 @@ def test_ranks_resume_at_another_site(sites):
         second.load_state(json.loads(json.dumps(first.state(4))))
         second.set_epoch(2)
         assert list(second) == list(first)[4:] and second.state(1) == first.state(5)
-        with pytest.raises(ms.WrongState, match="call set_epoch"):
-            list(second)
+        assert list(second) == list(first) and second.state(1) == first.state(1)
+        second.load_state(first.state(4))
+        assert [batch for _, batch in zip(range(len(second)), second)] == list(first)[4:]
+        assert list(second) == list(first)
         second.set_epoch(3)
         assert len(second) == len(list(second)) == COUNT // 21
         seen += sum(first, [])
