@@ -70,8 +70,9 @@ typedef struct meshsync_profile_options {
     uint64_t missing_ok;             /**< 1 if the collection may lack some of `columns`. */
     meshsync_interrupt_fn interrupt; /**< Can cancel meshsync_profile_take(), or NULL. */
     void *user;                      /**< Passed to `interrupt`. */
-    const char *const *embeddings;   /**< Columns of vectors to compare, in addition to `columns`.
-                                          The names are copied. Since 0.4. */
+    const char *const *embeddings;   /**< Columns to compare as vectors, in addition to `columns`,
+                                          even if they hold text or other values. Vectors of one
+                                          length are compared without this. The names are copied. Since 0.4. */
     size_t embeddings_count;         /**< Number of embeddings. Since 0.4. */
 } meshsync_profile_options;
 

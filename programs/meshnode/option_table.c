@@ -328,7 +328,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_ONLY_COLUMNS] = {"columns", "NAME,...", "only these columns", 0},
     [CLI_OPT_PUBLISH] = {"publish", "SPACE/COLLECTION/KEY", "store the profile under this key", 0},
     [CLI_OPT_PUBLISH_HELD] = {"publish", NULL, "commit the held files instead of deletions", 0},
-    [CLI_OPT_EMBEDDINGS] = {"embeddings", "A,B", "also compare the vectors in these columns", 0},
+    [CLI_OPT_EMBEDDINGS] = {"embeddings", "A,B", "also read these columns as vectors", 0},
     [CLI_OPT_JUDGE_ALL] = {"strict", NULL, "fail unless every column could be judged (default)", 0},
     [CLI_OPT_THRESHOLD] = {"threshold", "X",
                            "the distance above which a column drifts (default: 0.1)", 0},

@@ -193,7 +193,7 @@ class Profile(Mapping[str, ColumnProfile]):
             rows: An iterable of dicts, a dict of columns, a pandas or Polars DataFrame, or an
                 Arrow table.
             columns: The only columns to include.
-            embeddings: Columns of vectors for drift() to compare.
+            embeddings: Further columns that drift() compares as vectors, such as vectors in text.
         """
         names, vectors = _selection(columns), _embeddings(embeddings)
         names += vectors if names else ()
@@ -459,7 +459,7 @@ class SnapshotProfileMixin(SnapshotBase):
                 embeddings: str | Iterable[str] | None = None) -> Profile:
         """Return the statistics of a table's columns, or only of `columns`.
 
-        `embeddings` names columns of vectors for drift() to compare.
+        `embeddings` is as for Profile.from_rows().
         """
         vectors = _embeddings(embeddings)
         return Profile._of(_core.profile_new(_selection(columns) + vectors, len(vectors), self,
@@ -473,7 +473,7 @@ class ProfileMixin(SpaceBase):
                 embeddings: str | Iterable[str] | None = None) -> Profile:
         """Return the statistics of a table's committed rows, for all columns or for `columns`.
 
-        `embeddings` names columns of vectors for drift() to compare.
+        `embeddings` is as for Profile.from_rows().
         """
         snapshot = SnapshotProfileMixin(self)
         try:

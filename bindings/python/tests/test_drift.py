@@ -232,6 +232,20 @@ def test_embeddings_of_every_type(space, declared):
     after = of(vectors(9), embeddings="x")
     x = ms.drift(space.profile("t", embeddings="x"), after, columns="x")["x"]
     assert x.drifted and x.distance == ms.drift(of(vectors(0), embeddings="x"), after)["x"].distance
+    assert ms.drift(space.profile("t"), of(vectors(9)), columns="x")["x"].distance == x.distance
+
+
+def test_vectors_are_compared_unasked_and_other_documents_stay_unjudged():
+    rows = vectors(0, 300)
+    good = of(rows[:150])
+    assert ms.drift(good, of(rows[150:]), threshold=0.2).passed
+    assert ms.drift(good, ms.Profile.merge([of(vectors(9)), of(vectors(8))])).drifted == ["x"]
+    assert ms.drift(good, of([[1, 2]] * 150))["x"].verdict == "type"
+    assert ms.drift(good, of([[float("nan")] * 4] * 50 + rows[200:]))["x"].verdict == "nulls"
+    assert ms.drift(good, stored(good)).unjudged == ["x"]
+    for values in [*rows, [1]], [*rows, {"a": 1}], [{"a": 1}, *rows], [["a"]] * 300:
+        report = ms.drift(*[of(values * 4)] * 2)
+        assert report["x"].verdict == "not_compared" and not report.passed
 
 
 def test_unusable_embeddings():
@@ -263,7 +277,9 @@ def test_the_exit_status(pair):
         space.table(name).update({f"{name}{i}": {"id": f"{name}{i}", "n": i, "v": v}
                                   for i, v in enumerate(vectors(shift))})
     space.table("empty", {"n": int})
-    assert gate("b") == gate("b", "--strict") == gate("b", "--columns=v") == (1, False, False, 1)
+    assert gate("b") == gate("b", "--strict") == gate("b", "--columns=v") == (1, False, True, 0)
+    space.table("c").update({key: {**row, "v": {}} for key, row in space.table("a").items()})
+    assert gate("c") == (1, False, False, 1)
     assert gate("b", "--columns=n") == (0, True, False, 0)
     sides = space.profile("a"), space.profile("b")
     assert not ms.drift(*sides, threshold=0.5).passed

@@ -259,6 +259,20 @@ static bool drift_measure(const struct drift *drift, struct drift_pair *pair,
     return true;
 }
 
+/* Returns true if a side names the column as an embedding, or if each side has sampled all its
+ * values as vectors of one length. Lists of tokens and other documents do not qualify. */
+static bool drift_is_embedding(const struct drift_pair *pair)
+{
+    if (pair->columns[0] == NULL || pair->columns[1] == NULL) {
+        return false;
+    }
+    const struct msy_embedding *a = &pair->columns[0]->embedding;
+    const struct msy_embedding *b = &pair->columns[1]->embedding;
+    return a->wanted || b->wanted ||
+           (a->sample.seen + b->sample.seen > 0 && !a->ragged && !b->ragged &&
+            msy_embedding_covers(a, pair->values[0]) && msy_embedding_covers(b, pair->values[1]));
+}
+
 static meshsync_status drift_embeddings(const struct drift *drift, struct drift_pair *pair,
                                         meshsync_drift *result, meshsync_error *error)
 {
@@ -274,7 +288,7 @@ static meshsync_status drift_embeddings(const struct drift *drift, struct drift_
     for (size_t side = 0; side < 2; side++) {
         result->counts[side] = sides[side]->sample.seen;
         pair->unfit[side] = sides[side]->unfit;
-        if (result->counts[side] + pair->unfit[side] != pair->values[side]) {
+        if (!msy_embedding_covers(sides[side], pair->values[side])) {
             return msy_fail(error, MESHSYNC_E_INVALID,
                             "a profile lacks the vectors of \"%s\", as every stored profile does; "
                             "profile the rows of both sides, with this column among the embeddings",
@@ -376,7 +390,8 @@ static void drift_decide_unchanged(const struct drift *drift, struct drift_pair 
         drift_conclude(result, false, "empty", "empty", "the column is almost empty on both sides");
     } else if (isnan(result->distance)) {
         drift_conclude(result, false, "not_compared", "only nulls compared",
-                       "the sides have no values that can be compared");
+                       "the sides have no values that can be compared; vectors need one length, "
+                       "and rows instead of a stored profile");
     } else if (pair->distance.high > fmax(threshold, result->margin)) {
         drift_conclude(result, false, "undecided", "profile too coarse to tell",
                        drift_reason(pair, "the profiles allow any distance from %.3f to %.3f",
@@ -458,7 +473,7 @@ static meshsync_status drift_column(const struct drift *drift, struct drift_pair
     const bool is_key = identifies || drift_is_key(drift, pair);
     if (!is_key && pair->columns[0] != NULL && pair->columns[1] != NULL &&
         pair->type != MESHSYNC_PROFILE_NULL) {
-        if (pair->columns[0]->embedding.wanted || pair->columns[1]->embedding.wanted) {
+        if (drift_is_embedding(pair)) {
             status = drift_embeddings(drift, pair, result, error);
         } else if (drift_comparable(pair->type) && !drift_measure(drift, pair, result)) {
             status = msy_ml_no_memory(error);
@@ -487,7 +502,7 @@ static int drift_count_tests(const struct drift_pair *pair)
     if (column == NULL) {
         return 1 + pair->mixed;
     }
-    return 1 + pair->mixed + (drift_comparable(pair->type) || column->embedding.wanted) +
+    return 1 + pair->mixed + (drift_comparable(pair->type) || drift_is_embedding(pair)) +
            (pair->type == MESHSYNC_PROFILE_STRING &&
             msy_summary_parsed(column->summaries[pair->type]) != NULL);
 }

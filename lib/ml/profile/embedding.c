@@ -113,7 +113,8 @@ void msy_embedding_add(struct msy_embedding *embedding, const meshsync_cell *cel
         fit = fabs(scratch[i]) < 1e150; /* The sum of squares must be finite too. */
     }
     if (!fit) {
-        embedding->unfit++;
+        /* Unless the column was named, another kind of value shows that it is no embedding. */
+        embedding->unfit += length > 0 || embedding->wanted;
     } else if (embedding->sample.seen > 0 && embedding->sample.width != length) {
         embedding->ragged = true;
     } else {

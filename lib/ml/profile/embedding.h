@@ -9,9 +9,15 @@
 struct msy_embedding {
     struct msy_sample sample; /* Of doubles. */
     uint64_t unfit;           /* Number of values that are not vectors of finite numbers. */
-    bool wanted;
-    bool ragged; /* The vectors differ in length. */
+    bool wanted;              /* The options name the column. */
+    bool ragged;              /* The vectors differ in length. */
 };
+
+/* Returns whether the embedding accounts for all of a column's values. */
+static inline bool msy_embedding_covers(const struct msy_embedding *embedding, uint64_t values)
+{
+    return embedding->sample.seen + embedding->unfit == values;
+}
 
 /* `scratch` holds MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX numbers. */
 void msy_embedding_add(struct msy_embedding *embedding, const meshsync_cell *cell, double *scratch);

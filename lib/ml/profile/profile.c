@@ -83,14 +83,9 @@ static meshsync_status profile_select(meshsync_profile *profile,
 {
     const meshsync_status status =
         msy_profile_names_set(&profile->selected, options->columns, options->columns_count, error);
-    if (status != MESHSYNC_OK || options->embeddings_count == 0) {
-        return status;
-    }
-    profile->vector = calloc(MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX, sizeof *profile->vector);
-    return profile->vector == NULL
-               ? msy_ml_no_memory(error)
-               : msy_profile_names_set(&profile->embeddings, options->embeddings,
-                                       options->embeddings_count, error);
+    return status != MESHSYNC_OK ? status
+                                 : msy_profile_names_set(&profile->embeddings, options->embeddings,
+                                                         options->embeddings_count, error);
 }
 
 meshsync_status meshsync_profile_new(const meshsync_profile_options *options,
@@ -248,6 +243,25 @@ static meshsync_status profile_place(meshsync_profile *profile, const meshsync_c
     return status;
 }
 
+/* A column is sampled as an embedding if it was named, or while all its values are vectors. */
+static bool profile_is_embedding(const struct msy_profile_column *column, int32_t type)
+{
+    return column->embedding.wanted ||
+           (type == MESHSYNC_PROFILE_OTHER &&
+            msy_embedding_covers(&column->embedding, msy_profile_count(column, type)));
+}
+
+/* Allocates the memory that a value needs. Returns false if there is none. */
+static bool profile_reserve(meshsync_profile *profile, struct msy_profile_place place)
+{
+    struct msy_profile_column *column = &profile->columns[place.column];
+    if (profile->vector == NULL && profile_is_embedding(column, place.type) &&
+        (profile->vector = calloc(MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX, sizeof(double))) == NULL) {
+        return false;
+    }
+    return msy_summary_reserve(&column->summaries[place.type], place.type, 1);
+}
+
 meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *cells, size_t count,
                                 bool same_names, meshsync_error *error)
 {
@@ -259,9 +273,7 @@ meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_profile_place *place = &profile->places[i];
         place->type = place->column < 0 ? MESHSYNC_PROFILE_NULL : msy_summary_type(&cells[i]);
-        if (place->type != MESHSYNC_PROFILE_NULL &&
-            !msy_summary_reserve(&profile->columns[place->column].summaries[place->type],
-                                 place->type, 1)) {
+        if (place->type != MESHSYNC_PROFILE_NULL && !profile_reserve(profile, *place)) {
             status = msy_ml_no_memory(error);
         }
     }
@@ -277,10 +289,10 @@ meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *
         }
         if (place.type != MESHSYNC_PROFILE_NULL) {
             struct msy_profile_column *column = &profile->columns[place.column];
-            msy_summary_add(column->summaries[place.type], &cells[i], most);
-            if (profile->vector != NULL && column->embedding.wanted) {
+            if (profile_is_embedding(column, place.type)) {
                 msy_embedding_add(&column->embedding, &cells[i], profile->vector);
             }
+            msy_summary_add(column->summaries[place.type], &cells[i], most);
         }
     }
     profile->rows++;

@@ -3555,7 +3555,7 @@ pub struct meshsync_profile_options {
     pub interrupt: meshsync_interrupt_fn,
     /// Passed to `interrupt`.
     pub user: *mut c_void,
-    /// Columns of vectors to compare, in addition to `columns`. The names are copied. Since 0.4.
+    /// Columns to compare as vectors, in addition to `columns`, even if they hold text or other values. Vectors of one length are compared without this. The names are copied. Since 0.4.
     pub embeddings: *const *const c_char,
     /// Number of embeddings. Since 0.4.
     pub embeddings_count: usize,
