@@ -111,15 +111,18 @@ class World:
             self.write("facts", 60, site)
             self.write("names", 1, site, k0="n55")
         other.do("collection s every --add-column clash:str")
+        other.do("del s every 5")
         other.do("""put s every 5 '{"clash": "7"}'""")
         self.alter("every", "--add-column clash:i8", clash="i8")
         sql.do("rules s facts - --force", '{"properties": {"c7": {"not": {"const": 3}}}}')
         other.start(peers=[sql.node.address()])
+        sql.do("del s facts 12")
         sql.do("""put s facts 12 '{"c0": 1}'""")
         sql.do("erase s facts 12")
         assert converged([sql.node, other.node], "s")
         other.node.stop()
         # Only now, because a concurrent random row with this key would outlive the value.
+        sql.do("del s facts 11")
         sql.do("""put s facts 11 '{"c0": 1}' --ttl 1s""")
         assert until(lambda: sql.node.run("get", "s", "facts", "11").code == 1, 30)
 

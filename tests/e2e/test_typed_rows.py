@@ -78,10 +78,18 @@ def changes(site, table):
     site.fails("not valid JSON", "put", "s", table, "oslo/9", '{"n":')
     site.fails("does not fit i8", "get", "s", table, "oslo/09")
     site.fails("too few parts", "del", "s", table, "oslo")
+    partial = {"op": "put", "collection": table, "key": "new/1", "value": {"n": 1}}
+    site.fails("add --update", "put", "s", table, "oslo/9", '{"label":"cat"}')
+    site.fails('column "label"', "txn", "s", data=(
+        json.dumps({**partial, "value": {"label": "x"}}) + "\n" + json.dumps(partial)).encode())
+    site.fails("is a table", "txn", "s", data=json.dumps({**partial, "value": 5}).encode())
+    for plain in ("cat",), ("[1]", "--json-value"), ("--file", "-"), ("--file", "-", "--msgpack"):
+        site.fails("is a table", "put", "s", table, "oslo/9", *plain, data=b"\x05")
     site.run("tag", "s", table)
     site.run("put", "s", table, "oslo/9", '{"n":7}', "--update")
     lines = [{"op": "put", "key": "oslo/9", "value": {"day": "2000-01-01"}, "update": True},
-             {"op": "put", "key": "oslon/1", "value": {"n": 1}}, {"op": "del", "key": "oslo/10"}]
+             {"op": "put", "key": "oslon/1", "value": {"n": 1, "label": None, "doc": None}},
+             {"op": "del", "key": "oslo/10"}]
     site.run("txn", "s", data="".join(json.dumps({"collection": table, **line}) + "\n"
                                       for line in lines).encode())
     equal(site.rows(table)[1:], [("oslo/9", {**FULL, "n": 7, "day": "2000-01-01"}),

@@ -280,7 +280,9 @@ static int write_store(struct write_run *run, struct tables *tables, const meshs
     struct row_write row = {.collection = run->collection,
                             .path = field_path_get(&run->path),
                             .condition = run->condition,
-                            .update = cli_given(&run->ctx->args, CLI_OPT_UPDATE)};
+                            .update = cli_given(&run->ctx->args, CLI_OPT_UPDATE),
+                            .guarded = true,
+                            .alone = true};
     const bool typed = table != NULL && table->typed;
     row.value = typed || row.update ? write_json(run, value, &problem) : NULL;
     if (row.value == NULL && problem.message[0] != '\0') {
@@ -293,15 +295,6 @@ static int write_store(struct write_run *run, struct tables *tables, const meshs
         return write_check(run, status);
     }
     json_decref(row.value);
-    if (typed && row.path.parts_count == 1 && value->type != MESHSYNC_VALUE_MSGPACK &&
-        value->type != MESHSYNC_VALUE_ROW) {
-        if (table->has_columns && http_is_request(run->ctx)) {
-            return cli_fail(run->ctx, MESHSYNC_E_TYPE,
-                            "'%s' is a table: give a row as a JSON object", run->collection);
-        }
-        cli_warn(run->ctx, "'%s' has columns, but this value is not a row: give a JSON object",
-                 run->collection);
-    }
     if (row_value_check(tables, run->collection, &row.path, value) != MESHSYNC_OK) {
         run->error = tables->error;
         return write_check(run, run->error.status);

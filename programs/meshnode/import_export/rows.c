@@ -406,7 +406,8 @@ static bool row_route_op(struct tables *tables, struct row_target *target, enum 
                                     .path = field_path_get(path),
                                     .value = json_object_get(line, "value"),
                                     .condition = target->condition,
-                                    .update = json_is_true(update)};
+                                    .update = json_is_true(update),
+                                    .guarded = !json_is_false(update)};
     const char *type = json_string_value(json_object_get(line, "type"));
     const bool puts = op == ROW_PUT || (op == ROW_MSET && path->count > 1);
     /* {"b64":...} is a value of bytes, and a "type" says how to store the value. */

@@ -44,23 +44,78 @@ bool row_write_is_typed(struct tables *tables, const struct row_write *write)
                      put_column(tables, table, write->path.parts[1]) != NULL;
 }
 
-meshsync_status row_value_check(struct tables *tables, const char *collection,
-                                const meshsync_path *path, const meshsync_value *value)
-{
-    const bool packed = value->type == MESHSYNC_VALUE_ROW;
-    const struct open_table *table = packed ? tables_find(tables, collection) : NULL;
-    meshsync_table_row row = {.size = sizeof row};
-    return table == NULL || !table->typed || !table->has_columns || path->parts_count != 1
-               ? MESHSYNC_OK
-               : meshsync_table_decode(table->handle, tables->snapshot, path,
-                                       &(meshsync_sibling){.value = *value}, &row, &tables->error);
-}
-
 static meshsync_status put_fail(struct tables *tables, meshsync_status status, const char *message)
 {
     tables->error = (meshsync_error){.status = status};
     (void)snprintf(tables->error.message, sizeof tables->error.message, "%s", message);
     return status;
+}
+
+meshsync_status row_value_check(struct tables *tables, const char *collection,
+                                const meshsync_path *path, const meshsync_value *value)
+{
+    const struct open_table *table =
+        path->parts_count == 1 ? tables_find(tables, collection) : NULL;
+    meshsync_table_row row = {.size = sizeof row};
+    if (table == NULL || !table->typed || !table->has_columns) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    if (value->type == MESHSYNC_VALUE_ROW || value->type == MESHSYNC_VALUE_MSGPACK) {
+        status = meshsync_table_decode(table->handle, tables->snapshot, path,
+                                       &(meshsync_sibling){.value = *value}, &row, &tables->error);
+    }
+    if (status == MESHSYNC_E_TYPE && value->type == MESHSYNC_VALUE_MSGPACK) {
+        return MESHSYNC_OK; /* MessagePack is stored as it is, and its reader names the cell. */
+    }
+    if (status == MESHSYNC_OK && row.is_row == 0) {
+        status = put_fail(tables, MESHSYNC_E_TYPE, "");
+        (void)snprintf(tables->error.message, sizeof tables->error.message,
+                       "'%s' is a table: give a row as a JSON object", collection);
+    }
+    return status;
+}
+
+/* Finds a column that has a value in the stored row, and that the object omits. `lost` receives its
+ * name, or stays empty. */
+static meshsync_status put_find_lost(struct tables *tables, const struct open_table *table,
+                                     meshsync_txn *txn, const struct row_write *write, char *lost)
+{
+    meshsync_table_info info;
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_status status = tables_info(tables, table, &info);
+    bool omits = false;
+    for (size_t i = 0; status == MESHSYNC_OK && i < info.columns_count; i++) {
+        omits = omits || json_object_get(write->value, info.columns[i].name) == NULL;
+    }
+    if (!omits) {
+        return status;
+    }
+    /* A read through the transaction lets a concurrent write fail its commit. */
+    status = write->alone ? meshsync_snapshot_open(tables->space, &snapshot, &tables->error)
+                          : meshsync_txn_snapshot(txn, &snapshot, &tables->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* Quarantined values count too. */
+    (void)!meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_IGNORE, NULL);
+    status =
+        meshsync_table_get(table->handle, snapshot, write->path.parts[0], &row, &tables->error);
+    /* The cells that follow the columns are kept. */
+    const size_t count =
+        row.cells_count < info.columns_count ? row.cells_count : info.columns_count;
+    for (size_t i = 0; status == MESHSYNC_OK && i < count && lost[0] == '\0'; i++) {
+        if (row.cells[i].type.kind != MESHSYNC_KIND_NULL &&
+            json_object_get(write->value, row.cells[i].name) == NULL) {
+            (void)snprintf(lost, MESHSYNC_COLUMN_NAME_BYTES_MAX + 1, "%s", row.cells[i].name);
+        }
+    }
+    (void)!meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_APPLY, NULL);
+    meshsync_snapshot_release(snapshot);
+    meshsync_snapshot_close(write->alone ? snapshot : NULL);
+    /* A put is the way to repair a row that does not fit its columns. */
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
 }
 
 /* The library would advise adding a key column to the schema. */
@@ -118,6 +173,25 @@ static meshsync_status put_object(struct tables *tables, const struct open_table
     return status;
 }
 
+/* A fault in the object itself, such as a misspelled column, is reported first. */
+static meshsync_status put_row(struct tables *tables, const struct open_table *table,
+                               meshsync_txn *txn, const struct row_write *write)
+{
+    char lost[MESHSYNC_COLUMN_NAME_BYTES_MAX + 1] = "";
+    const bool guards =
+        write->guarded && !write->update && write->condition.kind != MESHSYNC_IF_ABSENT;
+    meshsync_status status = guards ? put_find_lost(tables, table, txn, write, lost) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? put_object(tables, table, txn, write, write->value) : status;
+    if (status == MESHSYNC_OK && lost[0] != '\0') {
+        status = put_fail(tables, MESHSYNC_E_INVALID, "");
+        (void)snprintf(tables->error.message, sizeof tables->error.message,
+                       "the row omits column \"%.96s\", so replacing the stored row would empty "
+                       "it: give it a value or null, or %s",
+                       lost, write->alone ? "add --update" : "add \"update\":true");
+    }
+    return status;
+}
+
 meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
                                 const struct row_write *write)
 {
@@ -136,7 +210,7 @@ meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
                         "'meshnode collection --columns'");
     }
     if (write->path.parts_count == 1) {
-        return put_object(tables, table, txn, write, write->value);
+        return put_row(tables, table, txn, write);
     }
     json_t *object = json_object();
     const char *name = put_column(tables, table, write->path.parts[1]);

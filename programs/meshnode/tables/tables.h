@@ -122,10 +122,12 @@ struct row_write {
     json_t *value;
     meshsync_condition condition;
     bool update;
+    bool guarded; /* Refuse to empty a stored cell that the object omits. */
+    bool alone;   /* The transaction has no other writes. */
 };
 /* Returns true if the write goes to declared columns, and so needs row_write_apply(). */
 bool row_write_is_typed(struct tables *tables, const struct row_write *write);
-/* Fails with tables->error if a ROW value does not fit the table's columns. */
+/* Fails with tables->error if a value is no row of a table with columns. */
 meshsync_status row_value_check(struct tables *tables, const char *collection,
                                 const meshsync_path *path, const meshsync_value *value);
 meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
