@@ -14,8 +14,7 @@ struct Image {
 
 const IMAGES: TableDefinition<i64, Image> = TableDefinition::new("images")
     .key(&[("id", "i8")])
-    .columns(&[("label", "str"), ("embedding", "f4[2]")])
-    .verified();
+    .columns(&[("label", "str"), ("embedding", "f4[2]")]);
 const RUNS: CollectionDefinition = CollectionDefinition::counters("runs");
 const MODELS: CollectionDefinition = CollectionDefinition::registers("models");
 

@@ -69,26 +69,6 @@ impl Cell {
         fields.iter().find(|field| field.0.as_name() == Some(name)).map(|field| &field.1)
     }
 
-    /// Returns whether a column of this type lacks digits of a float.
-    pub fn is_rounded_in(&self, column: sys::meshsync_type) -> bool {
-        match (self, column.kind) {
-            (Self::Map(entries), sys::MESHSYNC_KIND_STRUCT | sys::MESHSYNC_KIND_MAP) => {
-                entries.iter().any(|(key, value)| {
-                    entry_types(column, key)
-                        .is_ok_and(|[k, v]| key.is_rounded_in(k) || value.is_rounded_in(v))
-                })
-            }
-            (Self::List(items), _) => items.iter().any(|item| item.is_rounded_in(column)),
-            (Self::Float(real), _) if !real.is_finite() => false,
-            (&Self::Float(real), sys::MESHSYNC_KIND_F4) => f64::from(real as f32) != real,
-            // An f2 has 42 fewer bits in its fraction than an f8, and is a multiple of 2^-24.
-            (Self::Float(real), sys::MESHSYNC_KIND_F2) => {
-                real.to_bits().trailing_zeros() < 42 || (real * f64::from(1 << 24)).fract() != 0.0
-            }
-            _ => false,
-        }
-    }
-
     /// Serde represents a `Vec<u8>` as a list.
     pub fn to_bytes(&self) -> Option<Vec<u8>> {
         let byte = |item: &Self| if let Self::Int(n) = item { (*n).try_into().ok() } else { None };

@@ -51,7 +51,6 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
     mut row: Cell,
     names: &[String],
     key: impl Fn() -> Result<Vec<Cell>>,
-    policy: missing::Policy,
 ) -> Result<R> {
     let mut fields = None;
     R::deserialize(Fields(&mut fields)).ok();
@@ -61,17 +60,17 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
                 push(&mut row, name, key()?.get(at).unwrap_or(&Cell::Null));
             }
         }
-        return missing::convert(row, policy);
+        return missing::convert(row);
     }
 
     // Enums and structs that use flatten hide their fields, and a map must not receive the key.
-    let result = exempting(names, || missing::convert::<R>(row.clone(), policy));
+    let result = exempting(names, || missing::convert::<R>(row.clone()));
     if result.as_ref().is_ok_and(|row| matches!(outline(row), Outline::Other)) {
         return result;
     }
     let is_filled =
         key().is_ok_and(|key| exempting(names, || fill(attempt::<R>, &mut row, names, &key)));
-    if is_filled { missing::convert(row, policy) } else { result }
+    if is_filled { missing::convert(row) } else { result }
 }
 
 /// Adds the key cells for which a type has fields, and returns whether there were any.

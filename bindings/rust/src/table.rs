@@ -23,9 +23,6 @@ use crate::{
 /// Pairs of a column's name and its type, such as `("embedding", "f4[384]")`.
 type Columns<'a> = &'a [(&'a str, &'a str)];
 
-/// Converts a stored row to the row's type, and serializes the result.
-type ReadBack = fn(&Handle, &[u8], Result<Cell>) -> Result<Cell>;
-
 #[derive(Clone, Copy, Debug)]
 struct Schema<'a> {
     name: &'a str,
@@ -33,7 +30,6 @@ struct Schema<'a> {
     columns: Columns<'a>,
     by_column: bool,
     widen: bool,
-    read_back: Option<ReadBack>,
 }
 
 /// The name and columns of a table with keys of the type `K` and rows of the type `R`.
@@ -51,17 +47,7 @@ impl<K, R> Copy for TableDefinition<'_, K, R> {}
 impl<'a, K, R> TableDefinition<'a, K, R> {
     /// A table with the key and the columns that it already has.
     pub const fn new(name: &'a str) -> Self {
-        Self(
-            Schema {
-                name,
-                key: &[],
-                columns: &[],
-                by_column: false,
-                widen: false,
-                read_back: None,
-            },
-            PhantomData,
-        )
+        Self(Schema { name, key: &[], columns: &[], by_column: false, widen: false }, PhantomData)
     }
 
     /// Declares a typed key. With several columns, `K` is a tuple, or a struct with the same fields
@@ -82,15 +68,9 @@ impl<'a, K, R> TableDefinition<'a, K, R> {
         Self(Schema { widen: true, ..self.0 }, PhantomData)
     }
 
-    /// Makes each insert read its row back first, and fail with [`ErrorKind::Type`] unless the result
-    /// serializes in the same way. This finds losses that depend on the row's `Deserialize`, and
-    /// refuses to round a float. It needs declared columns.
-    pub const fn verified(self) -> Self
-    where
-        R: Serialize + DeserializeOwned,
-    {
-        let read_back: ReadBack = |table, key, row| Cell::of(&table.convert::<R>(key, row)?);
-        Self(Schema { read_back: Some(read_back), ..self.0 }, PhantomData)
+    /// Selects the default: each insert reads its row back first.
+    pub const fn verified(self) -> Self {
+        self
     }
 
     /// Stores a new table by column, so that writes to different columns never conflict.
@@ -106,7 +86,6 @@ struct Handle {
     /// The names of renamed and dropped columns that the definition does not declare.
     former: Vec<String>,
     key_names: Vec<String>,
-    read_back: Option<ReadBack>,
     columns: HashMap<String, sys::meshsync_type>,
     /// Without declared columns, the library would clear those that the row's type lacks.
     insert_mode: sys::meshsync_row_mode,
@@ -134,15 +113,16 @@ unsafe fn copy_row(row: &sys::meshsync_table_row) -> Result<Cell> {
     unsafe { decode::copy_named(slice(row.cells, row.cells_count)) }
 }
 
-/// A flattened field serializes as the row's own do, so only a verified table can tell them apart.
-fn check_wide(row: &impl Serialize, cells: &[(Cell, Cell)]) -> Result<()> {
+/// Explains why a row does not read back, if serde's own message would name no remedy.
+fn explain_wide(row: &impl Serialize, cells: &Cell) -> Option<Error> {
+    let Cell::Map(cells) = cells else { return None };
     if !cells.iter().any(|cell| is_wide(&cell.1)) || !is_buffered(row) {
-        return Ok(());
+        return None;
     }
-    let Some(name) = unfit(row, Place::Buffer).pop() else { return Ok(()) };
-    Err(Error::mismatch(format!(
+    let name = unfit(row, Place::Buffer).pop()?;
+    Some(Error::mismatch(format!(
         "column {name:?}: serde cannot read an i128 or a u128 within flatten or an enum; serialize \
-         it as text, or keep it in the outer struct and call TableDefinition::verified"
+         it as text, or keep it in the outer struct"
     )))
 }
 
@@ -163,10 +143,6 @@ impl Handle {
         let key = schema.key.iter().map(&mut parse).collect::<Result<Vec<_>>>()?;
         let columns = schema.columns.iter().map(&mut parse).collect::<Result<Vec<_>>>()?;
         let writes = matches!(source, Source::Write(_));
-        if writes && schema.read_back.is_some() && columns.is_empty() {
-            let message = "a verified table needs its columns; call TableDefinition::columns";
-            return Err(Error::new(ErrorKind::Invalid, message));
-        }
         let options = sys::meshsync_table_options {
             columns: columns.as_ptr(),
             columns_count: columns.len(),
@@ -189,7 +165,6 @@ impl Handle {
             let mut table = Self {
                 raw,
                 insert_mode,
-                read_back: schema.read_back,
                 key: vec![],
                 former: vec![],
                 key_names: vec![key_fields::UNTYPED.into()],
@@ -214,21 +189,6 @@ impl Handle {
 
     fn has_columns(&self) -> bool {
         self.insert_mode == sys::MESHSYNC_ROW_REPLACE
-    }
-
-    /// A verified table promises that a row reads back as it was written.
-    fn check_floats(&self, row: &Cell) -> Result<()> {
-        let (Cell::Map(cells), Some(_)) = (row, &self.read_back) else { return Ok(()) };
-        for (name, cell) in cells {
-            let name = name.as_name().unwrap_or_default();
-            if self.columns.get(name).is_some_and(|column| cell.is_rounded_in(*column)) {
-                return Err(Error::mismatch(format!(
-                    "column {name:?}: the column rounds the float; round it first, or declare a \
-                     wider type and call TableDefinition::widen"
-                )));
-            }
-        }
-        Ok(())
     }
 
     fn pack_key(&self, key: Cell, is_prefix: bool) -> Result<Vec<u8>> {
@@ -335,12 +295,8 @@ impl Handle {
         key: &[u8],
         cell: Result<Cell>,
     ) -> Result<T> {
-        let policy = missing::Policy {
-            is_verified: self.read_back.is_some(),
-            has_columns: self.has_columns(),
-        };
         let key_cells = || self.key_cells(key);
-        cell.and_then(|row| key_fields::convert_row(row, &self.key_names, key_cells, policy))
+        cell.and_then(|row| key_fields::convert_row(row, &self.key_names, key_cells))
             .and_then(|row| self.check_former(&row).map(|()| row))
             .map_err(|error| self.name_key(key, error))
     }
@@ -368,16 +324,11 @@ impl Handle {
         let stored = Cell::to_store(row, place).and_then(|mut stored| {
             self.check_offsets(row, &stored)?;
             self.check_spans(row)?;
-            self.check_floats(&stored)?;
             crate::members::check(row, self.columns.iter())?;
             // A map would not read the key back, so the library refuses it as an unknown column.
             if let (Cell::Map(cells), outline @ (Outline::Struct(_) | Outline::Flattened)) =
                 (&mut stored, outline(row))
             {
-                if place == Place::Row && self.read_back.is_none() {
-                    missing::check(row, &outline, cells)?;
-                    check_wide(row, cells)?;
-                }
                 if place == Place::Row
                     && self.has_columns()
                     && matches!(outline, Outline::Flattened)
@@ -598,7 +549,7 @@ impl<K: Serialize + DeserializeOwned, R: Serialize + DeserializeOwned, T> Table<
     }
 }
 
-impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
+impl<K, R> Table<'_, K, R, WriteTransaction> {
     fn put(
         &self,
         txn: &WriteTransaction,
@@ -621,6 +572,26 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
         unsafe { call!(meshsync_table_put(table.raw, txn.raw, &write)) }
     }
 
+    /// Writes the columns that a struct or map names, and keeps all others.
+    pub fn update<Q: Serialize + ?Sized>(&mut self, key: &Q, cells: &impl Serialize) -> Result<()>
+    where
+        K: Borrow<Q>,
+    {
+        let key = self.key(key)?;
+        let cells = self.handle.row(&key, cells, Place::Patch)?;
+        self.put(self.values.transaction, &key, cells, sys::MESHSYNC_ROW_UPDATE, Condition::Always)
+    }
+
+    /// Deletes a row.
+    pub fn remove<Q: Serialize + ?Sized>(&mut self, key: &Q) -> Result<()>
+    where
+        K: Borrow<Q>,
+    {
+        self.values.remove(self.key(key)?)
+    }
+}
+
+impl<K, R: Serialize + DeserializeOwned> Table<'_, K, R, WriteTransaction> {
     /// Without declared columns, a cell that the row omits may be outdated or another program's.
     fn check_omitted(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
         let table = &self.handle;
@@ -650,22 +621,38 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
         Err(table.name_key(key, Error::mismatch(message)))
     }
 
-    /// Tries a write in a transaction that is then discarded.
+    /// Tries a write in a transaction that is then discarded, and reads the row back.
     fn verify(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
-        let Some(read_back) = self.handle.read_back else { return Ok(()) };
         let (table, scratch) = (&self.handle, self.values.transaction.space.begin_write()?);
-        self.put(&scratch, key, cells.clone(), table.insert_mode, Condition::Always)?;
-        let snapshot = Source::Write(&scratch).snapshot()?;
-        // SAFETY: the row is copied before it is converted.
-        let stored =
-            unsafe { copy_row(&output!(meshsync_table_get(table.raw, snapshot, bytes(key)))?) };
-        let read = read_back(table, key, stored)?;
-        verify::compare(&Cell::of(row)?, &read).map_err(|error| table.name_key(key, error))
+        let store = |cells: &Cell| {
+            self.put(&scratch, key, cells.clone(), table.insert_mode, Condition::Always)?;
+            let snapshot = Source::Write(&scratch).snapshot()?;
+            // SAFETY: the row is copied at once.
+            unsafe { copy_row(&output!(meshsync_table_get(table.raw, snapshot, bytes(key)))?) }
+        };
+        let stored = match store(cells) {
+            // The real write reports this, unless it builds on a row of its own transaction.
+            Err(error) if error.kind() == ErrorKind::Invalid => return Ok(()),
+            stored => stored?,
+        };
+        let read: R = table.convert(key, Ok(stored.clone())).map_err(|error| {
+            explain_wide(row, cells).map_or(error, |why| table.name_key(key, why))
+        })?;
+        let trip = verify::RoundTrip {
+            written: &Cell::of(row)?,
+            stored: &stored,
+            read: &Cell::of(&read)?,
+            is_map: matches!(outline(row), Outline::Other),
+        };
+        let is_named = |name: &str| cells.field(name).is_some();
+        trip.check(is_named, || store(&table.row(key, &read, Place::Row)?))
+            .map_err(|error| table.name_key(key, error))
     }
 
     /// Replaces the columns that the definition declares or the row names, and keeps all others.
     /// A field that `skip_serializing_if` omits becomes missing. In a struct that uses `flatten`,
     /// omitting a stored cell causes [`ErrorKind::Type`] unless the definition declares columns.
+    /// So does a row that would not read back, except that a column may round a float.
     pub fn insert<Q: Serialize + ?Sized>(&mut self, key: &Q, row: &R) -> Result<()>
     where
         K: Borrow<Q>,
@@ -688,23 +675,5 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
         self.check_omitted(&key, row, &cells)?;
         self.verify(&key, row, &cells)?;
         self.put(self.values.transaction, &key, cells, self.handle.insert_mode, condition)
-    }
-
-    /// Writes the columns that a struct or map names, and keeps all others.
-    pub fn update<Q: Serialize + ?Sized>(&mut self, key: &Q, cells: &impl Serialize) -> Result<()>
-    where
-        K: Borrow<Q>,
-    {
-        let key = self.key(key)?;
-        let cells = self.handle.row(&key, cells, Place::Patch)?;
-        self.put(self.values.transaction, &key, cells, sys::MESHSYNC_ROW_UPDATE, Condition::Always)
-    }
-
-    /// Deletes a row.
-    pub fn remove<Q: Serialize + ?Sized>(&mut self, key: &Q) -> Result<()>
-    where
-        K: Borrow<Q>,
-    {
-        self.values.remove(self.key(key)?)
     }
 }

@@ -211,7 +211,7 @@ where
     R: Serialize + DeserializeOwned,
 {
     let (txn, name) = (space.begin_write()?, format!("t{}", space.collections()?.len()));
-    txn.open_table(TableDefinition::<String, _>::new(&name).columns(columns))?.insert("k", &row)?;
+    txn.open_table(TableDefinition::<String, R>::new(&name).columns(columns))?.update("k", &row)?;
     Ok(txn.open_table(TableDefinition::<String, R>::new(&name))?.get("k")?.unwrap())
 }
 
@@ -270,7 +270,7 @@ fn buffered_fields_read_missing_values() -> Outcome {
     assert_eq!(row_as::<Flat<Option<Sparse>>>(&space, &columns, &row)?.inner, Some(sparse));
     assert_eq!(row_as::<Flat<HashMap<String, f64>>>(&space, &columns, &row)?.inner.len(), 1);
     type Either = Flat<HashMap<String, Untagged<Option<f64>>>>;
-    fails(row_as::<Either>(&space, &columns, &row), ErrorKind::Type, "would gain an entry");
+    assert_eq!(row_as::<Either>(&space, &columns, &row)?.inner.len(), 1);
     let required = row_as::<Flat<One<f64>>>(&space, &columns, json!({"a": 1}));
     fails(required, ErrorKind::Type, r#"column "x": it is missing"#);
     Ok(())

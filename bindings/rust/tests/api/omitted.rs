@@ -124,13 +124,8 @@ where
     let (txn, plain) =
         (space.begin_write()?, TableDefinition::<String, R>::new("t").columns(columns));
     let mut table = txn.open_table(plain)?;
-    for row in [&null, &skipped] {
-        fails(table.insert("k", row).and_then(|()| table.get("k")), Type, "verified");
-    }
-    fails(table.insert("k", &null), Type, "skipped field");
     table.insert("set", &set)?;
     assert_eq!(table.get("set")?, Some(set));
-    let mut table = txn.open_table(plain.verified())?;
     fails(table.insert("k", &null), Type, "\"x\"");
     table.insert("k", &skipped)?;
     assert_eq!(table.get("k")?, Some(skipped));
@@ -171,22 +166,25 @@ fn a_flattened_map_of_a_nullable_type_is_exact_or_fails() -> Outcome {
     let (_folder, space) = lab(offline())?;
     let (txn, bare) = (space.begin_write()?, TableDefinition::<String, _>::new("t"));
     txn.open_table(bare.columns(&columns))?.insert("k", &row(Some(1)))?;
-    fails(txn.open_table(bare)?.get("k"), Type, "::columns");
+    assert_eq!(txn.open_table(bare)?.get("k")?, Some(row(Some(1))));
+    fails(txn.open_table(bare)?.insert("new", &row(None)), Type, "\"a\"");
     Ok(())
 }
 
 #[test]
-fn only_a_verified_table_refuses_a_rounded_float() -> Outcome {
+fn a_narrow_column_rounds_a_float() -> Outcome {
     let (_folder, space) = lab(offline())?;
     let (txn, mut events) = (space.begin_write()?, space.node().events()?);
     let columns = [("a", "f4"), ("b", "f2[1]"), ("c", "f2")];
     let definition = TableDefinition::<String, Json>::new("t").columns(&columns);
-    let exact = json!({"a": 0.1f32, "b": [2047.0], "c": 0.5f64.powi(24)});
-    let rounded = json!({"a": 0.1, "b": [2049.0], "c": 0.5f64.powi(25)});
-    txn.open_table(definition.verified())?.update("k", &exact)?;
-    txn.open_table(definition)?.insert("k", &rounded)?;
+    let given = json!({"a": 0.1, "b": [2049.0], "c": 0.5f64.powi(26)});
+    let mut table = txn.open_table(definition.verified())?;
+    table.insert("inserted", &given)?;
+    table.update("updated", &given)?;
+    for key in ["inserted", "updated"] {
+        assert_eq!(table.get(key)?, Some(json!({"a": 0.1f32, "b": [2048.0], "c": 0.0})));
+    }
     assert!(alarms(&mut events).is_empty());
-    fails(txn.open_table(definition.verified())?.update("k", &rounded), Type, "widen");
     Ok(())
 }
 
@@ -242,7 +240,7 @@ fn a_buffered_i128_is_refused() -> Outcome {
     fails(flat.insert("k", &Flat { inner: One { x: 1i128 } }), Type, "as text");
     let mut tagged = txn.open_table(TableDefinition::<String, _>::new("t"))?;
     fails(tagged.insert("k", &Tagged::A(One { x: Some(1u128) })), Type, "as text");
-    let outer = TableDefinition::<String, Outer>::new("t").columns(&columns).verified();
+    let outer = TableDefinition::<String, Outer>::new("t").columns(&columns);
     Ok(txn.open_table(outer)?.insert("k", &Outer { x: -1, rest: json!({}) })?)
 }
 

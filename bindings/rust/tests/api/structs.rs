@@ -173,7 +173,7 @@ fn no_read_takes_part_of_a_value() -> Outcome {
 }
 
 #[test]
-fn a_verified_table_refuses_any_change() -> Outcome {
+fn an_insert_refuses_any_change_but_rounding() -> Outcome {
     #[derive(Clone, Debug, Serialize, Deserialize)]
     struct Row {
         x: f64,
@@ -181,7 +181,7 @@ fn a_verified_table_refuses_any_change() -> Outcome {
         #[serde(skip_serializing_if = "HashSet::is_empty")]
         tags: HashSet<u8>,
     }
-    const BARE: TableDefinition<String, Row> = TableDefinition::new("t").verified();
+    const BARE: TableDefinition<String, Row> = TableDefinition::new("t");
     let definition = BARE.columns(&[("x", "f4"), ("at", "time"), ("tags", "bytes")]);
     let (folder, space) = lab(offline())?;
     space.node().share()?;
@@ -191,13 +191,30 @@ fn a_verified_table_refuses_any_change() -> Outcome {
         let row = Row { x: f64::NAN, at: Default::default(), tags: (0..20).collect() };
         table.insert("k", &row)?;
         let at = "2026-01-02T03:04:05+02:00".parse().unwrap();
-        fails(table.insert("k", &Row { x: 0.1, ..row.clone() }), Type, "\"x\"");
+        table.insert("k", &Row { x: 0.1, ..row.clone() })?;
         fails(table.insert("k", &Row { at, ..row.clone() }), Type, "\"at\"");
         table.insert("empty", &Row { tags: [].into(), ..row })?;
         assert!(table.get("empty")?.unwrap().tags.is_empty());
-        fails(txn.open_table(BARE), ErrorKind::Invalid, "columns");
         txn.commit()?;
         assert_eq!(space.begin_read()?.open_table(BARE)?.get("k")?.unwrap().tags, row.tags);
+    }
+    Ok(())
+}
+
+#[test]
+fn an_insert_refuses_a_row_that_its_own_type_misreads() -> Outcome {
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Row {
+        #[serde(skip_deserializing)]
+        x: i64,
+        y: f64,
+    }
+    let (_folder, space) = lab(offline())?;
+    let (txn, bare) = (space.begin_write()?, TableDefinition::<String, Row>::new("t"));
+    for definition in [bare.columns(&[("x", "i8"), ("y", "f4")]), bare] {
+        let mut table = txn.open_table(definition)?;
+        fails(table.insert("k", &Row { x: 1, y: 0.1 }), Type, "\"x\": it would read back");
+        assert!(table.is_empty()?);
     }
     Ok(())
 }

@@ -25,8 +25,8 @@ where
     R: Serialize + DeserializeOwned,
 {
     let txn = space.begin_write()?;
-    txn.open_table(TableDefinition::<String, _>::new(kind).columns(&[("x", kind)]))?
-        .insert("k", &One { x })?;
+    txn.open_table(TableDefinition::<String, ()>::new(kind).columns(&[("x", kind)]))?
+        .update("k", &One { x })?;
     txn.commit()?;
     let table = TableDefinition::<String, One<R>>::new(kind);
     Ok(space.begin_read()?.open_table(table)?.get("k")?.unwrap().x)
