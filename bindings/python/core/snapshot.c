@@ -354,6 +354,107 @@ static PyObject *snapshot_due(struct core_snapshot *self, PyObject *args)
     return found;
 }
 
+static bool snapshot_same_value(const meshsync_value *a, const meshsync_value *b)
+{
+    if (a->type != b->type) {
+        return false;
+    }
+    switch (a->type) {
+    case MESHSYNC_VALUE_NIL: return true;
+    case MESHSYNC_VALUE_BOOL:
+    case MESHSYNC_VALUE_INT: return a->integer == b->integer;
+    case MESHSYNC_VALUE_FLOAT: {
+        uint64_t bits[2]; /* NaN equals itself, and -0.0 differs from 0.0. */
+        memcpy(&bits[0], &a->real, sizeof bits[0]);
+        memcpy(&bits[1], &b->real, sizeof bits[1]);
+        return bits[0] == bits[1];
+    }
+    default:
+        return a->bytes.len == b->bytes.len &&
+               (a->bytes.len == 0 || memcmp(a->bytes.data, b->bytes.data, a->bytes.len) == 0);
+    }
+}
+
+/* _holds(table, key, value): returns whether the key reads as this value, without expiry. */
+static PyObject *snapshot_holds(struct core_snapshot *self, PyObject *args)
+{
+    const char *collection = NULL;
+    PyObject *key = NULL, *object = NULL, *holds = NULL;
+    struct core_path path;
+    struct core_value value;
+    meshsync_entry entry;
+    meshsync_error error = {.status = 0};
+    uint64_t due_ms = 0;
+    if (!PyArg_ParseTuple(args, "sOO", &collection, &key, &object) ||
+        core_path_from(key, &path) != 0) {
+        return NULL;
+    }
+    const bool encoded = core_value_from(object, &value) == 0;
+    if (encoded && core_snapshot_lock(self) == 0) {
+        meshsync_status status = meshsync_get(self->handle, collection, &path.path, &entry, &error);
+        const bool same = status == MESHSYNC_OK && entry.kind == 0 &&
+                          snapshot_same_value(&entry.value, &value.value);
+        status = same ? meshsync_entry_due(self->handle, &due_ms, &error) : status;
+        holds = status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+                    ? PyBool_FromLong(same && due_ms == 0)
+                    : core_raise(status, &error);
+        core_snapshot_unlock(self);
+    }
+    if (encoded) {
+        core_value_release(&value);
+    }
+    core_path_release(&path);
+    return holds;
+}
+
+static PyObject *snapshot_list_fields(struct core_snapshot *self, const char *collection,
+                                      meshsync_path below)
+{
+    const meshsync_scan_options options = {.size = sizeof options, .below = below};
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_error error = {.status = 0};
+    PyObject *fields = PyDict_New();
+    meshsync_status status = meshsync_scan_open(self->handle, collection, &options, &scan, &error);
+    while (fields != NULL && status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, &error)) == MESHSYNC_OK) {
+        PyObject *name = core_key(entry.key, (uint32_t)below.parts_count);
+        PyObject *kind = name == NULL ? NULL : PyLong_FromLong(entry.kind);
+        if (kind == NULL || PyDict_SetItem(fields, name, kind) != 0) {
+            Py_CLEAR(fields);
+        }
+        Py_XDECREF(name);
+        Py_XDECREF(kind);
+        meshsync_snapshot_release(self->handle);
+    }
+    meshsync_scan_close(scan);
+    if (fields != NULL && status != MESHSYNC_E_END) {
+        Py_DECREF(fields);
+        return core_raise(status, &error);
+    }
+    return fields;
+}
+
+/* _fields(table, key): returns the kind of each field of a map by name, even if it is in
+ * quarantine. */
+static PyObject *snapshot_fields(struct core_snapshot *self, PyObject *args)
+{
+    const char *collection = NULL;
+    PyObject *key = NULL, *fields = NULL;
+    struct core_path path;
+    if (!PyArg_ParseTuple(args, "sO", &collection, &key) || core_path_from(key, &path) != 0) {
+        return NULL;
+    }
+    if (core_snapshot_lock(self) == 0) {
+        (void)!meshsync_snapshot_use_rules(self->handle, MESHSYNC_RULES_IGNORE, NULL);
+        fields = snapshot_list_fields(self, collection, path.path);
+        (void)!meshsync_snapshot_use_rules(self->handle, MESHSYNC_RULES_APPLY, NULL);
+        core_snapshot_unlock(self);
+    }
+    core_path_release(&path);
+    return fields;
+}
+
 static PyObject *snapshot_contains(struct core_snapshot *self, PyObject *args)
 {
     const char *collection = NULL;
@@ -463,6 +564,8 @@ static PyMethodDef snapshot_methods[] = {
     {"close", (PyCFunction)snapshot_close, METH_NOARGS, NULL},
     {"_entry", (PyCFunction)snapshot_entry, METH_VARARGS, NULL},
     {"_due", (PyCFunction)snapshot_due, METH_VARARGS, NULL},
+    {"_holds", (PyCFunction)snapshot_holds, METH_VARARGS, NULL},
+    {"_fields", (PyCFunction)snapshot_fields, METH_VARARGS, NULL},
     {"_cursor", (PyCFunction)snapshot_cursor, METH_NOARGS, NULL},
     {"_info", (PyCFunction)snapshot_info, METH_NOARGS, NULL},
     {"_erased", (PyCFunction)snapshot_erased, METH_NOARGS, NULL},

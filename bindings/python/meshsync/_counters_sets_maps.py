@@ -11,8 +11,11 @@ from typing import Any, SupportsIndex, cast
 from . import _arguments
 from . import _core
 from ._history import HistoryMixin
-from ._table import _ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due, _quarantined
+from ._table import (_ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _due, _quarantined,
+                     _refuse_options)
 from ._txn import TxnMixin
+
+_ABSENT, _VALUE, _MAP = -1, 0, 3  # The kinds of entry.
 
 
 class CountersBase(HistoryMixin, Mapping[str, int]):
@@ -110,18 +113,14 @@ class Fields(MutableMapping[str, Any]):
         value, kind = self._maps._source()._entry(self._maps.name, (*self._path, field))
         if kind < 0:
             raise KeyError(field)
-        return Fields(self._maps, (*self._path, field)) if kind == 3 else value
+        return Fields(self._maps, (*self._path, field)) if kind == _MAP else value
 
     def __setitem__(self, field: str, value: Any) -> None:
         path = (*self._path, field)
-        if not isinstance(value, Mapping):
+        if isinstance(value, Mapping):
+            self._maps._assign(path, value)
+        else:
             self._maps._put(path, value)
-            return
-        with self._maps.space.txn():
-            self._maps._write(_DELETE, path)
-            self._maps._write(_TOUCH, path)
-            for name, item in value.items():
-                Fields(self._maps, path)[name] = item
 
     def __delitem__(self, field: str) -> None:
         try:
@@ -134,6 +133,11 @@ class Fields(MutableMapping[str, Any]):
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
+
+    def update(self, other: Any = (), /, **more: Any) -> None:
+        """Assign many fields, like dict.update()."""
+        _refuse_options(other, more)
+        super().update(other, **more)
 
     def clear(self) -> None:
         """Delete all fields that this node has."""
@@ -153,6 +157,12 @@ class Fields(MutableMapping[str, Any]):
         return f"<meshsync map {self.plain()!r}>"
 
 
+def _copied(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """The fields may be a view of the map that they are about to change."""
+    return {name: _copied(item) if isinstance(item, Mapping) else item
+            for name, item in fields.items()}
+
+
 class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
     """Base class of Maps."""
 
@@ -169,12 +179,51 @@ class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
         if not hasattr(value, "items"):
             raise TypeError(f"a map must be a dict, not {value!r}: to set one field, assign to "
                             f"maps[{key!r}][field]")
-        fields = value.items()
-        with self.space.txn():
-            self._write(_DELETE, key)
-            self._write(_TOUCH, key)
-            for name, item in fields:
-                Fields(self, (key,))[name] = item
+        self._assign((key,), value)
+
+    def _assign(self, path: tuple[str | bytes, ...], value: Mapping[str, Any]) -> None:
+        """Store a map. Rewriting an unchanged field would hide another site's edit of it."""
+        fields = _copied(value)
+
+        def write() -> None:
+            with self.space.txn():
+                txn = cast(_core.Txn, self.space._txn())
+                txn._ttl(ttl_ms := txn._ttl(0))
+                kind = self._source()._entry(self.name, path)[1]
+                self._merge_into(path, kind, fields, ttl_ms != 0)
+
+        if self.space._in_txn():
+            write()
+        else:
+            self.space.transact(write)
+
+    def _merge_into(self, path: tuple[str | bytes, ...], kind: int, value: Any,
+                    expires: bool) -> bool:
+        """Turn an entry of the given kind into `value`. Return whether that took a write."""
+        nested = isinstance(value, dict)
+        if kind not in (_ABSENT, _MAP if nested else _VALUE):
+            self._write(_DELETE, path)
+        if not nested:
+            if kind == _VALUE and not expires and self._source()._holds(self.name, path, value):
+                return False
+            self._put(path, value)
+            return True
+        stored = self._source()._fields(self.name, path)
+        changed = kind != _MAP or expires
+        for name in [name for name in stored if name not in value]:
+            self._write(_DELETE, (*path, name))
+            del stored[name]
+            changed = True
+        for name, item in value.items():
+            changed |= self._merge_into((*path, name), stored.get(name, _ABSENT), item, expires)
+        if changed:
+            self._write(_TOUCH, path)  # The map outlasts its fields.
+        return changed
+
+    def update(self, other: Any = (), /, **more: Any) -> None:
+        """Assign many maps, like dict.update()."""
+        _refuse_options(other, more)
+        super().update(other, **more)
 
     def clear(self) -> None:
         """Delete all maps, including the fields in quarantine."""

@@ -97,13 +97,19 @@ def _range(table: _core.Table, prefix: Key, start: Key, stop: Key, reverse: bool
            limit: int | None) -> _Range:
     """Build the range tuple that the extension's scans take."""
     start, stop = (None if bound is None else table._pack(bound, False) for bound in (start, stop))
-    if stop in ("", b""):
-        warn(f"stop={stop!r} is treated as None, no bound")
-    count = 0 if limit is None else _arguments.integer("limit", limit, -math.inf)
-    if limit is not None and count <= 0:
-        warn(f"limit={count} is treated as None, no limit")
-    return (None, stored_prefix(table, prefix), start, stop, flag("reverse", reverse),
-            min(max(count, 0), _arguments.U64_MAX))
+    count = 0 if limit is None else min(_arguments.integer("limit", limit, 0), _arguments.U64_MAX)
+    reverse = flag("reverse", reverse)
+    # The library takes an empty bound and a limit of 0 for none, so give it an empty range.
+    if (limit is not None and count == 0) or (stop in ("", b"") and not reverse):
+        start = stop = b"\0"
+    return (None, stored_prefix(table, prefix), start, stop, reverse, count)
+
+
+def _refuse_options(other: object, more: Mapping[str, Any]) -> None:
+    """Like dict.update(), update() takes keywords for keys, so it would store an option."""
+    if (names := more.keys() & _WRITE_OPTIONS) and (not isinstance(other, tuple) or other):
+        raise TypeError(f"update() has no option {min(names)!r}: call it within `with space.txn("
+                        f"{min(names)}=...)`, or put a key of that name among the other values")
 
 
 def _names(argument: str, names: Iterable[str] | None) -> tuple[str, ...] | None:
@@ -212,7 +218,7 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
             start: The inclusive lower bound.
             stop: The exclusive upper bound.
             reverse: Iterate in descending order.
-            limit: The maximum number of keys.
+            limit: The maximum number of keys, or None for all.
         """
         return _Keys(self, _range(self, prefix, start, stop, reverse, limit))
 
@@ -377,10 +383,7 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         The writes are batched into as few transactions as possible. Each transaction is atomic, but
         the call as a whole is atomic only inside `with space.txn()`.
         """
-        if not isinstance(other, tuple) or other:
-            for name in sorted(more.keys() & _WRITE_OPTIONS):
-                warn(f"update() stores {name!r} as a key, as dict.update() does: for the option, "
-                     f"call it within `with space.txn({name}=...)`")
+        _refuse_options(other, more)
         pairs = other.items() if isinstance(other, Mapping) or hasattr(other, "items") else other
         self._fill_all(chain(pairs, more.items()) if more else pairs)
 

@@ -220,8 +220,10 @@ def test_conditions_and_keys_are_not_dropped(space):
         table["k"] = 3
     with warns("why has no effect"):
         space.erase(why="w")
-    with warns("stores 'ttl' as a key"):
-        table.update({"a": 1}, ttl=60)
+    maps = space.maps("m")
+    for target, values in (table, {"a": 1}), (maps, {"a": {}}), (maps["a"], [("x", 1)]):
+        with refused(space, TypeError, r"txn\(ttl="):
+            target.update(values, ttl=60)
     table.update(ttl=61)
     assert table["ttl"] == 61
 
@@ -276,11 +278,27 @@ def test_a_time_to_live_needs_a_value(space):
 
 # Reading.
 
+@pytest.mark.parametrize("by_column", [False, True])
+def test_a_limit_of_0_or_an_empty_stop_selects_no_rows(space, by_column):
+    table = space.table("t", {"x": int}, by_column=by_column)
+    table.update({key: {"x": 1} for key in ("\0", "a", "b")})
+    typed = space.table("typed", {"x": int}, key={"id": int}, by_column=by_column)
+    typed[1] = {"x": 1}
+    for of, nothing in ((table, {"limit": 0}), (table, {"stop": ""}), (typed, {"limit": 0}),
+                        (table, {"stop": b"", "start": "a"}), (table, {"limit": 0, "prefix": "a"})):
+        assert list(of.items(**nothing)) == [] and len(of.keys(**nothing)) == 0
+        assert of.columns(**nothing).rows == sum(one.rows for one in of.batches(**nothing)) == 0
+    assert list(table.values(limit=0, reverse=True)) == []
+    assert list(table.keys(stop="", reverse=True)) == ["b", "a", "\0"]
+    with pytest.raises(ms.Invalid, match="limit=-1"):
+        table.keys(limit=-1)
+
+
 def test_harmless_conversions_warn(space):
     table = space.table("t")
     table.update(a=1, b=2)
-    for arguments, keys in (({"limit": -1}, "ab"), ({"limit": True}, "a"), ({"stop": ""}, "ab"),
-                            ({"reverse": "yes"}, "ba"), ({"reverse": None}, "ab")):
+    for arguments, keys in (({"limit": True}, "a"), ({"reverse": "yes"}, "ba"),
+                            ({"reverse": None}, "ab")):
         with warns("is treated as"):
             assert "".join(table.keys(**arguments)) == keys
     assert list(table.keys(limit=2**64 + 1, reverse=np.True_)) == ["b", "a"]
