@@ -671,13 +671,16 @@ def clusters(make):
 
 # The other language bindings.
 
-def bindings():
+def bindings(make):
     def job(name, **more):
         return script(f"bindings/{name}", f"tests/bindings/{name}.py", timeout_s=1800, **more)
 
     own = [job(name, targets=plain("lib", "ml", "meshnode"))
-           for name in without(stems("tests/bindings/test_*.py"), ["test_languages"])]
+           for name in without(stems("tests/bindings/test_*.py"),
+                               ["test_languages", "test_one_answer"])]
     return [*own,
+            job("test_one_answer", python=os.path.abspath(f"{BUILD}/venv-new/bin/python"),
+                needs=[*own, venv(make, "new")], targets=plain("python", "drivers")),
             job("test_languages", python=tested_python(), needs=own,
                 targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
 
@@ -690,7 +693,7 @@ def released_examples(make):
                       targets=plain("lib", "ml", "meshnode", "drivers", "python"))
 
     # Go and Rust reuse the dependencies that the language's own job has compiled.
-    own = {one.name: one for one in bindings()}
+    own = {one.name: one for one in bindings(make)}
     return [*map(job, ("blocks", "pages", "scripts", "c")),
             *(job(part, needs=[own[f"bindings/test_{part}"]]) for part in ("go", "rust")),
             *(job(part, os.path.abspath(f"{BUILD}/venv-{name}/bin/python"),
@@ -870,7 +873,7 @@ def beyond_check(make):
             *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
-            *bindings(), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
+            *bindings(make), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
             *scripts("e2e", ["test_push_to"], label="bucket", arguments=["bucket"]),
             *stored_month("directory", 4),
             cold_hub("Minio"), cold_guide(make), *released_examples(make),

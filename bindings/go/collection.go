@@ -139,9 +139,6 @@ func viewed(c *raw.Call, entry *raw.Entry) any {
 	if entry.Kind == entryNested {
 		return Nested{}
 	}
-	if entry.SiblingsCount > 1 && entry.Value.Reserved == raw.MERGE_MISSING {
-		c.Failf(raw.E_UNSUPPORTED, "this node lacks the collection's merge function; use Entry")
-	}
 	return copyValue(c, &entry.Value)
 }
 
@@ -300,6 +297,9 @@ func (b *Collection) Entry(key string) (entry Entry[any], err error) {
 	err = b.tx.do(func(c *raw.Call) {
 		snapshot := b.tx.reader(c)
 		found := b.find(c, snapshot, key)
+		if found.Value.Reserved == raw.MERGE_MISSING {
+			c.Catch(raw.E_UNSUPPORTED) // The siblings need no merge function.
+		}
 		if entry.context = found.Context.String(); b.missing(c) {
 			return
 		}

@@ -18,6 +18,7 @@ typedef struct meshsync_diff_options {
     const char *collection; /**< Compare only this collection, or all collections if NULL. */
     meshsync_bytes prefix;  /**< Compare only keys that begin with these bytes. */
     uint64_t expiry; /**< 1 to also list values that differ only in expiry time. Since 0.3. */
+    uint64_t rules;  /**< enum meshsync_rules_use. Since 0.6. */
 } meshsync_diff_options;
 
 /** How a path differs between the two versions. */
@@ -49,7 +50,7 @@ typedef struct meshsync_difference {
  * Compare two versions of a space. meshsync_diff_next() returns the differences in order of
  * collection and key, with the values that a deep scan of each version would return. Collections
  * are read with their current type and view. The cost depends on how much was written between the
- * two versions, not on the size of the data.
+ * two versions. If the rules of a collection differ, all its keys are compared.
  *
  * Unlike a snapshot, a diff does not expire, so it may stay open as long as needed.
  *

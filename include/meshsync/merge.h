@@ -36,9 +36,12 @@ typedef int32_t (*meshsync_merge_fn)(void *user, const meshsync_sibling *sibling
                                      meshsync_merge_out *out);
 
 /**
- * Register a merge function under the name and version that collections use to refer to it. If a
- * collection's function is not registered, reads return the last writer's value and flag it with
- * MESHSYNC_MERGE_MISSING.
+ * Register a merge function under the name and version that collections use to refer to it.
+ *
+ * If a collection's function is not registered, reading a key that needs it fails with
+ * MESHSYNC_E_UNSUPPORTED. A get or a scan still fills its entry or row, whose value has
+ * MESHSYNC_MERGE_MISSING. The caller can then read the siblings, or continue the scan. A diff or a
+ * feed stays at that key. See also MESHSYNC_RULES_UNMERGED.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXISTS  A function with this name and version is already registered.

@@ -44,9 +44,11 @@ typedef struct meshsync_sibling {
  * applied.
  */
 typedef enum meshsync_merge_state {
-    MESHSYNC_MERGE_DONE = 0,   /**< The value is the result of the collection's view. */
-    MESHSYNC_MERGE_MISSING = 1 /**< The collection's merge function is not registered on this node,
+    MESHSYNC_MERGE_DONE = 0,    /**< The value is the result of the collection's view. */
+    MESHSYNC_MERGE_MISSING = 1, /**< The collection's merge function is not registered on this node,
                                     so the value is the last writer's sibling. */
+    MESHSYNC_MERGE_OUTRANKED = 2 /**< Only in a sibling: the rules prefer another, so the
+                                      collection's merge function does not get it. Since 0.6. */
 } meshsync_merge_state;
 
 /**

@@ -4,8 +4,8 @@
  * @brief Staged roll-outs: some devices try a new tag before an alias moves to it.
  *
  * There is no controller. Each node computes its version from a replicated plan and from the
- * devices' reports. To finish a roll-out, call meshsync_rollout_check(), and move the alias with
- * meshsync_tag_alias(). These functions are in libmeshsync-ml. See docs/guides/rollouts.md.
+ * devices' reports. To finish a roll-out, move the alias with meshsync_tag_alias().
+ * These functions are in libmeshsync-ml. See docs/guides/rollouts.md.
  *
  * Threads: the functions in this header may be called from any thread except the network thread.
  */

@@ -3,10 +3,11 @@
  * @file rules.h
  * @brief Rules for the values of a collection, in a subset of JSON Schema. Part of libmeshsync-ml.
  *
- * A node that has enabled the rules refuses a bad local write with MESHSYNC_E_REFUSED, and the
- * transaction stays usable. It stores a bad value from a peer, but hides it from reads. List those
- * values with meshsync_quarantine_open(). Any writer can change the rules, so they catch mistakes
- * and not attacks. The guide "Rules and quarantine" lists the keywords.
+ * A program that links the library applies the rules on all its nodes. A node refuses a bad local
+ * write with MESHSYNC_E_REFUSED, and the transaction stays usable. It stores a bad value from a
+ * peer, but hides it from reads. List those values with meshsync_quarantine_open(). Any writer can
+ * change the rules, so they catch mistakes and not attacks. The guide "Rules and quarantine" lists
+ * the keywords.
  */
 #ifndef MESHSYNC_RULES_H
 #define MESHSYNC_RULES_H
@@ -28,10 +29,11 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_RULES_REVIEW_BYTES_MAX 2048
 
 /**
- * Make a node apply the rules of all its spaces. Call this directly after meshsync_node_open().
+ * Make a node apply the rules, as it does by default. A call keeps the linker from dropping the
+ * library, which the flags of pkg-config and CMake also prevent.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  The node already has a validator.
+ * @retval MESHSYNC_E_EXISTS  A validator has already been registered for the node.
  * @threads Any. Does not block.
  * @since 0.3
  */
@@ -45,16 +47,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_enable(meshsync_n
  *                   gains "x-dialect" if dialect 1 would read it differently. A schema that equals
  *                   the stored one keeps its dialect, unless it has `"x-dialect":2`. Any other has
  *                   dialect 2, and `"x-dialect":1` is invalid in it.
- * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0. Either may
- *                   be combined with MESHSYNC_RULES_NEW_DIALECT.
+ * @param[in] force  1 to set the rules even if they hide existing values or name a column that
+ *                   the table lacks, otherwise 0. Either may be combined with
+ *                   MESHSYNC_RULES_NEW_DIALECT.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The schema is malformed, or has an unknown keyword or a bad pattern.
  *                             @p error gives the location.
  * @retval MESHSYNC_E_LIMIT    The schema is too large or too deep.
  * @retval MESHSYNC_E_REFUSED  The rules would hide values that are visible now, and @p error counts
- *                             them. Or this device may not write.
- * @retval MESHSYNC_E_STATE    meshsync_rules_enable() was not called.
+ *                             them. Or they name an unknown column, or this device may not write.
  * @retval MESHSYNC_E_TYPE     The collection is a counter or a set.
  * @threads Any except the network thread. Reads the whole collection unless forced, and blocks on
  *     the disk.

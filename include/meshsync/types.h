@@ -102,7 +102,7 @@ typedef struct meshsync_value {
     int64_t integer;      /**< The content of an INT or BOOL. */
     double real;          /**< The content of a FLOAT. */
     int32_t type;         /**< enum meshsync_value_type. */
-    int32_t reserved;     /**< 0, except that a read may set it to MESHSYNC_MERGE_MISSING. */
+    int32_t reserved;     /**< 0, except that a read may set it to a meshsync_merge_state. */
 } meshsync_value;
 
 /** The CRDT type of a collection. */
@@ -131,6 +131,15 @@ typedef enum meshsync_view {
     MESHSYNC_VIEW_MIN = 4,   /**< The smallest value, in the order that MESHSYNC_VIEW_MAX uses. */
     MESHSYNC_VIEW_CUSTOM = 5 /**< The result of the application's merge function; see merge.h. */
 } meshsync_view;
+
+/** How a reader treats a collection's rules (see validator.h) and its merge function. */
+typedef enum meshsync_rules_use {
+    MESHSYNC_RULES_APPLY = 0,   /**< The default: apply both, or fail. */
+    MESHSYNC_RULES_IGNORE = 1,  /**< Ignore the rules, and do not fail for a missing function. */
+    MESHSYNC_RULES_UNMERGED = 2 /**< Apply the rules, but do not fail for a missing function. The
+                                     caller merges the values that have MESHSYNC_MERGE_MISSING, or
+                                     needs only keys. Since 0.6. */
+} meshsync_rules_use;
 
 /**
  * The acknowledgement level of a commit, which determines when the commit returns. In place of

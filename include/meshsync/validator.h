@@ -4,13 +4,14 @@
  * @brief The validator, which refuses bad local writes and hides bad values that arrive from peers.
  *
  * A collection's rules are the JSON value stored under its name in MESHSYNC_RULES_COLLECTION. This
- * library passes them to the node's validator without interpreting them. For JSON Schema, call
- * meshsync_rules_enable() in libmeshsync-ml instead of writing a validator.
+ * library passes them to the node's validator without interpreting them. A program that links
+ * libmeshsync-ml has its validator for JSON Schema. Without a validator, reading or writing a
+ * collection that has rules fails with MESHSYNC_E_STATE.
  *
  * Changes from peers are always applied, so a validator cannot make replicas diverge. A value that
- * breaks the rules is in quarantine: lookups, scans and tables skip it. Contexts, write conditions,
- * conflict scans, feeds, histories, diffs, undo and digests still include it. A snapshot applies
- * the rules of the version that it shows.
+ * breaks the rules is in quarantine: lookups, scans, tables, diffs and feeds skip it. Contexts,
+ * write conditions, conflict scans, histories, undo and digests still include it. A snapshot
+ * applies the rules of the version that it shows.
  *
  * meshsync.h does not include this header.
  */
@@ -96,21 +97,26 @@ typedef struct meshsync_validator {
 
 /**
  * Register the validator of a node, before its first read or write. The struct is copied. Each
- * process that opens a shared node registers its own.
+ * process that opens a shared node registers its own. It replaces the default validator.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_EXISTS  The node already has a validator.
+ * @retval MESHSYNC_E_EXISTS  A validator has already been registered for the node.
  * @threads Any. Does not block.
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_validator_register(
     meshsync_node *node, const meshsync_validator *validator, meshsync_error *error);
 
-/** Whether a snapshot or a transaction applies the rules. */
-typedef enum meshsync_rules_use {
-    MESHSYNC_RULES_APPLY = 0, /**< The default. */
-    MESHSYNC_RULES_IGNORE = 1 /**< Behave as if the node had no validator. */
-} meshsync_rules_use;
+/**
+ * Set the validator of the nodes that this process opens from now on. libmeshsync-ml calls this
+ * when it is loaded. The struct is not copied, and must stay valid and unchanged.
+ *
+ * @retval MESHSYNC_OK
+ * @threads Any. Does not block.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_validator_set_default(const meshsync_validator *validator, meshsync_error *error);
 
 /**
  * Choose whether later reads of a snapshot apply the rules. A program that copies or deletes all

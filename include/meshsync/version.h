@@ -140,6 +140,7 @@ meshsync_tag_create_anyway(meshsync_space *space, const char *name, const char *
  * @retval MESHSYNC_E_EXISTS     @p name is a tag, and tags cannot be moved.
  * @retval MESHSYNC_E_NOT_FOUND  The target does not exist.
  * @retval MESHSYNC_E_INVALID    @p name is malformed, or the alias would form a cycle.
+ * @retval MESHSYNC_E_REFUSED    The version has failed in a roll-out, under this or another name.
  * @threads Any. Blocks until the alias is durable on this node.
  * @since 0.2
  */
@@ -149,8 +150,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias(meshsync_spac
                                                                    meshsync_error *error);
 
 /**
+ * Like meshsync_tag_alias(), but also for a version that has failed in a roll-out.
+ *
+ * @threads Any. Blocks until the alias is durable on this node.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias_anyway(meshsync_space *space,
+                                                                          const char *name,
+                                                                          const char *of,
+                                                                          meshsync_token *token,
+                                                                          meshsync_error *error);
+
+/**
  * Log a warning with the component "rollout" if the version of a tag has failed in a roll-out, or
- * if that cannot be determined. meshsync_tag_alias(), meshsync_rollout_set() and tagging an earlier
+ * if that cannot be determined. meshsync_rollout_set() and tagging an earlier
  * version do this themselves. To get the warning beforehand, call meshsync_rollout_check().
  *
  * @threads Any. Blocks while it reads.

@@ -7,6 +7,11 @@
  * The log order is a causal order. A program can pull events from a feed, receive them in a watch
  * callback, or take them from a queue (queue.h).
  *
+ * An op on a register or a map field is delivered as what a read returns after it: a PUT of the
+ * value that the rules and the view select, or a DELETE if there is none. An op that has since been
+ * superseded may show its own value, if that is valid. With MESHSYNC_RULES_IGNORE, all ops are
+ * delivered as they were written.
+ *
  * A cursor resumes a feed exactly where the cursor was taken, even after a restart. A cursor is
  * valid only for the store that issued it. Other stores reject it, even a restored backup of the
  * same store.
@@ -63,9 +68,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cursor_parse(const char
  * they do not know.
  */
 typedef enum meshsync_event_type {
-    MESHSYNC_EVENT_PUT = 1,        /**< A value was written. */
-    MESHSYNC_EVENT_DELETE = 2,     /**< A path was deleted. Values written concurrently are not
-                                        affected. */
+    MESHSYNC_EVENT_PUT = 1,        /**< A value was written, or outlived a delete. */
+    MESHSYNC_EVENT_DELETE = 2,     /**< A path was deleted, or its value is in quarantine. */
     MESHSYNC_EVENT_ADD = 3,        /**< A counter was incremented or decremented. */
     MESHSYNC_EVENT_RESET = 4,      /**< A counter was deleted, or some of its increments were
                                         undone. Read the counter to get its value. */
@@ -83,9 +87,9 @@ typedef enum meshsync_event_type {
     MESHSYNC_EVENT_ALARM = 23,     /**< Node event: digests differ, a clock is wrong, or data is
                                         damaged. */
     MESHSYNC_EVENT_OVERFLOW = 24,  /**< Events were missed or invalidated, so read the state again.
-                                        There are three causes. A queue dropped events, changes that
-                                        were already reported turned out to be unauthorized, or
-                                        compaction discarded changes before they were reported. */
+                                        A queue dropped events, changes that were already reported
+                                        turned out to be unauthorized, compaction discarded changes
+                                        before they were reported, or the rules have changed. */
     MESHSYNC_EVENT_END = 25,       /**< The last event of a watch. */
     MESHSYNC_EVENT_MAPPED = 26,    /**< Node event: a router has mapped a port to this node. The
                                         value is the external address. */
@@ -175,6 +179,8 @@ typedef struct meshsync_feed_options {
                                  created. */
     uint64_t excluded;      /**< 1 to deliver only the changes that have no effect because their
                                  device was not authorized to make them. Since 0.4. */
+    uint64_t rules;         /**< enum meshsync_rules_use. With `control` or `excluded`, 0 means
+                                 MESHSYNC_RULES_IGNORE. Since 0.6. */
 } meshsync_feed_options;
 
 /**

@@ -19,7 +19,8 @@ def environment() -> dict[str, str]:
     """Make pkg-config and the loader find the library, as they would after an installation."""
     version = (BUILD / "libmeshsync.so").resolve(strict=True).name.partition(".so.")[2]
     OUT.mkdir(exist_ok=True)
-    for name, more in (("meshsync", ""), ("meshsync-ml", "-lmeshsync-ml ")):
+    ml = (ROOT / "pkgconfig/meshsync-ml.pc.in").read_text().split("Libs: -L${libdir} ")[1]
+    for name, more in (("meshsync", ""), ("meshsync-ml", ml.partition("\n")[0] + " ")):
         draft = OUT / f"{name}.{os.getpid()}"  # Other jobs may be reading the file.
         draft.write_text(f"Name: {name}\nDescription: In the build folder\nVersion: {version}\n"
                          f"Cflags: -I{ROOT}/include\nLibs: -L{BUILD} {more}-lmeshsync\n")

@@ -55,8 +55,8 @@ def quarantined(checks, place):
     txn(node, [put("k", -1)])
     node.must("rules", "s", "c", "-", "--force", data='{"minimum": 0}')
     tap.start()
-    checks.equal([event["data"]["current"] for event in tap.drain()], [{"value": -1}],
-                 "a sink gets a quarantined value, and not the rules")
+    checks.equal([event["data"]["current"] for event in tap.drain()], [None],
+                 "a sink gets neither a quarantined value nor the rules")
 
 
 def values(checks, place):

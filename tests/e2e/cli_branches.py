@@ -68,8 +68,9 @@ def rollouts(case, space):
                 "\x1b" not in answer.out, "a roll-back", answer)
     checks.equal(rollout("--abort")["state"], "aborted", "an abort")
     answer = run("tag", space, "edge", "--as", "v8")
-    checks.that(answer.code == 0 and "van-3: slow" in answer.err and "\x1b" not in answer.err,
+    checks.that(answer.code != 0 and "van-3: slow" in answer.err and "\x1b" not in answer.err,
                 "promoting a version that has failed", answer)
+    checks.equal(run("tag", space, "edge", "--as", "v8", "--anyway").code, 0, "doing so anyway")
     follow_guide(case, space, "rollouts.md")
 
 

@@ -43,7 +43,10 @@ def rules(case, space):
         case.one("rules", "rules", *at, "-", data="{}")
         case.one("get", "get", *at, "7")
         case.node.run("tag", space, "before-" + name, "--delete")
-    answer = case.node.run("rules", *at, "-", data='{"properties": {"m": {"minimum": 0}}}')
+    misspelled = '{"properties": {"m": {"minimum": 0}}}'
+    answer = case.node.run("rules", *at, "-", data=misspelled)
+    case.checks.that(answer.code == 5 and "pass --force" in answer.err, "an unknown column", answer)
+    answer = case.node.run("rules", *at, "-", "--force", data=misspelled)
     case.checks.that(answer.code == 0 and "no column 'm'" in answer.err, "a misspelling", answer)
     for words, data in ((("collection", *at, *shape), None), (("status",), None),
                         (("import", *at, "-", "--key", "id"), '{"id":"8","n":4}')):

@@ -42,7 +42,8 @@ shrink:freed_bytes bundle_apply_trusted:info erase:erasure erase:report
 history_close:history diff_open:before diff_open:after diff_open:options diff_close:diff
 tag_create_checked:version tag_create_checked:note tag_create_anyway:version tag_create_anyway:note
 folder_wait:options content_wait_sent:token content_wait_sent:options
-undo:report tag_create:version tag_create:note tag_create:token tag_alias:token tag_delete:token
+undo:report tag_create:version tag_create:note tag_create:token tag_alias:token
+tag_alias_anyway:token tag_delete:token
 put:token bytes_of:text
 value_string:text value_bytes:data value_json:text value_msgpack:data
 space_verify_watched:progress add:token delete:token put_field:token set_add:token set_remove:token

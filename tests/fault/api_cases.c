@@ -894,7 +894,7 @@ const struct api_case api_cases[] = {
     {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
     {"meshsync_tag_create meshsync_tag_alias meshsync_tag_warn meshsync_tag_next "
      "meshsync_tag_check meshsync_tag_delete meshsync_tag_create_checked "
-     "meshsync_tag_create_anyway",
+     "meshsync_tag_create_anyway meshsync_tag_alias_anyway",
      api_case_tags},
     {"meshsync_undo", api_case_undo},
     {"meshsync_table_open meshsync_table_close meshsync_table_get_info meshsync_table_get "
@@ -922,7 +922,7 @@ const struct api_case api_cases[] = {
      case_queue},
     {"meshsync_merge_register meshsync_merge_self_test", case_merges},
     {"meshsync_validator_register meshsync_snapshot_use_rules meshsync_txn_use_rules "
-     "meshsync_quarantine_open meshsync_scan_reason",
+     "meshsync_quarantine_open meshsync_scan_reason meshsync_validator_set_default",
      case_rules},
     {"meshsync_bundle_create meshsync_bundle_request meshsync_bundle_apply "
      "meshsync_bundle_apply_trusted",

@@ -231,6 +231,12 @@ meshsync_status api_case_tags(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_tag_delete(space, alias, NULL, &world->error);
     }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_tag_alias_anyway(space, alias, name, NULL, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_tag_delete(space, alias, NULL, &world->error);
+    }
     return status == MESHSYNC_OK ? meshsync_tag_delete(space, name, NULL, &world->error) : status;
 }
 

@@ -74,6 +74,7 @@ MAY_INCLUDE = {
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
             "node/report_record.h", "node/storage_hooks.h", "node/table_hooks.h",
             "wire/value_content.h",
+            "state/feed_row.h", "state/merge_missing.h",
             "state/feed_resume.h", "state/cache_facts.h", "state/read_set.h", "node/only_copy.h"),
     "content": TOOLS,
     "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "store/resident.h",

@@ -16,7 +16,7 @@ static PyObject *diff_open(PyObject *module, PyObject *args)
     struct core_space *space = NULL;
     const char *before = NULL, *after = NULL;
     PyObject *prefix = NULL, *kept = NULL;
-    meshsync_diff_options options = {.size = sizeof options};
+    meshsync_diff_options options = {.size = sizeof options, .rules = MESHSYNC_RULES_UNMERGED};
     meshsync_diff *diff = NULL;
     meshsync_error error = {.status = 0};
     (void)module;

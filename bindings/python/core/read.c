@@ -63,6 +63,9 @@ PyObject *core_siblings(struct core_table *table, struct core_snapshot *snapshot
                                                                       : core_raise(status, &error);
     for (uint32_t i = 0; all != NULL && i < found; i++) {
         const meshsync_sibling *sibling = &siblings[i];
+        if (!with_authors && sibling->value.reserved == MESHSYNC_MERGE_OUTRANKED) {
+            continue;
+        }
         PyObject *one = core_decode(table, snapshot, path, sibling);
         if (one != NULL && with_authors) {
             one = Py_BuildValue("NNK", one, core_hex(sibling->device, sizeof sibling->device),
@@ -99,8 +102,10 @@ PyObject *core_table_merged(struct core_table *table, struct core_snapshot *snap
     PyObject *values = status != MESHSYNC_OK
                            ? core_raise(status, &error)
                            : core_siblings(table, snapshot, &path, entry.siblings_count, false);
-    PyObject *merged =
-        values == NULL ? NULL : PyObject_CallFunctionObjArgs(table->merge, values, NULL);
+    PyObject *merged = values == NULL ? NULL
+                       : core_table_merges(table, (uint32_t)PyList_Size(values))
+                           ? PyObject_CallFunctionObjArgs(table->merge, values, NULL)
+                           : PySequence_GetItem(values, 0); /* The rules prefer it to all others. */
     Py_XDECREF(values);
     return merged;
 }
@@ -244,6 +249,9 @@ PyObject *core_change(PyObject *object, meshsync_bytes encoded, const meshsync_s
     PyObject *value = NULL;
     if (key != NULL && (plain || !is_put)) {
         value = core_value_to(&written->value);
+    } else if (key != NULL && path.parts_count == 1 &&
+               written->value.reserved == MESHSYNC_MERGE_MISSING) {
+        value = Py_NewRef(Py_Ellipsis); /* The caller reads the key with the merge function. */
     } else if (key != NULL && table->snapshot == NULL) {
         value = core_decode(table, NULL, &path, written);
     } else if (key != NULL && core_snapshot_lock(table->snapshot) == 0) {

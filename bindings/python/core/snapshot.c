@@ -2,6 +2,8 @@
 /* Implements _core.Snapshot: opening, locking and closing a snapshot, and point lookups in it. */
 #include "core.h"
 
+#include <meshsync/validator.h>
+
 #include "stream.h"
 
 /* A snapshot with a very short maximum age can expire again before it is held. */
@@ -88,6 +90,14 @@ void core_snapshot_unlock(struct core_snapshot *self)
     core_unlock_object(self->space->node, snapshot_lock_of(self));
 }
 
+/* Merge functions are Python's, so the library must return the keys that need one. */
+static meshsync_status snapshot_adopt(meshsync_status opened, meshsync_snapshot *const *handle)
+{
+    return opened == MESHSYNC_OK
+               ? meshsync_snapshot_use_rules(*handle, MESHSYNC_RULES_UNMERGED, NULL)
+               : opened;
+}
+
 /* Opens the snapshot of `txn`. If `txn` is NULL, opens the state at `version`, or the latest state
  * if `version` is NULL too. */
 static struct core_snapshot *snapshot_make(PyTypeObject *type, struct core_space *space,
@@ -117,7 +127,7 @@ static struct core_snapshot *snapshot_make(PyTypeObject *type, struct core_space
         txn != NULL       ? meshsync_txn_snapshot(txn->handle, &self->handle, &error)
         : version != NULL ? meshsync_snapshot_open_at(space->handle, version, &self->handle, &error)
                           : meshsync_snapshot_open(space->handle, &self->handle, &error);
-    if (status != MESHSYNC_OK) {
+    if (snapshot_adopt(status, &self->handle) != MESHSYNC_OK) {
         self->handle = NULL;
         Py_DECREF((PyObject *)self);
         return (struct core_snapshot *)core_raise(status, &error);
@@ -144,7 +154,8 @@ int core_snapshot_replace(struct core_snapshot *self)
     meshsync_error error = {.status = 0};
     meshsync_snapshot_close(self->handle);
     self->held = false;
-    meshsync_status status = meshsync_snapshot_open(self->space->handle, &self->handle, &error);
+    meshsync_status status = snapshot_adopt(
+        meshsync_snapshot_open(self->space->handle, &self->handle, &error), &self->handle);
     if (status == MESHSYNC_OK) {
         status = core_snapshot_keep(self, &error);
     }
@@ -165,7 +176,8 @@ struct core_snapshot *core_snapshot_latest(struct core_space *space, struct core
         space->latest = *owner = latest;
     } else if (latest->lock.owner != 0 ||
                (latest->handle == NULL
-                    ? meshsync_snapshot_open(space->handle, &latest->handle, NULL)
+                    ? snapshot_adopt(meshsync_snapshot_open(space->handle, &latest->handle, NULL),
+                                     &latest->handle)
                     : meshsync_snapshot_renew(latest->handle, NULL)) != MESHSYNC_OK) {
         return core_snapshot_new(space, NULL); /* This also reports the error. */
     } else if (*owner == NULL) {

@@ -101,8 +101,8 @@ static PyObject *table_get(PyObject *self, PyObject *const *args, Py_ssize_t cou
 /* Switches whether a locked snapshot shows quarantined values. That cannot fail. */
 static void table_show_hidden(const struct core_snapshot *source, bool shows)
 {
-    (void)!meshsync_snapshot_use_rules(source->handle,
-                                       shows ? MESHSYNC_RULES_IGNORE : MESHSYNC_RULES_APPLY, NULL);
+    (void)!meshsync_snapshot_use_rules(
+        source->handle, shows ? MESHSYNC_RULES_IGNORE : MESHSYNC_RULES_UNMERGED, NULL);
 }
 
 /* Like table_contains(), but a quarantined value counts. */

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE, TAG_CREATE_ANYWAY };
+enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE, TAG_CREATE_ANYWAY, TAG_ALIAS_ANYWAY };
 
 /* tag(space, what, name, of, note) -> (version, warning). The `of` argument is the version to tag,
  * or the tag that an alias points to. */
@@ -27,6 +27,8 @@ static PyObject *tags_write(PyObject *module, PyObject *args)
             ? meshsync_tag_create_checked(space->handle, name, of, note, &result, &error)
         : what == TAG_CREATE_ANYWAY
             ? meshsync_tag_create_anyway(space->handle, name, of, note, &result, &error)
+        : what == TAG_ALIAS_ANYWAY
+            ? meshsync_tag_alias_anyway(space->handle, name, of, &result.token, &error)
         : what == TAG_ALIAS ? meshsync_tag_alias(space->handle, name, of, &result.token, &error)
                             : meshsync_tag_delete(space->handle, name, &result.token, &error);
     core_acquire_gil(space->node, state);

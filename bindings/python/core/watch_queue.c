@@ -17,7 +17,7 @@ static PyObject *queue_new(PyTypeObject *type, PyObject *args, PyObject *keyword
     const char *cursor = NULL, *prefix = NULL;
     Py_ssize_t prefix_len = 0;
     int now = 0;
-    meshsync_feed_options options = {.size = sizeof options};
+    meshsync_feed_options options = {.size = sizeof options, .rules = MESHSYNC_RULES_UNMERGED};
     meshsync_error error = {.status = 0};
     (void)keywords;
     if (!PyArg_ParseTuple(args, "O!zs#zp", core.space, &space, &options.collection, &prefix,

@@ -11,7 +11,7 @@ from ._arguments import flag, warn
 from ._history import version_or_none
 from ._values import from_us
 
-_CREATE, _ALIAS, _DELETE, _CREATE_ANYWAY = range(4)
+_CREATE, _ALIAS, _DELETE, _CREATE_ANYWAY, _ALIAS_ANYWAY = range(5)
 _ALIASES_MAX = 8
 _NAME_BYTES_MAX = 64
 
@@ -85,14 +85,13 @@ class TagsMixin(_core.Space):
             warn(failure)
         return created
 
-    def alias(self, name: str, of: str) -> str:
+    def alias(self, name: str, of: str, *, anyway: bool = False) -> str:
         """Point the alias `name` at the tag `of`, and return the commit's version.
 
-        Warns first if that version has failed in a roll-out.
+        Raises Refused if that version has failed in a roll-out, unless `anyway` is true.
         """
-        if isinstance(of, str) and (failure := _core.rollout_check(self, of)):
-            warn(failure)
-        return _core.tag(self, _ALIAS, name, of, None)[0]
+        what = _ALIAS_ANYWAY if flag("anyway", anyway) else _ALIAS
+        return _core.tag(self, what, name, of, None)[0]
 
     def untag(self, name: str) -> str:
         """Delete a tag or an alias, but no data. Returns the commit's version."""

@@ -19,6 +19,7 @@ _KINDS = {**OP_KINDS, 20: "peer_up", 21: "peer_down", 22: "synced", 23: "alarm",
           26: "mapped", 27: "unmapped", 28: "member", 29: "content", 30: "folder",
           31: "held", 38: "unusual"}
 _FIRST_NODE_EVENT = 20  # Event types with lower numbers report writes.
+_DELETE = 2
 _OVERFLOW = 24
 _SLICE_MS = 100
 
@@ -42,7 +43,7 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
     """An endless iterator over events, in causal order.
 
     An event of the kind "overflow" has no key. It means that writes were missed or have lost their
-    effect, as after compaction or a revocation, so read the data again.
+    effect, as after compaction, a revocation or a change of rules, so read the data again.
 
     To stop, break out of the loop or call close() from another thread.
     """
@@ -54,6 +55,7 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
         self._queue = _core.Queue(space, name, stored or "", since, since is None)
         self._tables = functools.cache(
             lambda name: converter(space, name) if table is None else table)
+        self._merged_value = space._merged_value  # type: ignore[attr-defined]
         self._pause = 0.02 if space.node.read_only else 1
         self._node_events = node_events
         self.cursor = since
@@ -69,6 +71,9 @@ class Watch(Iterator[Event], AsyncIterator[Event]):
                 if not self._node_events:
                     continue
             else:
+                if value is ...:  # The table's merge function decides.
+                    value = self._merged_value(None, table, key, ...)
+                    number, value = (_DELETE, None) if value is ... else (number, value)
                 self.cursor = cursor
             return Event(_KINDS.get(number, "other"), table, key, value, device,
                          from_us((hlc >> 16) * 1000), version, cursor, local)

@@ -50,9 +50,12 @@ def test_rules_reach_members(space, by_column):
 def test_rules_that_miss_their_members_warn(space):
     space.table("t", COLUMNS)
     for member, message in (("rol", "no member 'rol'"), ("role", "only to numbers")):
+        rules = {"properties": {"turns": {"items": {"properties": {member: {"minimum": 1}}}}}}
+        if member == "rol":
+            with pytest.raises(ms.Refused, match="'rol', which is no column or member"):
+                space.set_rules("t", rules)
         with pytest.warns(UserWarning, match=message):
-            space.set_rules("t", {"properties": {"turns": {"items": {
-                "properties": {member: {"minimum": 1}}}}}})
+            space.set_rules("t", rules, force=member == "rol")
 
 
 def test_received_rows_are_checked_and_ranked(tmp_path):

@@ -215,8 +215,11 @@ def test_readers_roll_back_a_fleet_and_gain_no_right(fleet, exchange):
     assert sorted(one[1:] for one in office.rollout("prod").devices) == [
         ("van-0", "failed", "ValueError: low accuracy"), ("van-1", "failed", "drift"),
         ("van-2", "healthy", "")]
-    with pytest.warns(Warning, match="failed on 2 devices"):
+    with pytest.raises(ms.Refused, match='"anyway", because the version "v8" failed'):
         office.alias("prod", "v8")
+    assert [tag.of for tag in office.tags() if tag.name == "prod"] == ["v7"]
+    office.alias("prod", "v8", anyway=True)
+    assert [tag.of for tag in office.tags() if tag.name == "prod"] == ["v8"]
 
 
 def test_a_result_counts_only_for_the_plan_that_began(space):

@@ -32,6 +32,7 @@ with space.trial("prod") as at:
 (here / f"serves-{at.tag}.{os.getpid()}").touch()
 app = print
 """
+REFUSAL = 'failed in a roll-out of "prod".*low accuracy'
 FAILURE = "rolled back.*ValueError: low accuracy"
 
 
@@ -106,14 +107,16 @@ def test_every_promotion_of_a_failed_version_warns(space):
         space.alias("edge", "fixed")
     space.compact()
     for promote in (lambda: space.tag("copy", version="v9"),
-                    lambda: space.rollout("edge", "unchanged", percent=100),
-                    lambda: space.alias("prod", "v9"),
-                    lambda: space.alias("edge", "prod")):
+                    lambda: space.rollout("edge", "unchanged", percent=100)):
         with pytest.warns(Warning, match=FAILURE):
             promote()
+    for name, of in ("prod", "v9"), ("edge", "prod"):
+        with pytest.raises(ms.Refused, match=REFUSAL):
+            space.alias(name, of)
+        space.alias(name, of, anyway=True)
     for name in ("edge", "prod", "v9"):
         space.untag(name)
-    with pytest.warns(Warning, match=FAILURE):
+    with pytest.raises(ms.Refused, match=REFUSAL):
         space.alias("edge", "copy")
 
 
@@ -130,7 +133,7 @@ def test_each_of_many_failed_versions_is_recognized(space):
     for i, state in enumerate(states):
         table.update(state)
         space.tag(f"again{i}")
-        with pytest.warns(Warning, match=f'has the data of "bad{i}"'):
+        with pytest.raises(ms.Refused, match=f'has the data of "bad{i}"'):
             space.alias("edge", f"again{i}")
 
 
@@ -141,7 +144,7 @@ def test_widening_after_a_tolerated_failure_warns(space):
         space.rollout("prod", "v8", percent=50)
 
 
-def test_a_failure_that_arrives_after_its_plan_was_replaced_warns(space, exchange, tmp_path):
+def test_a_failure_that_arrives_after_its_plan_was_replaced_counts(space, exchange, tmp_path):
     with ms.open(tmp_path / "van", network=False) as node:
         van = node.join(space.invite(role="writer"))
         publish(space).rollout("prod", "v8", percent=100)
@@ -153,7 +156,7 @@ def test_a_failure_that_arrives_after_its_plan_was_replaced_warns(space, exchang
         assert load(van) == "v9"
         exchange(space, van)
     space.compact(force=True)
-    with pytest.warns(Warning, match=FAILURE):
+    with pytest.raises(ms.Refused, match=REFUSAL):
         space.alias("prod", "v8")
 
 

@@ -111,7 +111,9 @@ def test_every_read_is_filtered(space, options):
     check(rows)
     with space.txn():
         check(rows)
-    assert len(list(rows.history("2"))) == 1 and not list(space.diff("before", "strict"))
+    assert len(list(rows.history("2"))) == 1
+    assert [one.kind for one in space.diff("before", "strict")] == ["removed"] * 2
+    assert [one.kind for one in space.diff("strict", "before")] == ["added"] * 2
     space.set_rules("rows", {"properties": {"distance": {"minimum": -1}}})
     rows["1"] = {"distance": 9}
     for _ in range(2):
@@ -309,8 +311,17 @@ def test_likely_mistakes_cause_warnings(space):
             ({"properties": {"v": {"items": {"pattern": "a"}}}}, "only to strings"),
             ({"properties": {"carrier": {"minItems": 1}}}, "only to lists"),
             ({"properties": {"id": {"enum": ["1"]}}}, "'id' has the type i8.*every value")]:
+        if misspelled := "no column" in message:
+            before = space.version
+            with pytest.raises(ms.Refused, match="check the spelling, or set force"):
+                space.set_rules("rows", rules)
+            assert space.version == before
         with pytest.warns(ms.ArgumentWarning, match=message):
-            space.set_rules("rows", rules)
+            space.set_rules("rows", rules, force=misspelled)
+        before = space.version
+        with pytest.warns(ms.ArgumentWarning, match=message):
+            space.set_rules("rows", rules)  # As a program does at each start.
+        assert space.version == before
     with pytest.warns(ms.ArgumentWarning, match="did you mean 'rows'"):
         space.set_rules("Rows", RULES)
 

@@ -296,7 +296,7 @@ CALLS = {
                                      **REASON),
     "Space.at": lambda w: dict(version="v1"),
     "Space.tag": lambda w: dict(name="v2", version=w.version, note="n", anyway=False),
-    "Space.alias": lambda w: dict(name="prod", of="v1"),
+    "Space.alias": lambda w: dict(name="prod", of="v1", anyway=True),
     "Space.untag": lambda w: dict(name="v1"),
     "Space.check": lambda w: dict(tag="v1"),
     "Space.diff": lambda w: dict(before="v1", after=None, table="t", prefix="k"),

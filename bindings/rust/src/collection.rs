@@ -258,7 +258,9 @@ impl<'t, T> Collection<'t, T> {
         // SAFETY: each result is copied before the next call.
         with_path(path, |path| unsafe {
             let (snapshot, mut entry) = (self.source.snapshot()?, Default::default());
-            let found = self.find(snapshot, path, &mut entry)?;
+            let found = self.find(snapshot, path, &mut entry);
+            // The siblings need no merge function.
+            let found = entry.value.reserved == sys::MESHSYNC_MERGE_MISSING || found?;
             if found && entry.kind != 0 {
                 return Err(Error::mismatch(match entry.kind {
                     ENTRY_NESTED => "a map, set or row stored by column has no siblings as a whole",

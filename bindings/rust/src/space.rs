@@ -206,7 +206,15 @@ impl Space {
         Ok(Tagged { version: Version(made.token), warning })
     }
 
-    /// Creates or moves an alias of a tag.
+    /// Like [`alias`](Self::alias), but also for a version that has failed in a roll-out.
+    pub fn alias_anyway(&self, name: &str, target: &str) -> Result<Version> {
+        let (name, target) = (c_string(name)?, c_string(target)?);
+        // SAFETY: the texts outlive the call.
+        unsafe { output!(meshsync_tag_alias_anyway(self.raw, name.as_ptr(), target.as_ptr())) }
+            .map(Version)
+    }
+
+    /// Creates or moves an alias of a tag, unless its version has failed in a roll-out.
     pub fn alias(&self, name: &str, target: &str) -> Result<Version> {
         let (name, target) = (c_string(name)?, c_string(target)?);
         // SAFETY: the texts outlive the call.

@@ -47,10 +47,6 @@ impl<'t> Source<'t> {
             return Ok(Value::Nested);
         }
         let conflict = entry.siblings_count > 1;
-        if conflict && entry.value.reserved == sys::MESHSYNC_MERGE_MISSING {
-            let message = "this node lacks the collection's merge function; read with entry()";
-            return Err(Error::new(ErrorKind::Unsupported, message));
-        }
         // SAFETY: a held snapshot keeps stored values until it is closed. Merged ones are copied.
         unsafe {
             match self {

@@ -6,6 +6,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/feed_row.h"
 #include "state/read_error.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
@@ -203,6 +204,7 @@ void msy_feed_fini(struct msy_feed_reader *feed)
         msy_free(feed->alloc, feed->change, sizeof *feed->change);
         feed->change = NULL;
     }
+    msy_feed_rows_free(feed);
     msy_erasure_mask_free(feed->erasures.mask);
     feed->erasures.mask = NULL;
     msy_buf_fini(&feed->copy);
@@ -412,6 +414,17 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     return msy_token_make(&tip, 1, &event->version);
 }
 
+static meshsync_status feed_deliver(struct msy_feed_reader *feed, struct msy_store_txn *txn,
+                                    uint32_t index, meshsync_event *event, meshsync_error *error)
+{
+    meshsync_status status = feed_fill(feed, index, event);
+    if (status == MESHSYNC_OK && feed->rows != NULL &&
+        (status = msy_feed_rows_show(feed, txn, event, error)) != MESHSYNC_OK) {
+        feed->next_op = index; /* The next call tries again, so that no event is lost. */
+    }
+    return status;
+}
+
 static void feed_overflow(struct msy_feed_reader *feed, meshsync_event *event)
 {
     memset(event, 0, sizeof *event);
@@ -467,16 +480,22 @@ static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_t
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
 
-static meshsync_status feed_load_erasures(struct msy_feed_reader *feed, struct msy_store_txn *txn)
+/* Finds the erasures and changes of rules that affect the change that was just loaded. */
+static meshsync_status feed_load_effects(struct msy_feed_reader *feed, struct msy_store_txn *txn)
 {
     const uint64_t marked_at = feed->erasures.marked_at;
-    const meshsync_status status =
+    meshsync_status status =
         feed->shows_erased
             ? MESHSYNC_OK
             : msy_erasure_filter_update(&feed->erasures, feed->alloc, txn, feed->space);
     if (feed->has_hidden && feed->erasures.marked_at != marked_at) {
         feed->outdated = true; /* A revocation may have cancelled the erasure. */
         feed->has_hidden = false;
+    }
+    for (uint32_t i = feed->next_op;
+         feed->rows != NULL && i < feed->change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &feed->change->ops[i];
+        status = msy_feed_rows_note(feed, txn, feed->change->collections[op->collection], op->path);
     }
     feed->parsed_lsn = status == MESHSYNC_OK ? feed->parsed_lsn : 0;
     return status;
@@ -501,7 +520,7 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
         msy_store_release(txn, mark);
         if (feed->parsed_lsn != feed->next_lsn) {
             meshsync_status status = feed_load(feed, txn);
-            status = status == MESHSYNC_OK ? feed_load_erasures(feed, txn) : status;
+            status = status == MESHSYNC_OK ? feed_load_effects(feed, txn) : status;
             if (status == MESHSYNC_E_END) {
                 return feed_end(feed, txn, event, error);
             }
@@ -535,7 +554,7 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
             }
             /* The feed may have delivered the ops that a marked CLEAR op superseded. */
             if (!dead || (op->kind == MSY_OP_CLEAR && op->form == MSY_OP_INTACT)) {
-                return feed_fill(feed, index, event);
+                return feed_deliver(feed, txn, index, event, error);
             }
         }
         feed->next_lsn += 1;

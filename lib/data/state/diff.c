@@ -8,8 +8,10 @@
 #include "base/path_encoding.h"
 #include "base/text_note.h"
 #include "state/erasure_mask.h"
+#include "state/merge_missing.h"
 #include "state/point_read.h"
 #include "state/read_error.h"
+#include "state/rules_filter.h"
 
 /* Maximum number of paths that a diff holds in memory, at 24 bytes each. A diff with more paths
  * reads the log in several passes. */
@@ -58,6 +60,24 @@ static meshsync_status diff_init_rewind(struct msy_diff *diff, size_t place, uin
     return status;
 }
 
+/* Makes each view apply the rules of its version, unless the space has never had any. */
+static meshsync_status diff_init_rules(struct msy_diff *diff)
+{
+    uint32_t number = 0;
+    const meshsync_status status =
+        diff->rules != NULL ? msy_control_number(diff->txn, diff->space,
+                                                 msy_key_name(MESHSYNC_RULES_COLLECTION), &number)
+                            : MESHSYNC_E_NOT_FOUND;
+    for (size_t i = 0; i < 2; i++) {
+        struct msy_view *view = &diff->views[i];
+        view->unmerged = diff->unmerged;
+        view->unfiltered = diff->rules == NULL;
+        view->rules = status == MESHSYNC_OK ? diff->rules : NULL;
+        view->cut = view->rules != NULL && view->rewind != NULL ? diff->cuts[i] : NULL;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn)
 {
     uint64_t last_lsn = 0;
@@ -71,6 +91,7 @@ meshsync_status msy_diff_begin(struct msy_diff *diff, struct msy_store_txn *txn)
             status = diff_init_rewind(diff, i, last_lsn);
         }
     }
+    status = status == MESHSYNC_OK ? diff_init_rules(diff) : status;
     return status == MESHSYNC_OK ? msy_store_iter_open(txn, MSY_TABLE_STATE, &diff->iter) : status;
 }
 
@@ -236,6 +257,61 @@ static meshsync_status diff_change(struct msy_diff *diff, uint64_t lsn)
     return status;
 }
 
+/* Collects all paths of a collection. */
+static meshsync_status diff_add_all(struct msy_diff *diff, meshsync_bytes name, uint32_t number)
+{
+    uint8_t bytes[MSY_KEY_BYTES_MAX];
+    meshsync_bytes key;
+    meshsync_bytes value;
+    const meshsync_bytes start = msy_key_state(bytes, diff->space, number, diff->prefix);
+    const uint32_t mark = msy_store_mark(diff->txn);
+    meshsync_status status = msy_store_seek(diff->iter, start, &key, &value);
+    while (status == MESHSYNC_OK && key.len >= start.len && key.len <= MSY_KEY_BYTES_MAX &&
+           memcmp(key.data, start.data, start.len) == 0) {
+        const struct msy_diff_path path = {.collection = name.data,
+                                           .collection_len = (uint8_t)name.len,
+                                           .path = key.data + MSY_STATE_PREFIX_BYTES,
+                                           .path_len =
+                                               (uint16_t)(key.len - MSY_STATE_PREFIX_BYTES)};
+        status = diff_add_path(diff, &path);
+        msy_store_release(diff->txn, mark);
+        status = status == MESHSYNC_OK ? msy_store_next(diff->iter, &key, &value) : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Other rules can show or hide any value of their collection, although no change wrote it. */
+static meshsync_status diff_add_ruled(struct msy_diff *diff, uint32_t number)
+{
+    meshsync_value rules[2];
+    meshsync_bytes name;
+    meshsync_status status = msy_control_name(diff->txn, diff->space, number, &name);
+    if (status != MESHSYNC_OK || !diff_wants(diff, name, diff->prefix)) {
+        return status;
+    }
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        status = msy_view_schema(&diff->views[i], name, NULL);
+        status = status == MESHSYNC_OK ? msy_filter_rules_text(&diff->views[i], &rules[i]) : status;
+    }
+    if (status != MESHSYNC_OK || msy_bytes_equal(rules[0].bytes, rules[1].bytes)) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    return diff_add_all(diff, name, number);
+}
+
+static meshsync_status diff_collect_ruled(struct msy_diff *diff)
+{
+    struct msy_tag_position position = {.begun = true};
+    uint32_t number = 0;
+    meshsync_status status = diff->views[0].rules != NULL ? MESHSYNC_OK : MESHSYNC_E_END;
+    while (status == MESHSYNC_OK &&
+           (status = msy_position_next_collection(diff->txn, diff->space, &position, &number)) ==
+               MESHSYNC_OK) {
+        status = diff_add_ruled(diff, number);
+    }
+    return status;
+}
+
 /* ---- Filtering the ops of older changes ---- */
 
 enum { DIFF_BITS_LOG2_MIN = 12, DIFF_BITS_EACH = 16 };
@@ -279,12 +355,13 @@ static void diff_want_path(struct msy_diff *diff, meshsync_bytes path)
 
 /* Builds a filter that matches the paths to compare. The previous value of a path can be in a large
  * old change. With the filter, the unrelated ops of such a change need not be indexed. No filter is
- * built if one of the paths was cleared, because its descendants are not known yet. */
+ * built if one of the paths was cleared, because its descendants are not known yet. Neither is one
+ * built if rules apply, because they and the columns are read from other paths. */
 static meshsync_status diff_want(struct msy_diff *diff)
 {
     uint32_t log2 = DIFF_BITS_LOG2_MIN;
     for (uint32_t i = 0; i < diff->paths_count; i++) {
-        if (diff->paths[i].below) {
+        if (diff->paths[i].below || diff->views[0].rules != NULL) {
             return MESHSYNC_OK;
         }
     }
@@ -340,6 +417,7 @@ static meshsync_status diff_collect(struct msy_diff *diff)
             status = diff_change(diff, lsn);
         }
     }
+    status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? diff_collect_ruled(diff) : status;
     diff_sort_paths(diff);
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? diff_want(diff) : status;
 }
@@ -479,6 +557,20 @@ static bool diff_same(const meshsync_entry *a, const meshsync_entry *b)
            msy_bytes_equal(a->value.bytes, b->value.bytes);
 }
 
+/* Returns true if a merge function would get the same values at both cuts. */
+static bool diff_same_siblings(struct msy_view views[2])
+{
+    bool same = views[0].siblings_count == views[1].siblings_count;
+    for (uint32_t n = 0; same && n < views[0].siblings_count; n++) {
+        meshsync_sibling siblings[2];
+        same = msy_view_sibling(&views[0], n, &siblings[0], NULL) == MESHSYNC_OK &&
+               msy_view_sibling(&views[1], n, &siblings[1], NULL) == MESHSYNC_OK &&
+               siblings[0].hlc == siblings[1].hlc &&
+               memcmp(siblings[0].actor, siblings[1].actor, sizeof siblings[0].actor) == 0;
+    }
+    return same;
+}
+
 /* Reads the current path at both cuts. Returns E_NOT_FOUND if the results are equal. */
 static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *difference,
                                     meshsync_error *error)
@@ -486,6 +578,7 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
     meshsync_entry entries[2];
     uint64_t due_ms[2];
     bool there[2];
+    bool unknown = false; /* A side lacks its merge function. */
     for (size_t i = 0; i < 2; i++) {
         meshsync_status status =
             msy_view_exact(&diff->views[i], msy_key_name(diff->name),
@@ -495,10 +588,16 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
         }
         there[i] = status == MESHSYNC_OK;
         due_ms[i] = there[i] && entries[i].kind == 0 ? diff->views[i].expiry_ms : 0;
+        unknown = unknown || (there[i] && diff->rules != NULL && entries[i].siblings_count > 1 &&
+                              entries[i].value.reserved == MESHSYNC_MERGE_MISSING);
     }
     if (there[0] == there[1] && (!diff->expiry || due_ms[0] == due_ms[1]) &&
-        (!there[0] || diff_same(&entries[0], &entries[1]))) {
+        (!there[0] || diff_same(&entries[0], &entries[1])) &&
+        (!unknown || diff_same_siblings(diff->views))) {
         return MESHSYNC_E_NOT_FOUND;
+    }
+    if (unknown && !diff->unmerged) {
+        return msy_merge_fail(&diff->views[0], NULL, error);
     }
     memset(difference, 0, sizeof *difference);
     difference->size = sizeof *difference;

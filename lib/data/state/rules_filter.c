@@ -69,12 +69,11 @@ static meshsync_status rules_latest(const struct msy_view *view, const struct ms
     return status;
 }
 
-meshsync_status msy_filter_find_rules(const struct msy_view *view, struct msy_checker **checker)
+meshsync_status msy_filter_rules_text(const struct msy_view *view, meshsync_value *rules)
 {
-    meshsync_value rules = {.type = MESHSYNC_VALUE_NIL};
     struct msy_leaf leaf;
     uint32_t collection = 0;
-    *checker = NULL;
+    *rules = (meshsync_value){.type = MESHSYNC_VALUE_NIL};
     if ((view->schema.type != MESHSYNC_REGISTER && view->schema.type != MESHSYNC_MAP) ||
         msy_collection_is_reserved(view->schema.name)) {
         return MESHSYNC_OK;
@@ -84,15 +83,22 @@ meshsync_status msy_filter_find_rules(const struct msy_view *view, struct msy_ch
     msy_leaf_init(&leaf, view->alloc);
     status = status == MESHSYNC_OK ? rules_leaf(view, collection, &leaf) : status;
     if (status == MESHSYNC_OK) {
-        status = rules_latest(view, &leaf, &rules);
+        status = rules_latest(view, &leaf, rules);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         status = MESHSYNC_OK;
     }
-    if (status == MESHSYNC_OK && rules.type == MESHSYNC_VALUE_JSON) {
-        status = view->rules->acquire(view, rules.bytes, checker);
-    }
     msy_leaf_fini(&leaf);
     return status;
+}
+
+meshsync_status msy_filter_find_rules(const struct msy_view *view, struct msy_checker **checker)
+{
+    meshsync_value rules;
+    const meshsync_status status = msy_filter_rules_text(view, &rules);
+    *checker = NULL;
+    return status == MESHSYNC_OK && rules.type == MESHSYNC_VALUE_JSON
+               ? view->rules->acquire(view, rules.bytes, checker)
+               : status;
 }
 
 meshsync_status msy_filter_load(struct msy_view *view)
@@ -110,6 +116,9 @@ meshsync_status msy_filter_fail(const struct msy_view *view, meshsync_status sta
     return msy_fail(error, status, "the rules of \"%s\" cannot be applied: %s", view->schema.name,
                     status == MESHSYNC_E_FORGOTTEN
                         ? "this version of them was compacted; read a later version or a tag"
+                    : status == MESHSYNC_E_STATE && view->rules->check == NULL
+                        ? "this program lacks libmeshsync-ml; link it with the flags of "
+                          "'pkg-config --libs meshsync-ml'"
                         : meshsync_strerror(status));
 }
 

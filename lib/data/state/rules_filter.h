@@ -17,7 +17,8 @@ struct msy_checker {
     meshsync_error reason;            /* Why the last value of a quarantine scan is bad. */
 };
 
-/* The node's validator. lib/tables/table implements it, because values are checked as rows. */
+/* The node's validator. lib/tables/table implements it, because values are checked as rows. A node
+ * without one has a port whose `check` is NULL, and whose `acquire` fails (node/rules_port.h). */
 struct msy_rules_port {
     /* Gets a checker for view->schema, or NULL if the rules demand nothing. */
     meshsync_status (*acquire)(const struct msy_view *view, meshsync_bytes rules,
@@ -38,6 +39,8 @@ struct msy_rules_port {
 
 /* Accepts NULL. */
 void msy_checker_release(struct msy_checker *checker);
+/* Gets the JSON of the rules that view->schema has in the view's version, or a NIL value. */
+meshsync_status msy_filter_rules_text(const struct msy_view *view, meshsync_value *rules);
 /* Gets a checker for the rules that view->schema has in the view's version, or NULL. */
 meshsync_status msy_filter_find_rules(const struct msy_view *view, struct msy_checker **checker);
 /* Makes view->checker match view->schema, and clears view->filters if there are no rules. */

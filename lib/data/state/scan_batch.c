@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "base/path_encoding.h"
+#include "state/merge_missing.h"
 #include "state/point_read.h"
 
 /* A batch ends early once its keys and values reach BATCH_BYTES_MAX. */
@@ -114,6 +115,7 @@ meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry 
                                                        fails. */
         status = chunk == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "scan: no memory")
                                : msy_scanner_next(walk, entry, error);
+        status = status == MESHSYNC_OK ? msy_scanner_check_merged(walk, entry, error) : status;
         if (status == MESHSYNC_OK) {
             batch_key(walk, chunk, &entry->key);
             status = batch_value(walk, &entry->value.bytes);

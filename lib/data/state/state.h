@@ -100,6 +100,7 @@ struct msy_view {
     bool filters;                    /* False if the collection of `schema` has no rules. */
     bool checker_known;              /* True if `checker` belongs to that collection. */
     bool unfiltered;                 /* True to suspend the rules. */
+    bool unmerged;                   /* True if the caller copes with a missing merge function. */
     bool takes_unproven;             /* True to scan although a redaction lacks its proof. */
     bool hid;                        /* Set whenever the rules hide a value. */
     struct msy_leaf leaf;            /* Describes the last entry returned. */
@@ -255,6 +256,7 @@ struct msy_feed_reader {
     bool shows_erased; /* Set after initializing, to get the values that await their redaction. */
     bool has_hidden;   /* It has skipped such a value since the last invalidation. */
     struct msy_erasure_filter erasures;
+    struct msy_feed_rows *rows; /* Owned. NULL to deliver ops as written (state/feed_row.h). */
     struct msy_alloc *alloc;
 };
 /* Initializes a feed. If options->from is empty and options->from_now is not set, the feed starts
@@ -307,6 +309,8 @@ struct msy_diff {
     meshsync_bytes collection;     /* Filter by name; empty for all. Borrowed. */
     meshsync_bytes prefix;         /* Filter on encoded paths. Borrowed. */
     bool expiry;                   /* True if expiry times are compared too. */
+    struct msy_rules_port *rules;  /* Borrowed. NULL to compare the stored values. */
+    bool unmerged;                 /* As in struct msy_view. */
     uint32_t paths_max;            /* Maximum number of paths in memory: MSY_DIFF_PATHS_MAX, or less
                                       in tests. */
 

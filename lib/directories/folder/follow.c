@@ -145,8 +145,10 @@ void msy_folder_unfollow(struct msy_folder *folder)
 bool msy_folder_follow(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
     if (folder->feed == NULL) {
-        const meshsync_feed_options options = {
-            .size = sizeof options, .collection = folder->collection, .from_now = 1};
+        const meshsync_feed_options options = {.size = sizeof options,
+                                               .collection = folder->collection,
+                                               .from_now = 1,
+                                               .rules = MESHSYNC_RULES_IGNORE};
         (void)msy_rows_check(
             &folder->rows, meshsync_feed_open(folder->space->handle, &options, &folder->feed, NULL),
             NULL);

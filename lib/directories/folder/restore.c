@@ -117,8 +117,8 @@ static bool restore_is_below(const char *pattern, meshsync_bytes key)
 /* Lists the keys that were deleted lately, and the puts, which reveal the renames. */
 static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
 {
-    const meshsync_feed_options options = {.size = sizeof options,
-                                           .collection = folder->collection};
+    const meshsync_feed_options options = {
+        .size = sizeof options, .collection = folder->collection, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_event event = {.size = sizeof event};
     meshsync_feed *feed = NULL;
     meshsync_status status = meshsync_feed_open(folder->space->handle, &options, &feed, NULL);

@@ -26,7 +26,8 @@ static bool new_space_is_reserved(meshsync_space *local, const char *name, const
 
 static bool new_space_was_written(meshsync_space *space, const char *collection)
 {
-    const meshsync_feed_options options = {.size = sizeof options, .collection = collection};
+    const meshsync_feed_options options = {
+        .size = sizeof options, .collection = collection, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_feed *feed = NULL;
     meshsync_event event;
     const bool was_written = meshsync_feed_open(space, &options, &feed, NULL) != MESHSYNC_OK ||

@@ -62,12 +62,13 @@ static inline meshsync_status msy_data_compare(struct msy_data_hint *hint, meshs
                                                const char *before, const char *after,
                                                meshsync_error *error)
 {
+    const meshsync_diff_options stored = {.size = sizeof stored, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_diff *diff = NULL;
     meshsync_difference found = {.size = sizeof found, .collection = MSY_RESERVED_PREFIX};
     if (msy_data_hint_differs(hint, space, (const char *const[]){before, after})) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = meshsync_diff_open(space, before, after, NULL, &diff, error);
+    meshsync_status status = meshsync_diff_open(space, before, after, &stored, &diff, error);
     while (status == MESHSYNC_OK && msy_collection_is_reserved(found.collection)) {
         status = meshsync_diff_next(diff, &found, error);
     }

@@ -236,8 +236,10 @@ static meshsync_status base_adopt_all(struct loading *loading)
 {
     struct msy_base *base = loading->base;
     struct msy_branch_call *call = base->target->call;
-    const meshsync_diff_options options = {
-        .size = sizeof options, .collection = base->first.name, .expiry = 1};
+    const meshsync_diff_options options = {.size = sizeof options,
+                                           .collection = base->first.name,
+                                           .expiry = 1,
+                                           .rules = MESHSYNC_RULES_IGNORE};
     const size_t stored = base->count;
     meshsync_difference next = {.size = sizeof next};
     meshsync_diff *diff = NULL;

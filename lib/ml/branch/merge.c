@@ -353,7 +353,7 @@ static meshsync_status merge_find_hidden(struct merge *merge)
     meshsync_table_info before = {.size = sizeof before}, after = before;
     meshsync_table_row row = {.size = sizeof row};
     const meshsync_status status =
-        meshsync_snapshot_use_rules(target->snapshot, MESHSYNC_RULES_APPLY, merge->call.error);
+        meshsync_snapshot_use_rules(target->snapshot, MESHSYNC_RULES_UNMERGED, merge->call.error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -559,8 +559,10 @@ static meshsync_status merge_difference(struct merge *merge, const meshsync_diff
 /* Visits, in key order, each path that differs from the tag or has been merged before. */
 static meshsync_status merge_changes(struct merge *merge)
 {
-    const meshsync_diff_options options = {
-        .size = sizeof options, .collection = merge->branch.name, .expiry = 1};
+    const meshsync_diff_options options = {.size = sizeof options,
+                                           .collection = merge->branch.name,
+                                           .expiry = 1,
+                                           .rules = MESHSYNC_RULES_IGNORE};
     meshsync_difference difference = {.size = sizeof difference};
     meshsync_diff *diff = NULL;
     size_t next = 0;

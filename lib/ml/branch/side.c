@@ -296,7 +296,7 @@ static meshsync_status side_lookup_row(struct msy_side *side, struct msy_side_it
 static meshsync_status side_choose(struct msy_side *side, struct msy_side_item *item)
 {
     meshsync_status status =
-        meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_APPLY, side->call->error);
+        meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_UNMERGED, side->call->error);
     if (status == MESHSYNC_OK) {
         status = side->has_columns && item->path->parts_count == 1 ? side_lookup_row(side, item)
                                                                    : side_lookup(side, item);

@@ -3,6 +3,8 @@
  * collection that merely has the same key is not listed. */
 #include "ml/dependents/copies.h"
 
+#include <meshsync/validator.h>
+
 #include <dirent.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -390,7 +392,8 @@ static meshsync_status copies_visit_excluded(struct msy_versions *at, const mesh
  * writes of revoked devices count too, because the nodes keep them for a reinstatement. */
 static meshsync_status copies_read_history(struct msy_versions at, const char *only)
 {
-    const meshsync_feed_options from_start = {.size = sizeof from_start, .collection = only};
+    const meshsync_feed_options from_start = {
+        .size = sizeof from_start, .collection = only, .rules = MESHSYNC_RULES_IGNORE};
     const meshsync_feed_options excluded = {.size = sizeof excluded, .excluded = 1};
     const meshsync_status status = msy_versions_of_feed(&at, &from_start, copies_visit_event);
     return status == MESHSYNC_OK ? msy_versions_of_feed(&at, &excluded, copies_visit_excluded)
@@ -612,6 +615,9 @@ static meshsync_status copies_find_targets(struct copies *search)
     links->at = copies_walk(search, erased);
     meshsync_status status =
         meshsync_snapshot_open(erased->space, &links->snapshot, search->call.error);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_use_rules(
+                                         links->snapshot, MESHSYNC_RULES_IGNORE, search->call.error)
+                                   : status;
     for (size_t i = 0; i < search->paths_count && status == MESHSYNC_OK; i++) {
         const meshsync_bytes key = search->paths[i].parts[0];
         const enum msy_walk_end end =

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds the version that tells the type of a dropped table's key. */
+#include <meshsync/validator.h>
+
 #include <stdio.h>
 
 #include <meshsync/table.h>
@@ -23,6 +25,9 @@ static meshsync_status last_try(struct last_search *at, const char *version, boo
     meshsync_scan *scan = NULL;
     meshsync_entry entry;
     meshsync_status status = meshsync_snapshot_open_at(at->space, version, &snapshot, at->error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_IGNORE, at->error)
+                 : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_table_get_info(at->table, snapshot, &info, at->error);
     }

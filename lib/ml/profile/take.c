@@ -228,6 +228,12 @@ static meshsync_status take_row(struct take *take, meshsync_error *error)
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (row.siblings_count > 1 && row.other.reserved == MESHSYNC_MERGE_MISSING) {
+        return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                        "%s has a conflict, and a profile cannot run its merge function: resolve "
+                        "the conflict, or profile a frame of the table",
+                        take->collection);
+    }
     /* Profiles would only be counted, so a report on them could never show drift. */
     if (row.is_row == 0 && take->profile->rows == 0 && take_is_profile(&row.other)) {
         return msy_fail(error, MESHSYNC_E_TYPE,

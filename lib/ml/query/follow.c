@@ -57,7 +57,8 @@ static bool follow_mark_written(const struct msy_query_call *call, const meshsyn
                                            .from = call->state.lsn < view->state.lsn ? *cursor
                                                                                      : view->cursor,
                                            .collection = view->name,
-                                           .control = ranks};
+                                           .control = ranks,
+                                           .rules = MESHSYNC_RULES_IGNORE};
     uint8_t key[MESHSYNC_PATH_BYTES_MAX];
     meshsync_feed *feed = NULL;
     meshsync_event event;

@@ -241,9 +241,14 @@ meshsync_status msy_rows_read(struct msy_query_call *call, meshsync_scan *scan,
         return MESHSYNC_E_CANCELLED;
     }
     meshsync_snapshot_release(call->snapshot);
-    const meshsync_status status =
+    row->other.reserved = MESHSYNC_MERGE_DONE;
+    meshsync_status status =
         scan != NULL ? meshsync_table_next(view->table, scan, row, call->error)
                      : meshsync_table_get(view->table, call->snapshot, row->key, row, call->error);
+    if (status == MESHSYNC_E_UNSUPPORTED && row->other.reserved == MESHSYNC_MERGE_MISSING &&
+        view->options.merge != NULL) {
+        status = MESHSYNC_OK; /* The callback stands in for the function. */
+    }
     if (status != MESHSYNC_OK) {
         row->is_row = 0;
         return status == (scan != NULL ? MESHSYNC_E_END : MESHSYNC_E_NOT_FOUND) ? MESHSYNC_OK

@@ -22,7 +22,8 @@ struct review {
     uint8_t basis[MESHSYNC_DIGEST_BYTES];
     json_t *sampled; /* An untyped table's names, each with true if the rules name it too. */
     size_t steps;
-    bool spans_columns; /* A rule needs the whole row. */
+    bool spans_columns;  /* A rule needs the whole row. */
+    const char *unknown; /* The first column or member that the rules name and the table lacks. */
     char *out;
 };
 
@@ -109,6 +110,7 @@ static const char *review_members(struct review *at, const struct msy_value_rule
         if (place < count) {
             problem = review_value(at, member->rule, &members[place].type, 0);
         } else if (member->rule == NULL || member->rule->types != 0) {
+            at->unknown = at->unknown != NULL ? at->unknown : member->name;
             review_warn(at->out, "the struct has no member", member->name,
                         "; check the spelling in the rules");
         }
@@ -174,6 +176,7 @@ static void review_column(struct review *at, const char *name, const struct msy_
         }
         return;
     }
+    at->unknown = at->unknown != NULL ? at->unknown : name;
     review_warn(at->out,
                 at->sampled != NULL ? "the first rows have no column" : "the table has no column",
                 name, "; check the spelling in the rules");
@@ -307,6 +310,40 @@ static void review_close(struct review *at)
     meshsync_table_close(at->table);
     msy_ruleset_free(at->set);
     meshsync_snapshot_close(at->snapshot);
+}
+
+/* Inlining would exceed the limit for a stack frame. */
+__attribute__((noinline)) meshsync_status msy_rules_check_columns(meshsync_space *space,
+                                                                  const char *collection,
+                                                                  const char *json,
+                                                                  meshsync_error *error)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    char warnings[MESHSYNC_RULES_REVIEW_BYTES_MAX] = "";
+    struct review at = {.collection = collection, .out = warnings, .info.size = sizeof at.info};
+    meshsync_status status = meshsync_snapshot_open(space, &at.snapshot, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_ruleset_new(meshsync_bytes_of(json), MSY_RULESET_STORED, &at.set, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_open(space, collection, &options, &at.table, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_get_info(at.table, at.snapshot, &at.info, error);
+    }
+    if (status == MESHSYNC_OK && at.set != NULL && at.info.columns_count > 0) {
+        status = review_table(&at, error);
+    }
+    if (status == MESHSYNC_OK && at.unknown != NULL) {
+        char escaped[REVIEW_NAME_BYTES];
+        msy_text_escape(at.unknown, escaped, sizeof escaped);
+        status = msy_fail(error, MESHSYNC_E_REFUSED,
+                          "the rules name '%s', which is no column or member of \"%s\": check the "
+                          "spelling, or set force",
+                          escaped, collection);
+    }
+    review_close(&at);
+    return status;
 }
 
 static meshsync_status review_device(meshsync_space *space, const uint8_t *device, char *out,

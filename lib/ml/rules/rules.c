@@ -47,17 +47,24 @@ static void rules_close(void *checker)
     msy_ruleset_free(checker);
 }
 
+static const meshsync_validator rules_validator = {.size = sizeof rules_validator,
+                                                   .open = rules_open,
+                                                   .check = rules_check,
+                                                   .compare = rules_compare,
+                                                   .close = rules_close,
+                                                   .unlisted = rules_unlisted,
+                                                   .follow = msy_ruleset_follow,
+                                                   .nan_as = MSY_DATUM_NAN};
+
+/* The priority puts this before a program's own constructors, which may open nodes. */
+__attribute__((constructor(101))) static void rules_load(void)
+{
+    (void)!meshsync_validator_set_default(&rules_validator, NULL);
+}
+
 meshsync_status meshsync_rules_enable(meshsync_node *node, meshsync_error *error)
 {
-    const meshsync_validator validator = {.size = sizeof validator,
-                                          .open = rules_open,
-                                          .check = rules_check,
-                                          .compare = rules_compare,
-                                          .close = rules_close,
-                                          .unlisted = rules_unlisted,
-                                          .follow = msy_ruleset_follow,
-                                          .nan_as = MSY_DATUM_NAN};
-    return meshsync_validator_register(node, &validator, error);
+    return meshsync_validator_register(node, &rules_validator, error);
 }
 
 /* Fails if the rules would hide values that are visible now. */
@@ -111,6 +118,19 @@ static meshsync_status rules_retain(meshsync_space *space, const char *collectio
                : msy_fail_from(error, status, &inner, "%s", inner.message);
 }
 
+static bool rules_are_stored(meshsync_space *space, const meshsync_bytes *key, meshsync_bytes json)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    const bool stored = meshsync_snapshot_open(space, &snapshot, NULL) == MESHSYNC_OK &&
+                        meshsync_get(snapshot, MESHSYNC_RULES_COLLECTION, &(meshsync_path){key, 1},
+                                     &entry, NULL) == MESHSYNC_OK &&
+                        entry.siblings_count == 1 && entry.value.type == MESHSYNC_VALUE_JSON &&
+                        msy_bytes_equal(entry.value.bytes, json);
+    meshsync_snapshot_close(snapshot);
+    return stored;
+}
+
 static meshsync_status rules_store(meshsync_space *space, const char *collection, const char *json,
                                    meshsync_error *error)
 {
@@ -120,6 +140,10 @@ static meshsync_status rules_store(meshsync_space *space, const char *collection
     meshsync_status status = meshsync_collection_ensure(
         space, MESHSYNC_RULES_COLLECTION, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0, error);
     status = status == MESHSYNC_OK ? rules_retain(space, collection, error) : status;
+    /* Each write of rules makes watches and sinks read the collection again. */
+    if (status == MESHSYNC_OK && rules_are_stored(space, &key, value.bytes)) {
+        return MESHSYNC_OK;
+    }
     status = status == MESHSYNC_OK ? meshsync_txn_begin(space, &txn, error) : status;
     status = status == MESHSYNC_OK ? meshsync_txn_set_ttl(txn, MESHSYNC_TTL_NONE, error) : status;
     if (status == MESHSYNC_OK) {
@@ -265,8 +289,11 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
     if (status == MESHSYNC_OK && strlen(text) > MESHSYNC_RULES_BYTES_MAX) {
         status = rules_too_large(error);
     }
-    if (status == MESHSYNC_OK && exists && force == 0) {
-        status = rules_try(space, collection, text, error);
+    const meshsync_bytes key = meshsync_bytes_of(collection);
+    if (status == MESHSYNC_OK && exists && force == 0 &&
+        !rules_are_stored(space, &key, meshsync_bytes_of(text))) {
+        status = msy_rules_check_columns(space, collection, text, error);
+        status = status == MESHSYNC_OK ? rules_try(space, collection, text, error) : status;
     }
     status = status == MESHSYNC_OK ? rules_store(space, collection, text, error) : status;
     free(text);

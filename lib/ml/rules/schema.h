@@ -112,5 +112,8 @@ meshsync_status msy_ruleset_new(meshsync_bytes text, enum msy_ruleset_mode mode,
                                 struct msy_ruleset **set, meshsync_error *error);
 /* Accepts NULL. */
 void msy_ruleset_free(struct msy_ruleset *set);
+/* Returns E_REFUSED if a table has columns, and the rules name one that it lacks. */
+meshsync_status msy_rules_check_columns(meshsync_space *space, const char *collection,
+                                        const char *json, meshsync_error *error);
 
 #endif

@@ -136,6 +136,9 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     msy_node_end_read(txn);
     msy_diff_init(&diff->diff, &space->node->alloc, &of);
     diff->diff.expiry = options->expiry != 0;
+    diff->diff.unmerged = options->rules == MESHSYNC_RULES_UNMERGED;
+    diff->diff.rules =
+        options->rules != MESHSYNC_RULES_IGNORE ? atomic_load(&space->node->rules) : NULL;
     return status;
 }
 
@@ -149,6 +152,9 @@ static meshsync_status diff_options(const meshsync_diff_options *given, meshsync
     meshsync_status status = msy_check_read_sized(given, full, sizeof *full, "diff options", error);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (full->rules > MESHSYNC_RULES_UNMERGED) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "diff options: rules is no meshsync_rules_use");
     }
     if (full->collection != NULL) {
         status = msy_check_name(full->collection, "collection name", error);

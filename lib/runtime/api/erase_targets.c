@@ -3,6 +3,8 @@
  * records of branches (docs/internals/branches.md). */
 #include "api/erase_targets.h"
 
+#include <meshsync/validator.h>
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -306,6 +308,9 @@ static meshsync_status targets_search_tag(struct targets *at, const char *collec
     meshsync_entry entry;
     meshsync_status status =
         meshsync_snapshot_open_at(at->space->handle, tag, &snapshot, at->error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_IGNORE, at->error)
+                 : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_scan_open(snapshot, collection, &options, &scan, at->error);
     }
@@ -323,8 +328,10 @@ static meshsync_status targets_search_tag(struct targets *at, const char *collec
 static meshsync_status targets_search_retained(struct targets *at, const char *collection,
                                                meshsync_bytes start, meshsync_bytes prefix)
 {
-    const meshsync_feed_options options = {
-        .size = sizeof options, .collection = collection, .prefix = start};
+    const meshsync_feed_options options = {.size = sizeof options,
+                                           .collection = collection,
+                                           .prefix = start,
+                                           .rules = MESHSYNC_RULES_IGNORE};
     meshsync_event event = {.size = sizeof event};
     meshsync_tag tag = {.size = sizeof tag};
     meshsync_feed *feed = NULL;

@@ -8,6 +8,7 @@
 #include "api/check_arguments.h"
 #include "api/read.h"
 #include "state/feed_resume.h"
+#include "state/feed_row.h"
 #include "system/clock.h"
 
 /* ---- Opening a reader ---- */
@@ -53,10 +54,28 @@ meshsync_status msy_feed_options(const meshsync_feed_options *given, meshsync_fe
     if (full->excluded > 1) {
         return msy_fail(error, MESHSYNC_E_INVALID, "feed options: excluded is not 0 or 1");
     }
+    if (full->rules > MESHSYNC_RULES_UNMERGED) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: rules is no meshsync_rules_use");
+    }
     if (full->must_exist == 1 && full->collection == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "feed options: must_exist needs a collection");
     }
     return msy_check_bytes(full->prefix, "feed options: prefix", error);
+}
+
+static meshsync_status feed_use_rules(struct msy_feed_reader *reader, meshsync_node *node,
+                                      struct msy_store_txn *txn,
+                                      const meshsync_feed_options *options, bool resumed)
+{
+    const struct msy_feed_rows_params params = {.merge = msy_node_merges(node),
+                                                .rules = atomic_load(&node->rules),
+                                                .unmerged =
+                                                    options->rules == MESHSYNC_RULES_UNMERGED,
+                                                .resumed = resumed};
+    const bool audits = options->control != 0 && options->rules == MESHSYNC_RULES_APPLY;
+    return audits || options->excluded != 0 || options->rules == MESHSYNC_RULES_IGNORE
+               ? MESHSYNC_OK
+               : msy_feed_rows_new(reader, txn, &params);
 }
 
 meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *space,
@@ -82,6 +101,9 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
                            &full, msy_check_inner(&inner));
     if (status == MESHSYNC_OK && from_version) {
         status = msy_feed_resume(reader, txn, &seen);
+    }
+    if (status == MESHSYNC_OK) {
+        status = feed_use_rules(reader, space->node, txn, &full, from_version || full.from.len > 0);
     }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {

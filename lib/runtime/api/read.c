@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/path_encoding.h"
+#include "state/merge_missing.h"
 
 enum { SCAN_STEPS_PER_CHECK = 64 };
 
@@ -87,6 +88,9 @@ static meshsync_status read_get(meshsync_snapshot *snapshot, const char *collect
     }
     if (status == MESHSYNC_OK) {
         status = msy_view_get(&snapshot->view, name, at, entry, read_inner_error(&inner, error));
+        if (status == MESHSYNC_OK && msy_merge_is_missing(&snapshot->view, entry)) {
+            return msy_merge_fail(&snapshot->view, NULL, error);
+        }
         status = msy_check_forward(status, &inner, "get", error);
     }
     return status;
@@ -114,6 +118,15 @@ static meshsync_status read_sibling(meshsync_snapshot *snapshot, uint32_t index,
     if (status == MESHSYNC_OK) {
         status = msy_view_sibling(&snapshot->view, index, sibling, read_inner_error(&inner, error));
         status = msy_check_forward(status, &inner, "sibling", error);
+    }
+    bool outranked = false;
+    if (status == MESHSYNC_OK &&
+        (status = msy_merge_outranked(&snapshot->view, index, &outranked)) != MESHSYNC_OK) {
+        return msy_fail(error, status, "the siblings cannot be ranked: %s",
+                        meshsync_strerror(status));
+    }
+    if (outranked) {
+        sibling->value.reserved = MESHSYNC_MERGE_OUTRANKED;
     }
     return status;
 }
@@ -342,6 +355,8 @@ meshsync_status meshsync_scan_next(meshsync_scan *scan, meshsync_entry *entry,
     if (status == MESHSYNC_OK) {
         status = msy_scanner_next(&scan->walk, entry, read_inner_error(&inner, error));
         status = msy_check_forward(status, &inner, "scan", error);
+        status =
+            status == MESHSYNC_OK ? msy_scanner_check_merged(&scan->walk, entry, error) : status;
     }
     return msy_read_release(scan->snapshot, status);
 }

@@ -6,8 +6,8 @@
 
 static meshsync_status rules_use_set(meshsync_rules_use use, bool *ignores, meshsync_error *error)
 {
-    if (use != MESHSYNC_RULES_APPLY && use != MESHSYNC_RULES_IGNORE) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "use %d is neither APPLY nor IGNORE", (int)use);
+    if ((unsigned)use > MESHSYNC_RULES_UNMERGED) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "use %d is no meshsync_rules_use", (int)use);
     }
     *ignores = use == MESHSYNC_RULES_IGNORE;
     return MESHSYNC_OK;
@@ -16,10 +16,14 @@ static meshsync_status rules_use_set(meshsync_rules_use use, bool *ignores, mesh
 meshsync_status meshsync_snapshot_use_rules(meshsync_snapshot *snapshot, meshsync_rules_use use,
                                             meshsync_error *error)
 {
-    const meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
-    return status == MESHSYNC_OK
-               ? msy_read_release(snapshot, rules_use_set(use, &snapshot->view.unfiltered, error))
-               : status;
+    meshsync_status status = msy_read_acquire(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if ((status = rules_use_set(use, &snapshot->view.unfiltered, error)) == MESHSYNC_OK) {
+        snapshot->view.unmerged = use == MESHSYNC_RULES_UNMERGED;
+    }
+    return msy_read_release(snapshot, status);
 }
 
 meshsync_status meshsync_txn_use_rules(meshsync_txn *txn, meshsync_rules_use use,

@@ -7,6 +7,7 @@
 
 #include "api/check_arguments.h"
 #include "api/tag_publish.h"
+#include "api/tag_warn.h"
 #include "base/path_encoding.h"
 #include "node/files_hooks.h"
 #include "node/keep_lineage.h"
@@ -481,10 +482,9 @@ static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn 
                : status;
 }
 
-meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, const char *of,
-                                   meshsync_token *token, meshsync_error *error)
+static meshsync_status alias_write(meshsync_space *space, const char *name, const char *of,
+                                   bool anyway, meshsync_token *token, meshsync_error *error)
 {
-    meshsync_space *handle = space;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_tag_check_name(name, error);
@@ -492,12 +492,29 @@ meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, cons
     if (status == MESHSYNC_OK) {
         status = msy_check_name(of, "alias target", error);
     }
-    status =
-        status == MESHSYNC_OK ? draft_write(space, name, alias_fill, of, token, error) : status;
-    if (status == MESHSYNC_OK) {
-        meshsync_tag_warn(handle, of);
+    if (status == MESHSYNC_OK && !anyway) {
+        meshsync_error inner;
+        status = msy_tag_check_failures(space, of, msy_check_inner(&inner));
+        status = status == MESHSYNC_OK ? status
+                                       : msy_fail_from(error, status, &inner, "%s%s",
+                                                       status == MESHSYNC_E_REFUSED
+                                                           ? "the alias needs \"anyway\", because "
+                                                           : "",
+                                                       inner.message);
     }
-    return status;
+    return status == MESHSYNC_OK ? draft_write(space, name, alias_fill, of, token, error) : status;
+}
+
+meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, const char *of,
+                                   meshsync_token *token, meshsync_error *error)
+{
+    return alias_write(space, name, of, false, token, error);
+}
+
+meshsync_status meshsync_tag_alias_anyway(meshsync_space *space, const char *name, const char *of,
+                                          meshsync_token *token, meshsync_error *error)
+{
+    return alias_write(space, name, of, true, token, error);
 }
 
 /* ---- Publishing ---- */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Logs the promotion of a version that has failed, even without libmeshsync-ml. It reads
- * the records of docs/internals/rollout-format.md, and only warns, so it checks no authors. */
+/* Recognizes a version that has failed, even without libmeshsync-ml. It reads the records of
+ * docs/internals/rollout-format.md. The caller can override the result, so it checks no authors. */
+#include "api/tag_warn.h"
+
 #include <meshsync/fleet.h>
 #include <meshsync/meshsync.h>
 
@@ -19,6 +21,7 @@ struct promotion {
     struct msy_tag tag;
     struct msy_data_hint hint;
     char alias[MESHSYNC_PATH_BYTES_MAX + 1];
+    char other[MESHSYNC_NAME_BYTES_MAX + 32]; /* Names the failed tag, if it is another one. */
 };
 
 /* Gets a member of an object, without the quotes of a string, or an empty text. */
@@ -75,6 +78,7 @@ static bool promotion_matches(struct promotion *at, struct msy_json_span tag,
 {
     char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     struct msy_tag failed;
+    at->other[0] = '\0';
     if (promotion_has_digest(&at->tag, digest)) {
         return true;
     }
@@ -84,19 +88,19 @@ static bool promotion_matches(struct promotion *at, struct msy_json_span tag,
         (digest.len > 0 && !promotion_has_digest(&failed, digest))) {
         return false;
     }
+    if (strcmp(name, at->tag.name) != 0) {
+        (void)snprintf(at->other, sizeof at->other, " has the data of \"%s\", which", name);
+    }
     return msy_data_compare(&at->hint, at->handle, name, at->tag.name, NULL) == MESHSYNC_E_END;
 }
 
-/* Returns E_END, because one warning is enough. */
-static meshsync_status promotion_log(const struct promotion *at, struct msy_json_span failure)
+static meshsync_status promotion_refuse(const struct promotion *at, struct msy_json_span failure)
 {
     const struct msy_json_span why = promotion_member(failure, "why");
-    const struct msy_log_ids ids = {.space = at->space->id};
-    msy_log_about(&at->space->node->log, MSY_LOG_WARN, "rollout", &ids,
-                  "the version \"%s\" failed in a roll-out of \"%.64s\": use another version, "
-                  "unless the cause is fixed (%.*s)",
-                  at->tag.name, at->alias, (int)why.len, why.at);
-    return MESHSYNC_E_END;
+    return msy_fail(at->error, MESHSYNC_E_REFUSED,
+                    "the version \"%s\"%s failed in a roll-out of \"%.64s\": use another "
+                    "version, unless the cause is fixed (%.*s)",
+                    at->tag.name, at->other, at->alias, (int)why.len, why.at);
 }
 
 static meshsync_status promotion_get(const struct promotion *at, const char *field,
@@ -124,7 +128,7 @@ static meshsync_status promotion_check_failures(struct promotion *at)
         while (rest.len > 0 && msy_json_next(&rest, &digest, &failure) && digest.len > 2) {
             if (promotion_matches(at, promotion_member(failure, "tag"),
                                   (struct msy_json_span){digest.at + 1, digest.len - 2})) {
-                return promotion_log(at, failure);
+                return promotion_refuse(at, failure);
             }
         }
     }
@@ -152,7 +156,7 @@ static meshsync_status promotion_check_report(const struct promotion *at, const 
     const struct msy_json_span report = promotion_json(value);
     return promotion_equals(promotion_member(report, "plan"), plan) &&
                    promotion_equals(promotion_member(report, "state"), "failed")
-               ? promotion_log(at, report)
+               ? promotion_refuse(at, report)
                : MESHSYNC_OK;
 }
 
@@ -170,7 +174,7 @@ static meshsync_status promotion_scan_readers(const struct promotion *at, const 
         }
         const meshsync_value value = meshsync_value_json(text);
         if (promotion_check_report(at, plan, &value) != MESHSYNC_OK) {
-            return MESHSYNC_E_END;
+            return MESHSYNC_E_REFUSED;
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -216,31 +220,42 @@ __attribute__((noinline)) static meshsync_status promotion_scan(struct promotion
     return status;
 }
 
-void meshsync_tag_warn(meshsync_space *space, const char *tag)
+meshsync_status msy_tag_check_failures(meshsync_space *space, const char *tag,
+                                       meshsync_error *error)
 {
     const meshsync_scan_options all = {.size = sizeof all, .deep = 1};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    struct promotion at = {.handle = space, .error = &error};
+    struct promotion at = {.handle = space->handle, .space = space, .error = error};
     meshsync_snapshot *scanned = NULL; /* Its values outlast the reads of at.snapshot. */
     meshsync_scan *scan = NULL;
-    if (msy_check_space(space, &at.space, NULL) != MESHSYNC_OK ||
-        !msy_log_enabled(&at.space->node->log, MSY_LOG_WARN)) {
-        return;
-    }
-    meshsync_status status = msy_check_name(tag, "tag name", &error);
-    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &scanned, &error) : status;
-    status = status == MESHSYNC_OK ? meshsync_scan_open(scanned, MSY_ROLLOUTS, &all, &scan, &error)
+    meshsync_status status = msy_check_name(tag, "tag name", error);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(at.handle, &scanned, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_scan_open(scanned, MSY_ROLLOUTS, &all, &scan, error)
                                    : status;
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     status = status == MESHSYNC_OK ? promotion_resolve(&at, tag, &at.tag) : status;
-    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &at.snapshot, &error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_snapshot_open(at.handle, &at.snapshot, error) : status;
     status = status == MESHSYNC_OK ? promotion_scan(&at, scan) : status;
-    if (status != MESHSYNC_E_END && status != MESHSYNC_E_CANCELLED) {
-        msy_log_write(&at.space->node->log, MSY_LOG_WARN, "rollout",
-                      "cannot tell whether the version has failed in a roll-out: %s",
-                      error.message);
-    }
     meshsync_scan_close(scan);
     meshsync_snapshot_close(at.snapshot);
     meshsync_snapshot_close(scanned);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+void meshsync_tag_warn(meshsync_space *space, const char *tag)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (msy_check_space(space, &space, NULL) != MESHSYNC_OK ||
+        !msy_log_enabled(&space->node->log, MSY_LOG_WARN)) {
+        return;
+    }
+    const struct msy_log_ids ids = {.space = space->id};
+    const meshsync_status status = msy_tag_check_failures(space, tag, &error);
+    if (status == MESHSYNC_E_REFUSED) {
+        msy_log_about(&space->node->log, MSY_LOG_WARN, "rollout", &ids, "%s", error.message);
+    } else if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
+        msy_log_write(&space->node->log, MSY_LOG_WARN, "rollout",
+                      "cannot tell whether the version has failed in a roll-out: %s",
+                      error.message);
+    }
 }

@@ -107,7 +107,8 @@ struct meshsync_node {
                                                  have already been logged. */
     _Atomic(struct msy_merge_entry *) merges; /* The registered merge functions. Entries are never
                                                  removed until the node closes. */
-    _Atomic(struct msy_rules_port *) rules;   /* Owned. NULL until a validator is registered. */
+    _Atomic(struct msy_rules_port *) rules;   /* Owned. The registered validator, or the next. */
+    struct msy_rules_port *default_rules;     /* Owned. See node/rules_port.h. */
 
     pthread_mutex_t lock; /* Guards the members below. */
     struct msy_owned *owned;

@@ -16,12 +16,12 @@
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/private_files.h"
+#include "node/rules_port.h"
 #include "node/salvage.h"
 #include "node/sampler.h"
 #include "node/services.h"
 #include "node/succession_copy.h"
 #include "node/trim_thread.h"
-#include "state/rules_filter.h"
 #include "store/background_flush.h"
 #include "system/clock.h"
 
@@ -359,8 +359,11 @@ meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **ou
         .alloc = &node->alloc, .lock = node_lock, .unlock = node_unlock, .user = &node->lock};
     atomic_store(&node->schema_generation, 1);
     node->handle = msy_handle_new(MSY_HANDLE_NODE, node);
-    meshsync_status status = node->handle != NULL ? node_init_locks(node) : MESHSYNC_E_NO_MEMORY;
+    meshsync_status status =
+        node->handle != NULL ? msy_rules_port_init(node) : MESHSYNC_E_NO_MEMORY;
+    status = status == MESHSYNC_OK ? node_init_locks(node) : status;
     if (status != MESHSYNC_OK) {
+        msy_rules_port_fini(node);
         msy_handle_end(node->handle, true);
         msy_free(&alloc, node, sizeof *node);
         return msy_fail(error, status, "cannot create a lock");
@@ -516,10 +519,7 @@ void msy_node_finish(meshsync_node *node)
     msy_services_run(node, MSY_SERVICE_FINI);
     msy_fs_stop_idle_threads();
     msy_sampler_free(node);
-    struct msy_rules_port *rules = atomic_load(&node->rules);
-    if (rules != NULL) {
-        rules->free(rules);
-    }
+    msy_rules_port_fini(node);
     struct msy_merge_entry *merge = atomic_load(&node->merges);
     while (merge != NULL) {
         struct msy_merge_entry *next = merge->next;

@@ -25,7 +25,8 @@ static meshsync_status snapshot_init_view(meshsync_snapshot *snapshot, struct ms
     struct msy_merge_port merges = msy_node_merges(node);
     const uint32_t copy = msy_space_in(snapshot->txn, snapshot->space->number);
     struct msy_install_note note = {0};
-    const bool unfiltered = snapshot->view.unfiltered; /* It outlasts a renewal. */
+    const bool unfiltered = snapshot->view.unfiltered; /* These outlast a renewal. */
+    const bool unmerged = snapshot->view.unmerged;
     meshsync_status status =
         snapshot->kept != 0 ? msy_install_note_get(snapshot->txn, copy, &note) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
@@ -41,6 +42,7 @@ static meshsync_status snapshot_init_view(meshsync_snapshot *snapshot, struct ms
     }
     snapshot->view.rules = atomic_load(&node->rules);
     snapshot->view.unfiltered = unfiltered;
+    snapshot->view.unmerged = unmerged;
     snapshot_set_time(snapshot);
     snapshot->open = true;
     return MESHSYNC_OK;
@@ -68,6 +70,7 @@ static meshsync_status snapshot_share(meshsync_snapshot *snapshot, const meshsyn
     status = snapshot_init_view(snapshot, NULL, error);
     snapshot->view.now_ms = other->view.now_ms;
     snapshot->view.unfiltered = other->view.unfiltered;
+    snapshot->view.unmerged = other->view.unmerged;
     snapshot->shown_ms = other->shown_ms;
     return status;
 }

@@ -84,7 +84,9 @@ static void watch_run(meshsync_node *node, struct meshsync_watch *watch)
             const struct msy_log_ids ids = {.space = watch->space->id};
             msy_log_about(&node->log, MSY_LOG_ERROR, "watch", &ids, "%s", error.message);
             msy_node_notice(node, MESHSYNC_EVENT_ALARM, watch->space->number, NULL,
-                            "a watch ended: the log could not be read");
+                            status == MESHSYNC_E_UNSUPPORTED || status == MESHSYNC_E_STATE
+                                ? "a watch ended: a merge function or libmeshsync-ml is missing"
+                                : "a watch ended: the log could not be read");
             atomic_store(&watch->stopping, true);
         }
     }

@@ -424,9 +424,6 @@ meshsync_status msy_checker_current(meshsync_space *space, struct msy_view **vie
     struct msy_rules_port *port = atomic_load(&node->rules);
     struct msy_store_txn *read = NULL;
     *checker = NULL;
-    if (port == NULL) {
-        return MESHSYNC_OK;
-    }
     if (*view != NULL && (*view)->checker_known &&
         msy_bytes_equal(collection, msy_key_name((*view)->schema.name))) {
         *checker = (*view)->checker;

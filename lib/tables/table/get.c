@@ -6,6 +6,7 @@
 
 #include "api/read.h"
 #include "base/path_encoding.h"
+#include "state/merge_missing.h"
 #include "table/cell_convert.h"
 #include "table/form.h"
 #include "table/handle.h"
@@ -206,7 +207,12 @@ static meshsync_status get_entry(meshsync_table *table, struct msy_table_view at
     status = status == MESHSYNC_OK ? msy_row_from_entry(&table->reader, at, entry, error) : status;
     status = status == MESHSYNC_OK ? get_check_key_order(table, lookup, error) : status;
     table->conflicts_read += status == MESHSYNC_OK && table->reader.hides;
-    return get_finish(table, status, entry, row, error);
+    status = get_finish(table, status, entry, row, error);
+    if (status == MESHSYNC_OK && msy_merge_is_missing(at.view, entry)) {
+        char text[MSY_KEY_DESCRIPTION_BYTES];
+        return msy_merge_fail(at.view, msy_key_describe(row->key, text), error);
+    }
+    return status;
 }
 
 meshsync_status msy_table_get(meshsync_table *table, meshsync_snapshot *snapshot,

@@ -40,11 +40,12 @@ meshsync_status msy_load_choose_stem(struct msy_load *load, const char *table)
                                           .from = msy_bytes(stem, KEYS_TIME_DIGITS),
                                           .direction = MESHSYNC_DESCENDING};
     meshsync_scan *scan = NULL;
-    meshsync_entry entry;
+    meshsync_entry entry = {.kind = 0};
     keys_format(now_ms + KEYS_SKEW_MS_MAX, stem, KEYS_TIME_DIGITS);
     meshsync_status status =
         meshsync_scan_open(load->snapshot, table, &latest, &scan, &load->error);
     status = status == MESHSYNC_OK ? meshsync_scan_next(scan, &entry, &load->error) : status;
+    status = entry.value.reserved == MESHSYNC_MERGE_MISSING ? MESHSYNC_OK : status;
     const uint64_t last_ms = status == MESHSYNC_OK ? keys_time(entry.key) : 0;
     meshsync_scan_close(scan);
     node->entropy.fill(node->entropy.user, stem, sizeof load->key_stem);

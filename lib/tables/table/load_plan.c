@@ -312,10 +312,11 @@ static meshsync_status plan_grow(struct msy_load *load, const struct msy_catalog
 static bool plan_has_rows(struct msy_load *load, const char *table)
 {
     meshsync_scan *scan = NULL;
-    meshsync_entry entry;
+    meshsync_entry entry = {.kind = 0};
     const bool found =
         meshsync_scan_open(load->snapshot, table, NULL, &scan, NULL) == MESHSYNC_OK &&
-        meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK;
+        (meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK ||
+         entry.value.reserved == MESHSYNC_MERGE_MISSING);
     meshsync_scan_close(scan);
     return found;
 }

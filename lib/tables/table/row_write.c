@@ -292,8 +292,9 @@ static meshsync_status value_find_base(const struct msy_row_write *write, struct
         base->exists = status == MESHSYNC_OK;
     }
     write->table->stored.key = write->key;
-    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
-               ? MESHSYNC_OK
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+           : status == MESHSYNC_E_STATE
+               ? msy_filter_fail(view, status, error)
                : msy_row_fail(&write->table->stored, NULL, status, NULL, error);
 }
 

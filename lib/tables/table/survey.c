@@ -177,7 +177,8 @@ static meshsync_status survey_scan(const meshsync_table *table, struct msy_view 
 static bool survey_follow(const meshsync_table *table, meshsync_cursor from,
                           struct msy_survey *survey, uint32_t wanted)
 {
-    const meshsync_feed_options options = {.size = sizeof options, .from = from};
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = from, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_feed *feed = NULL;
     meshsync_event event = {.size = sizeof event};
     meshsync_status status =

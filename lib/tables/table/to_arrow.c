@@ -421,6 +421,14 @@ static meshsync_status export_row(struct msy_exporter *at, meshsync_table_row *r
     return status == MESHSYNC_OK ? export_count_row(at) : status;
 }
 
+/* The callback stands in for a merge function that the node lacks. */
+static meshsync_status export_accept(const struct msy_exporter *at, const meshsync_table_row *row,
+                                     meshsync_status status)
+{
+    const bool merges = at->options.merge != NULL && row->other.reserved == MESHSYNC_MERGE_MISSING;
+    return status == MESHSYNC_E_UNSUPPORTED && merges ? MESHSYNC_OK : status;
+}
+
 static meshsync_status export_gather(struct msy_exporter *at)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -431,6 +439,7 @@ static meshsync_status export_gather(struct msy_exporter *at)
         status = msy_check_bytes(at->options.keys[i], "a key", &at->error);
         if (status == MESHSYNC_OK) {
             status = msy_table_get(at->table, at->snapshot, at->options.keys[i], &row, &at->error);
+            status = export_accept(at, &row, status);
         }
         if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
             row.key = at->options.keys[i];
@@ -508,7 +517,7 @@ static meshsync_status export_step(struct msy_exporter *at, meshsync_scan *scan)
         }
     }
     meshsync_table_row row;
-    status = msy_table_read_step(at->table, scan, &step, &row, &at->error);
+    status = export_accept(at, &row, msy_table_read_step(at->table, scan, &step, &row, &at->error));
     status = status == MESHSYNC_OK ? export_row(at, &row, true) : status;
     return status == MESHSYNC_OK ? export_plan_direct(at) : status;
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The read commands: 'get', 'scan', 'members', 'mget' and 'conflicts'. */
+#include <meshsync/validator.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -582,6 +584,10 @@ int cmd_conflicts(struct cli_context *ctx, int argc, char **argv)
     }
     meshsync_scan *scan = NULL;
     meshsync_status status = meshsync_conflicts_open(reading.snapshot, &scan, &reading.error);
+    status =
+        status == MESHSYNC_OK
+            ? meshsync_snapshot_use_rules(reading.snapshot, MESHSYNC_RULES_UNMERGED, &reading.error)
+            : status;
     while (status == MESHSYNC_OK && io_alive(&ctx->io)) {
         meshsync_entry entry;
         meshsync_snapshot_release(reading.snapshot);

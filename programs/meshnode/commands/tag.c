@@ -120,6 +120,8 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
     meshsync_status status =
         cli_given(&ctx->args, CLI_OPT_DELETE)
             ? meshsync_tag_delete(space, name, &result.token, &error)
+        : of != NULL && cli_given(&ctx->args, CLI_OPT_TAG_ANYWAY)
+            ? meshsync_tag_alias_anyway(space, name, of, &result.token, &error)
         : of != NULL ? meshsync_tag_alias(space, name, of, &result.token, &error)
         : cli_given(&ctx->args, CLI_OPT_TAG_ANYWAY)
             ? meshsync_tag_create_anyway(space, name, at, note, &result, &error)
@@ -137,7 +139,7 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
         cli_warn(ctx, "%s", result.warning);
     }
     meshsync_rollout_warning failure = {.size = sizeof failure};
-    if (of != NULL || at != NULL) {
+    if (at != NULL) {
         rollout_warn_of_failure(ctx, space, name, &failure);
     }
     const char *warning = result.files_at_risk > 0 ? result.warning : failure.text;
@@ -163,7 +165,7 @@ int cmd_tag(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
     const bool made = cli_given(args, CLI_OPT_AT) || cli_given(args, CLI_OPT_NOTE) ||
-                      cli_given(args, CLI_OPT_TAG_ANYWAY);
+                      (cli_given(args, CLI_OPT_TAG_ANYWAY) && !cli_given(args, CLI_OPT_ALIAS_OF));
     const int kinds = (made ? 1 : 0) + (cli_given(args, CLI_OPT_ALIAS_OF) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_DELETE) ? 1 : 0) +
                       (cli_given(args, CLI_OPT_CHECK) ? 1 : 0);

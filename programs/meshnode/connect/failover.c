@@ -138,7 +138,8 @@ static bool cursor_parse(const struct connector *connector, const char *text,
     if (text == NULL || meshsync_cursor_parse(text, cursor, NULL) != MESHSYNC_OK) {
         return false;
     }
-    const meshsync_feed_options options = {.size = sizeof options, .from = *cursor};
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = *cursor, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_feed *feed = NULL;
     const meshsync_status status = meshsync_feed_open(connector->space, &options, &feed, NULL);
     meshsync_feed_close(feed);
@@ -243,8 +244,10 @@ static bool standby_is_synced(const struct failover *own)
 /* Receipts that answered meshsync's own records would answer each other forever. */
 static bool standby_has_new_data(struct standby *standby, const meshsync_cursor *last)
 {
-    const meshsync_feed_options options = {
-        .size = sizeof options, .from = standby->scanned.len != 0 ? standby->scanned : *last};
+    const meshsync_feed_options options = {.size = sizeof options,
+                                           .from =
+                                               standby->scanned.len != 0 ? standby->scanned : *last,
+                                           .rules = MESHSYNC_RULES_IGNORE};
     meshsync_feed *feed = NULL;
     meshsync_status status =
         meshsync_feed_open(standby->own->connector->space, &options, &feed, NULL);

@@ -255,7 +255,7 @@ static meshsync_status repeats_note(struct repeats *at, const meshsync_event *ev
 static meshsync_status repeats_sum(struct repeats *at)
 {
     struct failover *own = at->own;
-    const meshsync_feed_options options = {.size = sizeof options};
+    const meshsync_feed_options options = {.size = sizeof options, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_feed *feed = NULL;
     meshsync_event event = {.size = sizeof event};
     size_t left = at->lost.count;

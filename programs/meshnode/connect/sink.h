@@ -85,6 +85,8 @@ struct sink_feed {
     uint64_t echo_lsn;     /* A change of the source with this sink's name. */
     uint64_t taken_lsn;    /* The change of the last event before `read`. */
     uint64_t complete_lsn; /* No gap precedes this change. The feed reports gaps only at its end. */
+    uint8_t
+        rules[MESHSYNC_DIGEST_BYTES]; /* Their digest when the first event was sent, or zeros. */
 };
 
 /* Current values can come from changes that the feed has not reached. If those are revoked first,

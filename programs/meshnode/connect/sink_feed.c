@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the change feed for a sink, and applies its filters. */
+#include <meshsync/validator.h>
+
 #include <stdio.h>
 #include <string.h>
 
@@ -42,8 +44,10 @@ static meshsync_status feed_move_ahead(struct sink *sink, const meshsync_cursor 
         return MESHSYNC_OK;
     }
     /* The filter leaves only the overflow. */
-    const meshsync_feed_options options = {
-        .size = sizeof options, .from = ahead->cursor, .collection = "meshsync.none"};
+    const meshsync_feed_options options = {.size = sizeof options,
+                                           .from = ahead->cursor,
+                                           .collection = "meshsync.none",
+                                           .rules = MESHSYNC_RULES_IGNORE};
     meshsync_event event = {.size = sizeof event};
     meshsync_feed *feed = NULL;
     meshsync_status status =
@@ -177,6 +181,30 @@ static meshsync_status feed_watch_columns(struct sink *sink, const meshsync_even
     return status;
 }
 
+static meshsync_collection_info feed_collection(const struct sink *sink, const char *name)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    return meshsync_collection_find(sink->connector->space, name, &info, NULL) == MESHSYNC_OK
+               ? info
+               : (meshsync_collection_info){.size = sizeof info};
+}
+
+/* Other rules show or hide rows without an event. A new sink has used only the latest ones. */
+static void feed_watch_rules(struct sink *sink, const meshsync_event *event)
+{
+    char name[MESHSYNC_PATH_BYTES_MAX + 1] = "";
+    size_t len = 0;
+    if (sink->settings->start_now ||
+        meshsync_entry_part(event->key, 0, (uint8_t *)name, &len) != MESHSYNC_OK) {
+        return;
+    }
+    name[len] = '\0';
+    const meshsync_collection_info rules = feed_collection(sink, MESHSYNC_RULES_COLLECTION);
+    sink->ahead.altered |= sink_wants_collection(sink, name) &&
+                           feed_collection(sink, name).entries > 0 &&
+                           memcmp(rules.digest, sink->feed.rules, sizeof rules.digest) != 0;
+}
+
 static meshsync_status feed_classify(struct sink *sink)
 {
     struct sink_feed *feed = &sink->feed;
@@ -190,6 +218,10 @@ static meshsync_status feed_classify(struct sink *sink)
         feed->text.bytes = (meshsync_bytes){feed->key.bytes, feed->key.len};
         status = status == MESHSYNC_OK && sink->ahead.inherited ? feed_find_decision(sink) : status;
         sink->ahead.revoked = sink->ahead.revoked || event->lsn <= sink->ahead.decision_lsn;
+    }
+    if (event->type <= MESHSYNC_EVENT_OTHER &&
+        strcmp(event->collection, MESHSYNC_RULES_COLLECTION) == 0) {
+        feed_watch_rules(sink, event);
     }
     if (event->type > MESHSYNC_EVENT_OTHER || event->lsn == feed->echo_lsn ||
         msy_is_text_note_path(event->key)) {
@@ -226,8 +258,15 @@ bool sink_feed_peek(struct sink *sink)
         return true;
     }
     if (feed->queue == NULL) {
-        const meshsync_feed_options options = {
-            .size = sizeof options, .from = sink->read.cursor, .control = 1};
+        /* A key without its merge function fails when its current value is read. */
+        const meshsync_feed_options options = {.size = sizeof options,
+                                               .from = sink->read.cursor,
+                                               .control = 1,
+                                               .rules = MESHSYNC_RULES_UNMERGED};
+        if (sink->read.cursor.len == 0) {
+            const meshsync_collection_info rules = feed_collection(sink, MESHSYNC_RULES_COLLECTION);
+            memcpy(feed->rules, rules.digest, sizeof feed->rules);
+        }
         status = meshsync_queue_open(sink->connector->node, sink->connector->space, &options,
                                      &feed->queue, error);
     }

@@ -108,7 +108,8 @@ static meshsync_status position_parse(struct sink *sink, const json_t *json)
         (reset != NULL && !position_parse_reset(sink, reset))) {
         return MESHSYNC_E_INVALID;
     }
-    const meshsync_feed_options options = {.size = sizeof options, .from = sink->acked.cursor};
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = sink->acked.cursor, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_feed *feed = NULL;
     const meshsync_status status =
         meshsync_feed_open(sink->connector->space, &options, &feed, &sink->values.reading.error);

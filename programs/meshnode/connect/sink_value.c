@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/json_scan.h"
-#include "ml/rules.h"
 
 /* The last write of a dropped row precedes its delete, which several nodes may have made. */
 enum { DROPPED_VERSIONS_MAX = 4 };
@@ -119,10 +118,7 @@ meshsync_status sink_values_renew(struct sink_values *values)
     reading->tables.snapshot = reading->snapshot;
     reading->convert = value_of_field;
     values->fresh = false;
-    /* A sink follows the feed, which has no event when new rules show or hide a row. */
-    return status == MESHSYNC_OK ? meshsync_snapshot_use_rules(
-                                       reading->snapshot, MESHSYNC_RULES_IGNORE, &reading->error)
-                                 : status;
+    return status;
 }
 
 void sink_values_release(struct sink_values *values)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Counts the keys and files of each collection. The totals that the store maintains cannot replace
  * this scan: its entries include concurrent values, and its contents omit small and equal files. */
+#include <meshsync/validator.h>
+
 #include "http/counts.h"
 
 #include "base/internal_collections.h"
@@ -19,6 +21,10 @@ static meshsync_status counts_scan(struct reading *reading, const char *collecti
     meshsync_entry entry;
     meshsync_status status =
         meshsync_scan_open(reading->snapshot, collection, &options, &scan, &reading->error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(reading->snapshot, MESHSYNC_RULES_UNMERGED,
+                                               &reading->error)
+                 : status;
     while (status == MESHSYNC_OK &&
            (status = meshsync_scan_next(scan, &entry, &reading->error)) == MESHSYNC_OK) {
         counts->entries++;

@@ -217,7 +217,7 @@ static meshsync_status idempotency_store_commit(struct idempotency *own,
 /* Returns true if the log has every change since the receipt was stored. */
 static bool idempotency_log_is_whole(const struct idempotency *own)
 {
-    meshsync_feed_options options = {.size = sizeof options};
+    meshsync_feed_options options = {.size = sizeof options, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_event event = {.size = sizeof event};
     meshsync_feed *feed = NULL;
     meshsync_status status =

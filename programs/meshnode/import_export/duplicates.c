@@ -3,6 +3,8 @@
  * lookups in the store. */
 #include "import_export/duplicates.h"
 
+#include <meshsync/validator.h>
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -97,6 +99,9 @@ static meshsync_status duplicates_in_store(const struct duplicates *seen, const 
     meshsync_entry entry;
     meshsync_sibling sibling;
     meshsync_status status = meshsync_snapshot_open(seen->space, &snapshot, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_UNMERGED, error)
+                 : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_get(snapshot, seen->collection, path, &entry, error);
     }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'import' command, which reads rows from JSON lines, JSON or CSV and commits them in
  * batches. */
+#include <meshsync/validator.h>
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -531,6 +533,9 @@ static int import_check_internal(const struct import *import, const char *name)
     meshsync_scan *scan = NULL;
     meshsync_entry entry;
     meshsync_status status = meshsync_snapshot_open(import->space, &snapshot, &error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_UNMERGED, &error)
+                 : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_scan_open(snapshot, name, NULL, &scan, &error);
     }

@@ -2,6 +2,8 @@
 /* Finds the differences between a file and its table that a load alone would leave. */
 #include "import_export/mirror.h"
 
+#include <meshsync/validator.h>
+
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -124,6 +126,9 @@ meshsync_status mirror_prune(const struct mirror *mirror, meshsync_space *space,
     meshsync_snapshot *snapshot = NULL;
     meshsync_scan *scan = NULL;
     meshsync_status status = meshsync_snapshot_open(space, &snapshot, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_UNMERGED, error)
+                 : status;
     status =
         status == MESHSYNC_OK ? meshsync_scan_open(snapshot, name, NULL, &scan, error) : status;
     while (status == MESHSYNC_OK) {

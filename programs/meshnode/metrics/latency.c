@@ -133,7 +133,8 @@ static struct series *latency_series(struct latency *latency, meshsync_space *sp
 /* Opens queues for the spaces whose turn it is. After a failure, a space just misses its turn. */
 static void window_open(struct latency *latency, struct follower *followers)
 {
-    const meshsync_feed_options options = {.size = sizeof options, .from_now = 1};
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from_now = 1, .rules = MESHSYNC_RULES_IGNORE};
     meshsync_space *space = NULL;
     if (meshsync_space_at(latency->node, latency->next_space, &space) != MESHSYNC_OK) {
         latency->next_space = 0;

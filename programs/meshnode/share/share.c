@@ -340,7 +340,8 @@ static bool share_is_edited_after(struct sharing *sharing, uint64_t lsn)
 static bool share_has_other_writes(struct sharing *sharing)
 {
     meshsync_feed_options options = {.size = sizeof options,
-                                     .collection = sharing->manifest.collection};
+                                     .collection = sharing->manifest.collection,
+                                     .rules = MESHSYNC_RULES_IGNORE};
     meshsync_event first;
     meshsync_feed *feed = NULL;
     meshsync_status status = local_record_read(sharing, SHARE_IMPORTS, share_import_key(sharing),

@@ -123,7 +123,8 @@ void update_end(struct update *update, const char *directory)
 void update_count_rows(struct update *update, meshsync_space *space, const char *table,
                        const char *before, const char *after)
 {
-    const meshsync_diff_options options = {.size = sizeof options, .collection = table};
+    const meshsync_diff_options options = {
+        .size = sizeof options, .collection = table, .rules = MESHSYNC_RULES_UNMERGED};
     meshsync_difference difference = {.size = sizeof difference};
     meshsync_diff *diff = NULL;
     uint64_t counts[UPDATE_KINDS] = {0};

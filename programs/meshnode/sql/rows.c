@@ -51,13 +51,6 @@ static bool rows_finish(struct sql_table *table, meshsync_bytes path)
         count = 0;
     }
     row->has_typed_key = count > 0;
-    if (table->declared && row->stored.siblings_count > 1 &&
-        row->stored.other.reserved == MESHSYNC_MERGE_MISSING) {
-        sql_warn(query,
-                 "'%s' has conflicts and a custom merge function, which meshnode cannot run; the "
-                 "query saw the last writer's values",
-                 table->name);
-    }
     return sql_table_learn(table);
 }
 
@@ -116,7 +109,11 @@ bool sql_row_next(struct sql_table *table, meshsync_scan *scan)
         if (status == MESHSYNC_E_TYPE && !table->declared && stored->key.data != NULL) {
             continue; /* A damaged row fails only the queries that read it. */
         }
-        if (status == MESHSYNC_E_END || !sql_check(query, status)) {
+        /* Learning the columns needs no merge function. */
+        const bool samples = status == MESHSYNC_E_UNSUPPORTED && !table->declared &&
+                             (table->handle != NULL ? stored->other : entry.value).reserved ==
+                                 MESHSYNC_MERGE_MISSING;
+        if (status == MESHSYNC_E_END || !(samples || sql_check(query, status))) {
             return false;
         }
         if (entry.kind != ENTRY_CONTAINER) {

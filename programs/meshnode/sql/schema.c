@@ -145,6 +145,15 @@ static bool schema_missing(struct sql_query *query, const char *name)
                     name);
 }
 
+/* Advances a scan whose values are not used, so that it needs no merge function. */
+static meshsync_status schema_next_key(meshsync_scan *scan, meshsync_entry *entry,
+                                       meshsync_error *error)
+{
+    entry->value.reserved = MESHSYNC_MERGE_DONE;
+    const meshsync_status status = meshsync_scan_next(scan, entry, error);
+    return entry->value.reserved == MESHSYNC_MERGE_MISSING ? MESHSYNC_OK : status;
+}
+
 /* Gets the kind of the first entry with content, or -1. The snapshot may predate a drop, so the
  * collection's current type says nothing. Call this before table->handle is opened. */
 static bool schema_first_kind(struct sql_table *table, int32_t *kind)
@@ -157,7 +166,7 @@ static bool schema_first_kind(struct sql_table *table, int32_t *kind)
     }
     while (status == MESHSYNC_OK && entry.kind == ENTRY_CONTAINER && sql_alive(table->query)) {
         meshsync_snapshot_release(table->query->reading.snapshot);
-        status = meshsync_scan_next(scan, &entry, &table->query->reading.error);
+        status = schema_next_key(scan, &entry, &table->query->reading.error);
     }
     meshsync_scan_close(scan);
     *kind = status == MESHSYNC_OK ? entry.kind : -1;
@@ -395,7 +404,7 @@ bool sql_table_is_used(struct sql_query *query, const char *name, bool *used)
     meshsync_snapshot_release(reading->snapshot);
     meshsync_status status =
         meshsync_scan_open(reading->snapshot, name, NULL, &scan, &reading->error);
-    status = status == MESHSYNC_OK ? meshsync_scan_next(scan, &entry, &reading->error) : status;
+    status = status == MESHSYNC_OK ? schema_next_key(scan, &entry, &reading->error) : status;
     meshsync_scan_close(scan);
     *used = status == MESHSYNC_OK;
     if (status == MESHSYNC_E_END) {

@@ -3,6 +3,8 @@
  * Tests that a custom view returns the result of its merge function, and that the self-test detects
  * invalid merge functions.
  */
+#include <meshsync/validator.h>
+
 #include "unit/api/api_kit.h"
 
 #include <string.h>
@@ -173,6 +175,12 @@ static void test_custom_view(void **state)
         API_OK(meshsync_get(snapshot, "r", &single, &entry, &error));
         assert_int_equal(entry.value.reserved, MESHSYNC_MERGE_DONE);
         assert_int_equal(calls, version - 2);
+        if (version == 3) {
+            meshsync_sibling sibling;
+            API_FAILS(MESHSYNC_E_UNSUPPORTED, meshsync_get(snapshot, "r", &path, &entry, &error));
+            API_OK(meshsync_sibling_at(snapshot, 1, &sibling, &error));
+            API_OK(meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_UNMERGED, &error));
+        }
         API_OK(meshsync_get(snapshot, "r", &path, &entry, &error));
         assert_int_equal(entry.value.reserved,
                          version == 2 ? MESHSYNC_MERGE_DONE : MESHSYNC_MERGE_MISSING);

@@ -67,6 +67,14 @@ static int32_t cancel_at_reason(void *user, const meshsync_rollout_device *devic
     return strcmp(device->why, "caf?") == 0;
 }
 
+static void expect_refusal(const char *alias, const char *of)
+{
+    assert_int_equal(meshsync_tag_alias(space, alias, of, NULL, &error), MESHSYNC_E_REFUSED);
+    assert_non_null(strstr(error.message, "slow"));
+    error = (meshsync_error){.status = MESHSYNC_OK};
+    API_OK(meshsync_tag_alias_anyway(space, alias, of, NULL, &error));
+}
+
 static void test_trials(void **state)
 {
     (void)state;
@@ -130,17 +138,17 @@ static void test_promotions_log_the_failure(void **state)
     API_OK(meshsync_tag_alias(space, "edge", "v7", NULL, &error));
     API_OK(meshsync_tag_alias(space, "edge", "v9", NULL, &error));
     assert_int_equal(warnings, 0);
-    API_OK(meshsync_tag_alias(space, "edge", "unchanged", NULL, &error));
+    expect_refusal("edge", "unchanged");
     API_OK(meshsync_tag_create(space, "copy", "v8", NULL, NULL, &error));
     /* Only the report is left, as after a failure on a device of release 0.3. */
     API_OK(meshsync_put_field(space, MSY_ROLLOUTS, meshsync_bytes_of("prod"),
                               meshsync_bytes_of("failures"), &malformed, NULL, &error));
-    API_OK(meshsync_tag_alias(space, "edge", "v8", NULL, &error));
+    expect_refusal("edge", "v8");
     API_OK(meshsync_rollout_abort(space, "prod", &error));
     API_OK(meshsync_rollout_set(space, "prod", &plan, &error));
-    API_OK(meshsync_tag_alias(space, "prod", "edge", NULL, &error));
-    assert_int_equal(warnings, 5);
-    assert_int_equal(warnings_with_reason, 5);
+    expect_refusal("prod", "edge");
+    assert_int_equal(warnings, 2);
+    assert_int_equal(warnings_with_reason, 2);
 }
 
 static void test_malformed_records(void **state)
@@ -238,8 +246,7 @@ static void test_reports_of_readers(void **state)
     API_OK(msy_rollout_store_as_reader(&rollout, msy_report_write(&report)));
     msy_rollout_close(&rollout);
     expect_begin("v7", "rolled back");
-    API_OK(meshsync_tag_alias(space, "prod", "v8", NULL, &error));
-    assert_int_equal(warnings_with_reason, 1);
+    expect_refusal("prod", "v8");
 
     const meshsync_bytes key = meshsync_bytes_of("prod");
     const meshsync_erasure erasure = {.size = sizeof erasure,

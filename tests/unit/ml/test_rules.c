@@ -20,8 +20,6 @@ static int rules_open(void **state)
     api_folder(folder);
     node = api_open(folder);
     space = api_space(node);
-    API_FAILS(MESHSYNC_E_STATE, meshsync_rules_set(space, "r", POSITIVE, 0, &error));
-    API_OK(meshsync_rules_enable(node, &error));
     return 0;
 }
 
@@ -103,6 +101,7 @@ static void test_arguments_and_limits(void **state)
 {
     static char text[MESHSYNC_RULES_BYTES_MAX + 2];
     (void)state;
+    API_OK(meshsync_rules_enable(node, &error));
     API_FAILS(MESHSYNC_E_EXISTS, meshsync_rules_enable(node, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_set(space, "r", NULL, 0, &error));
     API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_set(space, "", "{}", 0, &error));

@@ -585,9 +585,10 @@ type FeedOptions struct {
 	Log        int32
 	MustExist  int32
 	Excluded   uint64
+	Rules      uint64
 }
 
-var _ [96]int = [unsafe.Sizeof(FeedOptions{})]int{}
+var _ [104]int = [unsafe.Sizeof(FeedOptions{})]int{}
 var _ [8]int = [unsafe.Offsetof(FeedOptions{}.From)]int{}
 var _ [48]int = [unsafe.Offsetof(FeedOptions{}.Collection)]int{}
 var _ [56]int = [unsafe.Offsetof(FeedOptions{}.FromNow)]int{}
@@ -596,6 +597,7 @@ var _ [64]int = [unsafe.Offsetof(FeedOptions{}.Prefix)]int{}
 var _ [80]int = [unsafe.Offsetof(FeedOptions{}.Log)]int{}
 var _ [84]int = [unsafe.Offsetof(FeedOptions{}.MustExist)]int{}
 var _ [88]int = [unsafe.Offsetof(FeedOptions{}.Excluded)]int{}
+var _ [96]int = [unsafe.Offsetof(FeedOptions{}.Rules)]int{}
 
 type Invite struct {
 	Size      int
@@ -1575,7 +1577,7 @@ func (c *Call) SnapshotCursor(snapshot_ Snapshot, cursor_ *Cursor) bool {
 
 func (c *Call) QueueOpen(node_ Node, space_ Space, options_ *FeedOptions, queue_ *Queue) bool {
 	if options_ != nil {
-		options_.Size = 96
+		options_.Size = 104
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_queue_open(C.uintptr_t(node_), C.uintptr_t(space_), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(queue_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

@@ -196,6 +196,10 @@ pub const MESHSYNC_VIEW_MV: meshsync_view = 2;
 pub const MESHSYNC_VIEW_MAX: meshsync_view = 3;
 pub const MESHSYNC_VIEW_MIN: meshsync_view = 4;
 pub const MESHSYNC_VIEW_CUSTOM: meshsync_view = 5;
+pub type meshsync_rules_use = i32;
+pub const MESHSYNC_RULES_APPLY: meshsync_rules_use = 0;
+pub const MESHSYNC_RULES_IGNORE: meshsync_rules_use = 1;
+pub const MESHSYNC_RULES_UNMERGED: meshsync_rules_use = 2;
 pub type meshsync_ack = i32;
 pub const MESHSYNC_ACK_DURABLE: meshsync_ack = 0;
 pub const MESHSYNC_ACK_QUEUED: meshsync_ack = -1;
@@ -222,6 +226,7 @@ pub const MESHSYNC_WITH_CONTEXT: meshsync_condition_kind = 3;
 pub type meshsync_merge_state = i32;
 pub const MESHSYNC_MERGE_DONE: meshsync_merge_state = 0;
 pub const MESHSYNC_MERGE_MISSING: meshsync_merge_state = 1;
+pub const MESHSYNC_MERGE_OUTRANKED: meshsync_merge_state = 2;
 pub type meshsync_direction = i32;
 pub const MESHSYNC_ASCENDING: meshsync_direction = 0;
 pub const MESHSYNC_DESCENDING: meshsync_direction = 1;
@@ -634,9 +639,6 @@ pub type meshsync_candidate_form = i32;
 pub const MESHSYNC_CANDIDATE_VALUE: meshsync_candidate_form = 0;
 pub const MESHSYNC_CANDIDATE_ROW: meshsync_candidate_form = 1;
 pub const MESHSYNC_CANDIDATE_COLUMNS: meshsync_candidate_form = 2;
-pub type meshsync_rules_use = i32;
-pub const MESHSYNC_RULES_APPLY: meshsync_rules_use = 0;
-pub const MESHSYNC_RULES_IGNORE: meshsync_rules_use = 1;
 handle!(meshsync_content);
 handle!(meshsync_content_writer);
 handle!(meshsync_diff);
@@ -764,7 +766,7 @@ pub struct meshsync_value {
     pub real: f64,
     /// enum meshsync_value_type.
     pub type_: i32,
-    /// 0, except that a read may set it to MESHSYNC_MERGE_MISSING.
+    /// 0, except that a read may set it to a meshsync_merge_state.
     pub reserved: i32,
 }
 default!(meshsync_value);
@@ -1867,9 +1869,11 @@ pub struct meshsync_diff_options {
     pub prefix: meshsync_bytes,
     /// 1 to also list values that differ only in expiry time. Since 0.3.
     pub expiry: u64,
+    /// enum meshsync_rules_use. Since 0.6.
+    pub rules: u64,
 }
 default!(meshsync_diff_options, size);
-layout!(meshsync_diff_options 40: size 0, collection 8, prefix 16, expiry 32);
+layout!(meshsync_diff_options 48: size 0, collection 8, prefix 16, expiry 32, rules 40);
 /// One path that differs: a register, a counter, a set element, a map field, or a set or map created with meshsync_txn_touch(). The pointers are valid until the next call on the diff.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2429,9 +2433,11 @@ pub struct meshsync_feed_options {
     pub must_exist: i32,
     /// 1 to deliver only the changes that have no effect because their device was not authorized to make them. Since 0.4.
     pub excluded: u64,
+    /// enum meshsync_rules_use. With `control` or `excluded`, 0 means MESHSYNC_RULES_IGNORE. Since 0.6.
+    pub rules: u64,
 }
 default!(meshsync_feed_options, size);
-layout!(meshsync_feed_options 96: size 0, from 8, collection 48, from_now 56, control 60, prefix 64, log 80, must_exist 84, excluded 88);
+layout!(meshsync_feed_options 104: size 0, from 8, collection 48, from_now 56, control 60, prefix 64, log 80, must_exist 84, excluded 88, rules 96);
 /// Information about a mailbox.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4342,7 +4348,7 @@ unsafe extern "C" {
     pub fn meshsync_contact_list(space: *mut meshsync_space, callback: meshsync_contact_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Find out whether an address from meshsync_peer_at() was given by the user or by a ticket. The node dials such an address forever, whereas it spends less effort on addresses that it learned.
     pub fn meshsync_peer_is_configured(node: *mut meshsync_node, address: *const c_char, configured: *mut i32, error: *mut meshsync_error) -> meshsync_status;
-    /// Compare two versions of a space. meshsync_diff_next() returns the differences in order of collection and key, with the values that a deep scan of each version would return. Collections are read with their current type and view. The cost depends on how much was written between the two versions, not on the size of the data.
+    /// Compare two versions of a space. meshsync_diff_next() returns the differences in order of collection and key, with the values that a deep scan of each version would return. Collections are read with their current type and view. The cost depends on how much was written between the two versions. If the rules of a collection differ, all its keys are compared.
     pub fn meshsync_diff_open(space: *mut meshsync_space, before: *const c_char, after: *const c_char, options: *const meshsync_diff_options, diff: *mut *mut meshsync_diff, error: *mut meshsync_error) -> meshsync_status;
     /// Get the next difference.
     pub fn meshsync_diff_next(diff: *mut meshsync_diff, difference: *mut meshsync_difference, error: *mut meshsync_error) -> meshsync_status;
@@ -4416,7 +4422,7 @@ unsafe extern "C" {
     pub fn meshsync_file_path(key: meshsync_bytes, value: *const meshsync_value, path: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Set the interrupt handler of the calling thread. A call that the handler cancels returns MESHSYNC_E_CANCELLED, and can be repeated. These calls poll the handler:
     pub fn meshsync_set_interrupt(handler: meshsync_interrupt_fn, user: *mut c_void);
-    /// Register a merge function under the name and version that collections use to refer to it. If a collection's function is not registered, reads return the last writer's value and flag it with MESHSYNC_MERGE_MISSING.
+    /// Register a merge function under the name and version that collections use to refer to it.
     pub fn meshsync_merge_register(node: *mut meshsync_node, name: *const c_char, version: u32, function: meshsync_merge_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Test a merge function with randomly generated siblings. The function must return the same result when the call is repeated. Omitting a sibling that it did not select, or changing the siblings' `lsn` values, must not affect the result either. The function must not write to the siblings or outside `scratch`.
     pub fn meshsync_merge_self_test(function: meshsync_merge_fn, user: *mut c_void, rounds: u32, seed: u64, error: *mut meshsync_error) -> meshsync_status;
@@ -4660,7 +4666,9 @@ unsafe extern "C" {
     pub fn meshsync_tag_create_anyway(space: *mut meshsync_space, name: *const c_char, version: *const c_char, note: *const c_char, result: *mut meshsync_tag_result, error: *mut meshsync_error) -> meshsync_status;
     /// Create an alias for a tag or for another alias, or move an existing alias. Snapshots that are opened at the alias from now on show the new target. Other nodes follow as soon as they receive this change.
     pub fn meshsync_tag_alias(space: *mut meshsync_space, name: *const c_char, of: *const c_char, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Log a warning with the component "rollout" if the version of a tag has failed in a roll-out, or if that cannot be determined. meshsync_tag_alias(), meshsync_rollout_set() and tagging an earlier version do this themselves. To get the warning beforehand, call meshsync_rollout_check().
+    /// Like meshsync_tag_alias(), but also for a version that has failed in a roll-out.
+    pub fn meshsync_tag_alias_anyway(space: *mut meshsync_space, name: *const c_char, of: *const c_char, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Log a warning with the component "rollout" if the version of a tag has failed in a roll-out, or if that cannot be determined. meshsync_rollout_set() and tagging an earlier version do this themselves. To get the warning beforehand, call meshsync_rollout_check().
     pub fn meshsync_tag_warn(space: *mut meshsync_space, tag: *const c_char);
     /// Delete a tag or an alias. No data is deleted. The tagged version can still be read by token or time until the space is compacted.
     pub fn meshsync_tag_delete(space: *mut meshsync_space, name: *const c_char, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
@@ -4874,8 +4882,10 @@ unsafe extern "C" {
     pub fn meshsync_rollout_state_name(state: i32) -> *const c_char;
     /// Name a meshsync_trial_state, such as "healthy". Any.
     pub fn meshsync_trial_state_name(state: i32) -> *const c_char;
-    /// Register the validator of a node, before its first read or write. The struct is copied. Each process that opens a shared node registers its own.
+    /// Register the validator of a node, before its first read or write. The struct is copied. Each process that opens a shared node registers its own. It replaces the default validator.
     pub fn meshsync_validator_register(node: *mut meshsync_node, validator: *const meshsync_validator, error: *mut meshsync_error) -> meshsync_status;
+    /// Set the validator of the nodes that this process opens from now on. libmeshsync-ml calls this when it is loaded. The struct is not copied, and must stay valid and unchanged.
+    pub fn meshsync_validator_set_default(validator: *const meshsync_validator, error: *mut meshsync_error) -> meshsync_status;
     /// Choose whether later reads of a snapshot apply the rules. A program that copies or deletes all data ignores them.
     pub fn meshsync_snapshot_use_rules(snapshot: *mut meshsync_snapshot, use_: meshsync_rules_use, error: *mut meshsync_error) -> meshsync_status;
     /// Choose whether later writes of a transaction are checked. A bad value that is written unchecked goes into quarantine.
@@ -4884,7 +4894,7 @@ unsafe extern "C" {
     pub fn meshsync_quarantine_open(snapshot: *mut meshsync_snapshot, collection: *const c_char, proposed: *const c_char, scan: *mut *mut meshsync_scan, error: *mut meshsync_error) -> meshsync_status;
     /// Return why the value that a quarantine scan returned last breaks the rules, or "" for any other scan. The zero-terminated string is valid until the scan advances, closes or expires.
     pub fn meshsync_scan_reason(scan: *const meshsync_scan) -> *const c_char;
-    /// Make a node apply the rules of all its spaces. Call this directly after meshsync_node_open().
+    /// Make a node apply the rules, as it does by default. A call keeps the linker from dropping the library, which the flags of pkg-config and CMake also prevent.
     pub fn meshsync_rules_enable(node: *mut meshsync_node, error: *mut meshsync_error) -> meshsync_status;
     /// Set the rules of a register or map collection, for all nodes. The collection need not exist yet.
     pub fn meshsync_rules_set(space: *mut meshsync_space, collection: *const c_char, json: *const c_char, force: i32, error: *mut meshsync_error) -> meshsync_status;

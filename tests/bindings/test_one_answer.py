@@ -1,0 +1,332 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Every reader, in every language, shows the same rows of tables that have conflicts and values in
+quarantine. A reader that lacks the rules or the merge function fails instead.
+
+To test another kind of conflict, add a key to TABLES. To test another reader, add a function that
+returns {key: (label, score, stock)}. The programs print one JSON array for each row, with the key
+and the cells, or with only the key if the row was removed. Arguments name languages to leave out.
+"""
+
+import csv
+import json
+import subprocess
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import Any, NamedTuple
+
+from toolchains import BUILD, OUT, ROOT, environment, go_program, run, rust_program
+
+sys.path[:0] = [str(BUILD / "python"), str(ROOT / "tests/e2e")]
+import pyarrow.dataset  # noqa: E402
+from support import Checks, Node, Place, main, until  # noqa: E402
+
+import meshsync as ms  # noqa: E402
+
+Rows = dict[str, tuple[Any, ...]]
+Readers = Iterator[tuple[str, Callable[[], Rows]]]
+COLUMNS = {"label": str, "score": int, "stock": int}
+BASE = ("base", 0, 0)
+GOOD, BETTER, BEST, BAD = ("good", 1, 1), ("better", 5, 2), ("best", 300, 3), ("bad", 999, -1)
+DELETE, EITHER = "delete", "either"
+STOCKED = {"properties": {"stock": {"minimum": 0}}}
+RANKED = {**STOCKED, "x-prefer": {"column": "score"}}
+
+
+class Key(NamedTuple):
+    """A row, and what three sites then do to it concurrently, in this order."""
+
+    writes: tuple[Any, ...]  # A tuple is assigned, a dict is patched, and None does nothing.
+    read: Any                # The row that all readers show, None, or EITHER of the writes.
+    base: Any = BASE
+
+
+class Table(NamedTuple):
+    keys: dict[str, Key]
+    rules: dict[str, Any] | None = None
+    merge: str | None = None
+    needs_function: bool = False
+
+
+def total(rows: list[dict[str, Any]]) -> dict[str, Any]:
+    return {**rows[0], "label": "total", "stock": sum(row["stock"] for row in rows)}
+
+
+QUARANTINE = {"untouched": Key((), BASE),
+              "bad": Key((BAD,), None),
+              "bad_insert": Key((None, BAD), None, base=None),
+              "bad_first": Key((BAD, GOOD), GOOD),
+              "bad_last": Key((GOOD, BAD), GOOD),
+              "bad_or_deleted": Key((BAD, DELETE), None),
+              "hidden_by_new_rules": Key((), None, base=BAD)}
+PREFERRED = {"best_first": Key((BEST, GOOD), BEST), "best_last": Key((GOOD, BEST), BEST),
+             "best_between": Key((GOOD, BEST, BETTER), BEST)}
+TABLES = {
+    "plain": Table({"conflict": Key((GOOD, BETTER), EITHER),
+                    "deleted": Key((DELETE,), None),
+                    "deleted_first": Key((DELETE, GOOD), GOOD),
+                    "deleted_last": Key((GOOD, DELETE), GOOD)}),
+    "checked": Table(QUARANTINE, STOCKED),
+    "ranked": Table(QUARANTINE | PREFERRED, RANKED),
+    # The rules leave one value of each key, so the function is not needed.
+    "settled": Table(QUARANTINE | PREFERRED, RANKED, "total"),
+    "merged": Table({"tie": Key((("a", 7, 10), GOOD, ("b", 7, 20)), ("total", 7, 30)),
+                     "untouched": Key((), BASE)}, RANKED, "total", needs_function=True),
+}
+
+
+class Failed(Exception):
+    """A program refused to read."""
+
+
+# The data.
+
+def open_site(path: str) -> ms.Node:
+    node = ms.open(path, network=False)
+    node.merge("total")(total)
+    return node
+
+
+def write(table: ms.Table, key: str, action: Any) -> None:
+    if action == DELETE:
+        del table[key]
+    elif isinstance(action, dict):
+        table.patch(key, action)
+    elif action is not None:
+        table[key] = dict(zip(COLUMNS, action))
+
+
+def send(place: Place, source: ms.Space, target: ms.Space) -> None:
+    bundle = f"{place.path('bundle')}-{source.node.id}-{target.node.id}"
+    source.create_bundle(bundle, encrypt=False)
+    target.node.apply_bundle(bundle)
+
+
+def write_base(space: ms.Space) -> None:
+    for name, table in TABLES.items():
+        rows = space.table(name, COLUMNS, merge=table.merge)
+        for key, case in table.keys.items():
+            write(rows, key, case.base)
+    space.tag("base")
+
+
+def write_conflicts(place: Place, space: ms.Space) -> None:
+    """The rules come last, so that no site refuses a bad value."""
+    sites = [space, *(open_site(place.path(name)).join(space.invite()) for name in "bc")]
+    for other in sites[1:]:
+        send(place, space, other)
+    for number, site in enumerate(sites):
+        for name, table in TABLES.items():
+            for key, case in table.keys.items():
+                write(site.table(name), key, (*case.writes, None, None, None)[number])
+    for other in sites[1:]:
+        send(place, other, space)
+        other.node.close()
+    for name, table in TABLES.items():
+        if table.rules:
+            space.set_rules(name, table.rules, force=True)
+    space.tag("final")
+
+
+# The readers.
+
+def cells(row: Any) -> tuple[Any, ...]:
+    return tuple(row[name] for name in COLUMNS)
+
+
+def replay(changes: Iterable[tuple[str, Any]], start: Rows | None = None) -> Rows:
+    """Apply rows in order. None removes a row."""
+    rows = (start or {}) | {key: cells(row) if isinstance(row, dict) else row
+                            for key, row in changes}
+    return {key: row for key, row in rows.items() if row}
+
+
+def base_of(name: str) -> Rows:
+    return replay((key, case.base) for key, case in TABLES[name].keys.items())
+
+
+def records(rows: Iterable[Any]) -> Rows:
+    return {row["key"]: cells(row) for row in rows}
+
+
+def python_readers(place: Place, space: ms.Space, name: str) -> Readers:
+    table = space.table(name)
+
+    def watched() -> Rows:
+        with table.watch(since="") as watch:
+            return replay((event.key, event.value) for event in iter(lambda: watch.next(0), None))
+
+    def published() -> Rows:
+        table.publish(place.path(f"lake-{name}"), tag="final")
+        return records(pyarrow.dataset.dataset(place.path(f"lake-{name}")).to_table().to_pylist())
+
+    yield "get", lambda: replay((key, table.get(key)) for key in TABLES[name].keys)
+    yield "scan", lambda: replay(table.items())
+    yield "tag", lambda: replay(space.at("final")[name].items())
+    yield "find", lambda: replay(table.find().items())
+    yield "pandas", lambda: records(table.to_pandas().reset_index().to_dict("records"))
+    yield "Arrow", lambda: records(pyarrow.table(table).to_pylist())
+    yield "diff", lambda: replay(((one.key, one.after) for one in space.diff("base", table=name)),
+                                 base_of(name))
+    yield "watch", watched
+    yield "Parquet", published
+
+
+def output(*argv: Any) -> str:
+    done = subprocess.run(argv, env=environment(), text=True, capture_output=True, timeout=120)
+    if done.returncode != 0:
+        raise Failed(done.stderr)
+    return done.stdout
+
+
+def printed(*argv: Any, start: Rows | None = None) -> Rows:
+    arrays = map(json.loads, output(*argv).splitlines())
+    return replay(((key, tuple(row)) for key, *row in arrays), start)
+
+
+def c_readers(program: Any, folder: str, name: str) -> Readers:
+    yield "get", partial(printed, program, folder, name, "get", *TABLES[name].keys)
+    yield "scan", partial(printed, program, folder, name, "scan")
+    yield "diff", partial(printed, program, folder, name, "diff", "base", start=base_of(name))
+    yield "feed", partial(printed, program, folder, name, "feed")
+
+
+def meshnode_readers(node: Node, name: str) -> Readers:
+    def ask(*words: str, harmless: str | None = None) -> Any:
+        """A diff that finds differences exits with 1, but prints no error."""
+        answer = node.run(*words)
+        if answer.err and answer.code != 0 and not (harmless and harmless in answer.err):
+            raise Failed(answer.err)
+        return answer
+
+    def values(lines: Iterable[Any]) -> Rows:
+        return replay((line["key"], line.get("value")) for line in lines)
+
+    def exported() -> Rows:
+        _, *rows = csv.reader(ask("export", "lab", name, "--format", "csv").out.splitlines())
+        return {key: (label, int(score), int(stock)) for key, label, score, stock in rows}
+
+    yield "get", lambda: values(
+        line for key in TABLES[name].keys
+        for line in ask("get", "lab", name, key, "--json", harmless=f"'{key}' is ").lines()
+        if "key" in line)
+    yield "scan", lambda: values(ask("scan", "lab", name, "--json").lines())
+    yield "export", lambda: values(ask("export", "lab", name).lines())
+    yield "CSV", exported
+    for options in (), ("--row-by-row",):
+        yield " ".join(("SQL", *options)), lambda options=options: records(
+            ask("sql", "lab", f"SELECT * FROM {name}", "--format", "jsonl", *options).lines())
+    yield "diff", lambda: replay(
+        ((line["key"], line.get("after", {}).get("value"))
+         for line in ask("diff", "lab", "base", "--collection", name, "--json").lines()),
+        base_of(name))
+    yield "watch", lambda: values(ask("watch", "lab", "--collection", name, "--from", "start",
+                                      "--timeout", "0", harmless="timed out").lines())
+
+
+def run_sinks(place: Place, node: Node, is_done: Callable[[str], bool]) -> bool:
+    """Run a sink for each table, which resumes where it last stopped."""
+    config = place.write("sinks.conf", "".join(
+        f"[sink {name}]\ndriver = exec\nspace = lab\ncollections = {name}\nstart = snapshot\n"
+        f"command = sh -c 'cat >> {place.path(name)}.jsonl'\n" for name in TABLES).encode())
+    assert node.start(extra=("--config", config))
+    done = until(lambda: all(map(is_done, TABLES)), 120)
+    node.stop()
+    return bool(done)
+
+
+def sink_rows(place: Place, name: str) -> Rows:
+    rows: Rows = {}
+    with open(f"{place.path(name)}.jsonl", "a+") as file:
+        file.seek(0)
+        for data in (json.loads(line)["data"] for line in file if line.endswith("\n")):
+            rows = {} if data["op"] == "reset" else rows
+            if "current" in data:
+                rows = replay([(data["key"], (data["current"] or {}).get("value"))], rows)
+    return rows
+
+
+def build(name: str, compiler: str, source: str, package: str) -> Any:
+    run(*compiler.split(), "-Wall", "-Wextra", "-Werror", "-Wl,--as-needed", "-o", OUT / name,
+        f"tests/bindings/{source}", *run("pkg-config", "--cflags", "--libs", package).split())
+    return OUT / name
+
+
+# The comparison.
+
+def compare(checks: Checks, what: str, read: Callable[[], Rows], wanted: Rows | str) -> None:
+    """A text stands for a failure with that message."""
+    try:
+        got: Rows | str = read()
+    except (Failed, ms.Error) as error:
+        got = wanted if isinstance(wanted, str) and wanted in str(error) else str(error)
+    checks.equal(got, wanted, what)
+
+
+def expected(checks: Checks, space: ms.Space, name: str) -> Rows:
+    rows = {key: case.read for key, case in TABLES[name].keys.items() if case.read}
+    for key in (key for key, row in rows.items() if row == EITHER):
+        rows[key] = cells(space.table(name)[key])
+        checks.that(rows[key] in TABLES[name].keys[key].writes, f"{key} has a written row")
+    return rows
+
+
+def check_programs(checks: Checks, node: Node, answers: dict[str, Rows]) -> None:
+    c = build("reader", "cc -std=gnu11", "reader.c", "meshsync-ml")
+    core = build("reader-core", "cc -std=gnu11", "reader.c", "meshsync")
+    builders = {"C++": partial(build, "reader++", "c++ -std=c++17", "reader.cpp", "meshsync-ml"),
+                "Go": partial(go_program, "reader"), "Rust": partial(rust_program, "reader")}
+    others = {name: make() for name, make in builders.items() if name not in sys.argv}
+    for name, table in TABLES.items():
+        wanted = "lacks the merge function" if table.needs_function else answers[name]
+        for what, read in meshnode_readers(node, name):
+            compare(checks, f"{name}: meshnode {what}", read, wanted)
+        for what, read in c_readers(c, node.folder, name):
+            compare(checks, f"{name}: C {what}", read, wanted)
+        for what, program in others.items():
+            compare(checks, f"{name}: {what}", partial(printed, program, node.folder, name), wanted)
+        for what, read in c_readers(core, node.folder, name):
+            compare(checks, f"{name}: C {what} without libmeshsync-ml", read,
+                    "lacks libmeshsync-ml" if table.rules else wanted)
+    for form in "row", "value":
+        for program, name, wanted in ((c, "checked", "breaks the rules"), (core, "plain", {}),
+                                      (core, "checked", "lacks libmeshsync-ml")):
+            compare(checks, f"{name}: {program.name} writes a bad {form}",
+                    partial(printed, program, node.folder, name, "put", form), wanted)
+    compare(checks, "merged: C reads a key that needs no function",
+            partial(printed, c, node.folder, "merged", "get", "untouched"), {"untouched": BASE})
+    checks.equal(node.run("conflicts", "lab").code, 0, "listing conflicts needs no function")
+
+
+def test(checks: Checks) -> None:
+    with Place("one-answer") as place:
+        node = place.node("a")
+        with open_site(node.folder) as site:
+            write_base(site.space("lab"))
+        assert run_sinks(place, node, lambda name: sink_rows(place, name) == base_of(name))
+        with open_site(node.folder) as site:
+            space = site.space("lab")
+            with space.table("checked").watch() as watch:
+                write_conflicts(place, space)
+                *_, last = iter(lambda: watch.next(0), None)
+            checks.equal(last.kind, "overflow", "new rules make a watch read again")
+            answers = {name: expected(checks, space, name) for name in TABLES}
+            for name in TABLES:
+                for what, read in python_readers(place, space, name):
+                    compare(checks, f"{name}: Python {what}", read, answers[name])
+        check_programs(checks, node, answers)
+
+        def is_done(name: str) -> bool:
+            if TABLES[name].needs_function:
+                return "lacks the merge function" in node.run("connector", "list").out
+            return sink_rows(place, name) == answers[name]
+
+        checks.that(run_sinks(place, node, is_done), "each sink has the rows, or reports why not")
+        for name, table in TABLES.items():
+            checks.equal(sink_rows(place, name),
+                         base_of(name) if table.needs_function else answers[name], f"{name}: sink")
+
+
+if __name__ == "__main__":
+    main(test)
