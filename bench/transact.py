@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Measures read-then-write increments with and without the check for lost updates.
+"""Measures read-then-write increments under contention.
 usage: PYTHONPATH=build/python bench/transact.py"""
 
 import tempfile
@@ -12,8 +12,8 @@ import meshsync as ms
 INCREMENTS = 800
 
 
-def measure(space: ms.Space, threads: int, keys: int, checked: bool) -> str:
-    table = space.table(f"t{threads}-{keys}-{checked}")
+def measure(space: ms.Space, threads: int, keys: int) -> str:
+    table = space.table(f"t{threads}-{keys}")
     calls = []
 
     def work(thread: int) -> None:
@@ -24,11 +24,7 @@ def measure(space: ms.Space, threads: int, keys: int, checked: bool) -> str:
             table[key] = table.get(key, 0) + 1
 
         for _ in range(INCREMENTS // threads):
-            if checked:
-                space.transact(add)
-            else:
-                with space.txn():
-                    add()
+            space.transact(add)
 
     start, cpu = time.monotonic(), time.process_time()
     with ThreadPoolExecutor(threads) as pool:
@@ -41,6 +37,4 @@ def measure(space: ms.Space, threads: int, keys: int, checked: bool) -> str:
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder, ms.open(folder, network=False) as node:
         for case in ((1, 1), (8, 8), (8, 1), (32, 1)):
-            for form in ("txn", "transact"):
-                print(f"threads and keys {case}, {form}:",
-                      measure(node.space("lab"), *case, form == "transact"))
+            print(f"threads and keys {case}:", measure(node.space("lab"), *case))

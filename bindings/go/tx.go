@@ -80,10 +80,8 @@ func (s *Space) begin(ctx context.Context, writable bool, attempt uint64, unlock
 	h := &txHandles{releases: s.node.encrypted}
 	tx := &Tx{s.node.guard(h.freeAll, unlock), h, ctx, s, false}
 	err := cmp.Or(ctx.Err(), tx.do(func(c *raw.Call) {
-		if unlock != nil { // Only UpdateUnlocked writes without the lock and the check.
+		if writable {
 			c.TxnBeginChecked(s.handle, attempt, &h.txn)
-		} else if writable {
-			c.TxnBegin(s.handle, &h.txn)
 		} else {
 			h.hold(c, func(out *raw.Snapshot) bool { return c.SnapshotOpen(s.handle, out) })
 		}
@@ -97,7 +95,7 @@ func (s *Space) begin(ctx context.Context, writable bool, attempt uint64, unlock
 
 // Begin starts a transaction, which must end with [Tx.Commit] or [Tx.Rollback]. A writable one
 // waits for the previous one of this Space to end. It does not hold back other processes: its commit
-// fails with [ErrConflict] if another commit on this node has changed a key that it read and wrote.
+// fails with [ErrConflict] if a change from this node or a peer has touched what it read.
 // [Space.Transact] retries in that case.
 func (s *Space) Begin(ctx context.Context, writable bool) (*Tx, error) {
 	if !writable {
@@ -153,7 +151,7 @@ func (s *Space) Update(ctx context.Context, fn func(*Tx) error) (Version, error)
 	return tx.run(fn)
 }
 
-// Transact is like [Space.Update], but runs fn again if another commit on this node got in between,
+// Transact is like [Space.Update], but runs fn again if a change has touched what it read,
 // so fn should change nothing outside the transaction. A failed [Condition] is not retried.
 func (s *Space) Transact(ctx context.Context, fn func(*Tx) error) (Version, error) {
 	for attempt := uint64(1); ; {
@@ -176,7 +174,7 @@ func (s *Space) Transact(ctx context.Context, fn func(*Tx) error) (Version, erro
 }
 
 // UpdateUnlocked is like [Space.Update], but overlaps with other transactions, whose commits then
-// share disk syncs. Its reads are not checked, so to read and then write, use [Space.Transact].
+// share disk syncs. If fn reads, they can make it fail with [ErrConflict].
 func (s *Space) UpdateUnlocked(ctx context.Context, fn func(*Tx) error) (Version, error) {
 	tx, err := s.begin(ctx, true, 0, nil)
 	if err != nil {

@@ -27,6 +27,7 @@ func TestClientLosesNoUpdate(t *testing.T) {
 	stale := errOf(space.Update(ctx, overtaken))
 	fails(t, stale, ErrConflict, "notes")
 	fails(t, stale, ReasonStaleRead)
+	fails(t, errOf(space.UpdateUnlocked(ctx, overtaken)), ReasonStaleRead)
 	must(space.Transact(ctx, overtaken))
 	equal(t, must(get(space, "n")), int64(5))
 	create := func(tx *Tx) error { return tx.Collection("notes").PutIf("n", 0, Absent()) }

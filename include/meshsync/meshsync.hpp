@@ -113,13 +113,13 @@ class space
         return found ? reference::from(found->value()) : found.error();
     }
 
-    /** Begins a transaction. To write a value that depends on a read, use transact(). */
+    /** Begins a transaction. Its commit fails if what it read has changed; transact() retries. */
     result<transaction> begin()
     {
         return detail::give<transaction, meshsync_txn *>(
             [&](auto *out, auto *error) { return meshsync_txn_begin(raw_, out, error); });
     }
-    /** Begins a transaction that loses no local update; see meshsync_txn_begin_checked(). */
+    /** Like begin(), for a caller that retries; see meshsync_txn_begin_checked(). */
     result<transaction> begin_checked(std::uint64_t attempt = 0)
     {
         return detail::give<transaction, meshsync_txn *>([&](auto *out, auto *error) {

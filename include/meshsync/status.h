@@ -84,8 +84,8 @@ enum meshsync_status_code {
  */
 typedef enum meshsync_reason {
     MESHSYNC_REASON_NONE = 0,                /**< The status is all that is known. */
-    MESHSYNC_REASON_STALE_READ = 1,          /**< A checked transaction read outdated data. */
-    MESHSYNC_REASON_YIELDED = 2,             /**< An older checked transaction has precedence. */
+    MESHSYNC_REASON_STALE_READ = 1,          /**< A transaction read outdated data. */
+    MESHSYNC_REASON_YIELDED = 2,             /**< An older transaction has precedence. */
     MESHSYNC_REASON_ROW_CHANGED = 3,         /**< The row was written during the transaction. */
     MESHSYNC_REASON_FOREIGN_CONTEXT = 4,     /**< The context is not one of this store. */
     MESHSYNC_REASON_TXN_FULL = 5,            /**< The transaction has too many ops or bytes. */

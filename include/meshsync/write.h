@@ -84,8 +84,9 @@ typedef struct meshsync_lineage {
 } meshsync_lineage;
 
 /**
- * Begin a transaction on the current state of a space. Its commit overwrites whatever was written
- * meanwhile, so use meshsync_transact() or meshsync_txn_begin_checked() to read and then write.
+ * Begin a transaction. It takes no lock. If it reads through meshsync_txn_snapshot() and also
+ * writes, its commit fails with MESHSYNC_E_CONFLICT if a change from this node or a peer has
+ * touched anything that it read. meshsync_transact() retries then. See docs/guides/transactions.md.
  *
  * @param[out] txn  Receives the transaction. End it with meshsync_txn_commit(),
  *                  meshsync_txn_commit_async(), meshsync_txn_commit_queued() or
@@ -101,12 +102,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_begin(meshsync_spac
                                                                    meshsync_error *error);
 
 /**
- * Begin a checked transaction, which loses no update of another thread or process of this node. It
- * takes no lock. Its commit fails with MESHSYNC_E_CONFLICT if another local commit has changed a
- * key that the transaction both read, through meshsync_txn_snapshot(), and wrote. Changes from
- * peers do not fail it. See docs/guides/transactions.md.
+ * Like meshsync_txn_begin(), for a caller that retries with meshsync_txn_retry_for().
  *
- * @param[in]  attempt  0, unless the caller retries with meshsync_txn_retry_for().
+ * @param[in]  attempt  1, then each result of that function. With 0, this is meshsync_txn_begin().
  * @param[out] txn      Receives the transaction, as from meshsync_txn_begin().
  *
  * @retval MESHSYNC_OK
@@ -124,7 +122,7 @@ typedef meshsync_status (*meshsync_transact_fn)(void *user, meshsync_txn *txn,
                                                 meshsync_error *error);
 
 /**
- * Call a function in a checked transaction and commit it. If another local commit got in between,
+ * Call a function in a transaction and commit it. If a change has touched what the function read,
  * call it again in a new transaction. A call that keeps losing gets precedence over other calls.
  *
  * @param[in]  options   As for meshsync_txn_commit(). May be NULL.
@@ -142,7 +140,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_transact(
     void *user, meshsync_token *token, meshsync_error *error);
 
 /**
- * Decide whether to repeat a checked transaction, and back off if so. This is the step between the
+ * Decide whether to repeat a transaction, and back off if so. This is the step between the
  * attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first
  * transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0
  * if the failure is final.
@@ -304,7 +302,7 @@ meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage, meshsyn
 /**
  * Get a snapshot that includes the transaction's uncommitted writes, even those made after this
  * call. Read it with the functions in read.h. The transaction owns the snapshot, so do not close
- * it.
+ * it. The commit checks that nothing that was read through it has changed.
  *
  * @threads One at a time per transaction. Does not block.
  * @since 0.1
@@ -312,6 +310,28 @@ meshsync_txn_explain(meshsync_txn *txn, const meshsync_lineage *lineage, meshsyn
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_txn *txn,
                                                                       meshsync_snapshot **snapshot,
                                                                       meshsync_error *error);
+
+/**
+ * Exempt the following reads from the commit's check, until meshsync_txn_resume_reads(). This is
+ * for code that reads only to carry out a write, and guards that write with conditions, as an edit
+ * of a list does. Its caller only writes, and so expects no conflict. Calls can be nested. They
+ * have no effect in a transaction that is retried, such as one of meshsync_transact().
+ *
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_pause_reads(meshsync_txn *txn,
+                                                                         meshsync_error *error);
+
+/**
+ * End the last successful meshsync_txn_pause_reads().
+ *
+ * @param[in] txn  May be NULL.
+ *
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.6
+ */
+MESHSYNC_API void meshsync_txn_resume_reads(meshsync_txn *txn);
 
 /**
  * Commit a transaction. The transaction ends whether or not the commit succeeds. If no other write
@@ -322,8 +342,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_t
  *     nothing to write. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_CONFLICT     A write condition failed, or a checked transaction would have
- *     lost an update. Nothing was written.
+ * @retval MESHSYNC_E_CONFLICT     A write condition failed, or a change has touched what the
+ *     transaction read. Nothing was written.
  * @retval MESHSYNC_E_TYPE         The time to live applied only to counters or sets. Nothing was
  *     written.
  * @retval MESHSYNC_E_TIMEOUT      The commit is durable on this node, but too few peers

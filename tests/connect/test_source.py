@@ -178,6 +178,24 @@ def random_stream(checks, place):
                  "a batch that is built again is applied once")
 
 
+def patch_beside_a_writer(checks, place):
+    source = Source(place, "beside")
+    source.commit(put("k", {"theirs": 0}))
+
+    def write():
+        for i in range(1, 21):
+            source.node.must("put", "s", "c", "k", "--json-value", json.dumps({"theirs": i}))
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    while writer.is_alive():  # The puts keep each transaction open after its read.
+        source.commit(patch("k", {"ours": source.position}),
+                      *(put(str(i), source.position) for i in range(300)))
+    seen = [line["ops"][0]["value"]["theirs"] for line in source.history("k")]
+    checks.equal(seen, sorted(seen, reverse=True), "no patch brings back an older value")
+    checks.equal(source.get("k")["theirs"], 20, "the last write")
+
+
 def dead_letters(checks, place):
     source = Source(place, "letters", max_rejections=30)
     node = source.node
@@ -527,7 +545,7 @@ def test(checks):
         concurrently(checks, [partial_commits,
                               operations, random_stream, dead_letters, malformed, oversize,
                               snapshots, full_store, schedule, example, many_letters,
-                              full_letters, oversize_letter, shared_ids,
+                              full_letters, oversize_letter, shared_ids, patch_beside_a_writer,
                               retry_after_delete, edited_position, rules], place)
 
 

@@ -103,8 +103,10 @@ static meshsync_status read_then_write(void *user, meshsync_txn *txn, meshsync_e
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
     (void)user;
-    meshsync_status status = meshsync_txn_snapshot(txn, &snapshot, error);
+    meshsync_status status = meshsync_txn_pause_reads(txn, error);
+    status = status == MESHSYNC_OK ? meshsync_txn_snapshot(txn, &snapshot, error) : status;
     status = status == MESHSYNC_OK ? meshsync_get(snapshot, "r", &path, &entry, error) : status;
+    meshsync_txn_resume_reads(txn);
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? meshsync_txn_put(txn, "r", &path, &value, NULL, error)
                : status;

@@ -146,15 +146,14 @@ PyObject *core_write(struct core_space *space, const struct core_write *write)
     return write_warn(space) != 0 ? NULL : version_text(&token);
 }
 
-/* Txn(space, checked=False, attempt=0) */
+/* Txn(space, attempt=0) */
 static PyObject *txn_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     struct core_space *space = NULL;
     meshsync_error error = {.status = 0};
-    int checked = 0;
     unsigned long long attempt = 0;
     (void)keywords;
-    if (!PyArg_ParseTuple(args, "O!|pK", core.space, &space, &checked, &attempt) ||
+    if (!PyArg_ParseTuple(args, "O!|K", core.space, &space, &attempt) ||
         core_check(space->node) != 0) {
         return NULL;
     }
@@ -166,8 +165,7 @@ static PyObject *txn_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
     Py_INCREF((PyObject *)space);
     self->space = space;
     const meshsync_status status =
-        checked ? meshsync_txn_begin_checked(space->handle, attempt, &self->handle, &error)
-                : meshsync_txn_begin(space->handle, &self->handle, &error);
+        meshsync_txn_begin_checked(space->handle, attempt, &self->handle, &error);
     if (status != MESHSYNC_OK) {
         Py_DECREF((PyObject *)self);
         return core_raise(status, &error);
@@ -202,6 +200,27 @@ static PyObject *txn_ttl(struct core_txn *self, PyObject *args)
     core_unlock_object(self->space->node, &self->lock);
     return status != MESHSYNC_OK ? core_raise(status, &error)
                                  : PyLong_FromUnsignedLongLong(before_ms);
+}
+
+/* _pause_reads(paused): see meshsync_txn_pause_reads(). */
+static PyObject *txn_pause_reads(struct core_txn *self, PyObject *args)
+{
+    meshsync_error error = {.status = 0};
+    meshsync_status status = MESHSYNC_OK;
+    int paused = 0;
+    if (!PyArg_ParseTuple(args, "p", &paused) || txn_lock(self) != 0) {
+        return NULL;
+    }
+    if (paused) {
+        status = meshsync_txn_pause_reads(self->handle, &error);
+    } else {
+        meshsync_txn_resume_reads(self->handle);
+    }
+    core_unlock_object(self->space->node, &self->lock);
+    if (status != MESHSYNC_OK) {
+        return core_raise(status, &error);
+    }
+    Py_RETURN_NONE;
 }
 
 /* _commit(mass): returns the version, or "" if the transaction had no writes. */
@@ -273,6 +292,7 @@ static PyObject *txn_has_read(PyObject *self, void *unused)
 static PyMethodDef txn_methods[] = {
     {"_commit", (PyCFunction)txn_commit, METH_VARARGS, NULL},
     {"_ttl", (PyCFunction)txn_ttl, METH_VARARGS, NULL},
+    {"_pause_reads", (PyCFunction)txn_pause_reads, METH_VARARGS, NULL},
     {"_retry", txn_retry, METH_VARARGS | METH_STATIC, NULL},
     {"_abort", (PyCFunction)txn_abort, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},

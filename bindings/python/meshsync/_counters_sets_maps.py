@@ -186,7 +186,7 @@ class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
         fields = _copied(value)
 
         def write() -> None:
-            with self.space.txn():
+            with self.space.txn(), self.space._reading_to_write():
                 txn = cast(_core.Txn, self.space._txn())
                 txn._ttl(ttl_ms := txn._ttl(0))
                 kind = self._source()._entry(self.name, path)[1]

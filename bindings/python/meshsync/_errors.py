@@ -105,7 +105,7 @@ class WrongState(Error, RuntimeError):
 
 
 class Conflict(Error):
-    """A write condition or a checked transaction failed. Read the value again before retrying."""
+    """A write condition failed, or a transaction read outdated data. Read again, and retry."""
 
 
 class Unsupported(Error, NotImplementedError):

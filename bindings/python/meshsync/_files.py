@@ -420,14 +420,15 @@ class Files:
         """Refuse to make a path both a file and a directory, which no checkout could show."""
         files = self._before_write()
         parents: set[str] = set()
-        for path in paths:
-            if any(_key(file) not in deleted for file in files._below(path)):
-                raise IsADirectoryError(EISDIR, "is a directory: name a file in it", path)
-            while (path := path.rpartition("/")[0]) and path not in parents:
-                parents.add(path)
-                if (file := files._find(path)) and file.kind != "directory" and (
-                        _key(file) not in deleted):
-                    raise NotADirectoryError(ENOTDIR, "is a file: delete it first", path)
+        with self._space._reading_to_write():
+            for path in paths:
+                if any(_key(file) not in deleted for file in files._below(path)):
+                    raise IsADirectoryError(EISDIR, "is a directory: name a file in it", path)
+                while (path := path.rpartition("/")[0]) and path not in parents:
+                    parents.add(path)
+                    if (file := files._find(path)) and file.kind != "directory" and (
+                            _key(file) not in deleted):
+                        raise NotADirectoryError(ENOTDIR, "is a file: delete it first", path)
 
     def _bases(self, base: Content | str | None, path: str) -> Callable[[str], Content | None]:
         """Return a function that gives the base for each file at or below `path`."""
@@ -454,7 +455,7 @@ class Files:
         changes = changes | dict.fromkeys(_file_parts.replaced(self._at(None)._table, changes))
         rest = [*reversed(changes.items())]
         while True:
-            with self._space.txn(mass=mass) as txn:
+            with self._space.txn(mass=mass) as txn, self._space._reading_to_write():
                 count = size = 0
                 while rest and (not txn._outermost or (count < _COMMIT_FILES_MAX
                                                        and size < _COMMIT_BYTES_MAX)):
@@ -527,7 +528,8 @@ class Files:
                 added.append(Content(_core.content_store(self._space, [piece], options)))
                 if txn is not None:
                     cast(Any, txn).has_contents = True
-                data = with_mode_of(self._before_write()._find(path), added[0])
+                with self._space._reading_to_write():
+                    data = with_mode_of(self._before_write()._find(path), added[0])
                 return self._commit({key: value_for(path, data)})
         if data._space not in ("", self._space.id):
             raise Invalid("the Content belongs to another space, and spaces share no bytes: open "

@@ -187,11 +187,13 @@ class LoadMixin(_core.Table):
         described = table._describe()[0]
         columns = {name: kind for name, kind in described.kinds if name not in described.untyped}
         columns.update(pair for pair in table._given if pair[0] in described.outdated)
+        with self.space._reading_to_write():
+            blank = not (described.names or table)
         return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
                       not generate and (key is None or names == tuple(name for name, _ in typed)),
                       [], table.space.node.path, table.space._forbids_nan(self.name),
-                      creates or self._is_exact(), creates, not (described.names or table))
+                      creates or self._is_exact(), creates, blank)
 
     def _keyed_like(self, data_set: DataSet) -> LoadMixin:
         """Return this table, with the typed key of a published table if it is still blank."""
@@ -300,7 +302,7 @@ class LoadMixin(_core.Table):
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
                 # A first pass finds the earlier rows of each key, which must not replace stored
                 # rows. An input of known length can be read twice.
-                marks = duplicates == "last" and bool(self)
+                marks = duplicates == "last" and (self.space._in_txn() or bool(self))
                 superseded = bytearray(source.total // 8 + 1 if marks and source.total else 0)
                 passes = (True, False) if source.check or superseded or creates else (False,)
                 for check in () if source.total == 0 and not creates else passes:

@@ -42,17 +42,19 @@ class _Sequences(HistoryMixin):
         """Watch edits, as Table.watch() does. Each changed word or item is one event."""
         return Watch(self.space, self, prefix, since, False)
 
-    def _edit(self, edit: Callable[[], _T]) -> tuple[_T, str | None]:
+    def _edit(self, edit: Callable[[], _T], reports: bool = False) -> tuple[_T, str | None]:
         """Run an edit in a transaction, and return its result and the version.
 
-        Outside the caller's transaction, an edit that loses a race is repeated.
+        Outside the caller's transaction, an edit that loses a race is repeated. Inside, it counts
+        as a read only if it `reports` stored items to the caller.
         """
         attempts = _ATTEMPTS_MAX
         while True:
             committing = False
             try:
                 with self.space.txn() as txn:
-                    result = edit()
+                    with self.space._reading_to_write(txn._outermost or not reports):
+                        result = edit()
                     committing = True
                 return result, txn.version
             except Conflict:
@@ -116,7 +118,7 @@ class List(MutableSequence[Any]):
             if moved := [at for at, source in enumerate(order) if at != source]:
                 part = order[moved[0]:moved[-1] + 1]
                 self._splice(moved[0], len(part), (items[source] for source in part))
-        self._lists._edit(edit)
+        self._lists._edit(edit, reports=True)
 
     def __len__(self) -> int:
         return _core.list_length(self._lists, self._key)
@@ -197,11 +199,11 @@ class List(MutableSequence[Any]):
 
     def pop(self, index: SupportsIndex = -1) -> Any:
         """Remove and return an item. No other caller on this device gets the same item."""
-        return self._lists._edit(lambda: self._replace(index))[0]
+        return self._lists._edit(lambda: self._replace(index), reports=True)[0]
 
     def remove(self, value: Any) -> None:
         """Remove the first item that equals `value`, or raise ValueError."""
-        self._lists._edit(lambda: self._splice(self.index(value), 1))
+        self._lists._edit(lambda: self._splice(self.index(value), 1), reports=True)
 
     def clear(self) -> None:
         """Remove all items that this node has."""
@@ -249,7 +251,7 @@ class Lists(_Sequences, MutableMapping[str, List]):
             items = self[key]._read()
             self[key]._splice(0, len(items))
             return items
-        if (taken := self._edit(take)[0] or default) is _MISSING:
+        if (taken := self._edit(take, reports=True)[0] or default) is _MISSING:
             raise KeyError(key)
         return taken
 

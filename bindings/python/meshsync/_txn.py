@@ -106,9 +106,8 @@ class _Outermost(_core.Txn):
     separately, so the whole transaction must then be aborted.
     """
 
-    def __init__(self, space: WaitMixin, checked: bool, attempt: int) -> None:
+    def __init__(self, space: WaitMixin, attempt: int) -> None:
         del space, attempt  # Already consumed by _core.Txn.__new__().
-        self.checked = checked
         self.nested: list[Txn] = []
         """The nested blocks that are open, oldest first."""
         self.added: list[Content] = []
@@ -141,7 +140,6 @@ class Txn:
         self._ttl_ms: int | None = None
         self._outer_ttl_ms: int | None = None
         self._mass = False
-        self._checked = False
         self._attempt = 0
         self.version: str | None = None
         """The version of the commit. None before the commit, and for a nested transaction."""
@@ -162,9 +160,6 @@ class Txn:
             if self._mass:
                 raise WrongState("a nested transaction does not commit by itself: pass mass=True "
                                  "to the outer one")
-            if self._checked and not outer.checked:
-                raise WrongState("a nested transaction does not commit by itself: pass "
-                                 "checked=True to the outer one, or run it with transact()")
             if self._peers > outer.peers:
                 raise WrongState("a nested transaction does not commit by itself: pass "
                                  f"peers={self._peers} to the outer one")
@@ -175,7 +170,7 @@ class Txn:
         return self
 
     def _begin(self, outer: _Outermost | None) -> None:
-        core = _Outermost(self._space, self._checked, self._attempt) if outer is None else outer
+        core = _Outermost(self._space, self._attempt) if outer is None else outer
         before_ms = None if self._ttl_ms is None else core._ttl(self._ttl_ms)
         if outer is None:
             core.peers = self._peers
@@ -288,11 +283,14 @@ class TxnMixin(WaitMixin):
             job: str | None = None, run: str | None = None,
             inputs: Sequence[str | os.PathLike[str] | Input] = (),
             notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
-            mass: bool = False, checked: bool = False) -> Txn:
+            mass: bool = False, checked: bool = True) -> Txn:
         """Return a transaction. All writes in `with space.txn():` appear atomically on every node.
 
+        If the block reads and writes, and a change from this node or a peer has touched what it
+        read, it raises Conflict and writes nothing. transact() retries in that case.
+
         `why`, `job`, `run`, `inputs` and `notes` are stored with the commit, and Table.history()
-        returns them. To write a value that depends on a read, use transact() or `checked`.
+        returns them.
 
         Args:
             peers: After committing, wait until this many peers have the commit on disk.
@@ -306,8 +304,7 @@ class TxnMixin(WaitMixin):
             notes: Further metadata, as a mapping of strings.
             ttl: How long until the written values expire, as a timedelta or seconds.
             mass: Allow deleting more keys than a table's delete guard permits. See set_policy().
-            checked: Raise Conflict instead of committing if another thread or process of this node
-                has changed a key that the block read and wrote. Otherwise, that change is lost.
+            checked: Always in effect.
         """
         peers = integer("peers", peers, 0, U32_MAX)
         if peers:
@@ -317,7 +314,8 @@ class TxnMixin(WaitMixin):
         txn = Txn(self, peers, timeout)
         txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)
         txn._mass = flag("mass", mass)
-        txn._checked = flag("checked", checked)
+        if not flag("checked", checked):
+            warn("checked=False has no effect: to read without a check, use space.snapshot()")
         for pair in (notes or {}).items():
             _arguments.texts("notes", pair)
         txn._lineage = Lineage(why, job, run, _input_names(inputs), notes or None)
@@ -328,11 +326,11 @@ class TxnMixin(WaitMixin):
                  run: str | None = None, inputs: Sequence[str | os.PathLike[str] | Input] = (),
                  notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
                  mass: bool = False) -> _T:
-        """Call `function()` in a checked transaction, commit, and return the function's result.
+        """Call `function()` in a transaction, commit, and return the function's result.
 
-        If another thread or process of this node changed a key that the function read and wrote,
-        the function is called again, so it should change nothing outside the transaction. The
-        other arguments are those of txn().
+        If a change from this node or a peer has touched what the function read, the function is
+        called again, so it should change nothing outside the transaction. Within another
+        transaction, it is called once, as part of that one. The other arguments are those of txn().
 
         Raises:
             Conflict: The condition of a write failed, or 1,000 attempts lost to other commits.
@@ -342,7 +340,7 @@ class TxnMixin(WaitMixin):
         inputs, attempt = _input_names(inputs), 1
         while True:
             txn = self.txn(peers=peers, timeout=timeout, why=why, job=job, run=run, inputs=inputs,
-                           notes=notes, ttl=ttl, mass=mass, checked=True)
+                           notes=notes, ttl=ttl, mass=mass)
             txn._attempt, returned = attempt, False
             try:
                 with txn:
@@ -350,12 +348,28 @@ class TxnMixin(WaitMixin):
                     if isinstance(result, (Coroutine, Generator)):
                         result.close()
                         raise TypeError("a coroutine or generator would run after the commit: pass "
-                                        "a plain function, or use space.txn(checked=True)")
+                                        "a plain function, or use space.txn()")
                     returned = True
                 return result
             except Conflict as error:
                 if not returned or not (attempt := _core.Txn._retry(attempt, error.reason)):
                     raise
+
+    @contextlib.contextmanager
+    def _reading_to_write(self, exempt: bool = True) -> Iterator[None]:
+        """Exempt the block's reads from the check of the current transaction, if there is one.
+
+        This is for a call that only writes as far as its caller can tell.
+        """
+        txn = self._txn() if exempt else None
+        if txn is not None:
+            txn._pause_reads(True)
+        try:
+            yield
+        finally:
+            if txn is not None:
+                with contextlib.suppress(Error):  # The transaction may have ended.
+                    txn._pause_reads(False)
 
     def _bulk(self, write: Callable[[Any], object], items: Iterable[Any]) -> None:
         """Call `write` for each item, using as few transactions as the size limits allow."""

@@ -42,7 +42,7 @@ def test_the_reasons_are_those_of_the_header():
 def test_refusals_of_the_writer(lab):
     table = lab.table("t")
     table.update({"a": 1, "b": 2, "c": 3})
-    with because(Reason.STALE_READ), lab.txn(checked=True):
+    with because(Reason.STALE_READ), lab.txn():
         value = table["a"]
         with ThreadPoolExecutor(1) as other:
             other.submit(table.update, {"a": 5}).result()

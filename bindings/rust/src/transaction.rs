@@ -86,8 +86,8 @@ impl Space {
     }
 
     /// Begins a transaction. It takes no lock: its commit fails with [`ErrorKind::Conflict`] if
-    /// another commit on this node has changed a key that it read and wrote. [`Space::transact`]
-    /// retries in that case.
+    /// a change from this node or a peer has touched what it read. [`Space::transact`] retries in
+    /// that case.
     pub fn begin_write(&self) -> Result<WriteTransaction> {
         self.begin_attempt(0)
     }
@@ -98,8 +98,8 @@ impl Space {
         Ok(WriteTransaction { space: self.clone(), raw, has_read: false.into(), mass: false })
     }
 
-    /// Calls `work` in a write transaction, commits, and returns its result. If another commit on
-    /// this node got in between, calls it again, so it should change nothing else. An error from
+    /// Calls `work` in a write transaction, commits, and returns its result. If a change has
+    /// touched what it read, calls it again, so it should change nothing else. An error from
     /// `work` discards the writes. A failed [`crate::Condition`] is not retried.
     pub fn transact<T>(&self, work: impl FnMut(&mut WriteTransaction) -> Result<T>) -> Result<T> {
         self.try_transact(work)

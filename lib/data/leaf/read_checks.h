@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The checks that a checked transaction sends with its commit: the paths that no local commit may
- * have changed since it read them.
+ * The checks that a transaction sends with its commit: the data that it has read, which no change
+ * may have touched since.
  *
- * The encoding is three be64 numbers: the last LSN of its snapshot, its attempt, and its duration
- * in ms. Sorted places follow, each after its length (be16). A place is the name of a collection, a
- * zero byte and an encoded path.
+ * The encoding starts with four be64 numbers: the last LSN of the snapshot, the count of rewrites
+ * (msy_reads_rewrites()), the attempt, and the duration in ms. Sorted, disjoint spans follow. A
+ * span is two places, each after its length (be16). A place is the name of a collection, a zero
+ * byte and an encoded path. As the upper bound of a collection, it is the name and the byte 1.
  */
 #ifndef MSY_LEAF_READ_CHECKS_H
 #define MSY_LEAF_READ_CHECKS_H
@@ -13,13 +14,12 @@
 #include "base/buf.h"
 #include "base/path_encoding.h"
 
-/* The beginnings of the messages by which meshsync_txn_retry() recognizes a failure. Clients get
- * them from owners of other releases, so they must not change. */
+/* The beginnings of the messages by which meshsync_txn_retry() recognizes a failure. */
 #define MSY_STALE_MESSAGE "the transaction read outdated data"
 #define MSY_YIELD_MESSAGE "an older transaction has precedence"
 
 /* The low bits of an attempt count from 1. The others are its ticket: the time of the first
- * failure. From the count MSY_ATTEMPT_STARVED, a failure claims the transaction's keys. */
+ * failure. From the count MSY_ATTEMPT_STARVED, a failure claims what the transaction read. */
 enum {
     MSY_ATTEMPT_BITS = 12,
     MSY_ATTEMPT_MASK = (1 << MSY_ATTEMPT_BITS) - 1,
@@ -34,18 +34,22 @@ static inline meshsync_bytes msy_place_path(meshsync_bytes place, meshsync_bytes
     return zero != NULL ? msy_bytes(zero + 1, place.len - name->len - 1) : msy_bytes(NULL, 0);
 }
 
-/* Shortens a place to its key. */
-static inline meshsync_bytes msy_place_key(meshsync_bytes place)
+static inline bool msy_place_starts(meshsync_bytes place, meshsync_bytes start)
 {
-    meshsync_bytes name;
-    const size_t key_len = msy_path_first_bytes(msy_place_path(place, &name));
-    return msy_bytes(place.data, name.len + 1 + key_len);
+    return place.len >= start.len && memcmp(place.data, start.data, start.len) == 0;
 }
 
-/* Compares two meshsync_bytes. */
-static inline int msy_place_order(const void *a, const void *b)
+/* The keys in [low, high). If `high` is empty, the path `low` with its descendants. */
+struct msy_read_span {
+    meshsync_bytes low, high;
+};
+
+/* True if the whole span sorts before the place. */
+static inline bool msy_read_span_precedes(const struct msy_read_span *span, meshsync_bytes place)
 {
-    return msy_bytes_compare(*(const meshsync_bytes *)a, *(const meshsync_bytes *)b);
+    return span->high.len > 0
+               ? msy_bytes_compare(span->high, place) <= 0
+               : msy_bytes_compare(span->low, place) < 0 && !msy_place_starts(place, span->low);
 }
 
 static inline bool msy_place_next(struct msy_cursor *cursor, meshsync_bytes *place)
@@ -53,6 +57,11 @@ static inline bool msy_place_next(struct msy_cursor *cursor, meshsync_bytes *pla
     uint16_t len = 0;
     return msy_cursor_left(cursor) > 0 && msy_cursor_be16(cursor, &len) &&
            msy_cursor_bytes(cursor, len, place);
+}
+
+static inline bool msy_read_span_next(struct msy_cursor *cursor, struct msy_read_span *span)
+{
+    return msy_place_next(cursor, &span->low) && msy_place_next(cursor, &span->high);
 }
 
 #endif

@@ -567,14 +567,14 @@ static meshsync_status commit_check_basis(const struct msy_commit *at,
 /* Checks and applies one request. If the request is refused, reports the refusal to the requester.
  * Any other error fails the whole batch. */
 static meshsync_status commit_one(struct msy_commit *at, const struct msy_replica_event *event,
-                                  bool *taken)
+                                  const struct msy_group_so_far *group, bool *taken)
 {
     meshsync_error error;
     msy_error_clear(&error);
     *taken = false;
     meshsync_status status = event->lsn != 0 ? commit_check_basis(at, event, &error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK && event->request->checks.len > 0) {
-        status = msy_commit_check_reads(at, event->request->checks, &error);
+        status = msy_commit_check_reads(at, event->request, group, &error);
     }
     if (status == MESHSYNC_OK) {
         status = commit_check(at, event->request, &error);
@@ -639,7 +639,7 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
     at.meta = count == 1 ? events[0].request->meta : msy_bytes(NULL, 0);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         uint32_t before = replica->builder.ops_count;
-        status = commit_one(&at, &events[i], &taken);
+        status = commit_one(&at, &events[i], &(struct msy_group_so_far){events, done, i}, &taken);
         done[i] = !taken;
         if (status == MESHSYNC_OK && taken && replica->builder.ops_count > before) {
             msy_builder_bound(&replica->builder);

@@ -10,7 +10,6 @@ struct range_portion {
     uint16_t lens[RANGE_PORTION_KEYS];
     uint32_t count;
     bool end;
-    bool empty_too;
 };
 
 /* Collects the next group of keys that start with `prefix`, beginning at the key `from`. If `skip`
@@ -21,7 +20,7 @@ static meshsync_status range_collect(struct msy_replica *replica, meshsync_bytes
     struct msy_store_each row = {
         .txn = replica->txn, .table = MSY_TABLE_STATE, .prefix = prefix, .from = from};
     portion->count = 0;
-    while (portion->empty_too ? msy_store_each(&row) : msy_each_live_leaf(&row)) {
+    while (msy_each_live_leaf(&row)) {
         if (skip && msy_bytes_equal(row.key, from)) {
             continue;
         }
@@ -70,8 +69,7 @@ meshsync_status msy_range_visit(struct msy_replica *replica, meshsync_bytes key,
 }
 
 static meshsync_status range_walk(struct msy_replica *replica, meshsync_bytes prefix,
-                                  bool empty_too, struct msy_range_slice *slice, msy_range_fn visit,
-                                  void *user)
+                                  struct msy_range_slice *slice, msy_range_fn visit, void *user)
 {
     uint8_t from_bytes[MSY_KEY_BYTES_MAX];
     /* Zeroing the keys would take longer than visiting a small range. */
@@ -81,7 +79,6 @@ static meshsync_status range_walk(struct msy_replica *replica, meshsync_bytes pr
         return status;
     }
     portion->count = 0;
-    portion->empty_too = empty_too;
     meshsync_bytes from = prefix;
     bool skip = false;
     if (msy_range_is_paused(slice)) {
@@ -121,21 +118,11 @@ meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint
                                meshsync_bytes path, msy_range_fn visit, void *user)
 {
     uint8_t key[MSY_KEY_BYTES_MAX];
-    return range_walk(replica, msy_key_state(key, space, collection, path), false, NULL, visit,
-                      user);
-}
-
-meshsync_status msy_range_each_stored(struct msy_replica *replica, uint32_t space,
-                                      uint32_t collection, meshsync_bytes path, msy_range_fn visit,
-                                      void *user)
-{
-    uint8_t key[MSY_KEY_BYTES_MAX];
-    return range_walk(replica, msy_key_state(key, space, collection, path), true, NULL, visit,
-                      user);
+    return range_walk(replica, msy_key_state(key, space, collection, path), NULL, visit, user);
 }
 
 meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefix,
                                struct msy_range_slice *slice, msy_range_fn visit, void *user)
 {
-    return range_walk(replica, prefix, false, slice, visit, user);
+    return range_walk(replica, prefix, slice, visit, user);
 }

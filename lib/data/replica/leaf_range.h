@@ -14,10 +14,6 @@ meshsync_status msy_range_visit(struct msy_replica *replica, meshsync_bytes key,
  * visitor changes. */
 meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
                                meshsync_bytes path, msy_range_fn visit, void *user);
-/* Visits the empty leaves too. */
-meshsync_status msy_range_each_stored(struct msy_replica *replica, uint32_t space,
-                                      uint32_t collection, meshsync_bytes path, msy_range_fn visit,
-                                      void *user);
 
 /* The progress of visiting a range in several calls. */
 struct msy_range_slice {

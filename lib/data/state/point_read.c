@@ -403,15 +403,17 @@ __attribute__((flatten)) meshsync_status msy_view_get(struct msy_view *view,
     memset(entry, 0, sizeof *entry);
     meshsync_status status = msy_view_schema(view, collection, error);
     if (status != MESHSYNC_OK) {
+        msy_reads_add_in(view, collection, path);
         return status;
     }
     if (!msy_path_valid(path)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the path is malformed or too long");
     }
     status = view_at(view, path, entry, error);
-    /* A value that the transaction has put itself says nothing about the stored one. */
-    if (view->reads != NULL && !(status == MESHSYNC_OK && view_is_plain(view) &&
-                                 view->leaf.entries[0].lsn == UINT64_MAX)) {
+    /* A value that the transaction has put itself says nothing about the stored one, unless it
+     * keeps stored cells. */
+    if (view->reads != NULL && (view->reads->patches || status != MESHSYNC_OK ||
+                                !view_is_plain(view) || view->leaf.entries[0].lsn != UINT64_MAX)) {
         msy_reads_add(view, path);
     }
     if (status == MESHSYNC_E_NOT_FOUND &&
@@ -454,6 +456,7 @@ meshsync_status msy_view_contains(struct msy_view *view, meshsync_bytes collecti
     uint8_t bytes[MSY_KEY_BYTES_MAX];
     meshsync_status status = msy_view_schema(view, collection, error);
     if (status != MESHSYNC_OK) {
+        msy_reads_add_in(view, collection, path);
         return status;
     }
     if (!msy_path_valid(path)) {

@@ -1,21 +1,47 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records the reads of a checked transaction, and intersects them with its writes. */
+/* Records the reads of a transaction, and merges them into the spans that its commit checks. */
 #include "state/read_set.h"
 
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
+#include "leaf/skip.h"
+#include "log/log.h"
 
 /* Holds about 300,000 reads, and leaves a commit small enough for the commit socket. */
 enum { READS_BYTES_MAX = 8 << 20 };
 
-struct msy_read_set *msy_reads_new(struct msy_alloc *alloc)
+meshsync_status msy_reads_rewrites(struct msy_store_txn *txn, uint32_t space, uint64_t *rewrites)
 {
-    struct msy_read_set *reads = (struct msy_read_set *)msy_new(alloc, sizeof *reads);
-    if (reads != NULL) {
-        msy_buf_init(&reads->places, alloc, READS_BYTES_MAX);
+    struct msy_invalidation marked = {.at = 0};
+    meshsync_bytes repairs = {NULL, 0};
+    meshsync_status status = msy_history_invalidation(txn, space, &marked);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_REPAIRS), &repairs);
     }
-    return reads;
+    *rewrites =
+        marked.at + (status == MESHSYNC_OK && repairs.len == 8 ? msy_get_be64(repairs.data) : 0);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_reads_new(const struct msy_view *view, struct msy_read_set **reads)
+{
+    struct msy_read_set start = {.lsn = 0};
+    *reads = NULL;
+    meshsync_status status = msy_history_last_lsn(view->txn, &start.lsn);
+    if (status == MESHSYNC_OK) {
+        status = msy_reads_rewrites(view->txn, view->space, &start.rewrites);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *reads = (struct msy_read_set *)msy_new(view->alloc, sizeof **reads);
+    if (*reads == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    **reads = start;
+    msy_buf_init(&(*reads)->places, view->alloc, READS_BYTES_MAX);
+    return MESHSYNC_OK;
 }
 
 void msy_reads_free(struct msy_read_set *reads)
@@ -28,24 +54,26 @@ void msy_reads_free(struct msy_read_set *reads)
     }
 }
 
-/* Appends a place. With the separator 1, it sorts after all places of the collection. */
-static meshsync_status reads_put(struct msy_buf *out, meshsync_bytes name, uint8_t separator,
-                                 meshsync_bytes path)
+static meshsync_bytes reads_at(const struct msy_read_set *reads, uint32_t at)
 {
-    const size_t start = msy_buf_begin(out);
-    (void)msy_buf_append_be16(out, (uint16_t)(name.len + 1 + path.len));
-    (void)msy_buf_append(out, name.data, name.len);
-    (void)msy_buf_append_u8(out, separator);
-    (void)msy_buf_append(out, path.data, path.len);
-    return msy_buf_end(out, start);
+    return msy_bytes(reads->places.data + at + 2, msy_get_be16(reads->places.data + at));
 }
 
-static uint32_t reads_keep(struct msy_read_set *reads, const char *name, uint8_t separator,
+/* Stores a place and returns its offset. With the separator 1, it sorts after all places of the
+ * collection. */
+static uint32_t reads_keep(struct msy_read_set *reads, meshsync_bytes name, uint8_t separator,
                            meshsync_bytes path)
 {
-    const uint32_t at = (uint32_t)reads->places.len;
-    reads->everything = reads->everything || reads_put(&reads->places, msy_key_name(name),
-                                                       separator, path) != MESHSYNC_OK;
+    struct msy_buf *out = &reads->places;
+    const uint32_t at = (uint32_t)out->len;
+    if (!reads->everything) {
+        const size_t start = msy_buf_begin(out);
+        (void)msy_buf_append_be16(out, (uint16_t)(name.len + 1 + path.len));
+        (void)msy_buf_append(out, name.data, name.len);
+        (void)msy_buf_append_u8(out, separator);
+        (void)msy_buf_append(out, path.data, path.len);
+        reads->everything = msy_buf_end(out, start) != MESHSYNC_OK;
+    }
     return at;
 }
 
@@ -59,15 +87,23 @@ static void reads_push(struct msy_read_set *reads, uint32_t low, uint32_t high)
     }
 }
 
-__attribute__((noinline)) void msy_reads_add(const struct msy_view *view, meshsync_bytes path)
+__attribute__((noinline)) void msy_reads_add_in(const struct msy_view *view, meshsync_bytes name,
+                                                meshsync_bytes path)
 {
     if (view->reads != NULL && msy_path_valid(path)) {
-        const uint32_t at = reads_keep(view->reads, view->schema.name, 0, path);
+        const uint32_t at = reads_keep(view->reads, name, 0, path);
         reads_push(view->reads, at, at);
     }
 }
 
-void msy_reads_add_collection(const struct msy_view *view, const char *name)
+__attribute__((noinline)) void msy_reads_add(const struct msy_view *view, meshsync_bytes path)
+{
+    if (view->reads != NULL) {
+        msy_reads_add_in(view, msy_key_name(view->schema.name), path);
+    }
+}
+
+void msy_reads_add_collection(const struct msy_view *view, meshsync_bytes name)
 {
     if (view->reads != NULL) {
         const uint32_t low = reads_keep(view->reads, name, 0, msy_bytes(NULL, 0));
@@ -75,10 +111,36 @@ void msy_reads_add_collection(const struct msy_view *view, const char *name)
     }
 }
 
+void msy_reads_note_write(struct msy_read_set *reads, const struct msy_intent *intent)
+{
+    reads->patches |=
+        intent->condition == MSY_IF_UNCHANGED && intent->context.len > MSY_UNCHANGED_BYTES;
+}
+
+/* ---- Scans ---- */
+
 static meshsync_bytes reads_path(const uint8_t *key, size_t len)
 {
     return msy_bytes(key + MSY_STATE_PREFIX_BYTES,
                      len > MSY_STATE_PREFIX_BYTES ? len - MSY_STATE_PREFIX_BYTES : 0);
+}
+
+/* Stores one of a scan's bounds, as the `upper` or lower bound of a range. A bound within a key
+ * moves outward, so that each path lies wholly inside or outside of each range. */
+static uint32_t reads_keep_bound(const struct msy_scanner *walk, bool from_high, bool upper)
+{
+    struct msy_read_set *reads = walk->view->reads;
+    meshsync_bytes path =
+        from_high ? reads_path(walk->high, walk->high_len) : reads_path(walk->low, walk->low_len);
+    const size_t key_len = msy_path_first_bytes(path);
+    const bool within = key_len > 0 && key_len < path.len;
+    path.len = within ? key_len : path.len;
+    const uint32_t at =
+        reads_keep(reads, msy_key_name(walk->collection_name), from_high && path.len == 0, path);
+    if (within && upper && !reads->everything) {
+        reads->places.data[reads->places.len - 1] += 1; /* A path ends with the byte 1. */
+    }
+    return at;
 }
 
 void msy_reads_open_scan(struct msy_scanner *walk)
@@ -87,10 +149,8 @@ void msy_reads_open_scan(struct msy_scanner *walk)
     if (walk->base_len > MSY_STATE_PREFIX_BYTES) {
         msy_reads_add(walk->view, reads_path(walk->low, walk->base_len));
     } else if (reads != NULL) {
-        const char *name = walk->collection_name;
-        const meshsync_bytes high = reads_path(walk->high, walk->high_len);
-        const uint32_t low = reads_keep(reads, name, 0, reads_path(walk->low, walk->low_len));
-        reads_push(reads, low, reads_keep(reads, name, high.len == 0, high));
+        const uint32_t low = reads_keep_bound(walk, false, false);
+        reads_push(reads, low, reads_keep_bound(walk, true, true));
         walk->read = reads->everything ? 0 : reads->count;
     }
 }
@@ -101,107 +161,74 @@ void msy_reads_close_scan(struct msy_scanner *walk)
     /* In a transaction, each step moves a bound of the scan past its entry. */
     if (reads != NULL && (!walk->done || walk->left == 0)) {
         struct msy_read_range *range = &reads->ranges[walk->read - 1];
-        const char *name = walk->collection_name;
         if (walk->descending) {
-            meshsync_bytes path = reads_path(walk->high, walk->high_len);
-            const size_t key_len = msy_path_first_bytes(path);
-            path.len = key_len > 0 ? key_len : path.len;
-            range->low = reads_keep(reads, name, path.len == 0, path);
+            range->low = reads_keep_bound(walk, true, false);
         } else {
-            range->high = reads_keep(reads, name, 0, reads_path(walk->low, walk->low_len));
+            range->high = reads_keep_bound(walk, false, true);
         }
     }
     walk->read = 0;
 }
 
-/* ---- Intersecting ---- */
+/* ---- Spans ---- */
 
-struct reads_item {
-    meshsync_bytes place; /* Must be the first member. */
-    bool was_read;
-};
-
-static meshsync_bytes reads_at(const struct msy_read_set *reads, uint32_t at)
+/* A range sorts before the path at which it starts. */
+static int reads_order(const void *a, const void *b)
 {
-    return msy_bytes(reads->places.data + at + 2, msy_get_be16(reads->places.data + at));
+    const struct msy_read_span *left = (const struct msy_read_span *)a;
+    const struct msy_read_span *right = (const struct msy_read_span *)b;
+    const int order = msy_bytes_compare(left->low, right->low);
+    return order != 0 ? order : msy_bytes_compare(right->high, left->high);
 }
 
-/* Marks the sorted keys that were read whole, and appends the fields that were read in the others.
- * Returns the new number of items. */
-static uint32_t reads_mark(const struct msy_read_set *reads, struct reads_item *items,
-                           uint32_t keys_count)
+/* Fills `spans` with sorted, disjoint spans, and returns their number. */
+static uint32_t reads_merge(const struct msy_read_set *reads, struct msy_read_span *spans)
 {
-    uint32_t count = keys_count;
-    for (uint32_t i = 0; i < reads->count && !reads->everything; i++) {
-        const meshsync_bytes low = reads_at(reads, reads->ranges[i].low);
-        const meshsync_bytes high = reads_at(reads, reads->ranges[i].high);
-        const meshsync_bytes key = low.data == high.data ? msy_place_key(low) : low;
-        uint32_t at = 0;
-        const bool found =
-            msy_array_find(items, keys_count, sizeof *items, &key, msy_place_order, &at);
-        if (low.data != high.data) {
-            for (; at < keys_count && msy_bytes_compare(items[at].place, high) < 0; at++) {
-                items[at].was_read = true;
-            }
-        } else if (found) {
-            items[key.len == low.len ? at : count++] = (struct reads_item){low, true};
+    uint32_t count = 0;
+    uint32_t merged = 0;
+    if (reads->everything) {
+        spans[0] = (struct msy_read_span){msy_bytes("", 1), msy_bytes("\xff", 1)};
+        return 1;
+    }
+    for (uint32_t i = 0; i < reads->count; i++) {
+        const struct msy_read_range range = reads->ranges[i];
+        struct msy_read_span span = {.low = reads_at(reads, range.low)};
+        span.high = range.high != range.low ? reads_at(reads, range.high) : span.high;
+        if (span.high.len == 0 || msy_bytes_compare(span.low, span.high) < 0) {
+            spans[count++] = span;
         }
     }
-    return count;
-}
-
-static meshsync_status reads_intersect(const struct msy_read_set *reads, meshsync_bytes keys,
-                                       struct reads_item *items, struct msy_buf *out)
-{
-    struct msy_cursor cursor;
-    meshsync_bytes last = {NULL, 0};
-    uint32_t keys_count = 0;
-    msy_cursor_init(&cursor, keys);
-    for (meshsync_bytes key; msy_place_next(&cursor, &key);) {
-        items[keys_count++] = (struct reads_item){key, reads->everything};
-    }
-    qsort(items, keys_count, sizeof *items, msy_place_order);
-    const uint32_t count = reads_mark(reads, items, keys_count);
-    if (count > keys_count) {
-        qsort(items, count, sizeof *items, msy_place_order);
-    }
-    const size_t start = msy_buf_begin(out);
+    qsort(spans, count, sizeof *spans, reads_order);
     for (uint32_t i = 0; i < count; i++) {
-        const meshsync_bytes place = items[i].place;
-        const bool covered =
-            last.len > 0 && place.len >= last.len && memcmp(place.data, last.data, last.len) == 0;
-        if (items[i].was_read && !covered) {
-            (void)msy_buf_append_be16(out, (uint16_t)place.len);
-            (void)msy_buf_append(out, place.data, place.len);
-            last = place;
+        if (merged == 0 || msy_read_span_precedes(&spans[merged - 1], spans[i].low)) {
+            spans[merged++] = spans[i];
+        } else if (msy_bytes_compare(spans[i].high, spans[merged - 1].high) > 0) {
+            spans[merged - 1].high = spans[i].high;
         }
     }
-    return msy_buf_end(out, start);
+    return merged;
 }
 
-meshsync_status msy_reads_select(const struct msy_read_set *reads,
-                                 const struct msy_request *request, struct msy_buf *out)
+static void reads_append(struct msy_buf *out, meshsync_bytes place)
 {
-    const size_t most = (size_t)request->intents_count + reads->count + 1;
-    struct reads_item *items = (struct reads_item *)msy_new_array(out->alloc, most, sizeof *items);
-    struct msy_intent intent;
-    struct msy_buf keys;
-    if (items == NULL) {
+    (void)msy_buf_append_be16(out, (uint16_t)place.len);
+    (void)msy_buf_append(out, place.data, place.len);
+}
+
+meshsync_status msy_reads_write_spans(const struct msy_read_set *reads, struct msy_buf *out)
+{
+    const size_t most = (size_t)reads->count + 1;
+    struct msy_read_span *spans =
+        (struct msy_read_span *)msy_new_array(out->alloc, most, sizeof *spans);
+    if (spans == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    meshsync_status status = MESHSYNC_OK;
-    msy_buf_init(&keys, out->alloc, MESHSYNC_TXN_BYTES_MAX);
-    for (size_t at = 0; status == MESHSYNC_OK && msy_request_next(request, &at, &intent);) {
-        /* A write with a context keeps newer values as siblings, so it loses none. */
-        if (intent.collection.len > 0 && intent.condition != MESHSYNC_WITH_CONTEXT) {
-            status = reads_put(&keys, intent.collection, 0,
-                               msy_bytes(intent.path.data, msy_path_first_bytes(intent.path)));
-        }
+    const uint32_t count = reads_merge(reads, spans);
+    const size_t start = msy_buf_begin(out);
+    for (uint32_t i = 0; i < count; i++) {
+        reads_append(out, spans[i].low);
+        reads_append(out, spans[i].high);
     }
-    if (status == MESHSYNC_OK) {
-        status = reads_intersect(reads, msy_buf_bytes(&keys), items, out);
-    }
-    msy_buf_fini(&keys);
-    msy_free(out->alloc, items, most * sizeof *items);
-    return status;
+    msy_free(out->alloc, spans, most * sizeof *spans);
+    return msy_buf_end(out, start);
 }

@@ -265,6 +265,7 @@ meshsync_status msy_scanner_open(struct msy_scanner *walk, struct msy_view *view
     walk->view = view;
     meshsync_status status = msy_view_schema(view, collection, error);
     if (status != MESHSYNC_OK) {
+        msy_reads_add_collection(view, collection);
         return status;
     }
     memcpy(walk->collection_name, view->schema.name, sizeof walk->collection_name);

@@ -146,7 +146,11 @@ meshsync_status meshsync_txn_list_splice(meshsync_txn *txn, const char *collecti
             .collection = collection, .key = key, .kind = MSY_POSITION_LIST, .error = error}};
     struct msy_items added = {0};
     struct timespec now = {0};
-    meshsync_status status = list_copy_values(insert, &added, error);
+    meshsync_status status = meshsync_txn_pause_reads(txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = list_copy_values(insert, &added, error);
     if (status == MESHSYNC_OK) {
         status = msy_edit_open(&edit);
     }
@@ -165,6 +169,7 @@ meshsync_status meshsync_txn_list_splice(meshsync_txn *txn, const char *collecti
     if (status == MESHSYNC_OK) {
         status = msy_edit_write(&edit);
     }
+    meshsync_txn_resume_reads(txn);
     msy_items_fini(&edit.items);
     msy_items_fini(&added);
     return status;

@@ -192,7 +192,11 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
                                                      .key = key,
                                                      .kind = MSY_POSITION_TEXT,
                                                      .error = error}}};
-    meshsync_status status = text_check(text, error);
+    meshsync_status status = meshsync_txn_pause_reads(txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = text_check(text, error);
     if (status == MESHSYNC_OK) {
         status = text_set(&write.wanted, text, error);
     }
@@ -202,6 +206,7 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
     if (status == MESHSYNC_OK) {
         status = text_apply(&write, base);
     }
+    meshsync_txn_resume_reads(txn);
     msy_text_fini(&write.current);
     msy_text_fini(&write.earlier);
     msy_text_fini(&write.wanted);

@@ -32,7 +32,7 @@ meshsync_status meshsync_cache_get_state(meshsync_snapshot *snapshot, const char
         /* A handle is never reused. */
         const uint64_t past = snapshot->past ? (uint64_t)(uintptr_t)snapshot->handle : 0;
         status = msy_cache_state(&snapshot->view, collection, past, &full, error);
-        msy_reads_add_collection(&snapshot->view, collection); /* A cache answers for all keys. */
+        msy_reads_add_collection(&snapshot->view, name); /* A cache answers for all keys. */
         const struct msy_request *request = cache_request(snapshot);
         full.transaction = request != NULL ? (uint64_t)(uintptr_t)snapshot->handle : 0;
         full.written = request != NULL ? request->bytes.len : 0;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Public functions that begin checked transactions, and repeat those that lost a race. */
+/* Public functions that repeat transactions that lost a race. */
 #include <poll.h>
 
 #include "api/check_arguments.h"
@@ -16,9 +16,8 @@ meshsync_status meshsync_txn_begin_checked(meshsync_space *space, uint64_t attem
                                            meshsync_txn **txn, meshsync_error *error)
 {
     const meshsync_status status = meshsync_txn_begin(space, txn, error);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && attempt != 0) {
         meshsync_txn *own = msy_handle_object(*txn, MSY_HANDLE_TXN);
-        own->checks_reads = true;
         own->attempt = attempt;
         own->begun_ms = msy_node_mono_ms(own->work.node);
     }

@@ -81,10 +81,31 @@ meshsync_status meshsync_txn_snapshot(meshsync_txn *txn, meshsync_snapshot **sna
     if (status == MESHSYNC_OK) {
         status = msy_snapshot_check(&txn->snapshot, error);
     }
+    status = status == MESHSYNC_OK ? msy_txn_record_reads(txn, error) : status;
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)txn->snapshot.handle;
     }
     return txn_release(txn, status);
+}
+
+meshsync_status meshsync_txn_pause_reads(meshsync_txn *txn, meshsync_error *error)
+{
+    const meshsync_status status = txn_acquire(txn, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    txn->reads_paused += 1;
+    msy_txn_route_reads(txn);
+    return txn_release(txn, MESHSYNC_OK);
+}
+
+void meshsync_txn_resume_reads(meshsync_txn *txn)
+{
+    if (txn != NULL && txn_acquire(txn, &txn, NULL) == MESHSYNC_OK) {
+        txn->reads_paused -= txn->reads_paused > 0 ? 1 : 0;
+        msy_txn_route_reads(txn);
+        (void)txn_release(txn, MESHSYNC_OK);
+    }
 }
 
 /* ---- Intents ---- */

@@ -110,7 +110,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
         msy_buf_init(&txn->value, &node->alloc, MESHSYNC_VALUE_BYTES_MAX + 16);
         /* One byte more than the limit, so that oversized metadata is detected. */
         msy_buf_init(&txn->meta, &node->alloc, MSY_CHANGE_META_BYTES_MAX + 1);
-        msy_buf_init(&txn->checks, &node->alloc, SIZE_MAX / 2); /* Reads and writes bound it. */
+        msy_buf_init(&txn->checks, &node->alloc, SIZE_MAX / 2); /* The read set bounds it. */
         txn->owned.release = txn_free;
         msy_node_own(node, &txn->owned);
     }
@@ -130,7 +130,8 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->ttl_applied = false;
     txn->ttl_missed = false;
     txn->unchecked = false;
-    txn->checks_reads = false;
+    txn->reads_paused = 0;
+    txn->attempt = 0;
     msy_exclusive_release(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;
@@ -352,6 +353,9 @@ meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
     }
     if (txn->has_snapshot && txn->snapshot.open) {
         status = msy_overlay_apply(&txn->snapshot.view, intent, &txn->over_index, error);
+        if (txn->reads != NULL) {
+            msy_reads_note_write(txn->reads, intent);
+        }
     }
     if (status != MESHSYNC_OK) {
         request->bytes.len = len_before;
@@ -391,32 +395,55 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error)
         atomic_store(&txn->owned.pinned_ms, txn->snapshot.opened_ms);
         status = txn_replay(txn, error);
     }
-    if (status == MESHSYNC_OK && txn->checks_reads) {
-        txn->snapshot.view.reads = txn->reads = msy_reads_new(&txn->work.node->alloc);
-        status = txn->reads != NULL ? msy_history_last_lsn(txn->snapshot.txn, &txn->reads->lsn)
-                                    : MESHSYNC_E_NO_MEMORY;
-    }
     if (status != MESHSYNC_OK) {
         txn_drop_overlay(txn);
     }
     return status;
 }
 
+/* ---- Reads ---- */
+
+/* A caller that retries sees no failure, and a retry is better than a failed write condition. */
+void msy_txn_route_reads(meshsync_txn *txn)
+{
+    txn->snapshot.view.reads = txn->reads_paused == 0 || txn->attempt != 0 ? txn->reads : NULL;
+}
+
+meshsync_status msy_txn_record_reads(meshsync_txn *txn, meshsync_error *error)
+{
+    struct msy_intent intent;
+    if (txn->reads != NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_reads_new(&txn->snapshot.view, &txn->reads);
+    if (status != MESHSYNC_OK) {
+        return msy_fail(error, status, "reading in a transaction: %s", meshsync_strerror(status));
+    }
+    for (size_t at = 0; msy_request_next(&txn->work.request, &at, &intent);) {
+        msy_reads_note_write(txn->reads, &intent);
+    }
+    msy_txn_route_reads(txn);
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_txn_end_reads(meshsync_txn *txn, meshsync_error *error)
 {
     struct msy_buf *checks = &txn->checks;
-    if (txn->reads == NULL) {
+    /* Without writes, the transaction has simply taken place at its snapshot. */
+    if (txn->reads == NULL || txn->work.request.intents_count == 0) {
         return MESHSYNC_OK;
     }
     msy_snapshot_unpin(&txn->snapshot); /* Open scans record how far they got. */
     const size_t start = msy_buf_begin(checks);
     (void)msy_buf_append_be64(checks, txn->reads->lsn);
+    (void)msy_buf_append_be64(checks, txn->reads->rewrites);
     (void)msy_buf_append_be64(checks, txn->attempt);
-    (void)msy_buf_append_be64(checks, msy_node_mono_ms(txn->work.node) - txn->begun_ms);
+    (void)msy_buf_append_be64(
+        checks, txn->attempt != 0 ? msy_node_mono_ms(txn->work.node) - txn->begun_ms : 0);
     meshsync_status status = msy_buf_end(checks, start);
     const size_t head_len = checks->len;
     if (status == MESHSYNC_OK) {
-        status = msy_reads_select(txn->reads, &txn->work.request, checks);
+        status = msy_reads_write_spans(txn->reads, checks);
     }
     if (checks->len == head_len) {
         msy_buf_reset(checks);

@@ -66,11 +66,11 @@ struct meshsync_txn {
     bool has_rules;              /* From the cache entry that msy_txn_type() used last. */
     bool unchecked;              /* Set by meshsync_txn_use_rules(). */
     struct msy_view *rules_view; /* Owned, or NULL. Holds the rules that writes are checked with. */
-    bool checks_reads;           /* True for a checked transaction. */
-    uint64_t attempt;            /* From meshsync_txn_begin_checked(). */
-    uint64_t begun_ms;           /* Set only for a checked transaction. */
-    struct msy_read_set *reads;  /* Owned. NULL unless a checked transaction has a snapshot. */
-    struct msy_buf checks;       /* Filled by msy_txn_end_reads(). */
+    uint32_t reads_paused;       /* The depth of meshsync_txn_pause_reads(). */
+    uint64_t attempt;  /* From meshsync_txn_begin_checked(). 0 unless the caller retries. */
+    uint64_t begun_ms; /* Set only with `attempt`. */
+    struct msy_read_set *reads; /* Owned. NULL until the caller gets the snapshot. */
+    struct msy_buf checks;      /* Filled by msy_txn_end_reads(). */
 };
 
 meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **txn, meshsync_error *error);
@@ -84,6 +84,10 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
 meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
                             meshsync_error *error);
 meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);
+/* Starts to record the reads through the open snapshot, unless that has been done. */
+meshsync_status msy_txn_record_reads(meshsync_txn *txn, meshsync_error *error);
+/* Applies txn->reads_paused to the snapshot. */
+void msy_txn_route_reads(meshsync_txn *txn);
 /* Encodes value as msgpack. The payload is valid until the next call. */
 meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
                                meshsync_bytes *payload, meshsync_error *error);
@@ -97,7 +101,7 @@ meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *linea
                                 meshsync_error *error);
 /* Appends the canonical form of a msgpack value to out. Fails with E_INVALID if it is malformed. */
 meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error);
-/* Closes the snapshot of a checked transaction, and turns its reads into checks for the commit. */
+/* Closes the snapshot of a transaction, and turns its reads into checks for the commit. */
 meshsync_status msy_txn_end_reads(meshsync_txn *txn, meshsync_error *error);
 /* Prepares the transaction for commit: invalidates its handle and fills in the event for the writer
  * thread. If the transaction has more than one write, the change is flagged as an explicit

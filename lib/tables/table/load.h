@@ -125,6 +125,9 @@ meshsync_status msy_load_example(struct msy_load *load, uint32_t i,
                                  const struct msy_arrow_field **field);
 /* Gives the form the dictionaries of a checked batch (load_form.c). */
 meshsync_status msy_load_define(struct msy_load *load, const struct ArrowArray *batch);
+/* A load only writes, so the commit must not check what it reads through load->snapshot. */
+struct msy_read_set *msy_load_pause_reads(const struct msy_load *load);
+void msy_load_resume_reads(const struct msy_load *load, struct msy_read_set *reads);
 /* Chooses load->key_stem while load->snapshot is open, and appends a row's generated key to
  * load->key (load_keys.c). */
 meshsync_status msy_load_choose_stem(struct msy_load *load, const char *table);

@@ -2,6 +2,7 @@
 /* Generates keys for input without a key column: the time of the load in milliseconds, 75 random
  * bits and the row's position, as 32 digits in base 32. Nodes need not coordinate. */
 #include "node/node.h"
+#include "state/read_set.h"
 #include "table/load.h"
 
 enum { KEYS_TIME_DIGITS = 9, KEYS_POSITION_DIGITS = 8, KEYS_DIGIT_BITS = 5, KEYS_BASE = 32 };
@@ -31,6 +32,20 @@ static uint64_t keys_time(meshsync_bytes path)
     return time_ms;
 }
 
+struct msy_read_set *msy_load_pause_reads(const struct msy_load *load)
+{
+    meshsync_snapshot *snapshot = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
+    return snapshot != NULL ? msy_reads_pause(&snapshot->view) : NULL;
+}
+
+void msy_load_resume_reads(const struct msy_load *load, struct msy_read_set *reads)
+{
+    if (reads != NULL) {
+        meshsync_snapshot *snapshot = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
+        snapshot->view.reads = reads;
+    }
+}
+
 meshsync_status msy_load_choose_stem(struct msy_load *load, const char *table)
 {
     meshsync_node *node = load->space->node;
@@ -42,12 +57,14 @@ meshsync_status msy_load_choose_stem(struct msy_load *load, const char *table)
     meshsync_scan *scan = NULL;
     meshsync_entry entry = {.kind = 0};
     keys_format(now_ms + KEYS_SKEW_MS_MAX, stem, KEYS_TIME_DIGITS);
+    struct msy_read_set *reads = msy_load_pause_reads(load);
     meshsync_status status =
         meshsync_scan_open(load->snapshot, table, &latest, &scan, &load->error);
     status = status == MESHSYNC_OK ? meshsync_scan_next(scan, &entry, &load->error) : status;
     status = entry.value.reserved == MESHSYNC_MERGE_MISSING ? MESHSYNC_OK : status;
     const uint64_t last_ms = status == MESHSYNC_OK ? keys_time(entry.key) : 0;
     meshsync_scan_close(scan);
+    msy_load_resume_reads(load, reads);
     node->entropy.fill(node->entropy.user, stem, sizeof load->key_stem);
     for (size_t i = KEYS_TIME_DIGITS; i < sizeof load->key_stem; i++) {
         stem[i] = keys_digits[(uint8_t)stem[i] % KEYS_BASE];

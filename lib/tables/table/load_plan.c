@@ -313,11 +313,13 @@ static bool plan_has_rows(struct msy_load *load, const char *table)
 {
     meshsync_scan *scan = NULL;
     meshsync_entry entry = {.kind = 0};
+    struct msy_read_set *reads = msy_load_pause_reads(load);
     const bool found =
         meshsync_scan_open(load->snapshot, table, NULL, &scan, NULL) == MESHSYNC_OK &&
         (meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK ||
          entry.value.reserved == MESHSYNC_MERGE_MISSING);
     meshsync_scan_close(scan);
+    msy_load_resume_reads(load, reads);
     return found;
 }
 

@@ -70,7 +70,12 @@ bool source_clear(struct source_writer *writer, meshsync_txn *txn, bool *done)
     if (keys == NULL) {
         return source_error(writer, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    const meshsync_status status = clear_list(writer->target, txn, keys, &used, &error);
+    /* A check of the whole range would lose to a busy writer forever. */
+    meshsync_status status = meshsync_txn_pause_reads(txn, &error);
+    if (status == MESHSYNC_OK) {
+        status = clear_list(writer->target, txn, keys, &used, &error);
+        meshsync_txn_resume_reads(txn);
+    }
     *done = status == MESHSYNC_E_END;
     bool good =
         *done || (row_check(&writer->error, status, &error) && clear_check_guard(writer, name));

@@ -122,8 +122,9 @@ bool source_settle(struct source *source)
     if (source->result.status != MESHSYNC_E_CONFLICT) {
         return source_recover(source, &source->result);
     }
-    /* A serial commit resolves the conflicts of rows by itself, so the record has then changed. */
-    const bool again = !source->serial;
+    /* A serial commit resolves the conflicts of rows by itself, so the record has then changed,
+     * unless another writer has changed a value that the batch read. */
+    const bool again = !source->serial || source->result.reason == MESHSYNC_REASON_STALE_READ;
     source->serial = true;
     return again;
 }

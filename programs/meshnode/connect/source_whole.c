@@ -23,9 +23,14 @@ static bool whole_counter(struct source_writer *writer, meshsync_txn *txn, const
     if (problem != NULL) {
         return row_fail(&writer->error, "value", problem);
     }
-    meshsync_status status = meshsync_txn_snapshot(txn, &view, &error);
-    meshsync_snapshot_release(view);
-    status = status == MESHSYNC_OK ? meshsync_get(view, name, &path, &entry, &error) : status;
+    /* An increment that arrives meanwhile simply adds to the new total. */
+    meshsync_status status = meshsync_txn_pause_reads(txn, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_snapshot(txn, &view, &error);
+        meshsync_snapshot_release(view);
+        status = status == MESHSYNC_OK ? meshsync_get(view, name, &path, &entry, &error) : status;
+        meshsync_txn_resume_reads(txn);
+    }
     const uint64_t delta = (uint64_t)wanted.value.integer -
                            (status == MESHSYNC_OK ? (uint64_t)entry.value.integer : 0);
     if (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && delta != 0)) {

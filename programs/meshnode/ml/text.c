@@ -77,6 +77,8 @@ static meshsync_status edit_commit(struct edit *edit, meshsync_space *space,
         if (status == MESHSYNC_OK) {
             status = meshsync_txn_explain(txn, &options.lineage, &edit->error);
         }
+        /* The edit's conditions suffice. Checked reads would lose to every append. */
+        status = status == MESHSYNC_OK ? meshsync_txn_pause_reads(txn, &edit->error) : status;
         status = status == MESHSYNC_OK ? edit->apply(edit, txn) : status;
         if (status != MESHSYNC_OK) {
             meshsync_txn_abort(txn);

@@ -69,7 +69,7 @@ static meshsync::result<void> add_one(meshsync::transaction &txn)
 static void test_transact(meshsync::space &home)
 {
     CHECK(home.transact(add_one).missing() && home.put("notes", "sum", 0));
-    auto late = home.begin_checked();
+    auto late = home.begin();
     CHECK(add_one(*late));
     const auto from_c = [](void *, meshsync_txn *txn, meshsync_error *error) {
         const meshsync::path where("sum");

@@ -28,8 +28,6 @@ static meshsync_status go_meshsync_collection_ensure(uintptr_t space_, char * co
 { return meshsync_collection_ensure((meshsync_space *)space_, (const char *)collection_, type_, view_, (const char *)merge_name_, merge_version_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_collection_at(uintptr_t space_, uint32_t index_, char * info_, char * error_)
 { return meshsync_collection_at((meshsync_space *)space_, index_, (meshsync_collection_info *)info_, (meshsync_error *)error_); }
-static meshsync_status go_meshsync_txn_begin(uintptr_t space_, char * txn_, char * error_)
-{ return meshsync_txn_begin((meshsync_space *)space_, (meshsync_txn **)txn_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_txn_begin_checked(uintptr_t space_, uint64_t attempt_, char * txn_, char * error_)
 { return meshsync_txn_begin_checked((meshsync_space *)space_, attempt_, (meshsync_txn **)txn_, (meshsync_error *)error_); }
 static uint64_t go_meshsync_txn_retry_for(uint64_t attempt_, int32_t reason_)
@@ -1246,10 +1244,6 @@ func (c *Call) CollectionAt(space_ Space, index_ uint32, info_ *CollectionInfo) 
 		info_.Size = 240
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_collection_at(C.uintptr_t(space_), C.uint32_t(index_), (*C.char)(unsafe.Pointer(info_)), (*C.char)(unsafe.Pointer(&c.failure)))))
-}
-
-func (c *Call) TxnBegin(space_ Space, txn_ *Txn) bool {
-	return c.OK() && c.check(int32(C.go_meshsync_txn_begin(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(txn_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) TxnBeginChecked(space_ Space, attempt_ uint64, txn_ *Txn) bool {

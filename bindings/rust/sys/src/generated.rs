@@ -4050,13 +4050,13 @@ unsafe extern "C" {
     pub fn meshsync_space_verify(space: *mut meshsync_space, report: *mut meshsync_verify_report, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_space_verify(), but with a progress callback.
     pub fn meshsync_space_verify_watched(space: *mut meshsync_space, progress: meshsync_progress_fn, user: *mut c_void, report: *mut meshsync_verify_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Begin a transaction on the current state of a space. Its commit overwrites whatever was written meanwhile, so use meshsync_transact() or meshsync_txn_begin_checked() to read and then write.
+    /// Begin a transaction. It takes no lock. If it reads through meshsync_txn_snapshot() and also writes, its commit fails with MESHSYNC_E_CONFLICT if a change from this node or a peer has touched anything that it read. meshsync_transact() retries then. See docs/guides/transactions.md.
     pub fn meshsync_txn_begin(space: *mut meshsync_space, txn: *mut *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
-    /// Begin a checked transaction, which loses no update of another thread or process of this node. It takes no lock. Its commit fails with MESHSYNC_E_CONFLICT if another local commit has changed a key that the transaction both read, through meshsync_txn_snapshot(), and wrote. Changes from peers do not fail it. See docs/guides/transactions.md.
+    /// Like meshsync_txn_begin(), for a caller that retries with meshsync_txn_retry_for().
     pub fn meshsync_txn_begin_checked(space: *mut meshsync_space, attempt: u64, txn: *mut *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
-    /// Call a function in a checked transaction and commit it. If another local commit got in between, call it again in a new transaction. A call that keeps losing gets precedence over other calls.
+    /// Call a function in a transaction and commit it. If a change has touched what the function read, call it again in a new transaction. A call that keeps losing gets precedence over other calls.
     pub fn meshsync_transact(space: *mut meshsync_space, options: *const meshsync_commit_options, callback: meshsync_transact_fn, user: *mut c_void, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Decide whether to repeat a checked transaction, and back off if so. This is the step between the attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0 if the failure is final.
+    /// Decide whether to repeat a transaction, and back off if so. This is the step between the attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0 if the failure is final.
     pub fn meshsync_txn_retry_for(attempt: u64, reason: i32) -> u64;
     /// Like meshsync_txn_retry_for(), for a caller that has kept only the message of the error.
     pub fn meshsync_txn_retry(attempt: u64, message: *const c_char) -> u64;
@@ -4078,8 +4078,12 @@ unsafe extern "C" {
     pub fn meshsync_txn_set_due(txn: *mut meshsync_txn, due_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Attach a lineage to a transaction, replacing any earlier one. A commit with a lineage gets its own change instead of sharing one with concurrent commits. This reduces throughput somewhat when many threads commit.
     pub fn meshsync_txn_explain(txn: *mut meshsync_txn, lineage: *const meshsync_lineage, error: *mut meshsync_error) -> meshsync_status;
-    /// Get a snapshot that includes the transaction's uncommitted writes, even those made after this call. Read it with the functions in read.h. The transaction owns the snapshot, so do not close it.
+    /// Get a snapshot that includes the transaction's uncommitted writes, even those made after this call. Read it with the functions in read.h. The transaction owns the snapshot, so do not close it. The commit checks that nothing that was read through it has changed.
     pub fn meshsync_txn_snapshot(txn: *mut meshsync_txn, snapshot: *mut *mut meshsync_snapshot, error: *mut meshsync_error) -> meshsync_status;
+    /// Exempt the following reads from the commit's check, until meshsync_txn_resume_reads(). This is for code that reads only to carry out a write, and guards that write with conditions, as an edit of a list does. Its caller only writes, and so expects no conflict. Calls can be nested. They have no effect in a transaction that is retried, such as one of meshsync_transact().
+    pub fn meshsync_txn_pause_reads(txn: *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
+    /// End the last successful meshsync_txn_pause_reads().
+    pub fn meshsync_txn_resume_reads(txn: *mut meshsync_txn);
     /// Commit a transaction. The transaction ends whether or not the commit succeeds. If no other write is in progress, the commit runs on the calling thread, which needs 128 KiB of stack.
     pub fn meshsync_txn_commit(txn: *mut meshsync_txn, options: *const meshsync_commit_options, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Start a commit without waiting for its result. Many commits may be in progress at once. The transaction ends whether or not this call succeeds. is called exactly once if this call returns MESHSYNC_OK, and never otherwise.
