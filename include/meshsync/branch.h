@@ -67,7 +67,10 @@ typedef struct meshsync_branch_merge_options {
     const char *why;                      /**< The reason that the commits record, or NULL. */
     meshsync_branch_conflict_fn conflict; /**< Receives each conflict before any write, or NULL. */
     meshsync_interrupt_fn interrupt;      /**< Can cancel the call, or NULL. */
-    void *user;                           /**< Passed to both functions. */
+    void *user;                           /**< Passed to all three functions. */
+    meshsync_branch_conflict_fn cell; /**< Receives the key and the column's name of each cell that
+                                           conflicts, just before `conflict` receives its row or
+                                           field. It may be NULL. Since 0.6. */
 } meshsync_branch_merge_options;
 
 /** The result of a merge. It counts keys, map fields and set elements. */
@@ -77,14 +80,15 @@ typedef struct meshsync_branch_report {
     uint64_t skipped;       /**< Changes that the target already has, or that have no effect. */
     uint64_t conflicts;     /**< Paths that both sides changed differently. */
     meshsync_token version; /**< The last commit of values, or an empty token if there was none. */
-    uint64_t hidden; /**< Written rows whose conflict in the target hid an edit, which the merge
-                          discards. Since 0.5. */
+    uint64_t hidden;        /**< Always 0. Since 0.5. */
 } meshsync_branch_report;
 
 /**
  * Apply the changes of a branch to its target, with its changes of columns. The target keeps
- * its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are
- * checked before the first write. The merged state of the branch is the base of the next merge.
+ * its rules and policy. Rows merge cell by cell, with the concurrent edits on each side. A new
+ * value in a column that the other side has dropped is a conflict. Conflicts, types, rules and the
+ * delete guard are checked before the first write. The merged state of the branch is the base of
+ * the next merge.
  *
  * @param[in]  options  The options, or NULL.
  * @param[out] report   Also written if the merge fails.
@@ -95,8 +99,9 @@ typedef struct meshsync_branch_report {
  * @retval MESHSYNC_E_NOT_FOUND  The branch or its target does not exist.
  * @retval MESHSYNC_E_TYPE       The columns or keys do not agree, or the branch has counters.
  * @retval MESHSYNC_E_REFUSED    A value breaks the target's rules, this device lacks a right, the
- *     delete guard refused, or an undo or a drop emptied the branch. `mass` overrides the last two.
- * @threads Any. Blocks on the disk, for a time that grows with the writes since the copy.
+ *     preferred side has new values in a column that the other has dropped, the delete guard
+ *     refused, or an undo or a drop emptied the branch. `mass` overrides the last two.
+ * @threads Any. Blocks on the disk, and reads all keys of both sides.
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_branch_merge(
@@ -124,18 +129,28 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_conflicts_merge(
     meshsync_branch_report *report, meshsync_error *error);
 
 /**
- * Delete a branch with its rules and its tag, whether or not it is complete or merged.
+ * Delete a branch with its rules and its tag, if it is incomplete or has nothing left to merge.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no branch of this name.
  * @retval MESHSYNC_E_STATE      The branch has a branch of its own.
- * @retval MESHSYNC_E_REFUSED    This device may not delete and tag.
+ * @retval MESHSYNC_E_REFUSED    This device may not delete and tag, or, with
+ *     MESHSYNC_REASON_ONLY_COPY, the branch has unmerged changes.
  * @threads Any. Blocks on the disk.
  * @since 0.3
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_branch_delete(meshsync_space *space,
                                                                        const char *name,
                                                                        meshsync_error *error);
+
+/**
+ * Like meshsync_branch_delete(), but also deletes unmerged changes.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_branch_delete_anyway(meshsync_space *space, const char *name, meshsync_error *error);
 
 /** A branch. */
 typedef struct meshsync_branch {

@@ -56,8 +56,8 @@ typedef struct meshsync_column_name {
     const char *stored;  /**< Its first name, which stored rows and earlier releases use. */
 } meshsync_column_name;
 
-/** The names under which a handle reads renamed and dropped columns. It can always write the names
- * that it declares. */
+/** The names under which a handle reads renamed and dropped columns. It can write the former names
+ * that it declares, but no value to a dropped column, except with MESHSYNC_NAMING_STORED. */
 typedef enum meshsync_naming {
     MESHSYNC_NAMING_DECLARED = 0, /**< The declared name, even of a dropped column, or else the
                                        current one. A program thus keeps its own schema. */

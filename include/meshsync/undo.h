@@ -63,10 +63,9 @@ typedef struct meshsync_undo_report {
                                  nothing was written. */
     uint64_t files_missing; /**< Number of restored files whose bytes are not on this node. They
                                  can be read only if a peer still has them. @since 0.3 */
-    char warning[512];      /**< Warns if the undo reverts writes of a connector's source. It
-                                 also reports values that stay because a merge of conflicts copied
-                                 them, and names the remedy. Without a report that has this member,
-                                 the warning goes to the node's log. @since 0.5 */
+    char warning[512];      /**< Warns if the undo reverts writes of a connector's source. Without
+                                 a report that has this member, the warning goes to the node's log.
+                                 @since 0.5 */
 } meshsync_undo_report;
 
 /**

@@ -38,7 +38,13 @@ def branches(case, space):
     checks.that("why: tidy" in run("history", space, "rows", "2").out, "its reason is recorded")
     answer = run("erase", space, "rows", "1", "--only-here")
     checks.that('"b" is a branch of "rows"' in answer.err, "erase names the branch", answer)
-    run("branch", space, "b", "--delete")
+    run("put", space, "b", "5", '{"n":2}', "--json-value")
+    run("put", space, "rows", "5", '{"n":3}', "--json-value")
+    checks.equal(run("merge", space, "b").out.splitlines()[0], "conflict: 5 (n)", "its cell")
+    checks.equal(case.node.json("merge", space, "b").out.splitlines()[0],
+                 '{"conflict":["5"],"columns":["n"]}', "its cell as JSON")
+    case.fails(5, "MESHSYNC_E_REFUSED", "branch", space, "b", "--delete", says="--mass")
+    run("branch", space, "b", "--delete", "--mass")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "merge", space, "b", says="not a branch")
 
 

@@ -377,7 +377,8 @@ COMMANDS = {
         "upstream": Option(shown_by="tests/e2e/cli_history.py")}, hides=(
             ("since", "downstream"), ("downstream", "since"))),
     "branch": Command("branch s r copy", probe="export s copy", options={
-        "from": AT, "delete": Option(base="branch versions b", probe="branch versions")}),
+        "from": AT, "delete": Option(base="branch versions b", probe="branch versions"),
+        "mass": Option(shown_by=VERSIONS, alone=True)}),
     "merge": Command("merge versions b", {
         "prefer": Option("branch", "target", "both", shown_by=VERSIONS), "dry-run": FLAG,
         "why": Option("a", "b", "\udcff", probe="history versions r k"),

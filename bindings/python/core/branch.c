@@ -7,24 +7,27 @@
 struct branch_call {
     PyThreadState *state;
     struct core_table *table; /* Converts the keys of conflicts. */
-    PyObject *conflicts;
+    PyObject *conflicts, *cells;
 };
 
-/* branch(space, source, name, version). A source of None deletes the branch. */
+/* branch(space, source, name, version, mass). A source of None deletes the branch. */
 static PyObject *branch_write(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *source = NULL, *name = NULL;
     meshsync_branch_options options = {.size = sizeof options, .interrupt = core_signal_poll};
     meshsync_error error = {.status = 0};
+    int mass = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!zsz", core.space, &space, &source, &name, &options.version) ||
+    if (!PyArg_ParseTuple(args, "O!zsz|p", core.space, &space, &source, &name, &options.version,
+                          &mass) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
         source != NULL ? meshsync_branch_create(space->handle, source, name, &options, &error)
+        : mass         ? meshsync_branch_delete_anyway(space->handle, name, &error)
                        : meshsync_branch_delete(space->handle, name, &error);
     core_acquire_gil(space->node, state);
     if (status != MESHSYNC_OK) {
@@ -44,8 +47,20 @@ static int32_t branch_collect(void *user, const meshsync_path *path)
     return failed;
 }
 
+static int32_t branch_collect_cell(void *user, const meshsync_path *path)
+{
+    struct branch_call *call = user;
+    PyEval_RestoreThread(call->state);
+    PyObject *key = core_path_unpack(call->table, &(meshsync_path){path->parts, 1});
+    PyObject *cell = key != NULL ? Py_BuildValue("NN", key, core_text(path->parts[1])) : NULL;
+    const int failed = cell == NULL || PyList_Append(call->cells, cell) != 0;
+    Py_XDECREF(cell);
+    call->state = PyEval_SaveThread();
+    return failed;
+}
+
 /* branch_merge(table, prefer, dry_run, mass, why, conflicts, siblings) -> (changes, skipped,
- * version, hidden). Conflicts are appended to the list, and raise no exception. With `siblings`,
+ * version, cells). Conflicts are appended to the list, and raise no exception. With `siblings`,
  * this merges the table's own concurrent rows. */
 static PyObject *branch_merge(PyObject *module, PyObject *args)
 {
@@ -55,14 +70,15 @@ static PyObject *branch_merge(PyObject *module, PyObject *args)
     meshsync_branch_merge_options options = {.size = sizeof options,
                                              .conflict = branch_collect,
                                              .interrupt = core_signal_poll,
-                                             .user = &call};
+                                             .user = &call,
+                                             .cell = branch_collect_cell};
     meshsync_branch_report report = {.size = sizeof report};
     meshsync_error error = {.status = 0};
     (void)module;
     if (!PyArg_ParseTuple(args, "O!ippzO!|p", core.table, &call.table, &options.prefer,
                           &options.dry_run, &mass, &options.why, &PyList_Type, &call.conflicts,
                           &siblings) ||
-        core_check(call.table->space->node) != 0) {
+        core_check(call.table->space->node) != 0 || (call.cells = PyList_New(0)) == NULL) {
         return NULL;
     }
     struct core_space *space = call.table->space;
@@ -73,12 +89,12 @@ static PyObject *branch_merge(PyObject *module, PyObject *args)
         space->handle, call.table->name, &options, &report, &error);
     core_acquire_gil(space->node, call.state);
     if (status != MESHSYNC_OK && (status != MESHSYNC_E_CONFLICT || report.conflicts == 0)) {
+        Py_DECREF(call.cells);
         return PyErr_Occurred() ? NULL : core_raise(status, &error);
     }
     meshsync_token_format(&report.version, version);
-    return Py_BuildValue("KKsK", (unsigned long long)report.changes,
-                         (unsigned long long)report.skipped, version,
-                         (unsigned long long)report.hidden);
+    return Py_BuildValue("KKsN", (unsigned long long)report.changes,
+                         (unsigned long long)report.skipped, version, call.cells);
 }
 
 /* branches(space, related) -> [(name, source, complete), ...] */

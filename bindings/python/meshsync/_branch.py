@@ -3,16 +3,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from . import _core
 from ._arguments import flag, text
-from ._errors import Conflict, Invalid, WrongState
-from ._escape import escaped
+from ._errors import Conflict, Invalid, Reason, Refused, WrongState
 from ._history import converter, version_or_none
-from ._log import logger
-from ._messages import counted
 from ._space_base import SpaceBase
 
 _PREFERENCES = (None, "branch", "target")
@@ -28,9 +26,7 @@ class Branch(NamedTuple):
     """False while the branch is being created or deleted, or if that was interrupted."""
 
 
-class Merged(NamedTuple):
-    """The result of Space.merge() or Table.merge_conflicts(), in keys, fields and set elements."""
-
+class _MergedFields(NamedTuple):
     changes: int
     """The number of changes to apply, apart from conflicts."""
     skipped: int
@@ -39,6 +35,21 @@ class Merged(NamedTuple):
     """The keys that both sides changed differently. A field is a tuple that starts with its key."""
     version: str
     """The version of the last commit, or "" if no value was written."""
+
+
+class Merged(_MergedFields):
+    """The result of Space.merge() or Table.merge_conflicts(), in keys, fields and set elements.
+
+    It unpacks into the four fields from `changes` to `version`.
+    """
+
+    cells: Sequence[tuple[Any, str]] = ()
+    """The key and the column of each cell that conflicts in the merge of a branch."""
+
+
+def _describe(conflict: Any, cells: list[tuple[Any, str]]) -> str:
+    columns = ", ".join(repr(column) for key, column in cells if key == conflict)
+    return f"{conflict!r} (in {columns})" if columns else repr(conflict)
 
 
 class BranchMixin(SpaceBase):
@@ -77,28 +88,37 @@ class BranchMixin(SpaceBase):
         if prefer not in _PREFERENCES:
             raise Invalid(f"prefer must be 'branch' or 'target', not {prefer!r}")
         conflicts: list[Any] = []
-        changes, skipped, version, hidden = _core.branch_merge(
+        changes, skipped, version, cells = _core.branch_merge(
             converter(self, self._branch_name(name)), _PREFERENCES.index(prefer),
             flag("dry_run", dry_run), flag("mass", mass),
             None if why is None else text("why", why), conflicts)
         if conflicts and prefer is None and not dry_run:
-            shown = ", ".join(map(repr, conflicts[:_CONFLICTS_SHOWN]))
+            shown = ", ".join(_describe(one, cells) for one in conflicts[:_CONFLICTS_SHOWN])
             if len(conflicts) > _CONFLICTS_SHOWN:
                 shown += f" and {len(conflicts) - _CONFLICTS_SHOWN:,} more (see dry_run=True)"
             raise Conflict(f"{name!r} and its target both changed {shown}, so nothing was written: "
                            "make the values equal, or pass prefer='branch' or prefer='target'")
-        if hidden:
-            remedy = ("call merge_conflicts() on it first" if dry_run else
-                      "copy them from the history of those rows")
-            logger.warning("%s", escaped(
-                f"merging {name!r} discards the edits that conflicts hid in "
-                f"{counted(hidden, 'row')} of its target; to keep them, {remedy}"))
-        return Merged(changes, skipped, conflicts, version)
+        merged = Merged(changes, skipped, conflicts, version)
+        merged.cells = cells
+        return merged
 
     def branches(self) -> list[Branch]:
         """List the branches of the space, sorted by name."""
         return sorted(Branch(*one) for one in _core.branches(self, None))
 
-    def delete_branch(self, name: str) -> None:
-        """Delete a branch with its rows, whether or not it was merged."""
-        _core.branch(self, None, self._branch_name(name), None)
+    def delete_branch(self, name: str, *, mass: bool = False) -> None:
+        """Delete a branch with its rows.
+
+        Args:
+            name: The name of the branch.
+            mass: Delete it even if it has unmerged changes.
+
+        Raises:
+            Refused: The branch has unmerged changes.
+        """
+        try:
+            _core.branch(self, None, self._branch_name(name), None, flag("mass", mass))
+        except Refused as error:
+            if error.reason == Reason.ONLY_COPY:
+                error.args = (f"{error.args[0]}, or pass mass=True to lose its changes",)
+            raise

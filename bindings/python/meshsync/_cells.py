@@ -12,7 +12,6 @@ from fractions import Fraction
 from typing import Any, NamedTuple, NoReturn
 from uuid import UUID
 
-from ._arguments import warn
 from ._errors import Error, Invalid
 from ._escape import escaped
 from ._renames import Renames
@@ -71,7 +70,7 @@ class Described(NamedTuple):
     """The columns that have no values yet. The first values give them their type."""
     renames: Renames
     outdated: dict[str, bytes]
-    """The former names in the object's schema, with their types. It can still write them."""
+    """The former names in the object's schema, with their types. Renamed ones take values."""
     positions: tuple[str, ...]
     """The stored names of `known`, including the columns that others have dropped since."""
 
@@ -101,14 +100,13 @@ class Described(NamedTuple):
         found = {}
         for name, value in row.items():
             current = renames.current(name)
-            if current != name and (name not in self.outdated or current in row):
+            if current != name and (name not in self.outdated or current in row
+                                    or (current is None and value is not None)):
                 remedy = ("leave that name out" if current is None else
                           f"give its value only as {current!r}" if current in row else
                           f"use {current!r}")
                 raise Invalid(f"{renames.explain(table, name)}: {remedy}, or reuse the old name "
                               "with table.add_column()")
-            if current is None and value is not None:
-                warn(f"{renames.explain(table, name)}, so reads do not return its new values")
             found[name if current is None else current] = value
         return found, {**self.types, **self.outdated}
 

@@ -32,7 +32,7 @@ class History:
 
     def create(self):
         if "b" in self.model:
-            self.space.delete_branch("b")
+            self.space.delete_branch("b", mass=True)
         self.space.branch("t", "b")
         self.model.update(b=dict(self.model["t"]), base=dict(self.model["t"]), emptied=False)
         self.saved = []

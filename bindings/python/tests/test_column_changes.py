@@ -60,7 +60,7 @@ def test_concurrent_edits_survive_and_an_undo_brings_the_column_back(sites, exch
 
 
 @both_storages
-def test_an_old_schema_revives_nothing_but_can_still_write(space, by_column):
+def test_an_old_schema_revives_nothing_but_can_write_renamed_columns(space, by_column):
     running = fill(space, by_column)
     table = space.table("t")
     table.rename_column("label", "class")
@@ -69,11 +69,14 @@ def test_an_old_schema_revives_nothing_but_can_still_write(space, by_column):
         late = space.table("t", SCHEMA)
     assert ["renamed to 'class'" in str(one.message) for one in caught] == [True, False]
     for key, writer in enumerate((running, late), 4):
-        with pytest.warns(ms.ArgumentWarning, match="was dropped"):
+        with pytest.raises(ms.Invalid, match="was dropped"):
             writer[key] = ("hen", 7, 8)
+        writer[key] = ("hen", None, 8)
         assert writer[key] == table[key] == {"class": "hen", "n": 8}
-    late.load([{"id": 6, "label": "007", "old": 1, "n": 2}])
-    late.load(io.BytesIO(b"id,label,old\n7,8,9\n"), format="csv")
+    with pytest.raises(ms.Invalid, match="was dropped"):
+        late.load(io.BytesIO(b"id,label,old\n7,8,9\n"), format="csv")
+    late.load([{"id": 6, "label": "007", "old": None, "n": 2}])
+    late.load(io.BytesIO(b"id,label\n7,8\n"), format="csv")
     assert [table[key]["class"] for key in (6, 7)] == ["007", "8"]
     for name, cause in (("old", "dropped"), ("label", "renamed")):
         with pytest.raises(ms.Invalid, match=cause):
@@ -86,7 +89,7 @@ def test_an_old_schema_revives_nothing_but_can_still_write(space, by_column):
         space.table("t", {"label": str, "class": str})
     assert space.table("t").columns_kinds == (("class", "str"), ("n", "i8"))
     space.undo(dropped)
-    assert [table[key]["old"] for key in (4, 5, 6, 7)] == [7, 7, 1, 9]
+    assert [table[key]["old"] for key in (4, 5, 6, 7)] == [None] * 4
 
 
 def test_a_tuple_never_shifts_into_another_column(space):
@@ -211,7 +214,8 @@ def test_branches_follow(space, by_column):
     table.patch(1, {"m": 7, "old": 1})
     branch.patch(1, {"label": "hen", "old": 2})
     branch.drop_column("old")
-    assert not space.merge("b").conflicts and table[1] == {"class": "hen", "m": 7}
+    assert space.merge("b", prefer="branch").cells == [(1, "old")]
+    assert table[1] == {"class": "hen", "m": 7}
 
 
 def test_fields_are_addressed_by_their_current_names(sites, exchange):

@@ -84,7 +84,7 @@ def test_other_writes_around_a_drop_are_not_reported(sites, exchange, caplog):
     assert "was dropped while" not in caplog.text
 
 
-def test_a_branch_merge_keeps_the_hidden_edits_of_a_plain_table(sites, exchange, caplog):
+def test_a_branch_merge_keeps_the_hidden_edits_of_a_plain_table(sites, exchange):
     here, there, _ = sites.spaces
     table = here.table("t", dict.fromkeys("xyz", int))
     table.update(dict.fromkeys("kl", dict.fromkeys("xyz", 0)))
@@ -93,31 +93,20 @@ def test_a_branch_merge_keeps_the_hidden_edits_of_a_plain_table(sites, exchange,
     there.table("t").patch("k", {"y": 1})
     exchange(*sites.spaces)
     here.branch("t", "b")
-    here.table("b").patch("l", {"z": 1})
-    here.merge("b")
-    assert "discards" not in caplog.text
     here.table("b").patch("k", {"z": 1})
-    with pytest.raises(ms.Refused, match="merge_conflicts"):
-        here.merge("b")
-    here.merge("b", prefer="branch", dry_run=True)
-    assert "hid in 1 row of its target; to keep them, call merge_conflicts()" in caplog.text
-    here.merge("b", prefer="branch")
-    assert "hid in 1 row of its target; to keep them, copy them from the history" in caplog.text
-    assert {"x": 1, "y": 0, "z": 0} in [one.ops[0].value for one in table.history("k")]
+    here.merge("b")
+    assert table["k"] == {"x": 1, "y": 1, "z": 1}
 
 
-def test_an_undo_reports_the_values_that_a_merge_has_copied(sites, exchange):
+def test_an_undo_reverts_the_values_that_a_merge_has_copied(sites, exchange):
     a, b, _ = priced(sites, exchange)
     load = a.load([{"id": 1, "price": "bad"}, {"id": 2, "price": "bad"}])
     a.patch(2, {"o": 2})
     b.patch(1, {"o": 1})
     exchange(*sites.spaces)
-    merged = a.merge_conflicts()
-    with pytest.warns(ms.ArgumentWarning, match=f"merge of conflicts in commit {merged.version}"):
-        a.space.undo(load=load)
-    assert {"o": 0, "price": "1.5"} in [one.ops[0].value for one in a.history(1)]
-    a.patch(1, {"price": "1.5"})
-    assert a.space.undo(load=load).left == 2
+    a.merge_conflicts()
+    assert a.space.undo(load=load).left == 1  # The row that it inserted was edited since.
+    assert a[1] == {"o": 1, "price": "1.5"} and a[2] == {"o": 2, "price": "bad"}
 
 
 @pytest.mark.parametrize("listed", [False, True])

@@ -167,8 +167,5 @@ def test_a_branch_does_not_replace_a_hidden_edit(sites, exchange):
     edited(sites, exchange, 1, 1)
     here.branch("t", "b")
     here.table("b").patch(1, {"z": 1})
-    with pytest.raises(ms.Error, match="merge_conflicts"):
-        here.merge("b")
-    table.merge_conflicts()
     here.merge("b")
     assert table[1] == {"x": 1, "y": 1, "z": 1}

@@ -305,7 +305,7 @@ CALLS = {
     "Space.branch": lambda w: dict(source="t", name="b", at="v1"),
     "Space.merge": lambda w: dict(name=w.branch, prefer="branch", dry_run=False, mass=False,
                                   why="w"),
-    "Space.delete_branch": lambda w: dict(name=w.branch),
+    "Space.delete_branch": lambda w: dict(name=w.branch, mass=True),
     "Space.rollout": lambda w: dict(alias=w.alias, tag="v1", percent=10, devices=["*"],
                                     max_failures=2, abort=False),
     "Space.trial": lambda w: dict(alias=w.alias),

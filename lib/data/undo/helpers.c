@@ -191,6 +191,18 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
+meshsync_status msy_undo_order(struct msy_undo_path *at, struct msy_undo_dot dot,
+                               struct msy_sibling_order *order)
+{
+    const meshsync_status status = msy_undo_header(at, dot.lsn);
+    *order = (struct msy_sibling_order){.hlc = at->header->hlc,
+                                        .actor = at->header->actor,
+                                        .seq = at->header->seq,
+                                        .index = dot.index,
+                                        .hash_prefix = at->header_hash};
+    return status;
+}
+
 meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wrote)
 {
     meshsync_bytes text;

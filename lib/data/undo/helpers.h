@@ -34,6 +34,7 @@ struct msy_undo_path {
                                   encodes the path. */
     struct msy_leaf now, then; /* The current leaf, and the leaf without the undone changes. */
     struct msy_undo_effect effect;
+    struct msy_undo_row row;
     uint32_t request_begun;              /* Number of intents written for earlier paths. */
     uint8_t full_key[MSY_KEY_BYTES_MAX]; /* STATE table key at which the request became full. Valid
                                             only if full_len > 0. */
@@ -87,6 +88,9 @@ meshsync_status msy_undo_dot_add(struct msy_undo_path *at, struct msy_undo_dots 
 meshsync_status msy_undo_write(struct msy_undo_path *at, uint32_t kind, meshsync_bytes payload);
 /* Reads the header of a change into at->header. */
 meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
+/* Gets the key by which a value is sorted among its siblings. */
+meshsync_status msy_undo_order(struct msy_undo_path *at, struct msy_undo_dot dot,
+                               struct msy_sibling_order *order);
 /* Sets *follows if the change at `earlier` happened before the change at `later`. Neither LSN may
  * precede undo->from. */
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
@@ -113,6 +117,11 @@ meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, ms
                                 void *user);
 /* Calls msy_undo_ops_at() for each ancestor of the current path. */
 meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visit, void *user);
+
+/* Reads the versions of the current path into at->row, and traces their cells (row_history.c). */
+meshsync_status msy_undo_row_trace(struct msy_undo_path *at);
+/* Finds the position of a dot among those versions. */
+bool msy_undo_row_find(const struct msy_undo_path *at, struct msy_undo_dot dot, uint32_t *version);
 
 /* Writes the ops that undo values, set elements and markers at the current path
  * (restore_values.c). */

@@ -256,18 +256,6 @@ static meshsync_status values_blocked(struct msy_undo_path *at, const struct msy
 
 /* ---- Ordering siblings ---- */
 
-static meshsync_status values_sort_key(struct msy_undo_path *at, uint64_t lsn, uint32_t index,
-                                       struct msy_sibling_order *order)
-{
-    meshsync_status status = msy_undo_header(at, lsn);
-    *order = (struct msy_sibling_order){.hlc = at->header->hlc,
-                                        .actor = at->header->actor,
-                                        .seq = at->header->seq,
-                                        .index = index,
-                                        .hash_prefix = at->header_hash};
-    return status;
-}
-
 /* If *dot is a copy that an undo restored, replaces *dot with the dot of the original value. */
 static meshsync_status values_origin(struct msy_undo_path *at, struct msy_undo_dot *dot)
 {
@@ -325,12 +313,12 @@ static meshsync_status values_push(struct values *list, const struct msy_leaf_en
         list->count += status == MESHSYNC_OK ? 1 : 0;
         return status;
     }
-    status = values_sort_key(at, entry->lsn, entry->index, &item->stamp);
+    status = msy_undo_order(at, origin, &item->stamp);
     if (status == MESHSYNC_OK) {
         status = values_origin(at, &origin);
     }
     if (status == MESHSYNC_OK) {
-        status = values_sort_key(at, origin.lsn, origin.index, &item->order);
+        status = msy_undo_order(at, origin, &item->order);
     }
     list->count += status == MESHSYNC_OK ? 1 : 0;
     return status;
@@ -446,6 +434,30 @@ static meshsync_status values_gather_wanted(struct values *wanted)
     return status;
 }
 
+/* Takes the cells of undone writes out of the later rows that have copied them. */
+static meshsync_status values_revert_cells(struct values *wanted)
+{
+    struct msy_undo_path *at = wanted->at;
+    const struct msy_undo_row_hooks *rows = at->undo->rows;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; rows != NULL && i < wanted->count && status == MESHSYNC_OK; i++) {
+        struct values_item *item = &wanted->items[i];
+        const uint8_t *stored = item->payload.data;
+        uint32_t version = 0;
+        if (item->lsn < at->undo->from || !rows->is_row(item->payload)) {
+            continue;
+        }
+        status = at->row.count == 0 ? msy_undo_row_trace(at) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK &&
+            msy_undo_row_find(at, (struct msy_undo_dot){item->lsn, item->index}, &version)) {
+            status = rows->revert(&at->row, version, &item->payload);
+        }
+        item->back = item->back || item->payload.data != stored;
+    }
+    at->effect.lost = at->effect.lost || at->row.lost;
+    return status;
+}
+
 /* Collects the path's current values in `live`, and sets the `back` flag on each value to remove.
  * If an earlier undo already restored a value in `wanted`, the restored copy replaces that value in
  * `wanted`. */
@@ -469,7 +481,8 @@ static meshsync_status values_gather_live(struct values *live, struct values *wa
         }
         for (uint32_t k = 0; k < wanted->count && item->back && !live->alone; k++) {
             if (wanted->items[k].back &&
-                msy_sibling_compare(&wanted->items[k].order, &item->order) == 0) {
+                msy_sibling_compare(&wanted->items[k].order, &item->order) == 0 &&
+                msy_bytes_equal(wanted->items[k].payload, item->payload)) {
                 item->back = false;
                 wanted->items[k] = *item;
             }
@@ -485,6 +498,9 @@ static meshsync_status values_siblings(struct msy_undo_path *at)
     struct values live = {.at = at, .alone = alone};
     struct values wanted = {.at = at, .alone = alone};
     meshsync_status status = values_gather_wanted(&wanted);
+    if (status == MESHSYNC_OK) {
+        status = values_revert_cells(&wanted);
+    }
     if (status == MESHSYNC_OK) {
         status = values_gather_live(&live, &wanted);
     }

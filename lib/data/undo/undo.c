@@ -21,6 +21,9 @@ static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
     at->key = key;
     at->path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
     at->effect = (struct msy_undo_effect){.changed = false};
+    at->row.count = 0;
+    at->row.lost = false;
+    msy_arena_reset(&at->row.arena);
     if (number == at->collection) {
         return MESHSYNC_OK;
     }
@@ -308,6 +311,12 @@ static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo 
     at->alloc = undo->alloc;
     at->txn = txn;
     at->request = request;
+    at->row = (struct msy_undo_row){.user = undo->rows_user,
+                                    .txn = txn,
+                                    .space = undo->space,
+                                    .table = at->schema.name,
+                                    .now_ms = undo->now_ms};
+    msy_arena_init(&at->row.arena, undo->alloc);
     msy_leaf_init(&at->now, undo->alloc);
     msy_leaf_init(&at->then, undo->alloc);
     msy_buf_init(&at->context, undo->alloc,
@@ -335,6 +344,10 @@ static meshsync_status undo_path_init(struct msy_undo_path *at, struct msy_undo 
 static void undo_path_free(struct msy_undo_path *at)
 {
     struct msy_alloc *alloc = at->alloc;
+    if (at->row.state != NULL) {
+        at->undo->rows->release(&at->row);
+    }
+    msy_arena_fini(&at->row.arena);
     msy_rewind_fini(&at->rewind);
     if (at->has_causality) {
         msy_causality_fini(&at->causality);

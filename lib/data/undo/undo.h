@@ -15,6 +15,7 @@
 #include "log/log.h"
 #include "state/cut.h"
 #include "state/undo_note.h"
+#include "undo/rows.h"
 
 /* Selects the changes to undo. A change must match every filter that is set. */
 struct msy_undo_filter {
@@ -102,6 +103,8 @@ struct msy_undo {
     /* Borrowed. If not NULL, the cut of a pinned tag whose values are restored directly. No change
      * is then selected, and `last` is the end of the tag. */
     const struct msy_cut *pinned;
+    const struct msy_undo_row_hooks *rows; /* If NULL, rows are undone as whole values. */
+    void *rows_user;
     bool marks_only; /* True if the undo is limited by path, and so spares the bases of branches. */
     struct msy_buf flags; /* One byte of msy_undo_flag per LSN, in pages. */
     struct msy_undo_page

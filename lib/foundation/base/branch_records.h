@@ -16,6 +16,7 @@
 #define MSY_BRANCHES_NOTE "branch of " /* The note of its tags, before the name of the source. */
 #define MSY_BRANCHES_COPY "copy"
 #define MSY_BRANCHES_BASE "base"
+#define MSY_BRANCHES_DROPPED "dropped"  /* The drops of columns that were merged. */
 #define MSY_BRANCHES_DELETED "/deleted" /* A first part that no branch has as its name. */
 
 /* More hashed parts might not fit in a path. */

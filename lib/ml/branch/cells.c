@@ -180,7 +180,13 @@ meshsync_status msy_cells_split(struct msy_cells_row *row, struct msy_side *read
     }
     row->is_row = row->is_object ? object_members(row) : typed.is_row != 0;
     for (size_t i = 0; i < typed.cells_count; i++) {
-        row->cells[i].id = msy_side_hash(0, meshsync_bytes_of(typed.cells[i].name));
+        const meshsync_bytes name = meshsync_bytes_of(typed.cells[i].name);
+        uint8_t *copy = msy_ml_arena_alloc(&row->arena, name.len + 1);
+        if (copy == NULL) {
+            return msy_ml_no_memory(reader->call->error);
+        }
+        row->cells[i].name = msy_bytes(memcpy(copy, name.data, name.len), name.len);
+        row->cells[i].id = msy_side_hash(0, name);
         row->cells[i].digest = cell_digest(row, &typed.cells[i]);
     }
     for (size_t i = 0; row->is_object && i < row->count && status == MESHSYNC_OK; i++) {
@@ -203,8 +209,8 @@ static const struct msy_cells_cell *cells_find(const struct msy_cells_row *row, 
                           : NULL;
 }
 
-static uint64_t cells_get(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
-                          uint64_t id)
+uint64_t msy_cells_get(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
+                       uint64_t id)
 {
     const struct msy_cells_cell *cell = cells_find(row, id);
     return cell == NULL || (cell->digest == CELL_NULL && merge->target->has_columns) ? CELL_MISSING
@@ -228,13 +234,14 @@ bool msy_cells_choose(struct msy_cells_merge *merge)
         struct msy_cells_cell *cell = i < merge->ours.count
                                           ? &merge->ours.cells[i]
                                           : &merge->theirs.cells[i - merge->ours.count];
-        const uint64_t base = cells_get(merge, &merge->base, cell->id),
-                       ours = cells_get(merge, &merge->ours, cell->id),
-                       theirs = cells_get(merge, &merge->theirs, cell->id);
+        const uint64_t base = msy_cells_get(merge, &merge->base, cell->id),
+                       ours = msy_cells_get(merge, &merge->ours, cell->id),
+                       theirs = msy_cells_get(merge, &merge->theirs, cell->id);
         if (ours != base && ours != theirs) {
             cell->from_branch = theirs == base || merge->prefers_branch;
-            merge->conflicts |= theirs != base && !msy_side_has_dropped(merge->target, cell->id) &&
-                                !msy_side_has_dropped(merge->branch, cell->id);
+            cell->conflicts |= theirs != base && !msy_side_has_dropped(merge->target, cell->id) &&
+                               !msy_side_has_dropped(merge->branch, cell->id);
+            merge->conflicts |= cell->conflicts;
             merge->takes |= cell->from_branch;
         }
     }
@@ -279,8 +286,12 @@ bool msy_cells_intersect(struct msy_cells_row *base, const struct msy_cells_row 
 static struct msy_cells_cell cells_pick_chosen(struct msy_cells_cell own,
                                                struct msy_cells_cell other)
 {
+    const meshsync_bytes name = own.name.len > 0 ? own.name : other.name;
+    const bool conflicts = own.conflicts || other.conflicts;
     own = own.from_branch || other.from_branch ? other : own;
     own.from_branch = false;
+    own.conflicts = conflicts;
+    own.name = name;
     return own;
 }
 
@@ -288,12 +299,6 @@ bool msy_cells_absorb(struct msy_cells_merge *merge)
 {
     merge->theirs.is_object = false;
     return cells_combine(&merge->theirs, &merge->ours, cells_pick_chosen);
-}
-
-uint64_t msy_cells_digest(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
-                          const char *name)
-{
-    return cells_get(merge, row, msy_side_hash(0, meshsync_bytes_of(name)));
 }
 
 /* ---- Writing ---- */
@@ -396,7 +401,7 @@ static meshsync_status cells_collect(struct msy_cells_merge *merge, bool removed
         const meshsync_bytes name = meshsync_bytes_of(typed.cells[i].name);
         const struct msy_cells_cell *cell = cells_find(row, msy_side_hash(0, name));
         if (cell == NULL || !cell->from_branch ||
-            removed != (cells_get(merge, &merge->ours, cell->id) == CELL_MISSING)) {
+            removed != (msy_cells_get(merge, &merge->ours, cell->id) == CELL_MISSING)) {
             continue;
         }
         char *copy = msy_ml_arena_alloc(&row->arena, name.len + 1);

@@ -7,8 +7,9 @@
 
 struct msy_cells_cell {
     uint64_t id, digest;             /* Of the name and of the value. */
-    meshsync_bytes name, key, value; /* In an object: the name, and both halves as stored. */
+    meshsync_bytes name, key, value; /* The name, and in an object both halves as stored. */
     bool from_branch;                /* True if the merged row has the branch's cell. */
+    bool conflicts;
 };
 
 /* A zeroed struct is empty. It borrows from the item. */
@@ -38,8 +39,8 @@ bool msy_cells_intersect(struct msy_cells_row *base, const struct msy_cells_row 
 /* Gives merge->theirs the digests of the chosen cells. Returns false without memory. */
 bool msy_cells_absorb(struct msy_cells_merge *merge);
 /* Returns the digest of a row's cell, or 0 if it is missing. */
-uint64_t msy_cells_digest(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
-                          const char *name);
+uint64_t msy_cells_get(const struct msy_cells_merge *merge, const struct msy_cells_row *row,
+                       uint64_t id);
 /* Replaces the target's value with an object of the chosen members, in merge->ours.arena. */
 meshsync_status msy_cells_join(struct msy_cells_merge *merge, meshsync_value *value);
 /* Writes the chosen cells over the target's row. */

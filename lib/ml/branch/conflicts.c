@@ -3,14 +3,14 @@
  * Implements meshsync_conflicts_merge(). It starts with the last writer's row, and merges each
  * other sibling into that as if it were a branch.
  */
+#include "ml/branch/conflicts.h"
+
 #include <meshsync/branch.h>
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/conflicts_job.h"
 #include "base/text_note.h"
-#include "ml/branch/cells.h"
 
 struct resolver {
     struct msy_branch_call call;
@@ -67,7 +67,7 @@ static meshsync_status resolve_base(struct resolver *at, uint32_t index)
     return status;
 }
 
-/* Returns E_CONFLICT if the sibling cannot be merged. */
+/* Returns E_CONFLICT if the sibling is no row. Cells that conflict are marked in the result. */
 static meshsync_status resolve_sibling(struct resolver *at, uint32_t index)
 {
     struct msy_cells_merge *merge = &at->merge;
@@ -75,10 +75,10 @@ static meshsync_status resolve_sibling(struct resolver *at, uint32_t index)
     meshsync_status status = resolve_base(at, index);
     status =
         status == MESHSYNC_OK ? resolve_split(at, &merge->ours, at->siblings[index].value) : status;
-    if (status != MESHSYNC_OK || !msy_cells_choose(merge) || merge->conflicts) {
+    if (status != MESHSYNC_OK || !msy_cells_choose(merge)) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_CONFLICT;
     }
-    if (!merge->ours.is_object || !merge->theirs.is_object) {
+    if (merge->conflicts || !merge->ours.is_object || !merge->theirs.is_object) {
         return msy_cells_absorb(merge) ? MESHSYNC_OK : msy_ml_no_memory(at->call.error);
     }
     status = msy_cells_join(merge, &joined);
@@ -104,11 +104,12 @@ static meshsync_status resolve_collect(struct resolver *at, uint32_t index, mesh
     }
     for (size_t i = 0; i < row.cells_count && status == MESHSYNC_OK; i++) {
         const char *name = row.cells[i].name;
-        const uint64_t wanted = msy_cells_digest(merge, &merge->theirs, name);
+        const uint64_t id = msy_side_hash(0, meshsync_bytes_of(name));
+        const uint64_t wanted = msy_cells_get(merge, &merge->theirs, id);
         /* A cell that the result lacks is cleared by the first sibling that has it. */
         uint32_t first = 0;
         for (; first <= index; first++) {
-            const uint64_t own = msy_cells_digest(merge, &at->rows[first], name);
+            const uint64_t own = msy_cells_get(merge, &at->rows[first], id);
             if (own != 0 && (own == wanted || wanted == 0)) {
                 break;
             }
@@ -175,20 +176,81 @@ static meshsync_status resolve_read(struct resolver *at, bool *equal)
     return status;
 }
 
+/* Merges the siblings of at->item into at->merge.theirs. */
+static meshsync_status resolve_siblings(struct resolver *at, bool *equal)
+{
+    struct msy_cells_merge *merge = &at->merge;
+    *merge = (struct msy_cells_merge){.branch = &at->side, .target = &at->side};
+    meshsync_status status = resolve_read(at, equal);
+    *equal = *equal || (at->path.path.parts_count == 2 &&
+                        msy_side_has_dropped(&at->side, msy_side_hash(0, at->path.parts[1])));
+    status =
+        status == MESHSYNC_OK ? resolve_split(at, &merge->theirs, at->siblings[0].value) : status;
+    for (uint32_t i = 1; i < at->count && !*equal && status == MESHSYNC_OK; i++) {
+        status = merge->theirs.is_row && at->path.path.parts_count == 1 ? resolve_sibling(at, i)
+                                                                        : MESHSYNC_E_CONFLICT;
+    }
+    return status == MESHSYNC_OK && merge->conflicts ? MESHSYNC_E_CONFLICT : status;
+}
+
+/* Copies the cells of the result, whose names may be in the memory of any sibling. */
+static bool resolve_export(const struct msy_cells_row *result, struct msy_cells_row *row)
+{
+    row->cells = msy_ml_arena_alloc(&row->arena, (result->count + 1) * sizeof *row->cells);
+    row->is_row = result->is_row;
+    for (; row->cells != NULL && row->count < result->count; row->count++) {
+        const struct msy_cells_cell *cell = &result->cells[row->count];
+        uint8_t *name = msy_ml_arena_alloc(&row->arena, cell->name.len + 1);
+        if (name == NULL) {
+            return false;
+        }
+        if (cell->name.len > 0) {
+            memcpy(name, cell->name.data, cell->name.len);
+        }
+        row->cells[row->count] = (struct msy_cells_cell){.id = cell->id,
+                                                         .digest = cell->digest,
+                                                         .name = {name, cell->name.len},
+                                                         .conflicts = cell->conflicts};
+    }
+    return row->cells != NULL;
+}
+
+meshsync_status msy_conflicts_preview(struct msy_side *side, struct msy_cells_row *row)
+{
+    struct resolver *at = calloc(1, sizeof *at);
+    bool equal = true;
+    if (at == NULL) {
+        return msy_ml_no_memory(side->call->error);
+    }
+    at->call = *side->call;
+    at->side = *side;
+    at->path.parts[0] = row->item.path->parts[0];
+    at->path.path = (meshsync_path){at->path.parts, 1};
+    at->item = row->item;
+    meshsync_status status = side->view == MESHSYNC_VIEW_LWW
+                                 ? meshsync_get(side->snapshot, side->name, at->item.path,
+                                                &at->item.entry, at->call.error)
+                                 : MESHSYNC_E_CONFLICT;
+    at->count = at->item.entry.siblings_count;
+    if (status == MESHSYNC_OK) {
+        status = at->count <= MESHSYNC_ANCESTORS_MAX ? resolve_siblings(at, &equal)
+                                                     : MESHSYNC_E_CONFLICT;
+    }
+    if (!resolve_export(&at->merge.theirs, row)) {
+        status = msy_ml_no_memory(at->call.error);
+    }
+    msy_ml_arena_fini(&at->merge.base.arena);
+    msy_ml_arena_fini(&at->merge.ours.arena);
+    msy_ml_arena_fini(&at->merge.theirs.arena);
+    free(at);
+    return status;
+}
+
 static meshsync_status resolve_row(struct resolver *at)
 {
     struct msy_cells_merge *merge = &at->merge;
     bool equal = true;
-    *merge = (struct msy_cells_merge){.branch = &at->side, .target = &at->side};
-    meshsync_status status = resolve_read(at, &equal);
-    equal = equal || (at->path.path.parts_count == 2 &&
-                      msy_side_has_dropped(&at->side, msy_side_hash(0, at->path.parts[1])));
-    status =
-        status == MESHSYNC_OK ? resolve_split(at, &merge->theirs, at->siblings[0].value) : status;
-    for (uint32_t i = 1; i < at->count && !equal && status == MESHSYNC_OK; i++) {
-        status = merge->theirs.is_row && at->path.path.parts_count == 1 ? resolve_sibling(at, i)
-                                                                        : MESHSYNC_E_CONFLICT;
-    }
+    meshsync_status status = resolve_siblings(at, &equal);
     const uint64_t flushes = at->batch.flushes;
     status = status == MESHSYNC_OK ? resolve_write(at, equal || merge->theirs.is_object) : status;
     /* A failed commit leaves no transaction. Otherwise the table has refused only this row. */
@@ -246,7 +308,7 @@ static meshsync_status resolve_table(struct resolver *at, const char *table)
     }
     at->batch = (struct msy_branch_batch){.call = &at->call,
                                           .name = table,
-                                          .job = MSY_CONFLICTS_JOB,
+                                          .job = "merge of conflicts",
                                           .why = at->options.why,
                                           .source = table,
                                           .rehearses = at->options.dry_run != 0};

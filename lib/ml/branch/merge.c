@@ -10,12 +10,14 @@
  * wins. An interrupted merge therefore leaves a valid base.
  *
  * A rehearsal finds conflicts and refusals. If its writes fit in one transaction, that transaction
- * is committed. Otherwise a second pass over the same snapshots writes.
+ * is committed. Otherwise a second pass over the same snapshots writes. If the rehearsal succeeds
+ * with rows that hide concurrent edits, those are merged on their side, and all begins again.
  */
 #include <inttypes.h>
 #include <string.h>
 
 #include "ml/branch/definition.h"
+#include "ml/branch/listing.h"
 #include "ml/branch/losses.h"
 #include "ml/branch/texts.h"
 
@@ -27,13 +29,15 @@ struct merge {
     struct msy_side branch, target;
     struct msy_base base;
     struct msy_losses losses;
+    struct msy_contests contests;
+    struct msy_branch_listing listing;
     meshsync_policy policy; /* Of the target. */
     struct msy_branch_batch batch;
     struct msy_texts_merge text; /* Of the key that is being merged. */
     struct msy_side_path unit;   /* The unit that was merged last. */
     bool unit_is_whole;          /* True if it covers the paths below it. */
     bool unit_is_unknown;        /* True if its base is unknown, so that any write is a conflict. */
-    bool unit_hides;             /* True until a write replaces the target's hidden edit of it. */
+    struct msy_contest contest;  /* The flags of the unit. */
     bool replaces;               /* True if the transaction has deleted the target's unit. */
 
     uint8_t cleared[2 * MESHSYNC_PATH_BYTES_MAX]; /* The key that clash_at() deleted last. */
@@ -76,15 +80,8 @@ static meshsync_status merge_get_both(struct merge *merge, struct msy_side_item 
     return status == MESHSYNC_OK ? msy_side_get(&merge->target, &merge->unit.path, theirs) : status;
 }
 
-static void merge_count_hidden(struct merge *merge)
-{
-    merge->report.hidden += merge->unit_hides;
-    merge->unit_hides = false;
-}
-
 static meshsync_status merge_write(struct merge *merge)
 {
-    merge_count_hidden(merge);
     struct msy_side_item ours = {.due_ms = 0}, theirs = {.due_ms = 0};
     meshsync_status status = merge_get_both(merge, &ours, &theirs);
     merge->replaces = theirs.entry.kind != MSY_SIDE_ABSENT && theirs.entry.kind != ours.entry.kind;
@@ -106,20 +103,14 @@ static meshsync_status merge_write(struct merge *merge)
 
 static meshsync_status merge_conflict(struct merge *merge, const meshsync_path *path)
 {
-    const meshsync_branch_merge_options *options = &merge->options;
-    if (path->parts_count == 2) {
+    if (path->parts_count == 2) { /* The contests have those of dropped columns. */
         const uint64_t column = msy_side_hash(0, path->parts[1]);
         if (msy_side_has_dropped(&merge->target, column) ||
             msy_side_has_dropped(&merge->branch, column)) {
             return MESHSYNC_OK;
         }
     }
-    merge->report.conflicts += 1;
-    if (merge->batch.rehearses && options->conflict != NULL &&
-        options->conflict(options->user, path) != 0) {
-        return msy_fail(merge->call.error, MESHSYNC_E_CANCELLED, "cancelled: nothing was written");
-    }
-    return MESHSYNC_OK;
+    return msy_branch_list(&merge->listing, path, NULL);
 }
 
 enum verdict { VERDICT_SKIP, VERDICT_WRITE, VERDICT_CONFLICT };
@@ -193,14 +184,13 @@ static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf,
         rows.takes = rows.prefers_branch;
     }
     if (*done && rows.conflicts) {
-        status = merge_conflict(merge, &merge->unit.path);
-    } else if (*done) {
+        status = msy_branch_list(&merge->listing, &merge->unit.path, &rows);
+    } else if (*done && !merge->contest.conflicts) {
         *(rows.takes ? &merge->report.changes : &merge->report.skipped) += 1;
     }
     if (status == MESHSYNC_OK && *done && rows.takes &&
         (!rows.conflicts || merge->options.prefer != MESHSYNC_PREFER_NONE)) {
         const uint64_t due_ms = rows.theirs.item.due_ms;
-        merge_count_hidden(merge);
         status = msy_cells_write(&rows, &merge->batch,
                                  due_ms == leaf->base.due_ms ? leaf->ours.due_ms : due_ms);
     }
@@ -346,61 +336,24 @@ static meshsync_status merge_clashes(struct merge *merge, bool *found)
 
 /* ---- Following the differences ---- */
 
-/* Reads the target's row as a user does, to whom a quarantined sibling is no conflict. */
-static meshsync_status merge_find_hidden(struct merge *merge)
-{
-    struct msy_side *target = &merge->target;
-    meshsync_table_info before = {.size = sizeof before}, after = before;
-    meshsync_table_row row = {.size = sizeof row};
-    const meshsync_status status =
-        meshsync_snapshot_use_rules(target->snapshot, MESHSYNC_RULES_UNMERGED, merge->call.error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    merge->unit_hides =
-        meshsync_table_get_info(target->table, target->snapshot, &before, NULL) == MESHSYNC_OK &&
-        meshsync_table_get(target->table, target->snapshot, merge->unit.parts[0], &row, NULL) ==
-            MESHSYNC_OK &&
-        meshsync_table_get_info(target->table, target->snapshot, &after, NULL) == MESHSYNC_OK &&
-        after.conflicts_read > before.conflicts_read;
-    return meshsync_snapshot_use_rules(target->snapshot, MESHSYNC_RULES_IGNORE, merge->call.error);
-}
-
-/* A write replaces all siblings, but the merge compares only the last. */
-static meshsync_status merge_check_hidden(struct merge *merge)
-{
-    struct msy_side *target = &merge->target;
-    meshsync_entry entry;
-    const bool siblings = target->table != NULL && target->type == MESHSYNC_REGISTER &&
-                          meshsync_get(target->snapshot, target->name, &merge->unit.path, &entry,
-                                       NULL) == MESHSYNC_OK &&
-                          entry.siblings_count > 1;
-    merge->unit_hides = false;
-    const meshsync_status status = siblings ? merge_find_hidden(merge) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK || !merge->unit_hides || !merge->batch.rehearses ||
-        merge->options.prefer != MESHSYNC_PREFER_NONE) {
-        return status;
-    }
-    return msy_fail(merge->call.error, MESHSYNC_E_REFUSED,
-                    "\"%s\" has a conflict in a row that the branch changed, so nothing was "
-                    "written: merge the conflicts to keep its hidden edits, or prefer one side",
-                    target->name);
-}
-
 static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
 {
     enum verdict verdict = VERDICT_SKIP;
     bool clashes = false, done = false, takes = false;
+    merge->contest = msy_contests_at(&merge->contests, &merge->unit.path);
+    if (merge->contest.awaits ||
+        (merge->contest.in_target && merge->options.prefer != MESHSYNC_PREFER_BRANCH)) {
+        return MESHSYNC_OK;
+    }
     meshsync_status status = merge_judge(
         merge, &merge->unit.path, merge->target.type == MESHSYNC_MAP ? NULL : leaf, &verdict);
     if (verdict != VERDICT_WRITE) {
         msy_texts_note_both(&merge->text, &merge->unit.path);
     }
     if (status == MESHSYNC_OK && verdict == VERDICT_SKIP) {
-        merge->report.skipped += 1;
+        merge->report.skipped += !merge->contest.conflicts;
         return MESHSYNC_OK;
     }
-    status = status == MESHSYNC_OK ? merge_check_hidden(merge) : status;
     if (status == MESHSYNC_OK) {
         status = msy_base_is_unknown(&merge->base, &merge->branch, &merge->unit.path,
                                      &merge->unit_is_unknown);
@@ -423,7 +376,7 @@ static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
                    ? merge_write(merge)
                    : status;
     }
-    merge->report.changes += 1;
+    merge->report.changes += !merge->contest.conflicts;
     return merge_write(merge);
 }
 
@@ -578,18 +531,32 @@ static meshsync_status merge_changes(struct merge *merge)
         status = merge_path(merge, &merge->base.records[next++]);
     }
     status = status == MESHSYNC_OK ? merge_end_key(merge) : status;
+    status = status == MESHSYNC_OK ? msy_branch_list(&merge->listing, NULL, NULL) : status;
+    status = status == MESHSYNC_OK ? msy_contests_settle(&merge->contests, &merge->batch) : status;
     status = status == MESHSYNC_OK ? msy_base_settle(&merge->base, &merge->batch) : status;
     return status == MESHSYNC_OK ? msy_losses_marks(&merge->losses) : status;
 }
 
+static bool merge_awaits(const struct merge *merge)
+{
+    return merge->options.dry_run == 0 &&
+           (merge->contests.merges_branch || merge->contests.merges_target);
+}
+
 static meshsync_status merge_pass(struct merge *merge)
 {
-    merge->report = (meshsync_branch_report){.size = sizeof merge->report};
+    /* With a preference, conflicts do not stop the call, so only its last rehearsal lists them. */
+    const bool lists = merge->batch.rehearses &&
+                       (!merge_awaits(merge) || merge->options.prefer == MESHSYNC_PREFER_NONE);
+    merge->listing = (struct msy_branch_listing){.contests = &merge->contests,
+                                                 .options = lists ? &merge->options : NULL};
+    merge->report =
+        (meshsync_branch_report){.size = sizeof merge->report, .changes = merge->contests.changes};
     merge->unit_is_whole = false;
     merge->cleared_len = 0;
     merge->losses = (struct msy_losses){.base = &merge->base, .batch = &merge->batch};
     const meshsync_status status = merge_changes(merge);
-    const uint64_t conflicts = merge->report.conflicts;
+    const uint64_t conflicts = merge->report.conflicts = merge->listing.count;
     if (status == MESHSYNC_OK && conflicts > 0 && merge->options.prefer == MESHSYNC_PREFER_NONE) {
         return merge->batch.rehearses
                    ? msy_fail(merge->call.error, MESHSYNC_E_CONFLICT,
@@ -653,6 +620,57 @@ static meshsync_status merge_open(struct merge *merge, const char *name)
     return status == MESHSYNC_OK ? msy_definition_combine(&merge->branch, &merge->target) : status;
 }
 
+static void merge_close(struct merge *merge)
+{
+    msy_branch_batch_abort(&merge->batch);
+    msy_texts_close(&merge->text);
+    msy_contests_close(&merge->contests);
+    msy_base_close(&merge->base);
+    msy_side_close(&merge->target);
+    msy_side_close(&merge->branch);
+    merge->base = (struct msy_base){.count = 0};
+    merge->unit.path.parts_count = 0;
+}
+
+static meshsync_status merge_rehearse(struct merge *merge, const char *name, bool has_merged)
+{
+    const meshsync_branch_merge_options *options = &merge->options;
+    merge->contests = (struct msy_contests){.base = &merge->base,
+                                            .branch = &merge->branch,
+                                            .prefer = options->prefer,
+                                            .has_merged = has_merged};
+    meshsync_status status = merge_open(merge, name);
+    status = status == MESHSYNC_OK ? msy_base_load(&merge->base, &merge->branch) : status;
+    status = status == MESHSYNC_OK ? msy_contests_find(&merge->contests) : status;
+    status = status == MESHSYNC_OK ? merge_pass(merge) : status;
+    if (status == MESHSYNC_OK && options->mass == 0) {
+        /* The node itself applies the guard to a single commit. */
+        const bool in_parts = merge->batch.discarded && options->dry_run == 0;
+        status = msy_losses_check(&merge->losses, in_parts ? &merge->policy : NULL);
+    }
+    return status;
+}
+
+/* Merges the concurrent edits of rows on each side that needs it, and rehearses again. */
+static meshsync_status merge_siblings(struct merge *merge, const char *name)
+{
+    const meshsync_branch_merge_options options = {.size = sizeof options,
+                                                   .why = merge->options.why,
+                                                   .interrupt = merge->options.interrupt,
+                                                   .user = merge->options.user};
+    const char *const sides[] = {merge->contests.merges_branch ? name : NULL,
+                                 merge->contests.merges_target ? merge->tags.source : NULL};
+    meshsync_status status = MESHSYNC_OK;
+    merge_close(merge);
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        meshsync_branch_report unused = {.size = sizeof unused};
+        status = sides[i] != NULL ? meshsync_conflicts_merge(merge->call.space, sides[i], &options,
+                                                             &unused, merge->call.error)
+                                  : MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? merge_rehearse(merge, name, true) : status;
+}
+
 static meshsync_status merge_run(struct merge *merge, const char *name)
 {
     const meshsync_branch_merge_options *options = &merge->options;
@@ -662,14 +680,8 @@ static meshsync_status merge_run(struct merge *merge, const char *name)
             merge->call.error, MESHSYNC_E_INVALID,
             "options: prefer must be an enum meshsync_prefer, and dry_run and mass 0 or 1");
     }
-    meshsync_status status = merge_open(merge, name);
-    status = status == MESHSYNC_OK ? msy_base_load(&merge->base, &merge->branch) : status;
-    status = status == MESHSYNC_OK ? merge_pass(merge) : status;
-    if (status == MESHSYNC_OK && options->mass == 0) {
-        /* The node itself applies the guard to a single commit. */
-        const bool in_parts = merge->batch.discarded && options->dry_run == 0;
-        status = msy_losses_check(&merge->losses, in_parts ? &merge->policy : NULL);
-    }
+    meshsync_status status = merge_rehearse(merge, name, false);
+    status = status == MESHSYNC_OK && merge_awaits(merge) ? merge_siblings(merge, name) : status;
     if (status != MESHSYNC_OK || options->dry_run != 0) {
         return status;
     }
@@ -702,11 +714,7 @@ meshsync_status meshsync_branch_merge(meshsync_space *space, const char *name,
                                           .interrupt = merge.options.interrupt,
                                           .user = merge.options.user};
     status = merge_run(&merge, name);
-    msy_branch_batch_abort(&merge.batch);
-    msy_texts_close(&merge.text);
-    msy_base_close(&merge.base);
-    msy_side_close(&merge.target);
-    msy_side_close(&merge.branch);
+    merge_close(&merge);
     merge.report.version = merge.batch.version;
     (void)msy_check_write_sized(report, &merge.report, sizeof merge.report, "report", NULL);
     return status;

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds, lists and deletes branches by their tags. */
+/* Finds and lists branches by their tags. */
 #include "ml/branch/registry.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/branch_records.h"
-#include "ml/branch/batch.h"
-#include "ml/branch/definition.h"
 #include "ml/common/tags.h"
 
 #define NOTE "branch of "
@@ -202,62 +200,4 @@ meshsync_status meshsync_branch_next(meshsync_space *space, const char *related,
     return status == MESHSYNC_OK
                ? msy_check_write_sized(branch, &found, sizeof found, "branch", error)
                : status;
-}
-
-/* ---- Deleting ---- */
-
-static meshsync_status registry_check_childless(const struct msy_branch_call *call,
-                                                const char *name)
-{
-    meshsync_branch other = {.size = sizeof other};
-    meshsync_status status = MESHSYNC_OK;
-    while ((status = registry_next(call, &other)) == MESHSYNC_OK) {
-        if (strcmp(other.source, name) == 0) {
-            return msy_fail(call->error, MESHSYNC_E_STATE,
-                            "\"%s\" has the branch \"%s\": delete that one first", name,
-                            other.name);
-        }
-    }
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
-/* An erasure needs the relation after compaction has discarded the branch's history here. */
-static meshsync_status registry_record_deletion(struct msy_branch_call *call, const char *name,
-                                                const char *source)
-{
-    const meshsync_bytes parts[] = {meshsync_bytes_of(MSY_BRANCHES_DELETED),
-                                    meshsync_bytes_of(name), meshsync_bytes_of(source)};
-    const meshsync_value empty = meshsync_value_bytes("", 0);
-    meshsync_txn *txn = NULL;
-    meshsync_status status = msy_branch_batch_start(&(struct msy_branch_batch){.call = call});
-    status = status == MESHSYNC_OK ? meshsync_txn_begin(call->space, &txn, call->error) : status;
-    if (status == MESHSYNC_OK) {
-        status = meshsync_txn_put(txn, MSY_BRANCHES, &(meshsync_path){parts, 3}, &empty, NULL,
-                                  call->error);
-    }
-    if (status != MESHSYNC_OK) {
-        meshsync_txn_abort(txn);
-        return status;
-    }
-    return meshsync_txn_commit(txn, NULL, NULL, call->error);
-}
-
-meshsync_status meshsync_branch_delete(meshsync_space *space, const char *name,
-                                       meshsync_error *error)
-{
-    struct msy_branch_call call = {.space = space, .error = error};
-    struct msy_branch_tags tags;
-    meshsync_status status = msy_branch_tags_find(&call, name, &tags);
-    status = status == MESHSYNC_OK ? msy_branch_may_tag(&call, MESHSYNC_ROLE_WRITER) : status;
-    status = status == MESHSYNC_OK ? registry_check_childless(&call, name) : status;
-    if (status == MESHSYNC_OK && !tags.has_part) {
-        status = msy_branch_tag_create(&call, tags.part, tags.source);
-    }
-    /* The base goes first, because merging a half-deleted branch would delete the target's rows. */
-    if (status == MESHSYNC_OK && tags.has_base) {
-        status = meshsync_tag_delete(space, tags.base, NULL, error);
-    }
-    status = status == MESHSYNC_OK ? registry_record_deletion(&call, name, tags.source) : status;
-    status = status == MESHSYNC_OK ? msy_definition_drop(&call, name) : status;
-    return status == MESHSYNC_OK ? meshsync_tag_delete(space, tags.part, NULL, error) : status;
 }

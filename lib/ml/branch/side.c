@@ -68,6 +68,7 @@ static meshsync_status side_open_table(struct msy_side *side, const char *versio
         meshsync_scan_close(scan);
     }
     side->type = now.type;
+    side->view = now.view;
     if (status != MESHSYNC_OK || now.type == MESHSYNC_SET || now.type == MESHSYNC_COUNTER) {
         return status;
     }
@@ -93,6 +94,20 @@ bool msy_side_has_dropped(const struct msy_side *side, uint64_t column)
         found = found || side->dropped[i] == column;
     }
     return found;
+}
+
+meshsync_bytes msy_side_column_name(const struct msy_side *side, meshsync_bytes stored)
+{
+    meshsync_table_info info = {.size = sizeof info};
+    if (meshsync_table_get_info(side->table, side->snapshot, &info, NULL) != MESHSYNC_OK) {
+        return stored;
+    }
+    for (size_t i = 0; i < info.names_count; i++) {
+        if (msy_bytes_equal(meshsync_bytes_of(info.names[i].stored), stored)) {
+            return meshsync_bytes_of(info.names[i].name);
+        }
+    }
+    return stored;
 }
 
 meshsync_status msy_side_open(struct msy_side *side, struct msy_branch_call *call, const char *name,
@@ -334,6 +349,57 @@ meshsync_status msy_side_get(struct msy_side *side, const meshsync_path *path,
         return MESHSYNC_OK;
     }
     return status == MESHSYNC_OK ? side_complete(side, item) : status;
+}
+
+/* Sets *differ if the siblings of the entry that was read last do. */
+static meshsync_status side_compare_siblings(struct msy_side *side, struct msy_side_item *item,
+                                             bool *differ)
+{
+    struct msy_side_digest first = {0, 0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < item->entry.siblings_count && status == MESHSYNC_OK; i++) {
+        struct msy_side_digest digest = {0, 0};
+        meshsync_sibling sibling = {.hlc = 0};
+        status = meshsync_sibling_at(side->snapshot, i, &sibling, side->call->error);
+        item->entry.value = sibling.value;
+        status = status == MESHSYNC_OK ? msy_side_digest(side, item, false, &digest) : status;
+        first = i == 0 ? digest : first;
+        *differ = *differ || !msy_side_same(&first, &digest);
+    }
+    return status;
+}
+
+/* Returns true if the rules choose among the siblings of a row. */
+static bool side_rules_decide(const struct msy_side *side, meshsync_bytes key)
+{
+    meshsync_table_info before = {.size = sizeof before}, after = before;
+    meshsync_table_row row = {.size = sizeof row};
+    return meshsync_table_get_info(side->table, side->snapshot, &before, NULL) == MESHSYNC_OK &&
+           meshsync_table_get(side->table, side->snapshot, key, &row, NULL) == MESHSYNC_OK &&
+           meshsync_table_get_info(side->table, side->snapshot, &after, NULL) == MESHSYNC_OK &&
+           row.is_row != 0 && after.conflicts_read == before.conflicts_read;
+}
+
+meshsync_status msy_side_hides(struct msy_side *side, const meshsync_path *path, bool *hides)
+{
+    struct msy_side_item item = {.path = path};
+    *hides = false;
+    if ((side->view != MESHSYNC_VIEW_LWW && side->view != MESHSYNC_VIEW_MV) ||
+        (path->parts_count == 2 && msy_side_has_dropped(side, msy_side_hash(0, path->parts[1])))) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_UNMERGED, side->call->error);
+    status = status == MESHSYNC_OK ? side_lookup(side, &item) : status;
+    if (status == MESHSYNC_OK && item.entry.siblings_count > 1 &&
+        item.entry.kind == MSY_SIDE_VALUE) {
+        status = side_compare_siblings(side, &item, hides);
+    }
+    *hides = *hides && (side->view == MESHSYNC_VIEW_MV || !side_rules_decide(side, path->parts[0]));
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? meshsync_snapshot_use_rules(side->snapshot, MESHSYNC_RULES_IGNORE,
+                                             side->call->error)
+               : status;
 }
 
 meshsync_status msy_side_walk(struct msy_side *side, const meshsync_path *path,

@@ -49,6 +49,7 @@ struct msy_side {
     struct msy_branch_call *call;
     const char *name;
     int32_t type; /* enum meshsync_collection_type. */
+    int32_t view; /* enum meshsync_view. */
     meshsync_snapshot *snapshot;
     meshsync_table *table; /* NULL for a set. */
     bool has_columns;
@@ -64,6 +65,9 @@ void msy_side_close(struct msy_side *side);
 /* Succeeds for an absent path too. */
 meshsync_status msy_side_get(struct msy_side *side, const meshsync_path *path,
                              struct msy_side_item *item);
+/* Sets *hides if reads of a path omit a different concurrent value, which neither the view nor the
+ * rules have rejected. */
+meshsync_status msy_side_hides(struct msy_side *side, const meshsync_path *path, bool *hides);
 /* Returns E_END to end the walk without an error. */
 typedef meshsync_status (*msy_side_visit_fn)(void *user, const struct msy_side_item *item);
 /* Visits the items at and below a path in order, or all items if `path` is NULL. */
@@ -87,6 +91,9 @@ bool msy_side_is_null(const meshsync_cell *cell);
 
 /* Returns true if the side has dropped the column whose stored name has this hash. */
 bool msy_side_has_dropped(const struct msy_side *side, uint64_t column);
+
+/* Returns the current name of a column, or its last one. It lasts as long as the side. */
+meshsync_bytes msy_side_column_name(const struct msy_side *side, meshsync_bytes stored);
 
 /* Identifies data by sums over its items: of their bytes, and of their cells. */
 struct msy_side_digest {

@@ -10,7 +10,6 @@
 
 #include "api/check_arguments.h"
 #include "api/undo_captured.h"
-#include "api/undo_merged.h"
 #include "base/callback_wrappers.h"
 #include "base/internal_collections.h"
 #include "node/files_hooks.h"
@@ -412,9 +411,6 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
     if (status == MESHSYNC_OK) {
         status = msy_captured_warn(&undone, &run->undo, &run->changed, &run->report, error);
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_merged_warn(&undone, &run->undo, &run->report, error);
-    }
     if (status == MESHSYNC_OK && run->hooks != NULL && !run->cancelled &&
         run->selection.dry_run == 0) {
         status = run->hooks->finish(&undone, error);
@@ -449,6 +445,8 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     run->undo.now_ms = msy_node_unix_ms(node);
     run->undo.cancelled = undo_cancelled;
     run->undo.user = run;
+    run->undo.rows = run->hooks != NULL ? run->hooks->rows : NULL;
+    run->undo.rows_user = run->space;
     status = undo_all(run, error);
     if (run->report.warning[0] != '\0' && report == NULL) {
         msy_log_write(&node->log, MSY_LOG_WARN, "api", "%s", run->report.warning);

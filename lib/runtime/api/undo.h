@@ -6,7 +6,7 @@
 #include <meshsync/undo.h>
 #include <meshsync/write.h>
 
-#include <stdbool.h>
+#include "undo/undo.h"
 
 /* An undo that has selected its changes. */
 struct msy_undone {
@@ -17,6 +17,7 @@ struct msy_undone {
 };
 
 struct msy_undo_hooks {
+    const struct msy_undo_row_hooks *rows; /* Their user is the space object. */
     /* Adds writes to the transaction object of one step, and counts what they revert. */
     meshsync_status (*extend)(const struct msy_undone *undone, meshsync_txn *txn, uint64_t *count,
                               meshsync_error *error);

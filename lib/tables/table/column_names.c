@@ -81,11 +81,30 @@ static bool names_is_former(const meshsync_column_name *item)
     return item != NULL && (item->current == NULL || strcmp(item->current, item->name) != 0);
 }
 
+static bool names_drops(const struct msy_alteration *record)
+{
+    return record->kind == (record->active ? MSY_ALTER_DROP : MSY_ALTER_ADD);
+}
+
+/* Unlike msy_names_current(), this also knows the dropped columns that a handle still shows. */
+static bool names_is_dropped(const struct msy_catalog *catalog, const char *stored)
+{
+    bool dropped = false;
+    for (uint32_t i = 0; i < catalog->alterations.count && !dropped; i++) {
+        const struct msy_alteration *record = &catalog->alterations.items[i];
+        dropped = names_drops(record) && msy_bytes_equal(record->subject, msy_key_name(stored));
+    }
+    return dropped;
+}
+
 meshsync_status msy_names_for_write(const struct msy_catalog *catalog, const char *name,
-                                    const char **stored, meshsync_error *error)
+                                    bool has_value, const char **stored, meshsync_error *error)
 {
     const meshsync_column_name *found = catalog->translates ? msy_names_find(catalog, name) : NULL;
     *stored = found != NULL ? found->stored : name;
+    if (has_value && found != NULL && names_is_dropped(catalog, *stored)) {
+        return names_refuse(catalog, &(meshsync_column_name){.name = name}, error);
+    }
     return names_is_former(found) &&
                    (catalog->given == NULL ||
                     msy_layout_find(catalog->given, msy_key_name(name)) == MSY_NAME_ABSENT)
@@ -159,8 +178,7 @@ static bool names_add_current(struct msy_catalog *catalog)
         struct msy_field *slot = names_slot(catalog, &all->items[i]);
         if (slot != NULL) {
             slot->altered = true;
-            slot->dropped |=
-                all->items[i].kind == (all->items[i].active ? MSY_ALTER_DROP : MSY_ALTER_ADD);
+            slot->dropped |= names_drops(&all->items[i]);
         }
     }
     for (uint32_t i = 0; i < all->count && good; i++) {

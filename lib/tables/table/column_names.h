@@ -43,9 +43,10 @@ const char *msy_names_stored(const struct msy_catalog *catalog, const char *name
 bool msy_names_ever_dropped(const struct msy_catalog *catalog, const char *stored);
 /* Returns the name with which a message refers to a stored name. */
 const char *msy_names_label(const struct msy_catalog *catalog, const char *stored);
-/* Gets the stored name for a name in a write. A former name must have been declared. */
+/* Gets the stored name for a name in a write. A former name must have been declared, and a
+ * dropped column takes no value. */
 meshsync_status msy_names_for_write(const struct msy_catalog *catalog, const char *name,
-                                    const char **stored, meshsync_error *error);
+                                    bool has_value, const char **stored, meshsync_error *error);
 /* Returns `name` with the first of the suffixes _2, _3 and so on that makes it a name that no
  * column has or had, or NULL without memory. */
 const char *msy_names_unused(struct msy_catalog *catalog, const char *name);

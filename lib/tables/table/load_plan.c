@@ -156,7 +156,8 @@ static meshsync_status plan_renamed(struct msy_load *load, const struct msy_cata
     for (uint32_t i = 0; i < load->input.children_count && status == MESHSYNC_OK; i++) {
         const char *name = load->input.children[i].name;
         if (catalog->translates && !inputs[i].in_key && i != load->line_input) {
-            status = msy_names_for_write(catalog, name, &name, &load->error);
+            status = msy_names_for_write(catalog, name, !load->input.children[i].valueless, &name,
+                                         &load->error);
             name = msy_names_current(catalog, name);
             if (name != NULL && msy_name_index_add(&load->input_names, load->alloc,
                                                    msy_key_name(name), i) == MESHSYNC_E_NO_MEMORY) {

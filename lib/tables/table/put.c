@@ -296,8 +296,8 @@ static meshsync_status put_cells(struct msy_row_write *write, const meshsync_tab
         const meshsync_cell *cell = &row->cells[i];
         meshsync_cell renamed;
         if (table->catalog.translates) {
-            if ((status = msy_names_for_write(&table->catalog, name, &name, error)) !=
-                MESHSYNC_OK) {
+            if ((status = msy_names_for_write(&table->catalog, name, !msy_cell_is_null(cell), &name,
+                                              error)) != MESHSYNC_OK) {
                 break;
             }
             renamed = *cell;

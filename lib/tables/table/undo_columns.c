@@ -16,6 +16,7 @@
 #include "table/handle.h"
 #include "table/records_write.h"
 #include "table/undo_alterations.h"
+#include "table/undo_cells.h"
 
 enum { RESTORE_POLL_ROWS = 4096 };
 
@@ -276,6 +277,7 @@ static meshsync_status restore_columns(const struct msy_undone *undone, meshsync
 meshsync_status meshsync_undo(meshsync_space *space, const meshsync_undo_selection *selection,
                               meshsync_undo_report *report, meshsync_error *error)
 {
-    static const struct msy_undo_hooks hooks = {msy_undo_alterations, restore_columns};
+    static const struct msy_undo_hooks hooks = {&msy_undo_cells, msy_undo_alterations,
+                                                restore_columns};
     return msy_api_undo(space, selection, &hooks, report, error);
 }

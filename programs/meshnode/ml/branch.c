@@ -13,8 +13,8 @@
 
 const char branch_details[] =
     "'branch SPACE COLLECTION NAME' copies a collection, 'branch SPACE' lists the\n"
-    "branches, and 'branch SPACE NAME --delete' deletes one. Repeat an interrupted\n"
-    "command to complete it.\n";
+    "branches, and 'branch SPACE NAME --delete' deletes one, which needs --mass if it\n"
+    "has unmerged changes. Repeat an interrupted command to complete it.\n";
 
 const char merge_details[] =
     "A conflict is a key or field that both sides changed differently. Without\n"
@@ -62,23 +62,29 @@ static int branch_list(struct cli_context *ctx)
 int cmd_branch(struct cli_context *ctx, int argc, char **argv)
 {
     const bool deletes = cli_given(&ctx->args, CLI_OPT_DELETE);
+    const bool mass = cli_given(&ctx->args, CLI_OPT_MASS);
     const meshsync_branch_options options = {.size = sizeof options,
                                              .version = cli_text(&ctx->args, CLI_OPT_FROM_VERSION),
                                              .interrupt = io_interrupted,
                                              .user = &ctx->io};
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;
-    if (deletes != (argc == 2) || (options.version != NULL && argc != 3)) {
+    if (deletes != (argc == 2) || (options.version != NULL && argc != 3) || (mass && !deletes)) {
         return cli_usage(ctx, "give COLLECTION NAME [--from VERSION] to create a branch, or NAME "
-                              "--delete to delete one");
+                              "--delete [--mass] to delete one");
     }
     const int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE || argc == 1) {
         return code == CLI_EXIT_DONE ? branch_list(ctx) : code;
     }
     const meshsync_status status =
-        deletes ? meshsync_branch_delete(space, argv[1], &error)
-                : meshsync_branch_create(space, argv[1], argv[2], &options, &error);
+        mass      ? meshsync_branch_delete_anyway(space, argv[1], &error)
+        : deletes ? meshsync_branch_delete(space, argv[1], &error)
+                  : meshsync_branch_create(space, argv[1], argv[2], &options, &error);
+    if (status != MESHSYNC_OK && meshsync_error_reason(&error) == MESHSYNC_REASON_ONLY_COPY) {
+        return cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
+                                "%s, or add --mass to lose its changes", error.message);
+    }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -95,6 +101,7 @@ struct merging {
     struct cli_context *ctx;
     const char *name;
     struct tables tables;
+    json_t *columns; /* Owned. Those of the next conflict. */
 };
 
 static int32_t merge_is_abandoned(void *user)
@@ -102,10 +109,16 @@ static int32_t merge_is_abandoned(void *user)
     return !io_alive(&((struct merging *)user)->ctx->io);
 }
 
+static int32_t merge_note_cell(void *user, const meshsync_path *path)
+{
+    return json_array_append_new(((struct merging *)user)->columns, json_of_bytes(path->parts[1]));
+}
+
 static int32_t merge_show_conflict(void *user, const meshsync_path *path)
 {
     struct merging *merging = user;
     struct cli_context *ctx = merging->ctx;
+    json_t *columns = merging->columns;
     struct table_key text;
     const meshsync_bytes key = key_to_text(&merging->tables, merging->name, path->parts[0], &text);
     if (ctx->json) {
@@ -114,15 +127,24 @@ static int32_t merge_show_conflict(void *user, const meshsync_path *path)
         for (size_t i = 0; i < path->parts_count; i++) {
             failed |= json_array_append_new(parts, json_of_bytes(i == 0 ? key : path->parts[i]));
         }
-        return !json_line(ctx, json_pack("{so}", "conflict", parts)) || failed != 0;
+        failed |= !json_line(ctx, json_array_size(columns) > 0
+                                      ? json_pack("{so sO}", "conflict", parts, "columns", columns)
+                                      : json_pack("{so}", "conflict", parts));
+        return json_array_clear(columns) | failed;
     }
     io_text(&ctx->io, "conflict:");
     for (size_t i = 0; i < path->parts_count; i++) {
         io_text(&ctx->io, " ");
         print_bytes(ctx, i == 0 ? key : path->parts[i]);
     }
-    io_text(&ctx->io, "\n");
-    return 0;
+    const size_t count = path->parts_count == 1 ? json_array_size(columns) : 0;
+    for (size_t i = 0; i < count; i++) {
+        const char *name = json_string_value(json_array_get(columns, i));
+        io_text(&ctx->io, i == 0 ? " (" : ", ");
+        print_bytes(ctx, meshsync_bytes_of(name != NULL ? name : "?"));
+    }
+    io_text(&ctx->io, count > 0 ? ")\n" : "\n");
+    return json_array_clear(columns);
 }
 
 static int merge_show(struct cli_context *ctx, const meshsync_branch_report *report, bool merged)
@@ -165,7 +187,8 @@ int cmd_merge(struct cli_context *ctx, int argc, char **argv)
                                              .why = cli_text(&ctx->args, CLI_OPT_WHY),
                                              .conflict = merge_show_conflict,
                                              .interrupt = merge_is_abandoned,
-                                             .user = &merging};
+                                             .user = &merging,
+                                             .cell = merge_note_cell};
     meshsync_branch_report report = {.size = sizeof report};
     meshsync_error error = {.status = MESHSYNC_OK};
     (void)argc;
@@ -180,22 +203,17 @@ int cmd_merge(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    if ((merging.columns = json_array()) == NULL) {
+        return no_memory(ctx);
+    }
     const bool siblings = cli_given(&ctx->args, CLI_OPT_CONFLICTS);
     const meshsync_status status = (siblings ? meshsync_conflicts_merge : meshsync_branch_merge)(
         ctx->space, argv[1], &options, &report, &error);
+    json_decref(merging.columns);
     tables_close(&merging.tables);
     ctx->version = report.version;
     if (status != MESHSYNC_OK && status != MESHSYNC_E_CONFLICT) {
         return cli_error(ctx, status, &error);
-    }
-    if (status == MESHSYNC_OK && report.hidden > 0) {
-        char rows[32];
-        cli_warn(ctx,
-                 "the merge discards the edits that conflicts hid in %s row%s of its target; to "
-                 "keep them, %s",
-                 group_digits(report.hidden, rows), plural_s(report.hidden),
-                 options.dry_run != 0 ? "first run 'meshnode merge SPACE TARGET --conflicts'"
-                                      : "copy them from the history of those rows");
     }
     code = merge_show(ctx, &report, status == MESHSYNC_OK && options.dry_run == 0);
     return code == CLI_EXIT_DONE && (status != MESHSYNC_OK || (siblings && report.conflicts > 0))

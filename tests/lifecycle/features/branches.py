@@ -74,7 +74,7 @@ class Branches(Feature):
             self.record(device, f"{name}/{key}", word)
             self.record(device, f"{name}.base/{key}", word)
         for old in self.names(device):  # The base tag of the new branch retains the old one.
-            device.cli(f"branch lab {old} --delete")
+            device.cli(f"branch lab {old} --delete --mass")
             for path in (old, *(f"{old}/{key}" for key in self.rows(device, old))):
                 self.record(device, path, None)
         self.record(device, name, True)

@@ -31,7 +31,8 @@ class Renames(Feature):
 
     def write(self, device: Device) -> None:
         key = f"k{next(self.world.numbers)}"
-        row = {column: f"{key}.{column}" for column in SCHEMA}
+        row = {column: f"{key}.{column}" for column in SCHEMA
+               if self.name_of(column, device.knows) != DROPPED}
         device.python(f'space.table("renames", {SCHEMA})["{key}"] = {row}')
         self.record(device, key, row)
 
@@ -57,12 +58,17 @@ class Renames(Feature):
                 for fact in self.model.about(self.name)
                 if fact in known and isinstance(fact.value, dict)}
 
+    def read(self, device: Device, *tag: str) -> dict[str, Any]:
+        """A row lacks the cells of the columns that were dropped when it was written."""
+        return {key: {name: cell for name, cell in row.items() if cell is not None}
+                for key, row in device.scan("renames", *tag).items()}
+
     def check(self, device: Device) -> None:
-        expect("the rows", device.scan("renames"), self.rows(device.knows))
+        expect("the rows", self.read(device), self.rows(device.knows))
         for name, tag in self.model.view("tags", device.knows).items():
             if all(topic != self.name for topic, _ in tag.uncertain):
                 self.compare(device, name, tag.facts)
 
     def compare(self, device: Device, tag: str, known: set[Fact]) -> None:
-        expect(f"the rows at {tag}", self.world.eventually(lambda: device.scan("renames", tag)),
+        expect(f"the rows at {tag}", self.world.eventually(lambda: self.read(device, tag)),
                self.rows(known))

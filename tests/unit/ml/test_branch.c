@@ -156,9 +156,13 @@ static void test_columns(void **state)
     put_cell("b", "k", meshsync_cell_float("n", 2));
     put_cell("b", "k", meshsync_cell_string("s", "text"));
     API_OK(meshsync_delete(space, "b", meshsync_bytes_of("j"), NULL, &error));
+    API_FAILS(MESHSYNC_E_REFUSED, meshsync_branch_delete(space, "b", &error));
     API_OK(meshsync_branch_merge(space, "b", NULL, &report, &error));
     assert_true(report.changes == 2 && report.skipped == 1);
     API_OK(meshsync_branch_delete(space, "b", &error));
+    API_OK(meshsync_branch_create(space, "typed", "b", NULL, &error));
+    put_cell("b", "j", meshsync_cell_int("n", 1));
+    API_OK(meshsync_branch_delete_anyway(space, "b", &error));
 }
 
 /* The first two tags are kept samples of the format. */

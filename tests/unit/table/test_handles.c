@@ -288,10 +288,13 @@ static void test_a_handle_keeps_the_names_that_it_declares(void **state)
     API_OK(meshsync_table_drop_column(table, "y", NULL, NULL, &error));
     kit_put(1, table, "a", "z:5");
     sites_meet();
-    kit_put(0, old, "b", "x:3 y:4");
-    kit_put(2, kit_open(2, "y:i8 x:i8", KIT_CREATE), "c", "x:6 y:7");
+    meshsync_txn *txn = kit_begin(0);
+    API_FAILS(MESHSYNC_E_INVALID, kit_try_put(old, txn, "b", "x:3 y:4", MESHSYNC_ROW_REPLACE));
+    meshsync_txn_abort(txn);
+    kit_put(0, old, "b", "x:3");
+    kit_put(2, kit_open(2, "y:i8 x:i8", KIT_CREATE), "c", "x:6");
     sites_meet();
-    assert_string_equal(kit_read(0, old, NULL, kit_rows_in), "a{x:5 y:2} b{x:3 y:4} c{x:6 y:7}");
+    assert_string_equal(kit_read(0, old, NULL, kit_rows_in), "a{x:5 y:2} b{x:3} c{x:6}");
     ALL_SITES_READ(ROWS, "a{z:5} b{z:3} c{z:6}");
 }
 

@@ -2812,7 +2812,7 @@ pub struct meshsync_undo_report {
     pub version: meshsync_token,
     /// Number of restored files whose bytes are not on this node. They can be read only if a peer still has them.
     pub files_missing: u64,
-    /// Warns if the undo reverts writes of a connector's source. It also reports values that stay because a merge of conflicts copied them, and names the remedy. Without a report that has this member, the warning goes to the node's log.
+    /// Warns if the undo reverts writes of a connector's source. Without a report that has this member, the warning goes to the node's log.
     pub warning: [c_char; 512],
 }
 default!(meshsync_undo_report, size);
@@ -3309,11 +3309,13 @@ pub struct meshsync_branch_merge_options {
     pub conflict: meshsync_branch_conflict_fn,
     /// Can cancel the call, or NULL.
     pub interrupt: meshsync_interrupt_fn,
-    /// Passed to both functions.
+    /// Passed to all three functions.
     pub user: *mut c_void,
+    /// Receives the key and the column's name of each cell that conflicts, just before `conflict` receives its row or field. It may be NULL. Since 0.6.
+    pub cell: meshsync_branch_conflict_fn,
 }
 default!(meshsync_branch_merge_options, size);
-layout!(meshsync_branch_merge_options 56: size 0, prefer 8, dry_run 12, mass 16, why 24, conflict 32, interrupt 40, user 48);
+layout!(meshsync_branch_merge_options 64: size 0, prefer 8, dry_run 12, mass 16, why 24, conflict 32, interrupt 40, user 48, cell 56);
 /// The result of a merge. It counts keys, map fields and set elements.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3328,7 +3330,7 @@ pub struct meshsync_branch_report {
     pub conflicts: u64,
     /// The last commit of values, or an empty token if there was none.
     pub version: meshsync_token,
-    /// Written rows whose conflict in the target hid an edit, which the merge discards. Since 0.5.
+    /// Always 0. Since 0.5.
     pub hidden: u64,
 }
 default!(meshsync_branch_report, size);
@@ -4732,12 +4734,14 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_secrets(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, secrets: *mut meshsync_field_secret, count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// Copy a collection with its expiry times, columns, rules, quarantined values and policy. Of concurrent values, the branch gets the one that reads return. Do not write to the branch before the call has returned.
     pub fn meshsync_branch_create(space: *mut meshsync_space, source: *const c_char, name: *const c_char, options: *const meshsync_branch_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Apply the changes of a branch to its target, with its changes of columns. The target keeps its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
+    /// Apply the changes of a branch to its target, with its changes of columns. The target keeps its rules and policy. Rows merge cell by cell, with the concurrent edits on each side. A new value in a column that the other side has dropped is a conflict. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
     pub fn meshsync_branch_merge(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
     /// Merge the concurrent values of a table's rows cell by cell, as for a branch. The base is the row that both writers had. A row stays a conflict if they changed one cell differently, if its base is no longer in the history, or if the result would break the rules.
     pub fn meshsync_conflicts_merge(space: *mut meshsync_space, table: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Delete a branch with its rules and its tag, whether or not it is complete or merged.
+    /// Delete a branch with its rules and its tag, if it is incomplete or has nothing left to merge.
     pub fn meshsync_branch_delete(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Like meshsync_branch_delete(), but also deletes unmerged changes.
+    pub fn meshsync_branch_delete_anyway(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the branches of a space. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
     pub fn meshsync_branch_next(space: *mut meshsync_space, related: *const c_char, branch: *mut meshsync_branch, error: *mut meshsync_error) -> meshsync_status;
     /// Get the state of a collection, which need not exist, in a snapshot.
