@@ -72,7 +72,8 @@ typedef struct meshsync_profile_options {
     void *user;                      /**< Passed to `interrupt`. */
     const char *const *embeddings;   /**< Columns to compare as vectors, in addition to `columns`,
                                           even if they hold text or other values. Vectors of one
-                                          length are compared without this. The names are copied. Since 0.4. */
+                                          length are compared without this. The names are copied.
+                                          Since 0.4. */
     size_t embeddings_count;         /**< Number of embeddings. Since 0.4. */
 } meshsync_profile_options;
 
