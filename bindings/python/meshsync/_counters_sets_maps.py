@@ -16,6 +16,7 @@ from ._table import (_ADD, _DELETE, _KEYS, _SET_ADD, _SET_REMOVE, _TOUCH, Key, _
 from ._txn import TxnMixin
 
 _ABSENT, _VALUE, _MAP = -1, 0, 3  # The kinds of entry.
+_SINGLE_DELETES_MAX = 1000  # A larger map that keeps no field is deleted whole, in one operation.
 
 
 class CountersBase(HistoryMixin, Mapping[str, int]):
@@ -210,6 +211,9 @@ class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
             return True
         stored = self._source()._fields(self.name, path)
         changed = kind != _MAP or expires
+        if len(stored) > _SINGLE_DELETES_MAX and stored.keys().isdisjoint(value):
+            self._write(_DELETE, path)
+            stored, changed = {}, True
         for name in [name for name in stored if name not in value]:
             self._write(_DELETE, (*path, name))
             del stored[name]

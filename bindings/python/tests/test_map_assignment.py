@@ -57,6 +57,15 @@ def test_the_map_becomes_exactly_the_dict(space):
     assert "k" in maps and maps["k"].plain() == {}
 
 
+def test_a_large_map_is_replaced_in_few_operations(space):
+    maps = space.maps("m")
+    maps["k"] = dict.fromkeys(map(str, range(2000)), 1)
+    with space.txn() as txn:
+        maps["k"] = {"x": 1}
+        assert txn.writes == 3
+    assert maps["k"].plain() == {"x": 1}
+
+
 def test_unchanged_fields_get_the_expiry_of_the_assignment(space):
     maps = space.maps("m")
     maps["k"] = {"x": 1}
