@@ -177,6 +177,14 @@ def habits(checks, api):
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         checks.equal(set(pool.map(update, range(20))), {200}, "concurrent updates of a row")
 
+    def replace(i):
+        line = {"op": "put", "collection": "sparse", "key": "k", "value": {"x": i}}
+        return api.ask("POST", S + "/txn", json.dumps(line)).status
+    api.node.run("collection", "s", "sparse", "--columns", "x:i8,y:i8")
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        checks.equal(set(pool.map(replace, range(40))), {200}, "concurrent puts that omit a column")
+    api.expect(400, "PUT", C + "/sparse/keys/k", '{"y":1}', JSON)
+
 
 def files(checks, api):
     data = random.Random(1).randbytes(17 << 20)

@@ -92,9 +92,12 @@ static meshsync_status put_find_lost(struct tables *tables, const struct open_ta
     if (!omits) {
         return status;
     }
-    /* A read through the transaction lets a concurrent write fail its commit. */
+    /* Earlier writes of the transaction count, but a concurrent one must not fail its commit. */
     status = write->alone ? meshsync_snapshot_open(tables->space, &snapshot, &tables->error)
                           : meshsync_txn_snapshot(txn, &snapshot, &tables->error);
+    if (status == MESHSYNC_OK && !write->alone) {
+        status = meshsync_txn_pause_reads(txn, &tables->error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -113,7 +116,11 @@ static meshsync_status put_find_lost(struct tables *tables, const struct open_ta
     }
     (void)!meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_APPLY, NULL);
     meshsync_snapshot_release(snapshot);
-    meshsync_snapshot_close(write->alone ? snapshot : NULL);
+    if (write->alone) {
+        meshsync_snapshot_close(snapshot);
+    } else {
+        meshsync_txn_resume_reads(txn);
+    }
     /* A put is the way to repair a row that does not fit its columns. */
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
 }
