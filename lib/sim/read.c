@@ -20,7 +20,7 @@ void msy_sim_read_end(struct meshsync_sim *sim)
 static meshsync_status read_begin(struct meshsync_sim *sim, uint32_t node,
                                   struct msy_sim_node **found)
 {
-    struct msy_merge_port merge = {NULL, NULL};
+    struct msy_merge_port merge = {.find = NULL};
     msy_sim_read_end(sim);
     *found = msy_sim_node(sim, node);
     if (*found == NULL) {

@@ -16,7 +16,7 @@ static bool show_wrong(struct show *show, const char *what, meshsync_status stat
 bool show_open(struct show *show, struct msy_alloc *alloc, struct msy_store *store, uint32_t space,
                const struct model_collection *table, uint32_t table_count)
 {
-    struct msy_merge_port merge = {NULL, NULL};
+    struct msy_merge_port merge = {.find = NULL};
     show->alloc = alloc;
     show->table = table;
     show->table_count = table_count;

@@ -326,13 +326,14 @@ class AccessMixin(SpaceBase):
 
         Args:
             anyway: Upgrade even if a connected member does not support the version.
-            version: 2, or 3 for named signers and counters that can be compacted.
+            version: 2, 3 for named signers and counters that can be compacted, or 4 for rows that
+                merge by cell.
 
         Raises:
             Refused: This device is not the founder.
             WrongState: A connected member does not support the version.
         """
-        _core.access_upgrade(self, integer("version", version, 2, 3), flag("anyway", anyway))
+        _core.access_upgrade(self, integer("version", version, 2, 4), flag("anyway", anyway))
 
     def name_device(self, name: str) -> None:
         """Set the name of this device in the space, or remove it with "".

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -49,6 +50,16 @@ class Contested:
     def values(self) -> list[Any]:
         """The concurrent values, with the last writer's value at the end."""
         return [one.value for one in self.siblings]
+
+    @property
+    def cells(self) -> dict[str, list[Any]]:
+        """For a row, the different values of each column that is in conflict."""
+        rows = [one for one in self.values if isinstance(one, Mapping)]
+        names = dict.fromkeys(name for row in rows for name in row)
+        # A repr also compares NaNs and arrays, but abbreviates long arrays.
+        found = {name: {repr(v.tolist() if hasattr(v, "tolist") else v): v
+                        for v in (row.get(name) for row in rows)} for name in names}
+        return {name: list(values.values()) for name, values in found.items() if len(values) > 1}
 
     def resolve(self, value: Any) -> None:
         """Replace the listed values with `value`.

@@ -736,6 +736,8 @@ class Snapshot(SnapshotRulesMixin, SnapshotProfileMixin):
                 continue
             key = tables(name)._unpack(stored)
             _, (seen, siblings) = tables(name)._entry(key, False, True)
+            if len(siblings) == 1:  # The cells merge, but the result breaks the rules.
+                _, (seen, siblings) = tables(name)._entry(key, False)
             yield Contested(self.space, name, key,
                             [Written(value, device, from_us((hlc >> 16) * 1000))
                              for value, device, hlc in siblings], seen)

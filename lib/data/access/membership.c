@@ -566,7 +566,7 @@ static meshsync_status access_see_terms(void *user, const struct access_value *v
     }
     msy_terms_nonce(terms, nonce);
     if (memcmp(nonce, founding->nonce, sizeof nonce) == 0 && msy_terms_read(terms, &found->terms)) {
-        found->version = found->terms.version3 ? 3 : 2;
+        found->version = msy_terms_version(&found->terms);
         *stop = true;
     }
     return MESHSYNC_OK;

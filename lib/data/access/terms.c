@@ -7,7 +7,13 @@
 #include "wire/msgpack_check.h"
 
 enum { TERMS_VERSION = 1, TERMS_ELEMENTS = 5 };
-enum { TERMS_TOTALS = 1, TERMS_LENIENT = 2, TERMS_LABEL = 4, TERMS_SPACE_V3 = 8 };
+enum {
+    TERMS_TOTALS = 1,
+    TERMS_LENIENT = 2,
+    TERMS_LABEL = 4,
+    TERMS_SPACE_V3 = 8,
+    TERMS_SPACE_V4 = 16
+};
 
 /* Encodes [1, recovery key or nil, sealed, old keys, random, compactable, flags], with the label as
  * an eighth element if there is one. */
@@ -27,7 +33,8 @@ meshsync_status msy_terms_write(const struct msy_terms *terms,
     (void)msy_mp_put_uint(out, terms->compactable ? 1 : 0);
     (void)msy_mp_put_uint(
         out, (terms->totals ? TERMS_TOTALS : 0U) | (terms->lenient ? TERMS_LENIENT : 0U) |
-                 (terms->version3 ? TERMS_SPACE_V3 : 0U) | (label.len > 0 ? TERMS_LABEL : 0U));
+                 (terms->version3 ? TERMS_SPACE_V3 : 0U) | (terms->version4 ? TERMS_SPACE_V4 : 0U) |
+                 (label.len > 0 ? TERMS_LABEL : 0U));
     if (label.len > 0) {
         (void)msy_mp_put_str(out, label);
     }
@@ -69,6 +76,7 @@ bool msy_terms_read(meshsync_bytes bytes, struct msy_terms *terms)
     terms->totals = flagged && (flags & TERMS_TOTALS) != 0;
     terms->lenient = flagged && (flags & TERMS_LENIENT) != 0;
     terms->version3 = flagged && (flags & TERMS_SPACE_V3) != 0;
+    terms->version4 = flagged && (flags & TERMS_SPACE_V4) != 0;
     if (flagged && (flags & TERMS_LABEL) != 0) {
         meshsync_bytes label;
         if (count <= TERMS_ELEMENTS + 2 || !msy_mp_str(&cursor, &label) ||

@@ -10,8 +10,9 @@
 
 #include "base/buf.h"
 
-/* Version 2 adds administrators. Version 3 adds named signers and folded counters. */
-enum { MSY_SPACE_VERSION_DEFAULT = 3, MSY_SPACE_VERSION_MAX = 3 };
+/* Version 2 adds administrators. Version 3 adds named signers and folded counters. Version 4
+ * merges rows by cell. */
+enum { MSY_SPACE_VERSION_CELLS = 4, MSY_SPACE_VERSION_DEFAULT = 3, MSY_SPACE_VERSION_MAX = 4 };
 
 enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 
@@ -23,9 +24,15 @@ struct msy_terms {
     bool totals;          /* True if digests hash counter totals instead of individual
                              increments. */
     bool lenient;         /* True if any device with all permissions may change policies. */
-    bool version3;        /* True if the space is created with version 3. */
+    bool version3;        /* True if the space is created with version 3 or later. */
+    bool version4;        /* True if the space is created with version 4. */
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that every member needs, or "". */
 };
+
+static inline uint32_t msy_terms_version(const struct msy_terms *terms)
+{
+    return !terms->version3 ? 2 : terms->version4 ? 4 : 3;
+}
 
 /* Appends the encoded terms to `out`. */
 meshsync_status msy_terms_write(const struct msy_terms *terms,

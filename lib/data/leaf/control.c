@@ -211,8 +211,8 @@ uint32_t msy_control_upgrade_version(meshsync_bytes array)
     uint64_t version = 0;
     msy_cursor_init(&cursor, array);
     return msy_mp_array(&cursor, &count) && count >= 2 && msy_mp_uint(&cursor, &format) &&
-                   msy_mp_uint(&cursor, &version) && version == 3
-               ? 3
+                   msy_mp_uint(&cursor, &version) && (version == 3 || version == 4)
+               ? (uint32_t)version
                : 2;
 }
 

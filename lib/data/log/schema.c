@@ -5,6 +5,7 @@
 
 enum {
     DESCRIPTOR_VERSION = 1,
+    DESCRIPTOR_VERSION_SPACE_V4 = 2, /* The same fields. The flags have no bit left. */
     DESCRIPTOR_JOINING = 1,
     DESCRIPTOR_LEFT = 2,
     DESCRIPTOR_SPACE_V2 = 4, /* The space has version 2 or later. */
@@ -28,7 +29,8 @@ void msy_space_row_write(const struct msy_space_row_descriptor *row, struct msy_
                   (row->detached ? DESCRIPTOR_DETACHED | DESCRIPTOR_LEFT : 0) |
                   (row->totals ? DESCRIPTOR_TOTALS : 0));
     size_t name_len = strlen(row->name);
-    (void)msy_buf_append_u8(out, DESCRIPTOR_VERSION);
+    (void)msy_buf_append_u8(out,
+                            row->version >= 4 ? DESCRIPTOR_VERSION_SPACE_V4 : DESCRIPTOR_VERSION);
     (void)msy_buf_append_u8(out, flags);
     (void)msy_buf_append(out, row->id, sizeof row->id);
     (void)msy_buf_append(out, row->founder, sizeof row->founder);
@@ -61,7 +63,9 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     (void)msy_cursor_copy(&cursor, row->invite_seed, sizeof row->invite_seed);
     (void)msy_cursor_be64(&cursor, &row->created_lsn);
     (void)msy_cursor_u8(&cursor, &name_len);
-    if (cursor.failed || version != DESCRIPTOR_VERSION || name_len > MESHSYNC_NAME_BYTES_MAX) {
+    if (cursor.failed ||
+        (version != DESCRIPTOR_VERSION && version != DESCRIPTOR_VERSION_SPACE_V4) ||
+        name_len > MESHSYNC_NAME_BYTES_MAX) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
     (void)msy_cursor_copy(&cursor, row->name, name_len);
@@ -76,9 +80,10 @@ meshsync_status msy_space_row_read(meshsync_bytes value, struct msy_space_row_de
     row->detached = (flags & DESCRIPTOR_DETACHED) != 0;
     row->left = (flags & DESCRIPTOR_LEFT) != 0 && !row->detached;
     row->totals = (flags & DESCRIPTOR_TOTALS) != 0;
-    row->version = (flags & DESCRIPTOR_SPACE_V3) != 0   ? 3
-                   : (flags & DESCRIPTOR_SPACE_V2) != 0 ? 2
-                                                        : 1;
+    row->version = version == DESCRIPTOR_VERSION_SPACE_V4 ? 4
+                   : (flags & DESCRIPTOR_SPACE_V3) != 0   ? 3
+                   : (flags & DESCRIPTOR_SPACE_V2) != 0   ? 2
+                                                          : 1;
     return cursor.failed ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_OK;
 }
 

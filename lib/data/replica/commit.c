@@ -238,12 +238,16 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
 /* ---- Building the change ---- */
 
 /* Raises the version of the change being built to the version that a control record needs. */
-static void commit_raise_version(struct msy_change_header *header, const struct msy_intent *intent)
+static void commit_raise_version(struct msy_change_header *header, const struct msy_intent *intent,
+                                 uint32_t space_version)
 {
     meshsync_bytes array;
     uint32_t version = msy_control_needs_v2(intent->path, intent->payload) ? 2 : 0;
     if (msy_control_is(intent->path, "upgrade") && msy_control_array(intent->payload, &array)) {
         version = msy_control_upgrade_version(array);
+    }
+    if (space_version >= MSY_SPACE_VERSION_CELLS && msy_control_is(intent->path, "genesis")) {
+        version = space_version; /* Release 0.5 ignores the flag in the terms, as in a bundle. */
     }
     header->version = version > header->version ? version : header->version;
 }
@@ -268,7 +272,7 @@ static meshsync_status commit_apply_intent(struct msy_commit *at, const struct m
     const meshsync_status status = msy_commit_intent(at, intent);
     if (intent->collection.len == 0 &&
         (at->space->row.version >= 2 || msy_control_is(intent->path, "upgrade"))) {
-        commit_raise_version(&at->replica->header, intent);
+        commit_raise_version(&at->replica->header, intent, at->space->row.version);
         msy_track_control(at->space, intent->path, at->lsn);
     }
     at->space->control_dirty = at->space->control_dirty || intent->collection.len == 0;

@@ -263,7 +263,7 @@ static bool receive_upgrades(const struct msy_change *change, const struct msy_s
     const struct msy_op *op = &change->ops[0];
     return memcmp(device, space->row.founder, sizeof space->row.founder) == 0 &&
            op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
-           msy_control_is(op->path, "upgrade");
+           (msy_control_is(op->path, "upgrade") || msy_control_is(op->path, "genesis"));
 }
 
 static meshsync_status receive_is_member(struct msy_replica *replica,

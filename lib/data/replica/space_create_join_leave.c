@@ -150,14 +150,17 @@ static meshsync_status spaces_choose_nonce(struct msy_replica *replica,
                                            struct msy_buf *terms)
 {
     replica->entropy.fill(replica->entropy.user, row->nonce, sizeof row->nonce);
-    row->version = event->version == 2 || event->version == 3 ? (uint32_t)event->version : 1;
+    row->version = event->version >= 2 && event->version <= MSY_SPACE_VERSION_MAX
+                       ? (uint32_t)event->version
+                       : 1;
     if (row->version == 1) {
         return MESHSYNC_OK;
     }
     struct msy_terms chosen =
         event->terms != NULL ? *event->terms : (struct msy_terms){.totals = true};
     memcpy(row->label, chosen.label, sizeof row->label);
-    chosen.version3 = row->version == 3;
+    chosen.version3 = row->version >= 3;
+    chosen.version4 = row->version >= 4;
     meshsync_status status = msy_terms_write(&chosen, row->nonce, terms);
     if (status == MESHSYNC_OK) {
         msy_terms_nonce(msy_buf_bytes(terms), row->nonce);

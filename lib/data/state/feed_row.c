@@ -36,7 +36,7 @@ meshsync_status msy_feed_rows_new(struct msy_feed_reader *feed, struct msy_store
         msy_view_init(&rows->view, feed->alloc, txn, NULL, 0, &params->merge);
     rows->view.rules = params->rules;
     rows->view.unmerged = params->unmerged;
-    rows->view.brief = true;
+    rows->view.brief = rows->view.fleeting = true;
     return status == MESHSYNC_OK && !params->resumed ? msy_history_last_lsn(txn, &rows->rules_lsn)
                                                      : status;
 }

@@ -9,6 +9,7 @@
 #include "base/dynamic_array.h"
 #include "leaf/control.h"
 #include "log/log.h"
+#include "secure/crypto.h"
 #include "state/rules_filter.h"
 #include "wire/value.h"
 
@@ -275,6 +276,72 @@ static meshsync_status merge_by_view(struct msy_view *view, meshsync_value *valu
     }
 }
 
+/* ---- Rows ---- */
+
+meshsync_status msy_space_has_stamps(struct msy_store_txn *txn, uint32_t space, bool *has)
+{
+    struct msy_space_row_descriptor row;
+    const meshsync_status status = msy_access_row(txn, space, &row);
+    *has = status == MESHSYNC_OK && row.version >= MSY_SPACE_VERSION_CELLS;
+    msy_wipe(&row, sizeof row);
+    return status;
+}
+
+meshsync_status msy_merge_find_stamps(const struct msy_view *view, uint32_t *found)
+{
+    meshsync_status status = MESHSYNC_OK;
+    *found = 0;
+    for (uint32_t i = 0; i < view->leaf.entries_count && status == MESHSYNC_OK; i++) {
+        meshsync_bytes payload;
+        meshsync_value value;
+        if (view->leaf.entries[i].kind == MSY_OP_VALUE &&
+            (status = msy_control_payload(view->txn, &view->leaf.entries[i], &payload)) ==
+                MESHSYNC_OK) {
+            (void)msy_value_decode_timed(payload, &value);
+            *found |= (msy_value_stamps(payload, &value).len > 0 ? MSY_LEAF_STAMPED : 0u) |
+                      (msy_value_hides_cells(payload, &value) ? MSY_LEAF_HIDES_CELLS : 0u);
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_merge_cell_sibling(struct msy_view *view, uint32_t index,
+                                       meshsync_sibling *sibling)
+{
+    struct msy_actor actor;
+    meshsync_status status = view->merge.rows->sibling(view, index, sibling);
+    if (status != MESHSYNC_OK || sibling->seq == 0) {
+        return status;
+    }
+    memcpy(actor.id, sibling->actor, sizeof actor.id);
+    status = merge_device(view, &actor, sibling->device);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* A stamp may name any actor. */
+}
+
+/* Replaces the last writer's row with the merge of the preferred siblings. That row stays, and all
+ * siblings are listed, if they are not rows or if their merge breaks the rules. */
+static meshsync_status merge_cells(struct msy_view *view, uint32_t all, meshsync_value *value)
+{
+    const bool several = view->siblings_count > 1;
+    meshsync_sibling merged = {.value = *value};
+    uint64_t expiry_ms = view->expiry_ms;
+    uint32_t count = 0;
+    meshsync_status status = view->merge.rows->merge(view, &merged.value, &expiry_ms, &count);
+    if (status == MESHSYNC_OK && several && view->filters && !view->unfiltered &&
+        view->checker != NULL) {
+        const meshsync_bytes path =
+            msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
+        status = view->rules->check(view->checker, view, path, &merged, NULL);
+    }
+    if (status == MESHSYNC_OK) {
+        *value = merged.value;
+        view->expiry_ms = expiry_ms;
+        view->merged = several;
+        view->cell_siblings = view->siblings_count == all ? count : 0;
+    }
+    return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_REFUSED ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value)
 {
     uint32_t count = 0;
@@ -286,13 +353,20 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
         }
     }
     view->siblings_count = count;
-    if (count == 1) {
+    uint32_t stamps = 0;
+    meshsync_status status = kind == MSY_OP_VALUE && view->merge.rows != NULL
+                                 ? msy_merge_find_stamps(view, &stamps)
+                                 : MESHSYNC_OK;
+    const bool by_cell = count == 1 ? (stamps & MSY_LEAF_HIDES_CELLS) != 0
+                                    : stamps != 0 && view->schema.view == MESHSYNC_VIEW_LWW;
+    if (status == MESHSYNC_OK && count == 1 && !by_cell) {
         /* A single value needs no ordering, so the log is not read. */
         return merge_value(view, only, value, &view->expiry_ms);
     }
-    meshsync_status status = msy_merge_sort(view, kind);
+    status = status == MESHSYNC_OK ? msy_merge_sort(view, kind) : status;
     status = status == MESHSYNC_OK && kind == MSY_OP_VALUE ? msy_merge_prefer(view) : status;
     status = status == MESHSYNC_OK ? merge_by_view(view, value) : status;
+    status = status == MESHSYNC_OK && by_cell ? merge_cells(view, count, value) : status;
     view->ordered = view->ordered && view->siblings_count == count;
     view->siblings_count = count;
     return status;

@@ -7,6 +7,22 @@
 
 #include "state/state.h"
 
+/* Merges rows by cell (docs/internals/merging-rows.md). */
+struct msy_row_hooks {
+    /* Merges the first view->siblings_count values of view->order, and leaves a single one as it
+     * is. *count is 1, plus the number of writes whose cells are hidden. Returns E_TYPE unless the
+     * values make a row. The result is valid as long as the view, unless that is `fleeting`. */
+    meshsync_status (*merge)(struct msy_view *view, meshsync_value *value, uint64_t *expiry_ms,
+                             uint32_t *count);
+    /* Gets that row with the hidden cells of one write, or last the row itself. Sets no device. */
+    meshsync_status (*sibling)(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
+    void (*free)(struct msy_row_merger *merger);
+};
+extern const struct msy_row_hooks msy_row_hooks; /* Defined by lib/tables/table. */
+
+/* Sets *has if the version of a space lets edited rows have stamps. */
+meshsync_status msy_space_has_stamps(struct msy_store_txn *txn, uint32_t space, bool *has);
+
 /* Returns the kind of entry (enum msy_op_kind) that a read prefers when a path holds several
  * kinds. */
 uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type);
@@ -17,6 +33,12 @@ meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind);
 /* Reduces the sorted values to those that the collection's rules rank highest. The caller then
  * restores view->siblings_count, and clears view->ordered if it has changed. */
 meshsync_status msy_merge_prefer(struct msy_view *view);
+/* Gets one of view->cell_siblings. */
+meshsync_status msy_merge_cell_sibling(struct msy_view *view, uint32_t index,
+                                       meshsync_sibling *sibling);
+/* Gets flags for the values of view->leaf. */
+enum { MSY_LEAF_STAMPED = 1, MSY_LEAF_HIDES_CELLS = 2 };
+meshsync_status msy_merge_find_stamps(const struct msy_view *view, uint32_t *found);
 /* Gets the sibling at this position in the sort order, with its author and timestamp. */
 meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
 

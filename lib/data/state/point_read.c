@@ -50,6 +50,10 @@ void msy_view_fini(struct msy_view *view)
 {
     msy_checker_release(view->checker);
     view->checker = NULL;
+    if (view->merger != NULL) {
+        view->merge.rows->free(view->merger);
+        view->merger = NULL;
+    }
     msy_leaf_fini(&view->leaf);
     msy_buf_fini(&view->context);
     msy_buf_fini(&view->scratch);
@@ -258,7 +262,8 @@ static inline bool view_is_plain(const struct msy_view *view)
 static inline meshsync_status view_show_place(struct msy_view *view, uint32_t count,
                                               meshsync_entry *entry, meshsync_error *error)
 {
-    view->ordered = false;
+    view->ordered = view->merged = false;
+    view->cell_siblings = 0;
     entry->key =
         msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
     const meshsync_status status = view->brief ? MESHSYNC_OK : view_context(view, count);
@@ -266,11 +271,13 @@ static inline meshsync_status view_show_place(struct msy_view *view, uint32_t co
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "no memory for the context");
 }
 
-static inline void view_show_plain(struct msy_view *view, meshsync_entry *entry)
+/* Returns false for a row with conflicting cells, whose siblings must be counted. */
+static inline bool view_show_plain(struct msy_view *view, meshsync_entry *entry)
 {
     view->siblings_count = entry->siblings_count = 1;
     entry->kind = 0;
     view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
+    return !msy_value_hides_cells(view->leaf.entries[0].payload, &entry->value);
 }
 
 static __attribute__((noinline)) meshsync_status
@@ -288,8 +295,7 @@ view_show_any(struct msy_view *view, meshsync_entry *entry, meshsync_error *erro
     if (status != MESHSYNC_OK) {
         return msy_filter_fail(view, status, error);
     }
-    if (view_is_plain(view)) {
-        view_show_plain(view, entry);
+    if (view_is_plain(view) && view_show_plain(view, entry)) {
         return MESHSYNC_OK;
     }
     uint32_t kind = msy_merge_kind(&view->leaf, view->schema.type);
@@ -304,7 +310,8 @@ view_show_any(struct msy_view *view, meshsync_entry *entry, meshsync_error *erro
     case MSY_OP_MARKER: entry->kind = 3; break;
     default:
         status = msy_merge_choose(view, kind, &entry->value);
-        entry->siblings_count = view->siblings_count;
+        entry->siblings_count =
+            view->cell_siblings != 0 ? view->cell_siblings : view->siblings_count;
         if (kind != MSY_OP_VALUE) {
             entry->value.type = MESHSYNC_VALUE_OPAQUE;
         }
@@ -316,10 +323,9 @@ view_show_any(struct msy_view *view, meshsync_entry *entry, meshsync_error *erro
 
 meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)
 {
-    if (view->filters || !view_is_plain(view)) {
+    if (view->filters || !view_is_plain(view) || !view_show_plain(view, entry)) {
         return view_show_any(view, entry, error);
     }
-    view_show_plain(view, entry);
     return view_show_place(view, 1, entry, error);
 }
 
@@ -328,6 +334,7 @@ meshsync_status msy_view_load_row(struct msy_view *view, meshsync_bytes key, mes
 {
     memcpy(view->key, key.data, key.len);
     view->key_len = key.len;
+    view->cell_siblings = 0;
     const meshsync_status status = msy_view_leaf(view, key, value, &view->leaf);
     return status == MESHSYNC_OK ? status
                                  : msy_fail_read(error, status,
@@ -350,6 +357,7 @@ static meshsync_status view_load(struct msy_view *view, meshsync_bytes key, mesh
     meshsync_bytes value;
     memmove(view->key, key.data, key.len);
     view->key_len = key.len;
+    view->cell_siblings = 0;
     meshsync_status status = msy_view_value(view, key, &value);
     if (status == MESHSYNC_E_NOT_FOUND) {
         msy_leaf_reset(&view->leaf);
@@ -433,18 +441,20 @@ meshsync_status msy_view_sibling(struct msy_view *view, uint32_t index, meshsync
                                  meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    if (!view->ordered) {
+    if (!view->ordered && view->cell_siblings == 0) {
         uint32_t kind = msy_merge_kind(&view->leaf, view->schema.type);
         if (kind == MSY_OP_ERASE || kind == MSY_OP_ADD) {
             return MESHSYNC_E_END;
         }
         status = msy_merge_sort(view, kind);
     }
-    if (status == MESHSYNC_OK && index >= view->siblings_count) {
+    if (status == MESHSYNC_OK &&
+        index >= (view->cell_siblings != 0 ? view->cell_siblings : view->siblings_count)) {
         return MESHSYNC_E_END;
     }
     if (status == MESHSYNC_OK) {
-        status = msy_merge_sibling(view, index, sibling);
+        status = (view->cell_siblings != 0 ? msy_merge_cell_sibling
+                                           : msy_merge_sibling)(view, index, sibling);
     }
     return status == MESHSYNC_OK ? status
                                  : msy_fail_read(error, status, "a sibling cannot be read");

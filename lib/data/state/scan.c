@@ -465,7 +465,9 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
         values += view->leaf.entries[i].kind == MSY_OP_VALUE ? 1 : 0;
     }
-    if (status != MESHSYNC_OK || values < 2 ||
+    uint32_t stamps = 0;
+    status = status == MESHSYNC_OK && values == 1 ? msy_merge_find_stamps(view, &stamps) : status;
+    if (status != MESHSYNC_OK || (values < 2 && (stamps & MSY_LEAF_HIDES_CELLS) == 0) ||
         msy_is_text_note_path(
             msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES)) ||
         walk->collection_name[0] == '\0' ||
@@ -475,17 +477,20 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     status = msy_view_schema(view, msy_key_name(walk->collection_name), error);
     view->hid = false;
     status = status == MESHSYNC_OK ? msy_view_show(view, entry, error) : status;
-    if (!view->hid || (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND)) {
-        return status;
+    if (!view->hid || values < 2 || (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND)) {
+        const bool merges = view->cell_siblings == 1 || (values < 2 && view->cell_siblings == 0);
+        return status == MESHSYNC_OK && merges ? MESHSYNC_E_NOT_FOUND : status;
     }
     /* The value is the one that reads return, but the siblings include those in quarantine. */
     const meshsync_status loaded = msy_view_leaf(view, key, value, &view->leaf);
     if (loaded != MESHSYNC_OK) {
         return msy_filter_fail(view, loaded, error);
     }
+    status = status == MESHSYNC_OK ? status : scan_show_unfiltered(view, entry, error);
     view->ordered = false;
+    view->cell_siblings = 0;
     entry->siblings_count = values;
-    return status == MESHSYNC_OK ? status : scan_show_unfiltered(view, entry, error);
+    return status;
 }
 
 static meshsync_status scan_quarantined(struct msy_scanner *walk, meshsync_entry *entry,
@@ -498,6 +503,7 @@ static meshsync_status scan_quarantined(struct msy_scanner *walk, meshsync_entry
     if (status != MESHSYNC_OK) {
         return status;
     }
+    view->cell_siblings = 0;
     status = msy_filter_keep_invalid(walk);
     if (status == MESHSYNC_OK && view->leaf.entries_count == 0) {
         return MESHSYNC_E_NOT_FOUND;

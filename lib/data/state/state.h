@@ -71,8 +71,10 @@
 struct msy_merge_port {
     meshsync_merge_fn (*find)(void *user, const char *name, uint32_t version, void **fn_user);
     void *user;
+    const struct msy_row_hooks *rows; /* See state/merge_rules.h. NULL to read whole rows. */
 };
 
+struct msy_row_merger;
 struct msy_rules_port; /* See state/rules_filter.h. */
 struct msy_checker;
 struct msy_read_set; /* See state/read_set.h. */
@@ -107,6 +109,10 @@ struct msy_view {
     struct msy_sibling_order *order; /* Siblings of leaf, ascending. */
     uint32_t order_cap;
     uint32_t siblings_count;
+    struct msy_row_merger *merger; /* Owned, or NULL. Holds the rows that were merged by cell. */
+    bool merged;                   /* True if the value of the last entry is such a row. */
+    bool fleeting;                 /* True if such a row need last only until the next call. */
+    uint32_t cell_siblings;        /* If not 0, the merger lists that entry's siblings. */
     struct msy_buf context;
     struct msy_buf scratch;   /* For merge functions. */
     struct msy_schema schema; /* Schema of the most recently used collection. */

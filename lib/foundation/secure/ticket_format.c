@@ -9,8 +9,8 @@
 
 enum {
     TICKET_VERSION = 1,
-    TICKET_VERSION_MAX = 3, /* The first byte of a ticket is the version of its space. */
-    /* The prefix of a version 3 ticket is still "mst2", so that programs which look for that prefix
+    TICKET_VERSION_MAX = 4, /* The first byte of a ticket is the version of its space. */
+    /* The prefix of a later ticket is still "mst2", so that programs which look for that prefix
      * keep working. Earlier releases refuse the ticket because of its first byte. */
     TICKET_PREFIX_PLAIN = 2,
     TICKET_PREFIX_MAX = 3, /* The prefix of a ticket with a label, a mailbox or a storage. */
@@ -44,7 +44,7 @@ static int ticket_digit(uint8_t first)
     if ((first & TICKET_FLAGS) != 0) {
         return TICKET_PREFIX_MAX;
     }
-    return version == TICKET_VERSION_MAX ? TICKET_PREFIX_PLAIN : version;
+    return version > TICKET_PREFIX_PLAIN ? TICKET_PREFIX_PLAIN : version;
 }
 
 static const char join_label[] = "meshsync join 1";

@@ -20,7 +20,7 @@
 
 enum {
     MSY_CHANGE_VERSION = 1,
-    MSY_CHANGE_VERSION_MAX = 3, /* A higher version marks changes that an earlier release would
+    MSY_CHANGE_VERSION_MAX = 4, /* A higher version marks changes that an earlier release would
                                    misinterpret. */
     MSY_CHANGE_HEADER_ELEMENTS = 12,
     MSY_CHANGE_HASH_BYTES = 32,

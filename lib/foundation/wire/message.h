@@ -66,6 +66,8 @@ enum msy_feature {
      * A peer that lacks one is refused. Release 0.5 still tests each, so all must be announced. */
     MSY_FEATURES_REQUIRED = 0x016DF791,
 
+    MSY_FEATURE_CELLS = 1 << 28, /* Spaces of version 4. */
+
     /* The `compression` option and the limit on compression streams switch these off. */
     MSY_FEATURE_PACKED = 1 << 1,  /* PACKED. */
     MSY_FEATURE_FRAMES = 1 << 25, /* PACKED without a lasting stream. */

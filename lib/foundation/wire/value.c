@@ -9,7 +9,14 @@
 #include "wire/value_content.h"
 #include "wire/value_ttl.h"
 
-enum { EXT_JSON = 1, EXT_MSGPACK = 2, EXT_CONTENT = 3, EXT_ARRAY = 5, EXT_ROW = 6 };
+enum {
+    EXT_JSON = 1,
+    EXT_MSGPACK = 2,
+    EXT_CONTENT = 3,
+    EXT_ARRAY = 5,
+    EXT_ROW = 6,
+    EXT_STAMPED = 8
+};
 
 static bool value_is_content(meshsync_bytes bytes)
 {
@@ -91,6 +98,27 @@ meshsync_status msy_value_encode(const meshsync_value *value, struct msy_buf *ou
     case MESHSYNC_VALUE_BOOL: return msy_mp_put_bool(out, value->integer != 0);
     default: return value_encode_bytes(value, out, error);
     }
+}
+
+meshsync_status msy_value_encode_stamped(meshsync_bytes row, meshsync_bytes stamps,
+                                         struct msy_buf *out, meshsync_error *error)
+{
+    uint8_t inner[MSY_VALUE_FRONT_BYTES];
+    uint8_t outer[MSY_VALUE_FRONT_BYTES];
+    const size_t inner_len = msy_mp_ext_head(inner, EXT_MSGPACK, row.len);
+    const size_t len = inner_len + row.len + stamps.len;
+    if (len > MESHSYNC_VALUE_BYTES_MAX) {
+        return msy_fail_because(error, MESHSYNC_E_LIMIT, MESHSYNC_REASON_VALUE_TOO_LARGE,
+                                "an edited row of %zu bytes, with its conflicting values, is over "
+                                "the limit of %u: store large cells as files",
+                                len, (unsigned)MESHSYNC_VALUE_BYTES_MAX);
+    }
+    const size_t start = msy_buf_begin(out);
+    (void)msy_buf_append(out, outer, msy_mp_ext_head(outer, EXT_STAMPED, len));
+    (void)msy_buf_append(out, inner, inner_len);
+    (void)msy_buf_append(out, row.data, row.len);
+    (void)msy_buf_append(out, stamps.data, stamps.len);
+    return msy_buf_end(out, start);
 }
 
 static void value_decode_ext(const struct msy_msgpack_head *head, meshsync_value *value)
@@ -190,6 +218,29 @@ static bool value_is_short_row(meshsync_bytes payload)
            at[INNER + 1] == payload.len - INNER - HEAD;
 }
 
+/* Returns the MSGPACK value at the start of a STAMPED payload, or empty bytes if it is none. */
+static inline meshsync_bytes value_before_stamps(meshsync_bytes payload)
+{
+    struct msy_cursor cursor;
+    struct msy_msgpack_head head;
+    const uint8_t *at = payload.data;
+    if (payload.len > 6 && at[0] == 0xc7 && at[2] == EXT_STAMPED && at[1] == payload.len - 3 &&
+        at[3] == 0xc7 && at[5] == EXT_MSGPACK && at[4] < payload.len - 6) {
+        return msy_bytes(at + 3, (size_t)at[4] + 3); /* The usual case: both are short. */
+    }
+    msy_cursor_init(&cursor, payload);
+    if (payload.len == 0 || ((at[0] < 0xc7 || at[0] > 0xc9) && (at[0] < 0xd4 || at[0] > 0xd8)) ||
+        !msy_mp_read(&cursor, &head) || head.ext_type != EXT_STAMPED) {
+        return msy_bytes(NULL, 0);
+    }
+    const meshsync_bytes both = head.data;
+    msy_cursor_init(&cursor, both);
+    return msy_mp_read(&cursor, &head) && head.type == MSY_MP_EXT && head.ext_type == EXT_MSGPACK &&
+                   msy_cursor_left(&cursor) > 0
+               ? msy_bytes(both.data, both.len - msy_cursor_left(&cursor))
+               : msy_bytes(NULL, 0);
+}
+
 uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value)
 {
     memset(value, 0, sizeof *value);
@@ -198,12 +249,15 @@ uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value)
         value->type = MESHSYNC_VALUE_BYTES;
         return 0;
     }
-    if (value_is_short_row(payload)) {
+    meshsync_bytes row = payload;
+    if (value_is_short_row(row) || value_is_short_row(row = value_before_stamps(payload))) {
         value->type = MESHSYNC_VALUE_MSGPACK;
-        value->bytes = msy_bytes(payload.data + payload.len - payload.data[1], payload.data[1]);
+        value->bytes = msy_bytes(row.data + row.len - row.data[1], row.data[1]);
         return 0;
     }
-    const uint64_t expiry_ms = msy_timed_open(&payload);
-    msy_value_decode(payload, value);
+    const uint64_t expiry_ms = row.len == 0 ? msy_timed_open(&payload) : 0;
+    row = expiry_ms != 0 ? value_before_stamps(payload) : row;
+    msy_value_decode(row.len > 0 ? row : payload, value);
+    value->bytes = value->type == MESHSYNC_VALUE_OPAQUE ? payload : value->bytes;
     return expiry_ms;
 }

@@ -16,6 +16,28 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value);
  * the expiry time in Unix ms, or 0 if the value never expires. */
 uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value);
 
+/* An edited row is stored with stamps (docs/internals/merging-rows.md), which
+ * msy_value_decode_timed() leaves out. This flag in their first byte marks a cell in conflict. */
+enum { MSY_STAMPS_CONFLICT = 1 };
+/* Appends the payload for the bytes of a valid MSGPACK value and its stamps, which are not empty.
+ * Returns E_LIMIT if they exceed MESHSYNC_VALUE_BYTES_MAX together. */
+meshsync_status msy_value_encode_stamped(meshsync_bytes row, meshsync_bytes stamps,
+                                         struct msy_buf *out, meshsync_error *error);
+/* Returns the stamps of a value that was decoded from `payload`, or empty bytes. */
+static inline meshsync_bytes msy_value_stamps(meshsync_bytes payload, const meshsync_value *value)
+{
+    if (value->type != MESHSYNC_VALUE_MSGPACK) {
+        return msy_bytes(NULL, 0);
+    }
+    const uint8_t *end = value->bytes.data + value->bytes.len;
+    return msy_bytes(end, (size_t)(payload.data + payload.len - end));
+}
+static inline bool msy_value_hides_cells(meshsync_bytes payload, const meshsync_value *value)
+{
+    const meshsync_bytes stamps = msy_value_stamps(payload, value);
+    return stamps.len > 0 && (stamps.data[0] & MSY_STAMPS_CONFLICT) != 0;
+}
+
 /* msy_value_front() gets the stored encoding of an ARRAY, ROW or OPAQUE value in two parts. The
  * function writes the first bytes to `front` and returns their count. *rest points to the remaining
  * bytes. */

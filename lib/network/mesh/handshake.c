@@ -23,7 +23,7 @@ enum {
     HANDSHAKE_VERSION_MAX = 1,
     HANDSHAKE_FEATURES = MSY_FEATURES_REQUIRED | MSY_FEATURE_PACKED | MSY_FEATURE_FRAMES |
                          MSY_FEATURE_NEAR | MSY_FEATURE_MEMBERS | MSY_FEATURE_SINCE |
-                         MSY_FEATURE_SITE
+                         MSY_FEATURE_SITE | MSY_FEATURE_CELLS
 };
 
 /* Returns MSY_FEATURE_ALONE if we have no session. The flag asks our first peer to push the changes

@@ -63,7 +63,7 @@ static void query_link(struct msy_mesh *mesh, const struct msy_mesh_link *link,
     info->outbound = link->accepted ? 0 : 1;
     if (link->state == MSY_LINK_LIVE) {
         info->has_id = 1;
-        info->space_version = QUERY_SPACE_VERSION;
+        info->space_version = QUERY_SPACE_VERSION + ((link->features & MSY_FEATURE_CELLS) != 0);
         memcpy(info->id, link->device, sizeof info->id);
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {

@@ -207,6 +207,12 @@ static int spaces_compare_ids(const void *a, const void *b)
     return memcmp(a, b, MSY_BLIND_BYTES); /* struct msy_expected also starts with the id. */
 }
 
+/* A peer that does not support a space's version gets none of its data. We still accept its own. */
+static bool spaces_supported(const struct msy_mesh_link *link, const struct msy_mesh_space *space)
+{
+    return space->version < 4 || (link->features & MSY_FEATURE_CELLS) != 0;
+}
+
 /* Computes the blinded id that the peer must present for each of our spaces. */
 static meshsync_status spaces_expect(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t count)
@@ -438,7 +444,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     }
     meshsync_status status = spaces_put_open(mesh, link, channel, space,
                                              (struct msy_open){.grant = may, .disputes = objects});
-    if (status == MESHSYNC_OK && removal != 0) {
+    if (status == MESHSYNC_OK && removal != 0 && spaces_supported(link, space)) {
         status = msy_introduce_revocation(mesh, txn, link, channel, removal);
     }
     if (status != MESHSYNC_OK || may == was) {
@@ -475,6 +481,15 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
     }
     if (status != MESHSYNC_OK || link->state != MSY_LINK_LIVE) {
         return status;
+    }
+    if (reason == MESHSYNC_REFUSAL_NONE && !spaces_supported(link, space)) {
+        reason = MESHSYNC_REFUSAL_OUTDATED;
+        if (channel->refuses != reason) {
+            msy_mesh_log(
+                mesh, MSY_LOG_WARN, link, space->number,
+                "link %u: the peer gets no data of space %u (version %u): update meshsync there",
+                link->number, space->first, space->version);
+        }
     }
     const bool may = reason == MESHSYNC_REFUSAL_NONE;
     msy_introduce_granted(channel, may, channel->grants);

@@ -81,7 +81,7 @@ static meshsync_status bundle_find_origin(struct msy_bundle *bundle, meshsync_by
     }
     msy_space_id(origin->space, origin->founder, origin->nonce);
     if (memcmp(origin->space, bundle->info.space, sizeof origin->space) == 0) {
-        origin->version = !has_terms ? 1 : terms.version3 ? 3 : 2;
+        origin->version = has_terms ? msy_terms_version(&terms) : 1;
     }
     return MESHSYNC_OK;
 }

@@ -159,7 +159,7 @@ meshsync_status meshsync_space_upgrade_to(meshsync_space *space, uint64_t versio
                           (int)when);
     }
     if (status == MESHSYNC_OK && (version < 2 || version > MSY_SPACE_VERSION_MAX)) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "version: %llu is not 2 or 3",
+        status = msy_fail(error, MESHSYNC_E_INVALID, "version: %llu is not 2, 3 or 4",
                           (unsigned long long)version);
     }
     if (status == MESHSYNC_OK) {

@@ -7,6 +7,7 @@
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/storage_hooks.h"
+#include "state/merge_rules.h"
 
 #include <fcntl.h>
 #include <stdio.h>
@@ -179,7 +180,7 @@ static meshsync_merge_fn node_find_merge(void *user, const char *name, uint32_t 
 
 struct msy_merge_port msy_node_merges(meshsync_node *node)
 {
-    return (struct msy_merge_port){.find = node_find_merge, .user = node};
+    return (struct msy_merge_port){.find = node_find_merge, .user = node, .rows = &msy_row_hooks};
 }
 
 meshsync_status msy_node_add_merge(meshsync_node *node, const char *name, uint32_t version,

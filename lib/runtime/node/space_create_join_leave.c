@@ -74,7 +74,7 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
     }
     /* If the caller does not choose a space version, create a space with administrators whose
      * members have the same rights as in version 1. */
-    const bool is_default = plan == NULL || plan->version == 0;
+    const bool is_default = plan == NULL || plan->version == 0 || plan->version == 4;
     const bool version2 = is_default || plan->version == 2;
     const bool keyed = version2 && key != NULL;
     struct msy_terms terms = {.has_recovery = keyed,
@@ -82,9 +82,10 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                               .totals = true,
                               .lenient = is_default};
     struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
-                                      .version = is_default ? MSY_SPACE_VERSION_DEFAULT
-                                                 : version2 ? 2
-                                                            : 1,
+                                      .version = plan != NULL && plan->version == 4 ? 4
+                                                 : is_default ? MSY_SPACE_VERSION_DEFAULT
+                                                 : version2   ? 2
+                                                              : 1,
                                       .terms = &terms};
     struct msy_answer answer = {.space = 0};
     uint8_t seed[MSY_SIGN_SEED_BYTES];

@@ -266,9 +266,24 @@ static meshsync_status sweep_rows(struct sweep *at, meshsync_table *table,
     while (status == MESHSYNC_OK && at->sought > 0) {
         meshsync_table_row row = {.size = sizeof row};
         status = meshsync_table_next(table, scan, &row, at->error);
-        status = status == MESHSYNC_OK       ? sweep_row(at, form, info, &row)
-                 : status == MESHSYNC_E_TYPE ? MESHSYNC_OK
-                                             : status;
+        status = status == MESHSYNC_OK ? sweep_row(at, form, info, &row) : status;
+        const uint32_t siblings = status == MESHSYNC_OK ? row.siblings_count : 0;
+        uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+        const meshsync_bytes key = {bytes, siblings > 1 ? row.key.len : 0};
+        if (key.len > 0) {
+            memcpy(bytes, row.key.data, key.len);
+        }
+        /* A hidden value may yet be chosen, so it keeps its category. The last sibling is the row. */
+        for (uint32_t i = 0; i + 1 < siblings && status == MESHSYNC_OK; i++) {
+            meshsync_sibling sibling;
+            status = meshsync_sibling_at(snapshot, i, &sibling, at->error);
+            if (status == MESHSYNC_OK) {
+                status = meshsync_table_decode(table, snapshot, &(meshsync_path){&key, 1}, &sibling,
+                                               &row, at->error);
+            }
+            status = status == MESHSYNC_OK ? sweep_row(at, form, info, &row) : status;
+        }
+        status = status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
     }
     meshsync_scan_close(scan);
     return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;

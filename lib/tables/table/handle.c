@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opens and closes table handles, and keeps track of the columns that a handle knows. */
 #include "table/handle.h"
+#include "state/merge_rules.h"
 
 #include <meshsync/validator.h>
 
@@ -23,6 +24,8 @@ meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name)
     msy_row_reader_init(&table->reader, &table->catalog);
     msy_row_reader_init(&table->stored, &table->catalog);
     table->stored.as_written = true;
+    msy_merged_init(&table->edited, &table->catalog);
+    msy_buf_init(&table->stamps, table->catalog.alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&table->row_names, alloc, SIZE_MAX / 2);
     msy_arena_init(&table->selection.arena, alloc);
     msy_arena_init(&table->write_arena, alloc);
@@ -49,6 +52,8 @@ void msy_table_free(meshsync_table *table)
     msy_selection_clear(&table->selection, &node->alloc);
     msy_buf_fini(&table->row_names);
     msy_row_reader_fini(&table->stored);
+    msy_merged_fini(&table->edited);
+    msy_buf_fini(&table->stamps);
     msy_row_reader_fini(&table->reader);
     msy_catalog_fini(&table->catalog);
     msy_layout_free(table->untyped);
@@ -340,12 +345,29 @@ static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *er
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Where all rows merge by cell, `by_column` needs no other storage. */
+static meshsync_status open_choose_storage(meshsync_table *table, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(table->space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_space_has_stamps(txn, msy_space_in(txn, table->space->number), &table->has_stamps);
+    msy_node_end_read(txn);
+    table->by_column = !table->has_stamps;
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "the space cannot be read");
+}
+
 static meshsync_status open_table(meshsync_table *table, const meshsync_table_options *options,
                                   meshsync_error *error)
 {
     const struct msy_catalog *catalog = &table->catalog;
-    meshsync_status status = MESHSYNC_OK;
-    table->by_column = options->by_column != 0;
+    meshsync_status status =
+        options->by_column != 0 ? open_choose_storage(table, error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     table->catalog.widens = options->widen != 0;
     table->catalog.naming = (meshsync_naming)options->naming;
     if (options->columns_count > 0 || options->key_count > 0) {

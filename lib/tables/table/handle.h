@@ -3,7 +3,7 @@
 #ifndef MSY_TABLE_HANDLE_H
 #define MSY_TABLE_HANDLE_H
 
-#include "table/row_read.h"
+#include "table/merged_row.h"
 #include "table/row_select.h"
 #include "table/table.h"
 #include "table/txn_rows.h"
@@ -43,6 +43,12 @@ struct meshsync_table {
     struct msy_recorded recorded[2]; /* For `known` and for `merged`. */
     struct msy_arena write_arena;
     struct msy_buf encoded;
+
+    bool has_stamps;                    /* True once the space is known to have version 4. */
+    const void *version_txn;            /* The transaction that last looked at the version. */
+    struct msy_merged_row edited;       /* The siblings of the row that is being written. */
+    struct msy_buf stamps;              /* Its new stamps. */
+    struct msy_row_sibling last_edited; /* Caches the change of the last row that was edited. */
 
     struct msy_arena key_arenas[2]; /* For packing and for reading keys. */
     struct msy_buf packed_key;

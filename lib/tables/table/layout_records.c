@@ -137,17 +137,23 @@ meshsync_status msy_layout_cache_add(struct msy_layout_cache *cache, const uint8
                                      meshsync_bytes payload, struct msy_cached_layout **found)
 {
     struct msy_layout_record record;
+    *found = msy_layout_cache_find(cache, id);
+    return msy_layout_record_read(payload, &record)
+               ? msy_layout_cache_put(cache, id, record.encoding, found)
+               : MESHSYNC_E_NOT_FOUND;
+}
+
+meshsync_status msy_layout_cache_put(struct msy_layout_cache *cache, const uint8_t *id,
+                                     meshsync_bytes encoding, struct msy_cached_layout **found)
+{
     struct msy_layout *layout = NULL;
     uint32_t at = 0;
     *found = cache_at(cache, id, &at) ? cache->items[at] : NULL;
-    if (!msy_layout_record_read(payload, &record)) {
-        return MESHSYNC_E_NOT_FOUND;
-    }
     if (*found != NULL) { /* Compare, so that the result does not depend on what is cached. */
-        return msy_bytes_equal((*found)->layout->encoding, record.encoding) ? MESHSYNC_OK
-                                                                            : MESHSYNC_E_NOT_FOUND;
+        return msy_bytes_equal((*found)->layout->encoding, encoding) ? MESHSYNC_OK
+                                                                     : MESHSYNC_E_NOT_FOUND;
     }
-    meshsync_status status = msy_layout_parse(cache->alloc, record.encoding, &layout);
+    meshsync_status status = msy_layout_parse(cache->alloc, encoding, &layout);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_NOT_FOUND;
     }

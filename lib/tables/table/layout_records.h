@@ -72,6 +72,9 @@ struct msy_cached_layout *msy_layout_cache_find(const struct msy_layout_cache *c
  * does not hold the layout with this id. */
 meshsync_status msy_layout_cache_add(struct msy_layout_cache *cache, const uint8_t *id,
                                      meshsync_bytes payload, struct msy_cached_layout **found);
+/* The same for the encoding of a layout. */
+meshsync_status msy_layout_cache_put(struct msy_layout_cache *cache, const uint8_t *id,
+                                     meshsync_bytes encoding, struct msy_cached_layout **found);
 /* Searches the store for a layout, including records that were overwritten or excluded, and the
  * records of other tables. This is safe because the id authenticates the layout. */
 meshsync_status msy_layout_cache_load(struct msy_layout_cache *cache, const struct msy_view *view,

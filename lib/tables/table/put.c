@@ -497,6 +497,7 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
     }
     write.keeps_expiry = (txn->ttl_ms | txn->due_ms) == 0 &&
                          (row->mode == MESHSYNC_ROW_UPDATE || !msy_row_write_is_whole(&write));
+    write.forces = typed != NULL ? typed->rewrite : row->mode == MESHSYNC_ROW_UPDATE;
     write.condition.kind = row->condition.kind;
     if (row->condition.kind > MESHSYNC_IF_ABSENT) {
         write.condition.context = row->condition.context;

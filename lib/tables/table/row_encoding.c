@@ -18,6 +18,8 @@ enum {
     ROW_EXT_HEAD_BYTES_MAX = 6
 };
 
+static const uint8_t row_inline_id[MSY_LAYOUT_ID_BYTES] = {0x80};
+
 struct row_writer {
     struct msy_buf *out; /* It holds the first error. */
     size_t items;
@@ -127,6 +129,37 @@ meshsync_status msy_row_encode(const struct msy_layout *layout, const meshsync_c
     return row_end(&writer, msy_bytes(front, sizeof front), value, error);
 }
 
+meshsync_status msy_row_encode_inline(const struct msy_layout *layout, const meshsync_cell *cells,
+                                      struct msy_buf *out, meshsync_value *value,
+                                      meshsync_error *error)
+{
+    struct row_writer writer = {.out = out};
+    uint8_t front[ROW_FRONT_BYTES] = {ROW_ARRAY_OF_TWO, ROW_UINT64};
+    memcpy(front + 2, row_inline_id, ROW_ID_HALF_BYTES);
+    row_begin(out);
+    (void)msy_buf_append(out, row_inline_id + ROW_ID_HALF_BYTES, ROW_ID_HALF_BYTES);
+    (void)msy_buf_append(out, layout->id, sizeof layout->id);
+    (void)msy_buf_append_varint(out, layout->encoding.len);
+    if (msy_buf_append(out, layout->encoding.data, layout->encoding.len) == MESHSYNC_OK) {
+        row_write_cells(&writer, cells, layout->columns_count);
+    }
+    return row_end(&writer, msy_bytes(front, sizeof front), value, error);
+}
+
+bool msy_row_open_inline(uint8_t id[MSY_LAYOUT_ID_BYTES], meshsync_bytes *body,
+                         meshsync_bytes *layout)
+{
+    struct msy_cursor cursor;
+    if (memcmp(id, row_inline_id, sizeof row_inline_id) != 0) {
+        return false;
+    }
+    msy_cursor_init(&cursor, *body);
+    (void)msy_cursor_copy(&cursor, id, MSY_LAYOUT_ID_BYTES);
+    *layout = msy_prefixed_read(&cursor);
+    *body = msy_bytes(cursor.at, msy_cursor_left(&cursor));
+    return true;
+}
+
 meshsync_status msy_field_encode(const meshsync_cell *cell, struct msy_buf *out,
                                  meshsync_value *value, meshsync_error *error)
 {
@@ -156,6 +189,15 @@ meshsync_status msy_cell_encode(const meshsync_cell *cell, struct msy_buf *out)
 {
     msy_buf_reset(out);
     (void)msy_buf_begin(out);
+    row_write_cell(&(struct row_writer){.out = out}, cell);
+    return out->failed;
+}
+
+meshsync_status msy_cell_encode_typed(const meshsync_cell *cell, struct msy_buf *out)
+{
+    msy_buf_reset(out);
+    (void)msy_buf_begin(out);
+    msy_type_write(&cell->type, out);
     row_write_cell(&(struct row_writer){.out = out}, cell);
     return out->failed;
 }

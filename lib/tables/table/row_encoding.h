@@ -71,9 +71,17 @@ static inline bool msy_row_has_bitmap(meshsync_bytes body, uint32_t columns)
  * E_NO_MEMORY, with a message that has no key. Give `out` twice the size limit of a value. */
 meshsync_status msy_row_encode(const struct msy_layout *layout, const meshsync_cell *cells,
                                struct msy_buf *out, meshsync_value *value, meshsync_error *error);
+/* The same for a layout that may have no record. The value then contains it. */
+meshsync_status msy_row_encode_inline(const struct msy_layout *layout, const meshsync_cell *cells,
+                                      struct msy_buf *out, meshsync_value *value,
+                                      meshsync_error *error);
 /* Returns true if the value has the form of a stored row, and gets its layout id and its body. */
 bool msy_row_open(const meshsync_value *value, uint8_t id[MSY_LAYOUT_ID_BYTES],
                   meshsync_bytes *body);
+/* Returns true if such a row contains its layout. Then gets its encoding, which is empty if the row
+ * is malformed, and replaces the id and the body. */
+bool msy_row_open_inline(uint8_t id[MSY_LAYOUT_ID_BYTES], meshsync_bytes *body,
+                         meshsync_bytes *layout);
 /* Decodes column i of a body, with its name, to cells[places[i]], or to cells[i] if places is NULL.
  * A column whose place is MSY_NAME_ABSENT is skipped. Returns E_TYPE if the body is malformed, or
  * E_NO_MEMORY. */
@@ -87,6 +95,8 @@ bool msy_row_decode_some(const struct msy_layout *layout, meshsync_bytes body,
 
 /* Replaces the content of `out` with one cell that is not missing, as a row holds it. */
 meshsync_status msy_cell_encode(const meshsync_cell *cell, struct msy_buf *out);
+/* The same with the cell's type before it, for msy_field_decode(). */
+meshsync_status msy_cell_encode_typed(const meshsync_cell *cell, struct msy_buf *out);
 /* Decodes the next such cell. Returns the same errors as msy_row_decode(). */
 meshsync_status msy_cell_decode(struct msy_cursor *cursor, const meshsync_type *type,
                                 struct msy_arena *arena, meshsync_cell *cell);

@@ -84,7 +84,7 @@ meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
     reader->count = catalog->slots_count;
     reader->layout = NULL;
     reader->is_row = true;
-    reader->hides = false;
+    reader->hides = reader->inline_layout = false;
     reader->indexed = reader->from_fields = reader->conflicts = false;
     reader->due_ms = 0;
     return MESHSYNC_OK;
@@ -268,12 +268,16 @@ static bool read_checked(struct msy_row_reader *reader, const struct msy_cached_
 }
 
 static meshsync_status read_stored(struct msy_row_reader *reader, struct msy_table_view at,
-                                   const uint8_t *id, meshsync_bytes body, meshsync_error *error)
+                                   uint8_t *id, meshsync_bytes body, meshsync_error *error)
 {
     struct msy_cached_layout *cached = reader->last;
     meshsync_status status = MESHSYNC_OK;
     if (cached == NULL || memcmp(cached->layout->id, id, MSY_LAYOUT_ID_BYTES) != 0) {
-        status = msy_catalog_layout(reader->catalog, at, id, &cached);
+        meshsync_bytes layout;
+        reader->inline_layout = msy_row_open_inline(id, &body, &layout);
+        status = reader->inline_layout
+                     ? msy_layout_cache_put(&reader->catalog->layouts, id, layout, &cached)
+                     : msy_catalog_layout(reader->catalog, at, id, &cached);
         if (status == MESHSYNC_E_NOT_FOUND) {
             return msy_row_fail(reader, NULL, MESHSYNC_E_TYPE,
                                 "the row's layout is not in this space: copy rows between spaces "
@@ -736,6 +740,9 @@ static meshsync_status read_value_entry(struct msy_row_reader *reader, struct ms
         const meshsync_status read = msy_row_from_value(reader, at, &entry->value, written, error);
         reader->checked = NULL;
         return read;
+    }
+    if (view->merged) {
+        return msy_row_from_value(reader, at, &entry->value, 0, error);
     }
     uint64_t lsn = 0;
     meshsync_status status =

@@ -24,6 +24,7 @@ struct msy_row_reader {
     const struct msy_row_reader
         *checked; /* May already hold the row that is being read, or NULL. */
     bool is_row;
+    bool inline_layout; /* True if the value contained `layout`, which may have no record. */
     bool from_fields;
     uint64_t due_ms; /* The earliest expiry time of a field, or 0. */
     bool hides;      /* True if a value hides a different one only because it is later. */

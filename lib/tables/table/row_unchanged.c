@@ -157,8 +157,8 @@ meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const st
 {
     struct msy_row_reader *stored = &write->table->stored;
     meshsync_status status = MESHSYNC_OK;
-    *same = !write->typed->rewrite && stored->is_row && !view->hid && entry->siblings_count <= 1 &&
-            !stored->conflicts &&
+    *same = !write->typed->rewrite && stored->is_row && !view->hid &&
+            (entry->siblings_count <= 1 || view->cell_siblings > 0) && !stored->conflicts &&
             (write->keeps_expiry ||
              (stored->due_ms == 0 && view->expiry_ms == 0 && !msy_row_write_expires(write)));
     const bool may_defer = *same && write->typed->may_defer;

@@ -15,6 +15,7 @@
 #include "table/form.h"
 #include "table/key_encoding.h"
 #include "table/notice.h"
+#include "table/row_edit.h"
 #include "table/row_encoding.h"
 #include "table/row_siblings.h"
 
@@ -148,13 +149,17 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 
 /* ---- Shared steps ---- */
 
-/* Encodes a value as the payload of an intent. It gets the expiry time *kept_ms, where 0 means
- * none, or if that is NULL, the one of the transaction or the policy. */
+/* Encodes a value and its stamps, if any, as the payload of an intent. It gets the expiry time
+ * *kept_ms, where 0 means none, or if that is NULL, the one of the transaction or the policy. */
 static meshsync_status write_payload(meshsync_txn *txn, const meshsync_value *value,
-                                     const uint64_t *kept_ms, meshsync_bytes *payload,
-                                     meshsync_error *error)
+                                     meshsync_bytes stamps, const uint64_t *kept_ms,
+                                     meshsync_bytes *payload, meshsync_error *error)
 {
-    meshsync_status status = msy_txn_encode(txn, value, payload, error);
+    msy_buf_reset(&txn->value);
+    meshsync_status status =
+        stamps.len > 0 ? msy_value_encode_stamped(value->bytes, stamps, &txn->value, error)
+                       : msy_txn_encode(txn, value, payload, error);
+    *payload = msy_buf_bytes(&txn->value);
     if (kept_ms != NULL) {
         txn->due_ms = *kept_ms; /* The transaction has none, or the row would not keep its own. */
         status = status == MESHSYNC_OK && *kept_ms != 0 ? msy_txn_add_expiry(txn, payload, error)
@@ -247,17 +252,8 @@ static meshsync_status write_check_rules(const struct msy_row_write *write,
 
 /* ---- Rows as values ---- */
 
-/* What a write is based on. */
-struct write_base {
-    meshsync_entry entry;
-    bool exists;
-    bool pending;      /* True if the transaction has already written the key. */
-    uint64_t last_lsn; /* Of the stored leaf, unless `pending` is set. */
-    uint64_t due_ms;   /* The row's expiry time, or 0. */
-};
-
-static meshsync_status value_find_base(const struct msy_row_write *write, struct write_base *base,
-                                       meshsync_error *error)
+static meshsync_status value_find_base(const struct msy_row_write *write,
+                                       struct msy_write_base *base, meshsync_error *error)
 {
     const meshsync_bytes name = msy_key_name(write->table->name);
     struct msy_view *view = &write->rows->view;
@@ -272,8 +268,8 @@ static meshsync_status value_find_base(const struct msy_row_write *write, struct
             if (copy == NULL) {
                 return write_no_memory(error);
             }
-            base->due_ms =
-                msy_value_decode_timed(msy_bytes(copy, earlier.payload.len), &base->entry.value);
+            base->payload = msy_bytes(copy, earlier.payload.len);
+            base->due_ms = msy_value_decode_timed(base->payload, &base->entry.value);
         }
         return MESHSYNC_OK;
     }
@@ -299,7 +295,7 @@ static meshsync_status value_find_base(const struct msy_row_write *write, struct
 }
 
 /* Returns true if the write can ignore the stored value without decoding it. */
-static bool value_is_plain(const struct msy_row_write *write, const struct write_base *base)
+static bool value_is_plain(const struct msy_row_write *write, const struct msy_write_base *base)
 {
     uint8_t id[MSY_LAYOUT_ID_BYTES];
     meshsync_bytes body;
@@ -308,14 +304,6 @@ static bool value_is_plain(const struct msy_row_write *write, const struct write
                               msy_row_open(&base->entry.value, id, &body) &&
                               memcmp(id, write->layout->id, sizeof id) == 0));
 }
-
-/* The row to store. */
-struct write_result {
-    const struct msy_layout *layout;
-    meshsync_cell *cells;
-    uint8_t *roles;
-    bool unchanged; /* True if a load skips the row. */
-};
 
 bool msy_row_has_columns(const struct msy_layout *layout, const meshsync_column *columns,
                          uint32_t count)
@@ -357,7 +345,7 @@ static meshsync_status value_merged_type(meshsync_table *table, uint32_t place, 
 }
 
 /* Makes a layout for all cells in table->stored, and removes the cells that it leaves out. */
-static meshsync_status value_merge_layout(meshsync_table *table, struct write_result *result,
+static meshsync_status value_merge_layout(meshsync_table *table, struct msy_write_result *result,
                                           meshsync_error *error)
 {
     struct msy_row_reader *stored = &table->stored;
@@ -388,8 +376,8 @@ static meshsync_status value_merge_layout(meshsync_table *table, struct write_re
 }
 
 /* Sets the write's cells in table->stored, and chooses the layout of the result. */
-static meshsync_status value_merge(const struct msy_row_write *write, struct write_result *result,
-                                   meshsync_error *error)
+static meshsync_status value_merge(const struct msy_row_write *write,
+                                   struct msy_write_result *result, meshsync_error *error)
 {
     meshsync_table *table = write->table;
     struct msy_row_reader *stored = &table->stored;
@@ -421,12 +409,12 @@ static meshsync_status value_merge(const struct msy_row_write *write, struct wri
         held -= msy_cell_is_null(&stored->cells[i]) ? 0 : 1;
     }
     const bool fits = held == 0 && write->count == layout->columns_count;
-    *result = (struct write_result){layout, cells, fits ? write->roles : roles, false};
+    *result = (struct msy_write_result){layout, cells, fits ? write->roles : roles, false};
     return fits ? MESHSYNC_OK : value_merge_layout(table, result, error);
 }
 
-static meshsync_status value_combine(const struct msy_row_write *write, struct write_base *base,
-                                     struct write_result *result, meshsync_error *error)
+static meshsync_status value_combine(const struct msy_row_write *write, struct msy_write_base *base,
+                                     struct msy_write_result *result, meshsync_error *error)
 {
     struct msy_row_reader *stored = &write->table->stored;
     const struct msy_table_view at = {&write->rows->view, write->txn};
@@ -446,8 +434,8 @@ static meshsync_status value_combine(const struct msy_row_write *write, struct w
         if (plain || result->unchanged) {
             return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
         }
-        const bool merges =
-            status == MESHSYNC_OK && stored->is_row && base->entry.siblings_count > 1;
+        const bool merges = status == MESHSYNC_OK && stored->is_row &&
+                            base->entry.siblings_count > 1 && !base->edits;
         base->due_ms = base->pending ? base->due_ms : at.view->expiry_ms;
         status = merges ? msy_row_merge_siblings(write, &base->due_ms, error)
                         : write_check_stored(write, status, error);
@@ -456,8 +444,9 @@ static meshsync_status value_combine(const struct msy_row_write *write, struct w
 }
 
 /* Sets the intent's condition to MSY_IF_UNCHANGED. No bitmap means that everything was set. */
-static meshsync_status value_guard(const struct msy_row_write *write, const struct write_base *base,
-                                   const struct write_result *result, struct msy_intent *intent)
+static meshsync_status value_guard(const struct msy_row_write *write,
+                                   const struct msy_write_base *base,
+                                   const struct msy_write_result *result, struct msy_intent *intent)
 {
     const uint32_t count = result->layout->columns_count;
     const bool all = !write->keeps_expiry && memchr(result->roles, MSY_CELL_KEPT, count) == NULL;
@@ -468,9 +457,9 @@ static meshsync_status value_guard(const struct msy_row_write *write, const stru
     }
     memset(context, 0, len);
     msy_put_be64(context, base->last_lsn);
-    context[8] = base->pending ? MSY_UNCHANGED_ALWAYS
-                 : all         ? MSY_UNCHANGED_LAYOUT
-                               : MSY_UNCHANGED_EXACTLY;
+    context[8] = base->pending         ? MSY_UNCHANGED_ALWAYS
+                 : all && !base->edits ? MSY_UNCHANGED_LAYOUT
+                                       : MSY_UNCHANGED_EXACTLY;
     for (uint32_t i = 0; i <= count && !all; i++) {
         const bool set = i < count ? result->roles[i] != MSY_CELL_KEPT : !write->keeps_expiry;
         context[MSY_UNCHANGED_BYTES + i / 8] |= (uint8_t)(set << i % 8);
@@ -484,8 +473,8 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
 {
     MSY_ASSERT(write->count >= write->layout->columns_count);
     meshsync_table *table = write->table;
-    struct write_base base = {.exists = false};
-    struct write_result result = {write->layout, write->cells, write->roles, false};
+    struct msy_write_base base = {.exists = false};
+    struct msy_write_result result = {write->layout, write->cells, write->roles, false};
     struct msy_intent intent = {.type = MSY_INTENT_PUT,
                                 .condition = (enum meshsync_condition_kind)write->condition.kind,
                                 .collection = msy_key_name(table->name),
@@ -494,14 +483,18 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     meshsync_value value;
     meshsync_error inner;
     meshsync_status status = value_find_base(write, &base, error);
-    if (status == MESHSYNC_OK && !base.exists) {
-        status = write_check_new(write, error);
+    if (status == MESHSYNC_OK) {
+        status =
+            base.exists ? msy_row_edit_begin(write, &base, error) : write_check_new(write, error);
     }
     if (status == MESHSYNC_OK) {
         status = value_combine(write, &base, &result, error);
     }
     if (status == MESHSYNC_OK && result.unchanged) { /* The load may still add columns. */
         return msy_row_write_record(table, write->txn, table->known, error);
+    }
+    if (status == MESHSYNC_OK && base.edits) {
+        status = msy_row_edit_stamp(write, &base, &result, error);
     }
     if (status == MESHSYNC_OK) {
         status = write_check_rules(write, result.cells, result.layout->columns_count, false, error);
@@ -519,7 +512,8 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     status = msy_row_encode(result.layout, result.cells, &table->encoded, &value, &inner);
     if (status == MESHSYNC_OK) {
         const uint64_t *kept_ms = write->keeps_expiry && base.exists ? &base.due_ms : NULL;
-        status = write_payload(write->txn, &value, kept_ms, &intent.payload, &inner);
+        const meshsync_bytes stamps = {table->stamps.data, base.edits ? table->stamps.len : 0};
+        status = write_payload(write->txn, &value, stamps, kept_ms, &intent.payload, &inner);
     }
     if (status == MESHSYNC_OK && intent.condition == MESHSYNC_IF_ANY) {
         status = value_guard(write, &base, &result, &intent);
@@ -573,6 +567,12 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
         status = write.cells == NULL || write.roles == NULL
                      ? MESHSYNC_E_NO_MEMORY
                      : msy_row_decode(write.layout, body, NULL, &table->write_arena, write.cells);
+    }
+    const meshsync_bytes stamped = msy_value_stamps(intent->payload, &value);
+    if (status == MESHSYNC_OK && stamped.len > 0) { /* The cells that it set are set again. */
+        struct msy_stamps stamps;
+        status = msy_stamps_parse(stamped, write.count, &table->write_arena, &stamps);
+        write.forced = status == MESHSYNC_OK ? stamps.entries[stamps.count - 1].cells : NULL;
     }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "a pending row cannot be read: %s",
@@ -634,9 +634,9 @@ static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_ty
             (kind == MESHSYNC_KIND_TIME || (kind >= MESHSYNC_KIND_U1 && kind <= MESHSYNC_KIND_U4));
         value = meshsync_value_int(cell->integer);
         status = as_integer ? status : msy_field_encode(cell, &table->encoded, &value, &inner);
-        status = status == MESHSYNC_OK
-                     ? write_payload(write->txn, &value, batch->kept_ms, &intent.payload, &inner)
-                     : status;
+        status = status == MESHSYNC_OK ? write_payload(write->txn, &value, msy_bytes(NULL, 0),
+                                                       batch->kept_ms, &intent.payload, &inner)
+                                       : status;
     }
     status = status == MESHSYNC_OK ? msy_request_add(&batch->request, &intent) : status;
     return status == MESHSYNC_OK

@@ -21,6 +21,8 @@ struct msy_row_write {
     bool fits;         /* True if all cells that are set have their column's type in `layout`. */
     bool complete;     /* True if no cell has the role MSY_CELL_KEPT. */
     bool keeps_expiry; /* True if an existing row keeps its expiry time, or its lack of one. */
+    bool forces; /* True if a cell counts as written even if its value stays, as in a patch. */
+    const uint8_t *forced; /* NULL, or such cells of `layout`, as in the stamps of a row. */
 };
 
 enum msy_cell_role {

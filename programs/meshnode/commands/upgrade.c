@@ -66,8 +66,8 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
                                       : MESHSYNC_UPGRADE_IF_READY;
     const char *asked = cli_text(&ctx->args, CLI_OPT_UPGRADE_VERSION);
     uint64_t target = 2;
-    if (asked != NULL && (!parse_u64(asked, 3, &target) || target < 2)) {
-        return cli_usage(ctx, "--version takes 2 or 3, not '%.80s'", asked);
+    if (asked != NULL && (!parse_u64(asked, 4, &target) || target < 2)) {
+        return cli_usage(ctx, "--version takes 2, 3 or 4, not '%.80s'", asked);
     }
     int code = find_space(ctx, name, &space);
     if (code != CLI_EXIT_DONE) {

@@ -805,7 +805,7 @@ void rig_tell(struct rig *rig, uint32_t index, struct msy_replica_event *event)
 
 meshsync_status rig_get(struct rig *rig, uint32_t node, const char *key)
 {
-    const struct msy_merge_port merge = {NULL, NULL};
+    const struct msy_merge_port merge = {.find = NULL};
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
     struct msy_store_txn *txn = NULL;

@@ -1,0 +1,209 @@
+# SPDX-License-Identifier: Apache-2.0
+"""In a space of version 4, concurrent edits of one row merge by cell, on every route."""
+
+import contextlib
+import threading
+
+import pytest
+
+import meshsync as ms
+
+SCHEMA = {"a": int, "b": int, "c": str, "d": "list[str]"}
+FIRST = {"a": 0, "b": 0, "c": "", "d": []}
+YEAR = 365 * 86400
+
+
+@pytest.fixture
+def sites(tmp_path, exchange):
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(ms.open(tmp_path / name, network=False)) for name in "abc"]
+        first = nodes[0].space("lab")
+        first.upgrade(version=4)
+        spaces = [first, *(node.join(first.invite()) for node in nodes[1:])]
+        exchange(*spaces)
+        yield spaces
+
+
+@pytest.fixture
+def tables(sites, exchange):
+    sites[0].table("t", SCHEMA)["k"] = FIRST
+    exchange(*sites)
+    return [space.table("t") for space in sites]
+
+
+def listed(space):
+    return {one.key: {name: sorted(values, key=repr) for name, values in one.cells.items()}
+            for one in space.conflicts()}
+
+
+def test_edits_of_different_cells_merge(sites, tables, exchange):
+    before = sites[0].version
+    tables[0].patch("k", {"a": 1})
+    tables[1]["k"] = {**FIRST, "b": 2}
+    tables[2].update({"k": {**FIRST, "d": ["x"]}})
+    exchange(*sites)
+    merged = {"a": 1, "b": 2, "c": "", "d": ["x"]}
+    for space, table in zip(sites, tables):
+        assert table["k"] == merged and dict(table.items()) == {"k": merged}
+        assert listed(space) == {}
+    sites[0].tag("met")
+    assert [(one.before, one.after) for one in sites[0].diff(before)] == [(FIRST, merged)]
+    tables[1].patch("k", {"c": "later"})
+    exchange(*sites)
+    assert tables[0]["k"] == {**merged, "c": "later"}
+    assert sites[2].at("met")["t"]["k"] == merged
+
+
+def test_a_conflict_stays_listed_until_its_cell_is_written(sites, tables, exchange):
+    tables[0].patch("k", {"a": 1, "b": 5})
+    tables[1].patch("k", {"a": None, "b": 5})
+    tables[2].patch("k", {"c": "x"})
+    exchange(*sites)
+    shown = tables[0]["k"]
+    assert listed(sites[0]) == {"k": {"a": [1, None]}}
+    assert {one.device for one in next(sites[0].conflicts()).siblings} == {
+        sites[0].node.id, sites[1].node.id}
+    tables[2].patch("k", {"c": "y"})
+    tables[2]["k"] = {**shown, "c": "z"}
+    exchange(*sites)
+    assert tables[0]["k"] == {**shown, "c": "z"}
+    assert listed(sites[0]) == {"k": {"a": [1, None]}}
+    tables[0].patch("k", {"a": shown["a"]})
+    assert listed(sites[0]) == {}
+
+
+def test_resolving_writes_the_cells_in_conflict(sites, tables, exchange):
+    tables[0].patch("k", {"a": 1})
+    tables[1].patch("k", {"a": 2})
+    exchange(*sites)
+    conflict, = sites[0].conflicts()
+    conflict.resolve(conflict.values[-1])
+    tables[2].patch("k", {"b": 3})
+    exchange(*sites)
+    assert tables[1]["k"] == {**conflict.values[-1], "b": 3}
+    assert listed(sites[1]) == {}
+
+
+def test_a_write_with_an_old_context_hides_nothing(sites, tables, exchange):
+    tables[0].patch("k", {"a": 1})
+    tables[1].patch("k", {"a": 2})
+    exchange(*sites)
+    conflict, = sites[0].conflicts()
+    tables[0].patch("k", {"b": 7})
+    tables[0].patch("k", {"c": "x"})
+    conflict.resolve({**FIRST, "a": 3})
+    assert listed(sites[0])["k"]["b"] == [0, 7]
+
+
+@pytest.mark.parametrize("options", [{}, {"by_column": True}])
+def test_a_delete_against_an_edit_keeps_the_whole_row(sites, exchange, options):
+    sites[0].table("t", SCHEMA, **options)["k"] = {**FIRST, "b": 9}
+    exchange(*sites)
+    del sites[0].table("t")["k"]
+    sites[1].table("t").patch("k", {"a": 1})
+    exchange(*sites)
+    assert sites[0].table("t")["k"] == {**FIRST, "a": 1, "b": 9}
+
+
+def test_sites_add_different_columns(sites, tables, exchange):
+    sites[0].table("t", {**SCHEMA, "x": int}).patch("k", {"x": 1})
+    sites[1].table("t", {**SCHEMA, "y": str}).patch("k", {"y": "new"})
+    exchange(*sites)
+    merged = {**FIRST, "x": 1, "y": "new"}
+    assert sites[2].table("t")["k"] == merged and listed(sites[2]) == {}
+    sites[2].table("t", {"a": int}).patch("k", {"a": 4})
+    exchange(*sites)
+    assert sites[0].table("t")["k"] == {**merged, "a": 4}
+
+
+def test_a_cleared_cell_stays_cleared_under_a_narrower_schema(sites, exchange):
+    sites[0].table("t", SCHEMA)["k"] = {"a": 0, "b": 1}
+    exchange(*sites)
+    sites[0].table("t").patch("k", {"b": None})
+    sites[0].table("t", {"a": int}).patch("k", {"a": 1})
+    sites[1].table("t").patch("k", {"c": "x"})
+    exchange(*sites)
+    assert sites[2].table("t")["k"] == {"a": 1, "b": None, "c": "x", "d": None}
+    assert listed(sites[2]) == {}
+
+
+def test_a_dropped_column_has_no_conflict(sites, tables, exchange):
+    tables[0].patch("k", {"a": 1})
+    tables[1].patch("k", {"a": 2})
+    exchange(*sites)
+    tables[0].drop_column("a")
+    assert list(sites[0].conflicts()) == []
+
+
+def test_the_writes_of_one_transaction_count_together(sites, tables, exchange):
+    with sites[0].txn():
+        tables[0].patch("k", {"a": 1})
+        tables[0].patch("k", {"b": 2})
+    tables[1].patch("k", {"c": "x"})
+    exchange(*sites)
+    assert tables[2]["k"] == {"a": 1, "b": 2, "c": "x", "d": []} and listed(sites[2]) == {}
+
+
+def test_a_commit_that_is_repeated_keeps_both_edits(sites, tables, exchange):
+    with sites[0].txn():
+        tables[0].patch("k", {"a": 0})
+        other = threading.Thread(target=sites[0].table("t").patch, args=("k", {"b": 2}))
+        other.start()
+        other.join()
+    tables[1].patch("k", {"a": 5})
+    exchange(*sites)
+    assert tables[2]["k"]["b"] == 2 and listed(sites[2]) == {"k": {"a": [0, 5]}}
+
+
+def test_the_expiry_time_merges_like_a_cell(sites, exchange):
+    sites[0].table("t", SCHEMA).put("k", FIRST, ttl=YEAR)
+    exchange(*sites)
+    tables = [space.table("t") for space in sites]
+    tables[0].put("k", FIRST, ttl=3 * YEAR)
+    renewed = tables[0].due("k")
+    tables[1].patch("k", {"a": 1})
+    exchange(*sites)
+    tables[2].patch("k", {"b": 2})
+    assert tables[2].due("k") == renewed and tables[2]["k"] == {**FIRST, "a": 1, "b": 2}
+    exchange(*sites)
+    tables[0]["k"] = tables[0]["k"]
+    tables[1].put("k", tables[1]["k"], ttl=YEAR)
+    exchange(*sites)
+    with pytest.raises(ms.WrongState, match="with and without an expiry"):
+        tables[2].patch("k", {"c": "x"})
+
+
+def test_whole_row_views_do_not_merge(sites, exchange):
+    sites[0].table("t", SCHEMA, merge="all")["k"] = FIRST
+    exchange(*sites)
+    sites[0].table("t").patch("k", {"a": 1})
+    sites[1].table("t").patch("k", {"b": 2})
+    exchange(*sites)
+    assert sorted((row["a"], row["b"]) for row in sites[2].table("t")["k"]) == [(0, 2), (1, 0)]
+
+
+def test_a_merge_that_breaks_the_rules_is_a_conflict(sites, tables, exchange):
+    both = {"properties": {"a": {"const": 1}, "b": {"const": 1}}, "required": ["a", "b"]}
+    sites[0].set_rules("t", {"not": both})
+    exchange(*sites)
+    tables[0].patch("k", {"a": 1})
+    tables[1].patch("k", {"b": 1})
+    exchange(*sites)
+    assert tables[2]["k"] in ({**FIRST, "a": 1}, {**FIRST, "b": 1})
+    assert listed(sites[2]) == {"k": {"a": [0, 1], "b": [0, 1]}}
+    with pytest.raises(ms.Refused):
+        tables[2].patch("k", {"c": "x"})
+    tables[2].patch("k", {"a": 2})
+    assert tables[2]["k"] == {**FIRST, "a": 2, "b": 1} and listed(sites[2]) == {}
+
+
+def test_a_watch_delivers_merged_rows(sites, tables, exchange):
+    with tables[0].watch() as watch:
+        tables[0].patch("k", {"a": 1})
+        cursor = next(watch).cursor
+    tables[1].patch("k", {"b": 2})
+    exchange(sites[0], sites[1])
+    del tables[2]["k"]
+    exchange(*sites)
+    with tables[0].watch(since=cursor) as watch:
+        assert [next(watch).value, next(watch).value] == [{**FIRST, "a": 1, "b": 2}] * 2

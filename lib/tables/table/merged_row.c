@@ -1,0 +1,571 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Merges the siblings of a row by cell. */
+#include "table/merged_row.h"
+
+#include <stdlib.h>
+
+#include "base/dynamic_array.h"
+#include "state/merge_rules.h"
+#include "table/cell_convert.h"
+#include "table/row_encoding.h"
+
+void msy_merged_init(struct msy_merged_row *row, struct msy_catalog *catalog)
+{
+    *row = (struct msy_merged_row){.catalog = catalog};
+    msy_arena_init(&row->arena, catalog->alloc);
+    msy_buf_init(&row->encoded, catalog->alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
+    msy_buf_init(&row->scratch, catalog->alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
+}
+
+static void merged_clear(struct msy_merged_row *row)
+{
+    for (; row->sources_count > 0; row->sources_count--) {
+        msy_row_reader_fini(&row->sources[row->sources_count - 1].reader);
+    }
+    msy_name_index_fini(&row->index, row->catalog->alloc);
+    msy_arena_reset(&row->arena);
+    row->columns_count = row->stamps_count = 0;
+    row->floor = 0;
+}
+
+void msy_merged_fini(struct msy_merged_row *row)
+{
+    merged_clear(row);
+    msy_free(row->catalog->alloc, row->columns, row->columns_cap * sizeof *row->columns);
+    msy_layout_free(row->made);
+    msy_arena_fini(&row->arena);
+    msy_buf_fini(&row->encoded);
+    msy_buf_fini(&row->scratch);
+}
+
+/* ---- What a stamp implies ---- */
+
+enum { MERGED_DEVICE_UNKNOWN = 1 };
+
+static meshsync_status merged_find_device(const struct msy_view *view, struct msy_stamp *stamp)
+{
+    struct msy_epoch epoch;
+    if (stamp->device != 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_history_epoch(view->txn, view->space, &stamp->actor, &epoch);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        stamp->device =
+            status == MESHSYNC_OK ? msy_get_be32(epoch.device) | 2 : MERGED_DEVICE_UNKNOWN;
+        return MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status msy_stamp_implies(const struct msy_view *view, struct msy_stamp *later,
+                                  struct msy_stamp *earlier, bool *implies)
+{
+    const bool same = msy_actor_equal(&later->actor, &earlier->actor);
+    *implies = same && earlier->seq != 0 && later->seq >= earlier->seq;
+    if (same || later->seq == 0 || earlier->seq == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = merged_find_device(view, later);
+    status = status == MESHSYNC_OK ? merged_find_device(view, earlier) : status;
+    if (status != MESHSYNC_OK || later->device != earlier->device ||
+        later->device == MERGED_DEVICE_UNKNOWN) {
+        return status;
+    }
+    /* The vector has one tip, because the tip of an actor would override those of later epochs. */
+    struct msy_tip tip = {.actor = later->actor, .seq = later->seq};
+    const struct msy_vector vector = {.tips = &tip, .count = 1};
+    return msy_history_includes(view->txn, view->space, &vector, &earlier->actor, earlier->seq,
+                                implies);
+}
+
+meshsync_status msy_stamps_prune(const struct msy_view *view, struct msy_stamps *stamps)
+{
+    const size_t width = msy_stamps_bitmap_bytes(stamps->columns);
+    struct msy_stamp_entry *entries = stamps->entries;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i + 1 < stamps->count && status == MESHSYNC_OK; i++) {
+        bool held = false;
+        for (size_t byte = 0; byte < width && !held; byte++) {
+            held = entries[i].cells[byte] != 0;
+        }
+        for (uint32_t k = 0; k < stamps->hidden_count && !held; k++) {
+            held = stamps->hidden[k].entry == i;
+        }
+        for (uint32_t k = stamps->count - 1;
+             k-- > 0 && !held && !entries[i].omitted && status == MESHSYNC_OK;) {
+            if (k != i && !entries[k].omitted) {
+                status = msy_stamp_implies(view, &entries[k].stamp, &entries[i].stamp,
+                                           &entries[i].omitted);
+            }
+        }
+    }
+    return status;
+}
+
+/* ---- Decoding the siblings ---- */
+
+meshsync_status msy_row_sibling_of(struct msy_store_txn *txn, const struct msy_leaf_entry *entry,
+                                   struct msy_row_sibling *sibling)
+{
+    struct msy_sibling_order order = {.hlc = 0};
+    meshsync_status status = msy_control_payload(txn, entry, &sibling->payload);
+    if (status == MESHSYNC_OK && entry->lsn != UINT64_MAX) {
+        status = msy_control_order(txn, entry, &order);
+    }
+    sibling->lsn = entry->lsn;
+    sibling->op = (struct msy_stamp){order.hlc, order.actor, order.seq, order.index, 0};
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+static meshsync_cell merged_expiry_cell(uint64_t due_ms)
+{
+    return (meshsync_cell){.type.kind = due_ms != 0 ? MESHSYNC_KIND_I8 : MESHSYNC_KIND_NULL,
+                           .integer = (int64_t)due_ms};
+}
+
+static meshsync_status merged_decode_hidden(struct msy_merged_row *row,
+                                            struct msy_row_source *source)
+{
+    const struct msy_stamps *stamps = &source->stamps;
+    source->hidden =
+        msy_arena_take(&row->arena, (stamps->hidden_count + 1) * sizeof(meshsync_cell));
+    meshsync_status status = source->hidden != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < stamps->hidden_count && status == MESHSYNC_OK; i++) {
+        const meshsync_bytes bytes = stamps->hidden[i].bytes;
+        uint64_t due_ms = 0;
+        if (bytes.len > 0 && stamps->hidden[i].position < stamps->columns) {
+            status = msy_field_decode(bytes, &row->arena, &source->hidden[i]);
+            continue;
+        }
+        const uint8_t *end = bytes.data + bytes.len;
+        if (bytes.len > 0 &&
+            (msy_row_varint(bytes.data, end, &due_ms) != end || due_ms > MSY_EXPIRY_MS_MAX)) {
+            status = MESHSYNC_E_TYPE;
+        }
+        source->hidden[i] = merged_expiry_cell(due_ms);
+    }
+    return status;
+}
+
+static meshsync_status merged_decode(struct msy_merged_row *row, struct msy_row_source *source,
+                                     meshsync_bytes key, const struct msy_row_sibling *sibling)
+{
+    struct msy_row_reader *reader = &source->reader;
+    meshsync_value value;
+    source->expiry = merged_expiry_cell(msy_value_decode_timed(sibling->payload, &value));
+    source->lsn = sibling->lsn;
+    reader->as_written = true;
+    meshsync_status status = msy_row_begin(reader, key, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_row_from_value(reader, row->at, &value, sibling->lsn, NULL);
+    }
+    if (status != MESHSYNC_OK || !reader->is_row) {
+        return status == MESHSYNC_OK || status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_INVALID
+                   ? MESHSYNC_E_TYPE
+                   : status;
+    }
+    status = MESHSYNC_E_TYPE;
+    if (reader->layout != NULL) {
+        status = msy_stamps_parse(msy_value_stamps(sibling->payload, &value),
+                                  reader->layout->columns_count, &row->arena, &source->stamps);
+        status = status == MESHSYNC_OK ? merged_decode_hidden(row, source) : status;
+    }
+    if (status == MESHSYNC_E_TYPE) { /* Without usable stamps, the row counts as an insert. */
+        status = msy_stamps_parse(msy_bytes(NULL, 0), 0, &row->arena, &source->stamps);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_stamp *own = &source->stamps.entries[source->stamps.count - 1].stamp;
+    *own = sibling->op;
+    own->time = own->time > source->stamps.floor ? own->time : source->stamps.floor;
+    own->time -= own->time == UINT64_MAX;
+    if (sibling->lsn == UINT64_MAX) {
+        *own = (struct msy_stamp){.time = UINT64_MAX};
+    }
+    return MESHSYNC_OK;
+}
+
+static int merged_stamp_order(const void *a, const void *b)
+{
+    return msy_stamp_compare(a, b);
+}
+
+/* Fills row->stamps, and numbers the entries of each source. */
+static meshsync_status merged_list_stamps(struct msy_merged_row *row)
+{
+    size_t total = 1;
+    for (uint32_t i = 0; i < row->sources_count; i++) {
+        total += row->sources[i].stamps.count;
+    }
+    struct msy_stamp *all = row->stamps = msy_arena_take(&row->arena, total * sizeof *all);
+    uint32_t *numbers = msy_arena_take(&row->arena, total * sizeof *numbers);
+    if (all == NULL || numbers == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    *all++ = (struct msy_stamp){.time = UINT64_MAX};
+    for (uint32_t i = 0; i < row->sources_count; i++) {
+        for (uint32_t k = 0; k < row->sources[i].stamps.count; k++) {
+            *all++ = row->sources[i].stamps.entries[k].stamp;
+        }
+    }
+    all = row->stamps;
+    qsort(all, total, sizeof *all, merged_stamp_order);
+    for (size_t i = 0; i < total; i++) {
+        if (i == 0 || msy_stamp_compare(&all[i], &all[row->stamps_count - 1]) != 0) {
+            all[row->stamps_count++] = all[i];
+        }
+    }
+    row->floor = row->stamps_count > 1 ? msy_stamp_floor(0, &all[row->stamps_count - 2]) : 0;
+    for (uint32_t i = 0; i < row->sources_count; i++) {
+        struct msy_row_source *source = &row->sources[i];
+        source->numbers = numbers;
+        for (uint32_t k = 0; k < source->stamps.count; k++) {
+            (void)msy_array_find(all, row->stamps_count, sizeof *all,
+                                 &source->stamps.entries[k].stamp, merged_stamp_order, numbers++);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* A sibling has seen the stamps that it lists, and the changes that they imply. */
+static meshsync_status merged_find_seen(struct msy_merged_row *row, struct msy_row_source *source)
+{
+    const size_t bytes = (row->stamps_count + 7) / 8;
+    source->seen = msy_arena_take(&row->arena, bytes);
+    if (source->seen == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memset(source->seen, 0, bytes);
+    for (uint32_t i = 0; i < row->stamps_count && row->sources_count > 1; i++) {
+        bool implies = false;
+        for (uint32_t k = 0; k < source->stamps.count && !implies; k++) {
+            const meshsync_status status = msy_stamp_implies(
+                row->at.view, &row->stamps[source->numbers[k]], &row->stamps[i], &implies);
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
+        }
+        if (implies) {
+            msy_bitmap_set(source->seen, i);
+        }
+    }
+    /* If it implies a sibling that still lives, its author wrote without reading that sibling: in
+     * the same change, with an old context, or on a fork. Then only its own list is evidence. */
+    for (const struct msy_row_source *other = row->sources;
+         other < row->sources + row->sources_count; other++) {
+        if (other != source &&
+            msy_bitmap_has(source->seen, other->numbers[other->stamps.count - 1])) {
+            memset(source->seen, 0, bytes);
+        }
+    }
+    for (uint32_t k = 0; k < source->stamps.count; k++) {
+        msy_bitmap_set(source->seen, source->numbers[k]);
+    }
+    return MESHSYNC_OK;
+}
+
+/* ---- Merging cells ---- */
+
+/* Memory that serves each column in turn. */
+struct merged_work {
+    struct msy_cell_version *versions; /* Those of all sources, in their order. */
+    uint32_t *holder; /* For each stamp, the last source that was found to have it in the cell. */
+    uint32_t round;   /* Identifies a source and a cell in `holder`. */
+};
+
+/* Appends the versions that one source has in a column, and returns their new count. */
+static uint32_t merged_gather(const struct msy_merged_row *row, struct msy_row_source *source,
+                              uint32_t column, struct msy_cell_version *versions, uint32_t count)
+{
+    const struct msy_stamps *stamps = &source->stamps;
+    meshsync_cell cell = column == MSY_COLUMN_EXPIRY ? source->expiry : (meshsync_cell){0};
+    uint32_t position = stamps->columns + (column != MSY_COLUMN_EXPIRY);
+    if (column >= MSY_COLUMN_FIRST) {
+        const meshsync_bytes name = msy_key_name(row->columns[column].name);
+        uint32_t place = MSY_NAME_ABSENT;
+        (void)msy_row_place(&source->reader, name, false, &place); /* Its names are indexed. */
+        cell = place != MSY_NAME_ABSENT ? source->reader.cells[place] : cell;
+        place = stamps->columns > 0 ? msy_layout_find(source->reader.layout, name) : position;
+        position = place != MSY_NAME_ABSENT ? place : position;
+    }
+    for (uint32_t k = 0; k < stamps->count; k++) {
+        if (msy_bitmap_has(stamps->entries[k].cells, position)) {
+            versions[count++] = (struct msy_cell_version){source->numbers[k], cell};
+        }
+    }
+    for (uint32_t k = 0; k < stamps->hidden_count; k++) {
+        if (stamps->hidden[k].position == position) {
+            versions[count++] = (struct msy_cell_version){source->numbers[stamps->hidden[k].entry],
+                                                          source->hidden[k]};
+        }
+    }
+    return count;
+}
+
+static int merged_version_order(const void *item, const void *stamp)
+{
+    const uint32_t own = ((const struct msy_cell_version *)item)->stamp;
+    return (own > *(const uint32_t *)stamp) - (own < *(const uint32_t *)stamp);
+}
+
+/* Drops the versions that a source has overwritten: it has seen them, lacks them, and has a later
+ * one. The last condition keeps a value that was written although a future-dated one outranks it. */
+static void merged_drop_overwritten(const struct msy_merged_row *row,
+                                    struct msy_merged_column *column, struct merged_work *work)
+{
+    uint32_t next = 0;
+    for (uint32_t i = 0; i < row->sources_count; i++) {
+        const struct msy_row_source *source = &row->sources[i];
+        uint32_t latest = 0;
+        uint32_t kept = 0;
+        work->round++;
+        for (; next < source->versions_end; next++) {
+            const uint32_t stamp = work->versions[next].stamp;
+            work->holder[stamp] = work->round;
+            latest = stamp > latest ? stamp : latest;
+        }
+        for (uint32_t k = 0; k < column->count; k++) {
+            const uint32_t stamp = column->versions[k].stamp;
+            if (stamp >= latest || work->holder[stamp] == work->round ||
+                !msy_bitmap_has(source->seen, stamp)) {
+                column->versions[kept++] = column->versions[k];
+            }
+        }
+        column->count = kept;
+    }
+}
+
+static meshsync_status merged_cell(struct msy_merged_row *row, uint32_t at,
+                                   struct merged_work *work)
+{
+    struct msy_merged_column *column = &row->columns[at];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < row->sources_count; i++) {
+        count = merged_gather(row, &row->sources[i], at, work->versions, count);
+        row->sources[i].versions_end = count;
+    }
+    const size_t most = count < row->stamps_count ? count : row->stamps_count;
+    column->versions = msy_arena_take(&row->arena, (most + 1) * sizeof *column->versions);
+    if (column->versions == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t place = 0;
+        if (!msy_array_find(column->versions, column->count, sizeof *column->versions,
+                            &work->versions[i].stamp, merged_version_order, &place)) {
+            msy_array_open_gap(column->versions, column->count++, place, sizeof *column->versions);
+        }
+        column->versions[place] = work->versions[i];
+    }
+    merged_drop_overwritten(row, column, work);
+    return MESHSYNC_OK;
+}
+
+/* Adds a column without versions, unless the row has it. */
+static meshsync_status merged_list_column(struct msy_merged_row *row, const char *name,
+                                          const meshsync_type *type)
+{
+    struct msy_alloc *alloc = row->catalog->alloc;
+    if (!msy_array_grow(alloc, &row->columns, &row->columns_cap, row->columns_count + 1,
+                        sizeof *row->columns)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    const meshsync_status status =
+        name != NULL
+            ? msy_name_index_add(&row->index, alloc, msy_key_name(name), row->columns_count)
+            : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        row->columns[row->columns_count++] = (struct msy_merged_column){name, *type, NULL, 0};
+    }
+    return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
+}
+
+static meshsync_status merged_list_columns(struct msy_merged_row *row,
+                                           struct msy_row_source *source)
+{
+    struct msy_row_reader *reader = &source->reader;
+    const struct msy_layout *layout = reader->layout;
+    uint32_t unused = 0;
+    /* No column has this name. Looking for it indexes the others, so that no later search fails. */
+    meshsync_status status = msy_row_place(reader, msy_bytes("", 1), false, &unused);
+    for (uint32_t i = 0; layout != NULL && i < layout->columns_count && status == MESHSYNC_OK;
+         i++) {
+        status = merged_list_column(row, layout->columns[i].name, &layout->columns[i].type);
+    }
+    for (uint32_t i = 0; layout == NULL && i < reader->count && status == MESHSYNC_OK; i++) {
+        meshsync_cell *cell = &reader->cells[i];
+        if (msy_cell_is_null(cell) ||
+            (strcmp(cell->name, "key") == 0 && cell->type.kind == MESHSYNC_KIND_STR &&
+             msy_bytes_equal(cell->bytes, reader->key))) {
+            continue; /* An imported object may repeat its key. */
+        }
+        if (cell->type.kind == MESHSYNC_KIND_NULL) { /* A list without values fits any type. */
+            meshsync_type type = cell->type;
+            type.kind = MESHSYNC_KIND_STR;
+            status = msy_cell_convert(cell, &type, &row->arena, cell, NULL);
+        }
+        status = status == MESHSYNC_OK ? merged_list_column(row, cell->name, &cell->type) : status;
+    }
+    return status;
+}
+
+static meshsync_status merged_cells(struct msy_merged_row *row)
+{
+    const meshsync_type none = {.kind = MESHSYNC_KIND_NULL};
+    size_t most = 0;
+    meshsync_status status = merged_list_column(row, NULL, &none);
+    status = status == MESHSYNC_OK ? merged_list_column(row, NULL, &none) : status;
+    for (uint32_t i = 0; i < row->sources_count && status == MESHSYNC_OK; i++) {
+        most += row->sources[i].stamps.count;
+        status = merged_list_columns(row, &row->sources[i]);
+        status = status == MESHSYNC_OK ? merged_find_seen(row, &row->sources[i]) : status;
+    }
+    struct merged_work work = {
+        .versions = msy_arena_take(&row->arena, (most + 1) * sizeof *work.versions),
+        .holder = msy_arena_take(&row->arena, row->stamps_count * sizeof *work.holder)};
+    if (work.versions == NULL || work.holder == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memset(work.holder, 0, row->stamps_count * sizeof *work.holder);
+    for (uint32_t i = 0; i < row->columns_count && status == MESHSYNC_OK; i++) {
+        status = merged_cell(row, i, &work);
+    }
+    return status;
+}
+
+meshsync_status msy_merged_read(struct msy_merged_row *row, struct msy_table_view at,
+                                meshsync_bytes key, const struct msy_row_sibling *siblings,
+                                uint32_t count)
+{
+    merged_clear(row);
+    row->at = at;
+    row->sources = msy_arena_take(&row->arena, count * sizeof *row->sources);
+    meshsync_status status = row->sources != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_row_source *source = &row->sources[row->sources_count++];
+        msy_row_reader_init(&source->reader, row->catalog);
+        status = merged_decode(row, source, key, &siblings[i]);
+    }
+    status = status == MESHSYNC_OK ? merged_list_stamps(row) : status;
+    return status == MESHSYNC_OK ? merged_cells(row) : status;
+}
+
+meshsync_status msy_merged_read_sorted(struct msy_merged_row *row, struct msy_table_view at,
+                                       meshsync_bytes key)
+{
+    const struct msy_view *view = at.view;
+    const uint32_t count = view->siblings_count;
+    struct msy_row_sibling *siblings = msy_new_array(view->alloc, count, sizeof *siblings);
+    meshsync_status status = siblings != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        const struct msy_sibling_order *order = &view->order[i];
+        const struct msy_leaf_entry *entry = &view->leaf.entries[order->entry];
+        siblings[i].lsn = entry->lsn;
+        siblings[i].op = (struct msy_stamp){order->hlc, order->actor, order->seq, order->index, 0};
+        status = msy_control_payload(view->txn, entry, &siblings[i].payload);
+    }
+    status = status == MESHSYNC_OK ? msy_merged_read(row, at, key, siblings, count) : status;
+    msy_free(view->alloc, siblings, count * sizeof *siblings);
+    return status;
+}
+
+meshsync_status msy_merged_read_entry(struct msy_merged_row *row, struct msy_table_view at,
+                                      meshsync_bytes key)
+{
+    struct msy_view *view = at.view;
+    meshsync_status status = msy_merge_sort(view, MSY_OP_VALUE);
+    const uint32_t count = view->siblings_count;
+    if (status != MESHSYNC_OK || count == 0) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_TYPE;
+    }
+    status = msy_merge_prefer(view);
+    status = status == MESHSYNC_OK ? msy_merged_read_sorted(row, at, key) : status;
+    view->ordered = view->siblings_count == count;
+    view->siblings_count = count;
+    return status;
+}
+
+/* ---- Reading and changing cells ---- */
+
+const struct msy_merged_column *msy_merged_find(const struct msy_merged_row *row, const char *name)
+{
+    const uint32_t at = msy_name_index_find(&row->index, msy_key_name(name));
+    return &row->columns[at != MSY_NAME_ABSENT ? at : MSY_COLUMN_OTHERS];
+}
+
+static bool merged_converts_to(struct msy_merged_row *row, const meshsync_cell *from,
+                               const meshsync_cell *to)
+{
+    meshsync_type wide = from->type;
+    meshsync_cell converted;
+    return msy_type_widen(&wide, &to->type) && msy_type_equal(&wide, &to->type) &&
+           msy_cell_convert_exact(from, &wide, &row->arena, &converted, NULL) == MESHSYNC_OK &&
+           msy_cell_equal(&converted, to);
+}
+
+bool msy_merged_same(struct msy_merged_row *row, const meshsync_cell *a, const meshsync_cell *b)
+{
+    if (msy_cell_is_null(a) || msy_cell_is_null(b)) {
+        return msy_cell_is_null(a) && msy_cell_is_null(b);
+    }
+    return msy_type_equal(&a->type, &b->type)
+               ? msy_cell_equal(a, b)
+               : merged_converts_to(row, a, b) || merged_converts_to(row, b, a);
+}
+
+bool msy_merged_conflicts(struct msy_merged_row *row, const struct msy_merged_column *column)
+{
+    bool same = true;
+    for (uint32_t i = 0; i + 1 < column->count && same; i++) {
+        same = msy_merged_same(row, &column->versions[i].cell, &msy_merged_visible(column)->cell);
+    }
+    return !same;
+}
+
+bool msy_merged_expiry(const struct msy_merged_row *row, uint64_t *due_ms)
+{
+    const struct msy_merged_column *column = &row->columns[MSY_COLUMN_EXPIRY];
+    bool never = false;
+    *due_ms = 0;
+    for (uint32_t i = 0; i < column->count; i++) {
+        const uint64_t time = (uint64_t)column->versions[i].cell.integer;
+        never = never || time == 0;
+        *due_ms = time != 0 && (*due_ms == 0 || time < *due_ms) ? time : *due_ms;
+    }
+    return !never || *due_ms == 0;
+}
+
+struct msy_merged_column *msy_merged_add(struct msy_merged_row *row, const char *name,
+                                         const meshsync_type *type)
+{
+    const uint32_t at = msy_name_index_find(&row->index, msy_key_name(name));
+    if (at != MSY_NAME_ABSENT) {
+        return &row->columns[at];
+    }
+    const struct msy_merged_column others = row->columns[MSY_COLUMN_OTHERS];
+    struct msy_cell_version *versions =
+        msy_arena_take(&row->arena, (others.count + 1) * sizeof *versions);
+    if (versions == NULL || merged_list_column(row, name, type) != MESHSYNC_OK) {
+        return NULL;
+    }
+    struct msy_merged_column *column = &row->columns[row->columns_count - 1];
+    column->versions = memcpy(versions, others.versions, others.count * sizeof *versions);
+    column->count = others.count;
+    return column;
+}
+
+void msy_merged_remove(struct msy_merged_column *column, uint32_t version)
+{
+    column->count -= 1;
+    memmove(&column->versions[version], &column->versions[version + 1],
+            (column->count - version) * sizeof *column->versions);
+}
+
+void msy_merged_write(const struct msy_merged_row *row, struct msy_merged_column *column,
+                      const meshsync_cell *cell)
+{
+    const struct msy_cell_version own = {row->stamps_count - 1, *cell};
+    column->count -= column->count > 0 && msy_merged_visible(column)->stamp == own.stamp;
+    column->versions[column->count++] = own;
+}

@@ -1,0 +1,250 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which cells a write sets, and makes the stamps of the new row. */
+#include "table/row_edit.h"
+
+#include "state/merge_rules.h"
+#include "table/cell_same.h"
+#include "table/row_encoding.h"
+
+static meshsync_status edit_fail(const struct msy_row_write *write, meshsync_status status,
+                                 meshsync_error *error)
+{
+    const char *cause =
+        status == MESHSYNC_E_STATE
+            ? "nodes wrote the row concurrently, with and without an expiry time: give this write "
+              "a TTL, or turn it off"
+        : status == MESHSYNC_E_LIMIT
+            ? "the row has too many columns or editors to merge: delete it, and write it again"
+            : NULL;
+    write->table->stored.key = write->key;
+    return msy_row_fail(&write->table->stored, NULL, status, cause, error);
+}
+
+static meshsync_status edit_merge(const struct msy_row_write *write, struct msy_write_base *base)
+{
+    const struct msy_table_view at = {&write->rows->view, write->txn};
+    const struct msy_row_sibling pending = {.payload = base->payload, .lsn = UINT64_MAX};
+    struct msy_merged_row *row = &write->table->edited;
+    const meshsync_status status = base->pending ? msy_merged_read(row, at, write->key, &pending, 1)
+                                                 : msy_merged_read_entry(row, at, write->key);
+    base->edits = base->merged = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_row_edit_begin(const struct msy_row_write *write, struct msy_write_base *base,
+                                   meshsync_error *error)
+{
+    meshsync_table *table = write->table;
+    const struct msy_view *view = &write->rows->view;
+    if (base->pending) { /* Only the last write of a transaction is ever visible. */
+        base->edits = msy_value_stamps(base->payload, &base->entry.value).len > 0;
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    if (!table->has_stamps && table->version_txn != write->txn->handle) {
+        status = msy_space_has_stamps(view->txn, view->space, &table->has_stamps);
+        table->version_txn = status == MESHSYNC_OK ? write->txn->handle : NULL;
+    }
+    base->edits = table->has_stamps && view->schema.view == MESHSYNC_VIEW_LWW &&
+                  base->entry.kind == 0 && write->condition.kind != MESHSYNC_IF_ABSENT;
+    /* Stamps would claim that the write has seen the siblings that its context lacks. */
+    for (uint32_t i = 0;
+         write->condition.kind == MESHSYNC_WITH_CONTEXT && i < view->leaf.entries_count; i++) {
+        const struct msy_leaf_entry *entry = &view->leaf.entries[i];
+        base->edits =
+            base->edits && msy_context_has(write->condition.context, entry->lsn, entry->index);
+    }
+    if (base->edits && view->leaf.entries_count > 1) {
+        status = edit_merge(write, base);
+    }
+    return status == MESHSYNC_OK ? status : edit_fail(write, status, error);
+}
+
+/* ---- Which cells are written ---- */
+
+/* True if the write sets a cell that it has, or the expiry time for NULL, whatever its value. */
+static bool edit_forces(const struct msy_row_write *write, const char *name)
+{
+    if (write->forced == NULL) {
+        return write->forces;
+    }
+    const uint32_t at = name != NULL ? msy_layout_find(write->layout, msy_key_name(name))
+                                     : write->layout->columns_count;
+    return at != MSY_NAME_ABSENT && msy_bitmap_has(write->forced, at);
+}
+
+/* A source of a load may spell a value differently. Without memory, the cell is written. */
+static bool edit_is_same(const struct msy_row_write *write, const meshsync_cell *stored,
+                         const meshsync_cell *given)
+{
+    bool same = msy_merged_same(&write->table->edited, stored, given);
+    return same ||
+           (write->typed != NULL &&
+            msy_cell_same(stored, given, &write->table->write_arena, &same) == MESHSYNC_OK && same);
+}
+
+static bool edit_sets_expiry(const struct msy_row_write *write, uint64_t due_ms)
+{
+    const uint64_t given_ms = write->txn->due_ms;
+    return !write->keeps_expiry &&
+           (edit_forces(write, NULL) ||
+            (given_ms != 0 ? given_ms != due_ms : due_ms != 0 || msy_row_write_expires(write)));
+}
+
+/* ---- One sibling, with the same layout and no conflict ---- */
+
+/* Gets the stamp of the view's only value, with its HLC. Rows of one load share the lookup. */
+static meshsync_status edit_stored_op(const struct msy_row_write *write,
+                                      struct msy_row_sibling *sibling)
+{
+    const struct msy_view *view = &write->rows->view;
+    const struct msy_leaf_entry *entry = &view->leaf.entries[0];
+    struct msy_row_sibling *last = &write->table->last_edited;
+    const meshsync_status status = last->lsn == entry->lsn
+                                       ? msy_control_payload(view->txn, entry, &last->payload)
+                                       : msy_row_sibling_of(view->txn, entry, last);
+    last->lsn = status == MESHSYNC_OK ? last->lsn : 0;
+    last->op.index = entry->index;
+    *sibling = *last;
+    return status;
+}
+
+static void edit_take_cell(struct msy_stamps *stamps, uint32_t position)
+{
+    for (uint32_t i = 0; i + 1 < stamps->count; i++) {
+        stamps->entries[i].cells[position / 8] &= (uint8_t) ~(1u << position % 8);
+    }
+    msy_bitmap_set(stamps->entries[stamps->count - 1].cells, position);
+}
+
+/* Returns E_TYPE if the row needs the general merge. */
+static meshsync_status edit_read_stamps(const struct msy_row_write *write,
+                                        const struct msy_write_base *base, uint32_t columns,
+                                        struct msy_stamps *stamps)
+{
+    struct msy_row_sibling stored = {.payload = base->payload};
+    meshsync_status status = base->pending ? MESHSYNC_OK : edit_stored_op(write, &stored);
+    meshsync_value value;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)msy_value_decode_timed(stored.payload, &value);
+    status = msy_stamps_parse(msy_value_stamps(stored.payload, &value), columns,
+                              &write->table->write_arena, stamps);
+    if (status != MESHSYNC_OK || stamps->hidden_count > 0 || base->pending) {
+        return status == MESHSYNC_OK && stamps->hidden_count > 0 ? MESHSYNC_E_TYPE : status;
+    }
+    struct msy_stamp_entry *replaced = &stamps->entries[stamps->count++ - 1];
+    replaced->stamp = stored.op;
+    replaced->stamp.time = stored.op.time > stamps->floor ? stored.op.time : stamps->floor;
+    stamps->floor = msy_stamp_floor(stamps->floor, &replaced->stamp);
+    const bool ordered = stamps->count == 2 || replaced[-1].stamp.time < replaced->stamp.time;
+    return ordered && replaced->stamp.time < stamps->floor ? MESHSYNC_OK : MESHSYNC_E_TYPE;
+}
+
+/* Changes only the bitmaps. Returns E_TYPE if the row needs the general merge. */
+static meshsync_status edit_in_place(const struct msy_row_write *write,
+                                     const struct msy_write_base *base,
+                                     const struct msy_write_result *result)
+{
+    struct msy_arena *arena = &write->table->write_arena;
+    const uint32_t count = result->layout->columns_count;
+    meshsync_cell *stored = NULL;
+    struct msy_stamps stamps;
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    meshsync_bytes body;
+    if (!msy_row_open(&base->entry.value, id, &body) ||
+        memcmp(id, result->layout->id, sizeof id) != 0) {
+        return MESHSYNC_E_TYPE;
+    }
+    meshsync_status status = edit_read_stamps(write, base, count, &stamps);
+    if (status == MESHSYNC_OK && !write->forces) {
+        stored = msy_arena_take(arena, (count + 1) * sizeof *stored);
+        status = stored != NULL ? msy_row_decode(result->layout, body, NULL, arena, stored)
+                                : MESHSYNC_E_NO_MEMORY;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (result->roles[i] != MSY_CELL_KEPT &&
+            (stored == NULL || edit_forces(write, stored[i].name) ||
+             !edit_is_same(write, &stored[i], &result->cells[i]))) {
+            edit_take_cell(&stamps, i);
+        }
+    }
+    if (edit_sets_expiry(write, base->due_ms)) {
+        edit_take_cell(&stamps, count);
+    }
+    status = msy_stamps_prune(&write->rows->view, &stamps);
+    return status == MESHSYNC_OK ? msy_stamps_write(&stamps, &write->table->stamps) : status;
+}
+
+/* ---- Any row ---- */
+
+static meshsync_status edit_set_cells(const struct msy_row_write *write,
+                                      const struct msy_write_result *result)
+{
+    struct msy_merged_row *row = &write->table->edited;
+    /* A context shows that the caller has read the conflicts, and has chosen these values. */
+    const bool resolves = write->condition.kind > MESHSYNC_IF_ABSENT;
+    for (uint32_t i = 0; i < result->layout->columns_count; i++) {
+        const meshsync_column *given = &result->layout->columns[i];
+        if (result->roles[i] == MSY_CELL_KEPT) {
+            continue;
+        }
+        struct msy_merged_column *column = msy_merged_add(row, given->name, &given->type);
+        if (column == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        meshsync_cell *visible = &column->versions[column->count - 1].cell;
+        if (edit_forces(write, given->name) || !edit_is_same(write, visible, &result->cells[i]) ||
+            (resolves && msy_merged_conflicts(row, column))) {
+            column->count = 0;
+            msy_merged_write(row, column, &result->cells[i]);
+        } else if (msy_merged_same(row, visible, &result->cells[i])) {
+            *visible = result->cells[i]; /* Its type may be wider. */
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status edit_merged(const struct msy_row_write *write, struct msy_write_base *base,
+                                   struct msy_write_result *result)
+{
+    meshsync_table *table = write->table;
+    struct msy_merged_row *row = &table->edited;
+    struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
+    const struct msy_write_result given = *result;
+    const bool certain = msy_merged_expiry(row, &base->due_ms);
+    if (edit_sets_expiry(write, base->due_ms) ||
+        (!write->keeps_expiry && (!certain || msy_merged_conflicts(row, expiry)))) {
+        expiry->count = 0; /* The time itself is in the payload, not in the stamps. */
+        msy_merged_write(row, expiry, &(meshsync_cell){.name = NULL});
+    }
+    meshsync_status status = edit_set_cells(write, result);
+    status = status == MESHSYNC_OK ? msy_merged_layout(row, given.layout, &result->layout) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_merged_stamps(row, result->layout, &result->cells, &table->stamps);
+    }
+    if (status != MESHSYNC_OK || result->layout == given.layout) {
+        return status;
+    }
+    result->roles = msy_arena_take(&table->write_arena, result->layout->columns_count + 1);
+    for (uint32_t i = 0; result->roles != NULL && i < result->layout->columns_count; i++) {
+        const uint32_t at = msy_layout_find(given.layout, msy_key_name(result->cells[i].name));
+        result->roles[i] = at != MSY_NAME_ABSENT ? given.roles[at] : MSY_CELL_KEPT;
+    }
+    return result->roles != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
+meshsync_status msy_row_edit_stamp(const struct msy_row_write *write, struct msy_write_base *base,
+                                   struct msy_write_result *result, meshsync_error *error)
+{
+    meshsync_status status = base->merged ? MESHSYNC_E_TYPE : edit_in_place(write, base, result);
+    if (status == MESHSYNC_E_TYPE) {
+        status = base->merged ? MESHSYNC_OK : edit_merge(write, base);
+        status = status == MESHSYNC_OK && base->edits ? edit_merged(write, base, result) : status;
+    }
+    return status == MESHSYNC_OK ? status : edit_fail(write, status, error);
+}
