@@ -29,7 +29,7 @@ Readers = Iterator[tuple[str, Callable[[], Rows]]]
 COLUMNS = {"label": str, "score": int, "stock": int}
 BASE = ("base", 0, 0)
 GOOD, BETTER, BEST, BAD = ("good", 1, 1), ("better", 5, 2), ("best", 300, 3), ("bad", 999, -1)
-DELETE, EITHER = "delete", "either"
+DELETE = "delete"
 STOCKED = {"properties": {"stock": {"minimum": 0}}}
 RANKED = {**STOCKED, "x-prefer": {"column": "score"}}
 
@@ -38,7 +38,7 @@ class Key(NamedTuple):
     """A row, and what three sites then do to it concurrently, in this order."""
 
     writes: tuple[Any, ...]  # A tuple is assigned, a dict is patched, and None does nothing.
-    read: Any                # The row that all readers show, None, or EITHER of the writes.
+    read: Any                # The row that all readers show, None, or a set if clocks decide.
     base: Any = BASE
 
 
@@ -62,13 +62,28 @@ QUARANTINE = {"untouched": Key((), BASE),
               "hidden_by_new_rules": Key((), None, base=BAD)}
 PREFERRED = {"best_first": Key((BEST, GOOD), BEST), "best_last": Key((GOOD, BEST), BEST),
              "best_between": Key((GOOD, BEST, BETTER), BEST)}
+CELLS = {"edited": Key(({"label": "a"},), ("a", 0, 0)),
+         "two_cells": Key(({"label": "a"}, {"stock": 2}), ("a", 0, 2)),
+         "assigned": Key((("a", 0, 0), ("base", 0, 2)), ("a", 0, 2)),
+         "same_value": Key(({"label": "a"}, {"label": "a"}, {"stock": 2}), ("a", 0, 2)),
+         "one_cell": Key(({"label": "a"}, {"stock": 2}, {"label": "c"}),
+                         {("a", 0, 2), ("c", 0, 2)}),
+         "edited_or_deleted": Key(({"label": "a"}, DELETE, {"stock": 2}), ("a", 0, 2))}
 TABLES = {
-    "plain": Table({"conflict": Key((GOOD, BETTER), EITHER),
+    "plain": Table({"conflict": Key((GOOD, BETTER), {GOOD, BETTER}),
                     "deleted": Key((DELETE,), None),
                     "deleted_first": Key((DELETE, GOOD), GOOD),
                     "deleted_last": Key((GOOD, DELETE), GOOD)}),
+    "cells": Table(CELLS),
+    "checked_cells": Table(CELLS | {
+        "bad_cell": Key(({"label": "a"}, {"stock": -1}), ("a", 0, 0)),
+        "preferred_row": Key(({"score": 9}, {"label": "b"}), ("base", 9, 0)),
+    }, RANKED),
     "checked": Table(QUARANTINE, STOCKED),
     "ranked": Table(QUARANTINE | PREFERRED, RANKED),
+    # The stored bytes of these rows have the opposite order.
+    "greatest": Table({"first": Key((("z", 1, 1), ("aa", 1, 1)), ("z", 1, 1)),
+                       "last": Key((("aa", 1, 1), ("z", 1, 1)), ("z", 1, 1))}, merge="max"),
     # The rules leave one value of each key, so the function is not needed.
     "settled": Table(QUARANTINE | PREFERRED, RANKED, "total"),
     "merged": Table({"tie": Key((("a", 7, 10), GOOD, ("b", 7, 20)), ("total", 7, 30)),
@@ -104,6 +119,7 @@ def send(place: Place, source: ms.Space, target: ms.Space) -> None:
 
 
 def write_base(space: ms.Space) -> None:
+    space.upgrade(version=4)
     for name, table in TABLES.items():
         rows = space.table(name, COLUMNS, merge=table.merge)
         for key, case in table.keys.items():
@@ -127,6 +143,7 @@ def write_conflicts(place: Place, space: ms.Space) -> None:
         if table.rules:
             space.set_rules(name, table.rules, force=True)
     space.tag("final")
+    space.table("later", COLUMNS)["k"] = {"label": "makes the tag an earlier version"}
 
 
 # The readers.
@@ -169,6 +186,8 @@ def python_readers(place: Place, space: ms.Space, name: str) -> Readers:
     yield "Arrow", lambda: records(pyarrow.table(table).to_pylist())
     yield "diff", lambda: replay(((one.key, one.after) for one in space.diff("base", table=name)),
                                  base_of(name))
+    yield "diff back", lambda: replay(
+        ((one.key, one.before) for one in space.diff("final", "base", table=name)), base_of(name))
     yield "watch", watched
     yield "Parquet", published
 
@@ -266,9 +285,9 @@ def compare(checks: Checks, what: str, read: Callable[[], Rows], wanted: Rows | 
 
 def expected(checks: Checks, space: ms.Space, name: str) -> Rows:
     rows = {key: case.read for key, case in TABLES[name].keys.items() if case.read}
-    for key in (key for key, row in rows.items() if row == EITHER):
+    for key in (key for key, row in rows.items() if isinstance(row, set)):
         rows[key] = cells(space.table(name)[key])
-        checks.that(rows[key] in TABLES[name].keys[key].writes, f"{key} has a written row")
+        checks.that(rows[key] in TABLES[name].keys[key].read, f"{key} has a possible row")
     return rows
 
 

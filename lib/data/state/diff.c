@@ -571,6 +571,27 @@ static bool diff_same_siblings(struct msy_view views[2])
     return same;
 }
 
+/* Resolving a conflict of rows reads the columns, whose paths the filter lacks. So a first read
+ * only finds out whether there is a conflict. */
+static meshsync_status diff_read(struct msy_diff *diff, struct msy_view *view,
+                                 meshsync_entry *entry, meshsync_error *error)
+{
+    const meshsync_bytes name = msy_key_name(diff->name);
+    const meshsync_bytes path = msy_bytes(diff->path, diff->path_len);
+    if (diff->wanted != NULL && view->rewind != NULL) {
+        view->merge.rows = NULL;
+        const meshsync_status status = msy_view_exact(view, name, path, entry, error);
+        view->merge.rows = diff->merge.rows;
+        if (status != MESHSYNC_OK || entry->siblings_count < 2) {
+            return status;
+        }
+        diff_want_all(diff);
+    }
+    const meshsync_status status = msy_view_exact(view, name, path, entry, error);
+    return status == MESHSYNC_OK && diff->extreme != NULL ? diff->extreme(view, entry, error)
+                                                          : status;
+}
+
 /* Reads the current path at both cuts. Returns E_NOT_FOUND if the results are equal. */
 static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *difference,
                                     meshsync_error *error)
@@ -580,9 +601,7 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
     bool there[2];
     bool unknown = false; /* A side lacks its merge function. */
     for (size_t i = 0; i < 2; i++) {
-        meshsync_status status =
-            msy_view_exact(&diff->views[i], msy_key_name(diff->name),
-                           msy_bytes(diff->path, diff->path_len), &entries[i], error);
+        const meshsync_status status = diff_read(diff, &diff->views[i], &entries[i], error);
         if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
             return status;
         }

@@ -17,9 +17,10 @@
 #include "state/rules_filter.h"
 
 struct msy_feed_rows {
+    struct msy_feed_rows_params params;
     struct msy_view view;
     struct msy_buf value; /* The event's value, which outlives the transaction. */
-    uint64_t known_lsn;   /* The end of the log when the view loaded its schema and rules. */
+    uint64_t known_lsn;   /* The end of the log when the view was made, or 0. */
     uint64_t rules_lsn;   /* The reader has seen nothing under the rules before this LSN. */
 };
 
@@ -32,19 +33,21 @@ meshsync_status msy_feed_rows_new(struct msy_feed_reader *feed, struct msy_store
     }
     feed->rows = rows;
     msy_buf_init(&rows->value, feed->alloc, MSY_CHANGE_BYTES_MAX);
-    const meshsync_status status =
-        msy_view_init(&rows->view, feed->alloc, txn, NULL, 0, &params->merge);
-    rows->view.rules = params->rules;
-    rows->view.unmerged = params->unmerged;
-    rows->view.brief = rows->view.fleeting = true;
-    return status == MESHSYNC_OK && !params->resumed ? msy_history_last_lsn(txn, &rows->rules_lsn)
-                                                     : status;
+    rows->params = *params;
+    return params->resumed ? MESHSYNC_OK : msy_history_last_lsn(txn, &rows->rules_lsn);
+}
+
+static void feed_row_close_view(struct msy_feed_rows *rows)
+{
+    if (rows->view.alloc != NULL) {
+        msy_view_fini(&rows->view);
+    }
 }
 
 void msy_feed_rows_free(struct msy_feed_reader *feed)
 {
     if (feed->rows != NULL) {
-        msy_view_fini(&feed->rows->view);
+        feed_row_close_view(feed->rows);
         msy_buf_fini(&feed->rows->value);
         msy_free(feed->alloc, feed->rows, sizeof *feed->rows);
         feed->rows = NULL;
@@ -77,14 +80,18 @@ static meshsync_status feed_row_enter(struct msy_feed_reader *feed, struct msy_s
     struct msy_view *view = &rows->view;
     uint64_t last = 0;
     meshsync_status status = msy_history_last_lsn(txn, &last);
+    if (status == MESHSYNC_OK && (last != rows->known_lsn || view->space != feed->space)) {
+        feed_row_close_view(rows);
+        status = msy_view_init(view, feed->alloc, txn, NULL, feed->space, &rows->params.merge);
+        view->rules = rows->params.rules;
+        view->unmerged = rows->params.unmerged;
+        view->brief = view->fleeting = true;
+        rows->known_lsn = status == MESHSYNC_OK ? last : 0;
+    }
     if (status != MESHSYNC_OK) {
         return msy_fail(error, status, "the log cannot be read");
     }
-    view->schema_known =
-        view->schema_known && last == rows->known_lsn && view->space == feed->space;
-    rows->known_lsn = last;
     view->txn = txn;
-    view->space = feed->space;
     view->stamp = 0;
     status = msy_view_schema(view, msy_key_name(collection), error);
     if (status == MESHSYNC_OK && !view->checker_known &&
@@ -135,6 +142,7 @@ static meshsync_status feed_row_read(struct msy_feed_rows *rows, meshsync_event 
 {
     meshsync_entry entry;
     meshsync_status status = msy_view_show(&rows->view, &entry, error);
+    status = status == MESHSYNC_OK ? rows->params.extreme(&rows->view, &entry, error) : status;
     if (status != MESHSYNC_OK || entry.kind != 0) {
         return status;
     }

@@ -8,8 +8,9 @@
 struct msy_feed_rows_params {
     struct msy_merge_port merge;
     struct msy_rules_port *rules; /* Borrowed. */
-    bool unmerged;                /* As in struct msy_view. */
-    bool resumed;                 /* True if the reader may have read under earlier rules. */
+    msy_extreme_fn extreme;
+    bool unmerged; /* As in struct msy_view. */
+    bool resumed;  /* True if the reader may have read under earlier rules. */
 };
 
 /* Sets feed->rows, which msy_feed_fini() frees even after a failure. */

@@ -306,6 +306,11 @@ struct msy_diff_path {
     bool below; /* True if a CLEAR op removed the path, so that its descendants may differ too. */
 };
 
+/* Corrects the entry that a view has just returned if the collection selects the greatest or least
+ * value, because only lib/tables/table can compare rows. */
+typedef meshsync_status (*msy_extreme_fn)(struct msy_view *view, meshsync_entry *entry,
+                                          meshsync_error *error);
+
 struct msy_diff {
     struct msy_alloc *alloc;
     struct msy_merge_port merge;
@@ -317,6 +322,7 @@ struct msy_diff {
     bool expiry;                   /* True if expiry times are compared too. */
     struct msy_rules_port *rules;  /* Borrowed. NULL to compare the stored values. */
     bool unmerged;                 /* As in struct msy_view. */
+    msy_extreme_fn extreme;        /* May be NULL. */
     uint32_t paths_max;            /* Maximum number of paths in memory: MSY_DIFF_PATHS_MAX, or less
                                       in tests. */
 

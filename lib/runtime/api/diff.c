@@ -6,6 +6,7 @@
 
 #include "api/check_arguments.h"
 #include "base/path_encoding.h"
+#include "node/table_hooks.h"
 
 struct meshsync_diff {
     struct msy_owned owned; /* Must be the first member. */
@@ -136,6 +137,7 @@ static meshsync_status diff_start(meshsync_diff *diff, const char *before, const
     msy_node_end_read(txn);
     msy_diff_init(&diff->diff, &space->node->alloc, &of);
     diff->diff.expiry = options->expiry != 0;
+    diff->diff.extreme = options->rules != MESHSYNC_RULES_IGNORE ? msy_table_hooks.extreme : NULL;
     diff->diff.unmerged = options->rules == MESHSYNC_RULES_UNMERGED;
     diff->diff.rules =
         options->rules != MESHSYNC_RULES_IGNORE ? atomic_load(&space->node->rules) : NULL;

@@ -7,6 +7,7 @@
 
 #include "api/check_arguments.h"
 #include "api/read.h"
+#include "node/table_hooks.h"
 #include "state/feed_resume.h"
 #include "state/feed_row.h"
 #include "system/clock.h"
@@ -68,6 +69,7 @@ static meshsync_status feed_use_rules(struct msy_feed_reader *reader, meshsync_n
                                       const meshsync_feed_options *options, bool resumed)
 {
     const struct msy_feed_rows_params params = {.merge = msy_node_merges(node),
+                                                .extreme = msy_table_hooks.extreme,
                                                 .rules = atomic_load(&node->rules),
                                                 .unmerged =
                                                     options->rules == MESHSYNC_RULES_UNMERGED,

@@ -21,6 +21,7 @@ struct msy_table_hooks {
                                    meshsync_bytes key, bool *is_found, meshsync_error *error);
     /* msy_key_describe(), which writes up to 64 bytes. */
     const char *(*describe_key)(meshsync_bytes key, char out[64]);
+    msy_extreme_fn extreme;
 };
 extern const struct msy_table_hooks msy_table_hooks;
 

@@ -14,6 +14,7 @@
 #include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
+#include "table/row_extreme.h"
 
 struct sweep_record {
     meshsync_bytes path, value;
@@ -445,4 +446,5 @@ const struct msy_table_hooks msy_table_hooks = {.erase = sweep_erase,
                                                 .follow = sweep_follow,
                                                 .is_letter_erased = msy_letter_is_erased,
                                                 .find_letter = msy_letter_find,
-                                                .describe_key = msy_key_describe};
+                                                .describe_key = msy_key_describe,
+                                                .extreme = msy_row_extreme};
