@@ -18,7 +18,8 @@ REWORDED = {b"elsewhere": b"by a peer", b"erased data": b"wiped stuff",
 
 
 def because(checks, answer, reason):
-    error = json.loads(answer.err.splitlines()[-1])["error"] if answer.code else {}
+    lines = map(json.loads, answer.err.splitlines())  # 'clone' also prints the log of its node.
+    (error,) = [line["error"] for line in lines if "error" in line] if answer.code else [{}]
     checks.that(error.get("reason") == f"MESHSYNC_REASON_{reason}", reason, answer)
     return error.get("message", "")
 
