@@ -84,8 +84,10 @@ class Answer:
         return lines[0] if len(lines) == 1 else {}
 
     def error(self):
+        """The JSON error. A command that runs a node prints that node's log beside it."""
         try:
-            return json.loads(self.err)["error"]
+            (line,) = [one for one in map(json.loads, self.err.splitlines()) if "level" not in one]
+            return line["error"]
         except (ValueError, KeyError):
             return {}
 

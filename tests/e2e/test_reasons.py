@@ -18,8 +18,7 @@ REWORDED = {b"elsewhere": b"by a peer", b"erased data": b"wiped stuff",
 
 
 def because(checks, answer, reason):
-    lines = map(json.loads, answer.err.splitlines())  # 'clone' also prints the log of its node.
-    (error,) = [line["error"] for line in lines if "error" in line] if answer.code else [{}]
+    error = answer.error()
     checks.that(error.get("reason") == f"MESHSYNC_REASON_{reason}", reason, answer)
     return error.get("message", "")
 
