@@ -12,6 +12,7 @@ from pathlib import Path
 import support
 from sharers import Machine
 from test_deltas import do
+from test_folder_retention import holding, write
 
 
 def mapped_file(checks: support.Checks, place: support.Place) -> None:
@@ -116,13 +117,63 @@ def absent_holder(checks: support.Checks, place: support.Place) -> None:
     checks.that(done.code != 0 and "data/two" in done.err, "a repeat checks the files", done)
 
 
+def secured_first(checks: support.Checks, place: support.Place) -> None:
+    """Nobody sees a tag before its files have left the folder, whichever node makes it."""
+    a, b = place.node("a"), place.node("b")
+    here = Path(place.path("here"))
+    do(a, "space", "create", "lab")
+    do(b, "space", "join", do(a, "space", "invite", "lab").one()["ticket"])
+    do(b, "content", "want", "lab", "ask")
+    do(a, "folder", "add", "lab", here, "--collection", "data")
+
+    def add(name: str, data: bytes) -> None:
+        write(here / name, data, age=3600)  # A recent file is copied when it is committed.
+        do(a, "folder", "sync", "lab")
+        do(a, "wait", "lab", "--peers", "1")
+
+    assert a.start(extra=["--content-bytes-max", "2MiB"]) and b.start(peers=[a.address()])
+    small = os.urandom(5000)
+    add("small", small)
+    add("large", os.urandom(3 << 20))
+    before = do(a, "wait", "lab").one()["version"]
+    for node, cause in (a, "no room"), (b, "data/large"):
+        done = node.run("tag", "lab", "v1")
+        checks.that(done.code != 0 and cause in done.err, "a file does not fit", done)
+        checks.equal(do(node, "wait", "lab").one()["version"], before, "no tag was written")
+        if node is a:
+            checks.that(support.until(lambda: not is_stored(a, small), 60), "no copy is left")
+    a.stop()
+    b.stop()
+    assert a.start(extra=["--content-bytes-max", "1GiB"])
+    data, saved = os.urandom(20 << 20), Path(place.path("saved"))
+    write(here / "large", data, age=3600)
+    do(a, "collection", "lab", "notes", "--type", "register")
+    with ThreadPoolExecutor() as pool:
+        tagging = pool.submit(a.run, "tag", "lab", "release-1")
+        while not tagging.done() and "release-1" not in a.run("tag", "lab").out:
+            do(a, "put", "lab", "notes", os.urandom(4).hex(), "a commit during the copying")
+        a.kill()
+        (here / "large").write_bytes(b"edited")
+    done = a.run("get", "lab", "data", "large", "--at", "release-1", "--file", saved)
+    checks.that(done.code == 0 and saved.read_bytes() == data, "a kill and an edit", done)
+    do(a, "tag", "lab", "release-1", "--check")
+
+
+def is_stored(node: support.Node, data: bytes) -> bool:
+    try:
+        return bool(holding(node.folder, data))
+    except FileNotFoundError:  # The node is removing a file.
+        return True
+
+
 def test(checks: support.Checks) -> None:
     def run(case: str) -> None:
         with support.Place(f"folder-results-{case}") as place:
             globals()[case](checks, place)
 
     with ThreadPoolExecutor() as pool:
-        list(pool.map(run, sys.argv[1:] or ["mapped_file", "programs", "peers", "absent_holder"]))
+        list(pool.map(run, sys.argv[1:] or ["mapped_file", "programs", "peers", "absent_holder",
+                                            "secured_first"]))
 
 
 if __name__ == "__main__":

@@ -425,19 +425,11 @@ static meshsync_status files_commit_folders(meshsync_space *space, meshsync_erro
 /* Waits until the worker has copied the tagged files out of this node's folders. */
 static meshsync_status files_secure(meshsync_space *space)
 {
-    static const struct msy_files_request request = {.op = MSY_FILES_SECURE,
-                                                     .wait_ms = MSY_FILES_SLICE_MS};
-    struct msy_files_state state = {.is_done = false};
     struct msy_content_call call;
     meshsync_status status =
         msy_content_call_begin(&call, (meshsync_space *)space->handle, NULL, 0);
-    while (status == MESHSYNC_OK &&
-           (status = msy_requests_call(space, &request, &state, sizeof state, NULL)) ==
-               MESHSYNC_OK &&
-           !state.is_done) {
-        status = msy_content_call_tick(&call);
-    }
-    return msy_content_call_end(&call, msy_files_ended(status), "tagging", NULL);
+    status = status == MESHSYNC_OK ? msy_tag_risks_await_copies(&call) : status;
+    return msy_content_call_end(&call, status, "tagging", NULL);
 }
 
 static meshsync_status files_check_shared(meshsync_space *space, struct msy_tag_risks *risks,
@@ -482,7 +474,7 @@ static bool files_has_tag(meshsync_space *space, const char *name)
     return status == MESHSYNC_OK;
 }
 
-/* Finds the files that would make a tag fail, while nobody can see the tag yet. */
+/* Secures the files of a tag, and finds those that make it fail, before anybody can see it. */
 static meshsync_status files_prepare_tag(meshsync_space *space, const struct msy_new_tag *tag,
                                          struct msy_tag_risks *risks, bool *has_files,
                                          meshsync_error *error)
@@ -500,7 +492,12 @@ static meshsync_status files_prepare_tag(meshsync_space *space, const struct msy
     }
     status = files_find_any(space, has_files);
     if (status == MESHSYNC_OK && *has_files && tag->must_be_whole && risks->count == 0) {
-        status = msy_tag_risks_foresee(space, tag->version, risks);
+        status = msy_tag_risks_secure(space, tag->version, tag->secured_lsn, risks);
+    }
+    if (status == MESHSYNC_E_DISK_FULL) {
+        return msy_fail(error, status,
+                        "no tag was made, because there is no room to copy its files: free disk "
+                        "space or raise content_bytes_max");
     }
     return status == MESHSYNC_OK
                ? status
@@ -545,6 +542,10 @@ static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag
         msy_tag_risks_report(&risks, tag->result);
     }
     status = status == MESHSYNC_OK ? tag->write(space, tag->user, error) : status;
+    const bool has_draft = tag->must_be_whole && *tag->secured_lsn != 0;
+    if (has_draft && status != MESHSYNC_OK) {
+        msy_tag_risks_end_draft(space, false);
+    }
     if (status == MESHSYNC_E_EXISTS && has_files) {
         return files_repeat_tag(space, tag->name, &risks, error);
     }
@@ -552,6 +553,9 @@ static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag
         return status;
     }
     status = files_finish_tag(space, tag->name, has_files ? &risks : NULL);
+    if (has_draft) {
+        msy_tag_risks_end_draft(space, true);
+    }
     if (tag->result != NULL) {
         msy_tag_risks_report(&risks, tag->result);
     }

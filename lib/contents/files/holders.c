@@ -11,6 +11,7 @@
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
+#include "files/tag_scan.h"
 #include "node/node_stats.h"
 
 enum {
@@ -303,20 +304,24 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
     return status;
 }
 
-/* True if this node keeps a content in its store, or with `is_untagged` would once it is tagged. */
+/* Finds out whether this node keeps a content in its store. For a draft, it starts to. */
 static meshsync_status holders_is_kept_here(struct msy_files_space *own,
-                                            const struct msy_cstore_info *info, bool is_untagged,
+                                            struct msy_cstore_info *info, bool is_untagged,
                                             uint8_t *is_kept)
 {
-    struct msy_policy_verdict verdict;
-    const bool is_here =
-        info->is_stored || msy_cold_space_lists(own, info) || (is_untagged && info->is_local);
-    *is_kept = is_here && (info->flags & MSY_CSTORE_KEEP) != 0;
-    if (*is_kept != 0 || !is_here || !is_untagged) {
-        return MESHSYNC_OK;
+    const struct msy_content_root root = info->root;
+    meshsync_status status = is_untagged ? msy_tag_draft_add(own, info) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && is_untagged) {
+        status = msy_cstore_info(own->store, &root, info);
     }
-    const meshsync_status status = msy_policy_judge(own, &info->root, &verdict);
-    *is_kept = verdict.want == MESHSYNC_WANT_ALL;
+    if ((info->flags & MSY_CSTORE_KEEP) == 0) {
+        *is_kept = 0;
+    } else if (info->is_stored || msy_cold_space_lists(own, info)) {
+        *is_kept = 1;
+    } else {
+        const bool is_copied = info->is_local && (info->flags & MSY_CSTORE_OWN_COPY) != 0;
+        *is_kept = is_untagged && is_copied ? MSY_FILES_COPYING : 0;
+    }
     return status;
 }
 
@@ -329,8 +334,7 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
     struct msy_cursor in;
     bool is_live[sizeof kept->is_kept] = {false};
     const bool is_untagged = (request->flags & MSY_FILES_UNTAGGED) != 0;
-    struct survey *survey =
-        survey_new(own, is_untagged ? MSY_TRANSFER_KEEPS : MSY_TRANSFER_RETAINS, 1);
+    struct survey *survey = survey_new(own, MSY_TRANSFER_RETAINS, 1);
     if (survey == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -353,8 +357,9 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
     status = status == MESHSYNC_OK ? survey_await(own, survey, &request->progress) : status;
     for (uint32_t i = 0; i < survey->count; i++) {
         /* No peer promises to keep a replaced content until a tag has it. */
-        kept->is_kept[i] |=
-            survey->copies[i] > 0 || (is_untagged && !is_live[i] && survey->has_holder[i]);
+        if (survey->copies[i] > 0 || (is_untagged && !is_live[i] && survey->has_holder[i])) {
+            kept->is_kept[i] = 1;
+        }
     }
     survey_free(own, survey);
     return status;
@@ -450,6 +455,11 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
         return false;
     }
     if (question == MSY_TRANSFER_RETAINS) {
+        /* The asker writes its tag only once the file has left this node's folder. */
+        if (!info->is_secured && msy_rules_want_tagged(msy_buf_bytes(&own->rules)) &&
+            msy_cstore_set_flags(own->store, root, MSY_CSTORE_OWN_COPY, 0) == MESHSYNC_OK) {
+            (void)msy_policy_list_review(own, root); /* It asks again. */
+        }
         return info->is_stored || msy_cold_space_holds(own, info);
     }
     /* With a cold tier, the last copy must outlive this node's disk. */

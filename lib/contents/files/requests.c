@@ -228,6 +228,9 @@ static meshsync_status call_kept(struct call *call)
 static meshsync_status call_kept_tag(struct call *call)
 {
     const meshsync_bytes data = call->request->data;
+    if (call->request->number != 0) {
+        return msy_tag_draft_end(call->own, call->request->number == 1);
+    }
     if (data.len == 0) {
         return msy_kept_tag_get(call->own, true, &call->as.kept_tag);
     }

@@ -41,7 +41,8 @@ enum msy_files_op {
     MSY_FILES_COLD_STATUS, /* meshsync_cold_status. */
     MSY_FILES_COLD_WAIT, /* flags, number (the tier's failures before the wait), wait_ms: state. */
     MSY_FILES_COLD_VERIFY, /* flags, number (the last `resume`): state. */
-    MSY_FILES_KEPT_TAG,    /* Data (struct msy_kept_tag) to set it, or none to get it. */
+    MSY_FILES_KEPT_TAG,    /* Data (struct msy_kept_tag) to set it, or none to get it. A number
+                              instead ends a draft: 1 if its tag was written, and 2 if not. */
     MSY_FILES_GATHER,      /* data (roots, then as many bases, or zeros), wait_ms: state. */
     MSY_FILES_TAKE,        /* fd, data, flags: a byte for each content. See files/bulk_owner.h. */
     MSY_FILES_LEND, /* data (a root and a zero-terminated path), number (0 to end the loan). */
@@ -63,7 +64,8 @@ enum msy_files_request_flag {
     MSY_FILES_RETAINED = 512, /* COPIES: only contents that this node retains outside folders. */
     MSY_FILES_PROMISED = 1024, /* With RETAINED: only those that it has added or taken over. */
     MSY_FILES_WANTED = 2048,   /* COPIES: only contents that are here, and that peers want. */
-    MSY_FILES_UNTAGGED = 4096  /* KEPT: also count the copies that a new tag would secure. */
+    MSY_FILES_UNTAGGED = 4096, /* KEPT: the roots are in the draft of a tag (tag_scan.h). */
+    MSY_FILES_LISTING = 8192   /* COLD_VERIFY: only compare the list of objects with the index. */
 };
 
 struct msy_files_added {
@@ -71,9 +73,10 @@ struct msy_files_added {
     uint64_t opening;
 };
 
+enum { MSY_FILES_COPYING = 2 };
 struct msy_files_kept {
-    uint8_t is_kept[MSY_TAG_RISKS_BATCH];
-    uint8_t has_sources; /* A later answer may be better. */
+    uint8_t is_kept[MSY_TAG_RISKS_BATCH]; /* 0, 1, or for a draft MSY_FILES_COPYING. */
+    uint8_t has_sources;                  /* A later answer may be better. */
 };
 
 struct msy_files_request {

@@ -96,23 +96,41 @@ static bool risks_is_in_storage(struct risks_search *search, size_t index)
            msy_pack_hooks.have(search->packs, &root);
 }
 
+meshsync_status msy_tag_risks_await_copies(struct msy_content_call *call)
+{
+    static const struct msy_files_request request = {.op = MSY_FILES_SECURE,
+                                                     .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_state state = {.is_done = false};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_requests_call(call->space, &request, &state, sizeof state, NULL)) ==
+               MESHSYNC_OK &&
+           !state.is_done) {
+        status = msy_content_call_tick(call);
+    }
+    return msy_files_ended(status);
+}
+
 /* Asks about the gathered files, and leaves those that are not kept. */
-static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, bool is_untagged,
-                                 bool *has_sources)
+static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, bool *has_sources)
 {
     const struct msy_files_request request = {
         .op = MSY_FILES_KEPT,
-        .flags = is_untagged ? MSY_FILES_UNTAGGED : 0,
+        .flags = search->is_untagged ? MSY_FILES_UNTAGGED : 0,
         .number = asks_peers,
         .wait_ms = MSY_FILES_SLICE_MS,
         .data = msy_bytes(search->roots, search->count * MSY_ROOT_BYTES),
         .progress = msy_content_call_work(&search->call)};
     struct msy_files_kept kept = {.has_sources = 0};
     size_t left = 0;
-    const meshsync_status status =
+    meshsync_status status =
         msy_requests_call(search->call.space, &request, &kept, sizeof kept, NULL);
+    if (status == MESHSYNC_OK && memchr(kept.is_kept, MSY_FILES_COPYING, search->count) != NULL &&
+        (status = msy_tag_risks_await_copies(&search->call)) == MESHSYNC_OK) {
+        status = msy_requests_call(search->call.space, &request, &kept, sizeof kept, NULL);
+    }
     for (size_t i = 0; i < search->count; i++) {
-        if (kept.is_kept[i] == 0 && !risks_is_in_storage(search, i)) {
+        if (kept.is_kept[i] != 1 && !risks_is_in_storage(search, i)) {
             memmove(search->roots[left], search->roots[i], MSY_ROOT_BYTES);
             memmove(&search->files[left++], &search->files[i], sizeof *search->files);
         }
@@ -137,9 +155,8 @@ static uint64_t risks_patience_ms(const struct risks_search *search)
 static meshsync_status risks_settle(struct risks_search *search)
 {
     bool has_sources = false;
-    meshsync_status status = search->count > 0
-                                 ? risks_ask(search, false, search->is_untagged, &has_sources)
-                                 : MESHSYNC_OK;
+    meshsync_status status =
+        search->count > 0 ? risks_ask(search, false, &has_sources) : MESHSYNC_OK;
     uint64_t moved_ms = msy_clock_mono_ms();
     for (int i = 0;
          status == MESHSYNC_OK && search->count > 0 && has_sources && !search->has_given_up; i++) {
@@ -149,10 +166,7 @@ static meshsync_status risks_settle(struct risks_search *search)
         }
         search->has_asked = true;
         status = msy_content_call_tick(&search->call);
-        /* One question finds the copies in folders, and the other those that await a hand-over. */
-        const bool is_untagged = search->is_untagged && i % 2 == 0;
-        status =
-            status == MESHSYNC_OK ? risks_ask(search, true, is_untagged, &has_sources) : status;
+        status = status == MESHSYNC_OK ? risks_ask(search, true, &has_sources) : status;
         moved_ms = search->count < before ? msy_clock_mono_ms() : moved_ms;
         search->has_given_up = msy_clock_mono_ms() - moved_ms >= risks_patience_ms(search);
     }
@@ -272,9 +286,10 @@ static meshsync_status risks_scan(struct risks_search *search, meshsync_snapshot
     return status;
 }
 
-static meshsync_status risks_find(meshsync_space *space, const char *version, bool is_untagged,
+static meshsync_status risks_find(meshsync_space *space, const char *version, uint64_t *draft_lsn,
                                   struct msy_tag_risks *risks)
 {
+    const bool is_untagged = draft_lsn != NULL;
     meshsync_snapshot *snapshot = NULL;
     struct risks_search *search = msy_new(&space->node->alloc, sizeof *search);
     if (search == NULL) {
@@ -290,7 +305,8 @@ static meshsync_status risks_find(meshsync_space *space, const char *version, bo
     }
     status = status == MESHSYNC_OK ? msy_references_open(space, version, &snapshot) : status;
     if (status == MESHSYNC_OK) {
-        status = risks_scan(search, snapshot, version);
+        status = is_untagged ? msy_history_last_lsn(snapshot->txn, draft_lsn) : status;
+        status = status == MESHSYNC_OK ? risks_scan(search, snapshot, version) : status;
         msy_snapshot_free(snapshot);
     } else if (is_untagged && (msy_references_unreadable(status) || status == MESHSYNC_E_INVALID)) {
         status = MESHSYNC_OK; /* Writing the tag names the cause. */
@@ -310,14 +326,27 @@ static meshsync_status risks_find(meshsync_space *space, const char *version, bo
     return status;
 }
 
-meshsync_status msy_tag_risks_foresee(meshsync_space *space, const char *version,
-                                      struct msy_tag_risks *risks)
+meshsync_status msy_tag_risks_secure(meshsync_space *space, const char *version, uint64_t *lsn,
+                                     struct msy_tag_risks *risks)
 {
-    return risks_find(space, version, true, risks);
+    return risks_find(space, version, lsn, risks);
+}
+
+void msy_tag_risks_end_draft(meshsync_space *space, bool is_written)
+{
+    const struct msy_files_request request = {.op = MSY_FILES_KEPT_TAG,
+                                              .number = is_written ? 1 : 2};
+    struct msy_kept_tag unused;
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space->handle, NULL, 0);
+    if (status == MESHSYNC_OK) {
+        status = msy_requests_call(space, &request, &unused, sizeof unused, NULL);
+    }
+    (void)msy_content_call_end(&call, status, "tagging", NULL); /* The draft also expires. */
 }
 
 meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
                                    struct msy_tag_risks *risks)
 {
-    return risks_find(space, tag, false, risks);
+    return risks_find(space, tag, NULL, risks);
 }

@@ -12,10 +12,15 @@ struct msy_tag_risks {
     uint64_t count, named;
     char names[1792];
 };
-/* Before a version (NULL is the current one) is tagged, adds its files of which no reachable node
- * has a copy that the tag would secure. Adds none if the version cannot be read. */
-meshsync_status msy_tag_risks_foresee(meshsync_space *space, const char *version,
-                                      struct msy_tag_risks *risks);
+/* Before a version (NULL is the current one) is tagged, has its files copied out of folders, and
+ * adds those that no reachable node has secured. Adds none if the version cannot be read. Gets the
+ * last LSN of the state that it has read. Always end the draft afterwards. */
+meshsync_status msy_tag_risks_secure(meshsync_space *space, const char *version, uint64_t *lsn,
+                                     struct msy_tag_risks *risks);
+void msy_tag_risks_end_draft(meshsync_space *space, bool is_written);
+struct msy_content_call;
+/* Waits until the worker has copied the marked files out of this node's folders. */
+meshsync_status msy_tag_risks_await_copies(struct msy_content_call *call);
 /* Adds the tag's files that neither this node nor a reachable one keeps in its content store. */
 meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
                                    struct msy_tag_risks *risks);

@@ -10,6 +10,8 @@
 
 /* When to look again at a tag that is being fetched, and at one that is unreadable otherwise. */
 enum { TAG_SCAN_BUSY_MS = 200, TAG_SCAN_RETRY_MS = 10000 };
+/* A draft is abandoned after this time without a request or a copy. Peers get less. */
+enum { TAG_SCAN_DRAFT_MS = 15 * 60 * 1000 };
 enum { TAG_SCAN_GENERATION_BYTES = 8 };
 /* With more new tags than this, a round looks at all tags. */
 enum { TAG_SCAN_NEW_MAX = 64 };
@@ -26,6 +28,9 @@ enum { TAG_SCAN_PENDING_BYTES = 512 }; /* With more names, the opening looks at 
 /* Under this key, it has the be64 number of deletions that no round has checked. */
 #define TAG_SCAN_DELETED msy_key_name("deleted")
 
+/* This row exists while a draft has made marks that no tag may need. */
+#define TAG_SCAN_DRAFT msy_key_name("draft")
+
 enum tag_scan_phase { TAG_SCAN_IDLE, TAG_SCAN_CHECK, TAG_SCAN_SCAN, TAG_SCAN_SWEEP };
 
 struct msy_tag_scan {
@@ -35,7 +40,8 @@ struct msy_tag_scan {
     bool is_repeat;             /* An earlier generation has recorded the uses of this tag. */
     uint64_t deleted, deferred; /* Unchecked deletions, and how many of them are stored. */
     uint64_t retry_at_ms;
-    uint32_t busy_count; /* Each tag that is being fetched delays the next round by 1 ms. */
+    uint64_t draft_until_ms; /* 0 without a draft. */
+    uint32_t busy_count;     /* Each tag that is being fetched delays the next round by 1 ms. */
     uint8_t generation[TAG_SCAN_GENERATION_BYTES];
     struct msy_files_key checked;
     char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last tag that this round has passed. */
@@ -129,6 +135,10 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own)
         status = msy_files_row_get(own, MSY_ROW_GENERATION, TAG_SCAN_PENDING);
     }
     tags->has_changed = status != MESHSYNC_OK || tags->must_sweep || !tag_scan_resume(own);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_files_row_get(own, MSY_ROW_GENERATION, TAG_SCAN_DRAFT);
+        tags->draft_until_ms = status == MESHSYNC_OK ? 1 : 0; /* The first step ends it. */
+    }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -218,6 +228,38 @@ static meshsync_status tag_scan_visit(void *user, struct msy_view *view,
         status = status == MESHSYNC_OK ? msy_policy_apply_soon(own, &reference.root) : status;
     }
     return msy_files_ended(status);
+}
+
+meshsync_status msy_tag_draft_add(struct msy_files_space *own, const struct msy_cstore_info *info)
+{
+    uint8_t bytes[MSY_ROOT_BYTES];
+    own->copy_failure = own->tags->draft_until_ms == 0 ? MESHSYNC_OK : own->copy_failure;
+    own->tags->draft_until_ms = msy_node_mono_ms(own->files->node) + TAG_SCAN_DRAFT_MS;
+    const uint32_t safe = MSY_CSTORE_KEEP | MSY_CSTORE_OWN_COPY;
+    if (!info->is_complete ||
+        (info->is_secured && (info->flags & (safe | MSY_CSTORE_EXPENDABLE)) == safe)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        msy_files_row_put(own, MSY_ROW_GENERATION, TAG_SCAN_DRAFT, msy_bytes(NULL, 0));
+    if (status == MESHSYNC_OK) {
+        status = tag_scan_mark(own, MSY_ROW_TAGGED, msy_root_write(&info->root, bytes));
+    }
+    return status == MESHSYNC_OK ? msy_policy_apply(own, &info->root) : status;
+}
+
+meshsync_status msy_tag_draft_end(struct msy_files_space *own, bool is_written)
+{
+    struct msy_tag_scan *tags = own->tags;
+    tags->draft_until_ms = 0;
+    tags->has_changed = tags->has_changed || tags->must_sweep;
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_GENERATION, TAG_SCAN_DRAFT);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = is_written ? status : msy_tag_scan_repeat(own);
+    return status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_GENERATION, TAG_SCAN_DRAFT)
+                                 : status;
 }
 
 meshsync_status msy_kept_tag_get(struct msy_files_space *own, bool rechecks,
@@ -391,7 +433,8 @@ static meshsync_status tag_scan_sweep(struct msy_files_space *own, struct msy_st
     struct msy_tag_scan *tags = own->tags;
     uint8_t key[MSY_ROOT_BYTES];
     /* A tag that is not scanned yet may need the same contents. */
-    if (!tags->must_sweep || tags->is_waiting || tags->has_changed || tags->new_count > 0) {
+    if (!tags->must_sweep || tags->is_waiting || tags->has_changed || tags->new_count > 0 ||
+        tags->draft_until_ms != 0) {
         return MESHSYNC_E_END;
     }
     meshsync_status status = msy_files_root_next(own, MSY_ROW_TAGGED, &tags->swept);
@@ -470,6 +513,15 @@ meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms)
     struct msy_tag_scan *tags = own->tags;
     struct msy_store_txn *txn = NULL;
     meshsync_status status = MESHSYNC_OK;
+    if (tags->draft_until_ms > own->files->now_ms && !msy_collect_is_idle(own)) {
+        tags->draft_until_ms = own->files->now_ms + TAG_SCAN_DRAFT_MS;
+    }
+    if (tags->draft_until_ms > own->files->now_ms) {
+        *due_ms = msy_files_min(*due_ms, tags->draft_until_ms);
+    } else if (tags->draft_until_ms != 0 &&
+               (status = msy_tag_draft_end(own, false)) != MESHSYNC_OK) {
+        return status;
+    }
     if (tags->deleted > 0 && !tags->has_changed) {
         tags->has_changed = tag_scan_defer(own) != MESHSYNC_OK;
     }

@@ -30,6 +30,11 @@ bool msy_tag_scan_is_idle(const struct msy_files_space *own);
 /* True if the data of a tag is still being fetched from a peer. */
 bool msy_tag_scan_is_waiting(const struct msy_files_space *own);
 
+/* A tag that is not written yet is a *draft*. Its contents get the marks of tagged ones, and so are
+ * copied out of folders. No mark is swept until the draft ends, or its caller seems to be gone. */
+meshsync_status msy_tag_draft_add(struct msy_files_space *own, const struct msy_cstore_info *info);
+meshsync_status msy_tag_draft_end(struct msy_files_space *own, bool is_written);
+
 /* The tag that was checked last, if this node's store kept all its files (tag_risks.c). */
 struct msy_kept_tag {
     uint8_t losses[8]; /* msy_cstore_losses() before that check, as be64. */

@@ -165,6 +165,7 @@ struct tag_spec {
     const char *note;
     meshsync_tag_result *result; /* Has the files that the tag would lack. */
     bool is_anyway;
+    uint64_t secured_lsn; /* Unless 0, the current version ends here. Later files have no copy. */
 };
 
 /* In a version 3 space, lists the excluded changes up to LSN `last`. */
@@ -182,23 +183,29 @@ static meshsync_status tag_list_excluded(struct tag_draft *draft, struct msy_sto
 /* Appends a version to `out`, encoded as in a tag record. Also stores the space's digest at that
  * version in `digest`. */
 static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store_txn *txn,
-                                       const char *version, struct msy_buf *out,
+                                       const struct tag_spec *spec, struct msy_buf *out,
                                        uint8_t digest[MESHSYNC_DIGEST_BYTES], meshsync_error *error)
 {
+    const char *version = spec->version;
     const uint32_t space = msy_space_in(txn, draft->space->number);
     struct msy_cut cut;
     uint64_t entries = 0;
     memset(digest, 0, MESHSYNC_DIGEST_BYTES);
-    if (version == NULL) {
-        meshsync_status status = msy_cut_write(txn, space, UINT64_MAX, out);
-        status = status == MESHSYNC_OK ? msy_history_last_lsn(txn, &draft->lsn) : status;
+    uint64_t last = 0;
+    meshsync_status status = msy_history_last_lsn(txn, &last);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (version == NULL && (spec->secured_lsn == 0 || spec->secured_lsn >= last)) {
+        draft->lsn = last;
+        status = msy_cut_write(txn, space, UINT64_MAX, out);
         status = status == MESHSYNC_OK ? tag_list_excluded(draft, txn, space, UINT64_MAX) : status;
         return status == MESHSYNC_OK ? msy_collections_digest(txn, space, digest, &entries)
                                      : status;
     }
-    if (msy_resolve_is_tag(txn, space, version)) {
+    if (version != NULL && msy_resolve_is_tag(txn, space, version)) {
         struct msy_tag other;
-        meshsync_status status = msy_tag_resolve(txn, space, version, &other, error);
+        status = msy_tag_resolve(txn, space, version, &other, error);
         msy_buf_reset(&draft->excluded);
         if (status == MESHSYNC_OK) {
             status = msy_buf_append(&draft->excluded, other.excluded.data, other.excluded.len);
@@ -214,7 +221,11 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
         return msy_buf_end(out, start);
     }
     msy_cut_init(&cut, &draft->space->node->alloc);
-    meshsync_status status = msy_resolve_version(txn, space, version, &cut, error);
+    if (version != NULL) {
+        status = msy_resolve_version(txn, space, version, &cut, error);
+    } else {
+        msy_cut_until(&cut, spec->secured_lsn);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_horizon_check_cut(txn, space, MSY_WATERMARKS_HIGHEST, &cut, error);
     }
@@ -256,7 +267,7 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     meshsync_status status = msy_buf_end(out, start);
     const size_t tips = out->len;
     if (status == MESHSYNC_OK) {
-        status = tag_put_version(draft, txn, spec->version, out, digest, error);
+        status = tag_put_version(draft, txn, spec, out, digest, error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_keep_draft(txn, msy_space_in(txn, draft->space->number),
@@ -319,7 +330,7 @@ static meshsync_status tag_commit(meshsync_space *space, const void *user, meshs
                : status;
 }
 
-/* Every file had a copy before the write, but one can be lost until it has left its folder. */
+/* Every file was secured before the write, but its node may have gone away since. */
 static meshsync_status tag_retract(meshsync_space *handle, const char *name, meshsync_status status,
                                    meshsync_error *error)
 {
@@ -327,11 +338,6 @@ static meshsync_status tag_retract(meshsync_space *handle, const char *name, mes
     if (meshsync_tag_delete(handle, name, NULL, msy_check_inner(&deletion)) != MESHSYNC_OK) {
         return msy_fail(error, status, "delete the tag \"%.64s\", which may lack files: %.130s",
                         name, deletion.message);
-    }
-    if (status == MESHSYNC_E_DISK_FULL) {
-        return msy_fail(error, status,
-                        "no tag was made, because there is no room to copy its files: free disk "
-                        "space or raise content_bytes_max");
     }
     return msy_error_reason(error) == MESHSYNC_REASON_TAG_INCOMPLETE
                ? status
@@ -358,6 +364,7 @@ static meshsync_status tag_create(meshsync_space *handle, struct tag_spec spec,
                                     .is_current = spec.version == NULL,
                                     .write = tag_commit,
                                     .user = &spec,
+                                    .secured_lsn = &spec.secured_lsn,
                                     .result = spec.result};
     status = msy_files_hooks.tag(space, &tag, &inner);
     status = status == MESHSYNC_OK ? tag_check_whole(&spec, &inner) : status;

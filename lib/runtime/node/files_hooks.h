@@ -18,10 +18,12 @@ struct msy_files_usage {
 struct msy_new_tag {
     const char *name;
     const char *version; /* NULL is the current state. */
-    bool must_be_whole;  /* Its files are looked for before the write. */
+    bool must_be_whole;  /* Its files are secured before the write. */
     bool is_current;     /* It names the current state, so the folders are committed first. */
     meshsync_status (*write)(meshsync_space *space, const void *user, meshsync_error *error);
     const void *user;
+    /* With `must_be_whole`: may get the last LSN of the current state whose files were secured. */
+    uint64_t *secured_lsn;
     struct meshsync_tag_result *result; /* NULL skips the search for files at risk. */
 };
 
