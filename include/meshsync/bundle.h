@@ -15,7 +15,8 @@
  * Writing fails with MESHSYNC_E_NOT_FOUND and MESHSYNC_REASON_FILE_UNREADABLE if a current, tagged
  * or pinned file is damaged or gone, and this node was keeping it or is its author. It also fails
  * if the node wants a current file, and no peer sends it. Other files that the node lacks are
- * counted in `files_missing`. Without a storage, files are also read from pushed paths.
+ * counted in `files_missing`. Files that no storage has are also read from pushed paths. A backup
+ * lists the storage and the cold tier, and fails in the same way for a file that they do not show.
  *
  * Any path argument may also name a stream: a FIFO, a device, "/dev/stdin", "/dev/stdout" or
  * "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID. A directory is refused with

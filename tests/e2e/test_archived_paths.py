@@ -52,6 +52,21 @@ def lost_storage(ada, _):
     ada.checks.that("left out" not in restores(ada, TREE).err, "nothing is left out")
 
 
+def damaged_storage(ada, _):
+    storage = ada.home / "storage"
+    ada.push(TREE, "--to", storage)
+    ada.add({"sub/large": noise(3)})
+    ada.must("backup", "-")  # The storage has the edited file.
+    storage.rename(ada.home / "unmounted")
+    refuses(ada, "d/files/sub/large", [("backup",)])
+    (ada.home / "unmounted").rename(storage)
+    max((path for path in storage.rglob("*") if path.is_file()),
+        key=lambda path: path.stat().st_size).unlink()
+    refuses(ada, "d/files/sub/large", [("backup",)])
+    ada.add(TREE)
+    ada.checks.that(counts(ada, "backup")[0] > 0, "the path replaces a lost pack")
+
+
 def lost_sharer(ada, ben):
     ada.push(TREE)
     sharer, ticket = ada.serve("d", "--write")
@@ -60,7 +75,8 @@ def lost_sharer(ada, ben):
     ben.push(tree)
     sharer.stop()
     ben.add({"own": noise(6)})
-    ben.must("backup", "-")  # The sharer has taken that file over.
+    ben.must("content", "clean", "d", "--cache")
+    refuses(ben, "d/files/own", [("backup",)])
     ben.add(tree)
     restores(ben, tree)
 
@@ -100,7 +116,8 @@ def unfetched(ada, ben):
 
 
 def test(checks):
-    for case in (lost_storage, lost_sharer, partial_clone, held_deletions, unfetched):
+    for case in (lost_storage, damaged_storage, lost_sharer, partial_clone, held_deletions,
+                 unfetched):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("archived-paths") as place:
                 try:

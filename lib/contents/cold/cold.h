@@ -82,8 +82,9 @@ meshsync_status msy_cold_vouch(struct msy_cold_space *space, const struct msy_co
 meshsync_status msy_cold_fetch(struct msy_cold_space *space, const struct msy_content_root *root);
 /* Uploads what there is without waiting for more, and retries what has failed. */
 void msy_cold_hurry(struct msy_cold_space *space);
-/* Compares the objects with the index again. Objects then count as missing even if all are. */
-void msy_cold_rescan(struct msy_cold_space *space);
+/* Compares the objects with the index again. With `writes_off`, objects then count as missing even
+ * if all are. */
+void msy_cold_rescan(struct msy_cold_space *space, bool writes_off);
 
 struct msy_cold_state {
     meshsync_error error;    /* Of an operation that is failing, or OK. */

@@ -272,10 +272,11 @@ void msy_cold_hurry(struct msy_cold_space *space)
     msy_cold_unlock(space->cold);
 }
 
-void msy_cold_rescan(struct msy_cold_space *space)
+void msy_cold_rescan(struct msy_cold_space *space, bool writes_off)
 {
     msy_cold_lock(space->cold);
-    space->wants_scan = space->writes_off = true;
+    space->wants_scan = true;
+    space->writes_off = space->writes_off || writes_off;
     space->failures[MSY_COLD_SCAN] = (struct msy_cold_failure){.since_ms = 0};
     msy_cold_unlock(space->cold);
 }

@@ -248,6 +248,7 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
     struct msy_cstore_object object;
     struct msy_cold_checked checked = {.bytes = 0};
     struct msy_cold_state cold;
+    const bool only_lists = (request->flags & MSY_FILES_LISTING) != 0;
     meshsync_status status = msy_cstore_totals(own->store, &totals);
     if (status != MESHSYNC_OK || own->cold == NULL) {
         state->is_done = status == MESHSYNC_OK && totals.cold.object_count == 0;
@@ -256,7 +257,7 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
                    : msy_fail(error, MESHSYNC_E_STATE, COLD_DETACHED);
     }
     if ((request->flags & MSY_FILES_FIRST) != 0) {
-        msy_cold_rescan(own->cold);
+        msy_cold_rescan(own->cold, !only_lists);
         msy_files_wake_space(own);
     }
     msy_cold_describe(own->cold, &cold);
@@ -267,6 +268,10 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
         return cold.has_scan_failed
                    ? msy_fail_from(error, cold.error.status, &cold.error, "%s", cold.error.message)
                    : MESHSYNC_OK;
+    }
+    if (only_lists) {
+        state->is_done = true;
+        return MESHSYNC_OK;
     }
     status = msy_cstore_object_next(own->store, false, &state->resume, &object);
     status =

@@ -209,10 +209,11 @@ static bool paths_have_storage(meshsync_space *space)
     return url[0] != '/' || access(url, F_OK) == 0;
 }
 
-static meshsync_status paths_list_files(meshsync_space *space, msy_working_file_fn visit,
-                                        void *user, meshsync_error *error)
+static meshsync_status paths_list_files(meshsync_space *space, bool trusts_storage,
+                                        msy_working_file_fn visit, void *user,
+                                        meshsync_error *error)
 {
-    return paths_have_storage(space->handle)
+    return trusts_storage && paths_have_storage(space->handle)
                ? MESHSYNC_OK
                : paths_search(space, (struct paths){.on_file = visit, .user = user}, error);
 }

@@ -54,17 +54,20 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
     struct msy_cstore_info next = {.flags = 0};
     struct msy_archive_order order;
     const bool has_cold = (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
-    const bool has_cache = !msy_pack_hooks.has_storage(archive->space);
+    const bool has_storage = msy_pack_hooks.has_storage(archive->space);
     meshsync_status status = writes ? MESHSYNC_OK : msy_selection_check_all(archive, store);
     msy_archive_order_begin(&order, archive, store);
     while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &next)) == MESHSYNC_OK) {
         struct msy_cstore *source = store;
         struct msy_cstore_info info = next;
         const bool is_kept = (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned;
-        if (!is_kept && !(info.is_live && has_cache)) {
+        const bool is_in_storage = msy_elsewhere_in_storage(archive, &info.root);
+        msy_elsewhere_correct(archive, &info);
+        /* The cache may have the last copy of what a storage has lost. */
+        if (!is_kept && (is_in_storage || !(has_storage ? info.is_used : info.is_live))) {
             info.is_complete = false;
         }
-        if (!info.is_complete && info.is_used && archive->has_contents) {
+        if (!info.is_complete && info.is_used && archive->has_contents && !is_in_storage) {
             status = msy_working_files_find(archive, &source, &info);
         }
         if (!info.is_complete) {
@@ -119,7 +122,10 @@ static meshsync_status backup_put_space(struct msy_files_archive *archive, meshs
     status =
         status == MESHSYNC_OK && !is_tail ? backup_put_folders(&own, &archive->frames) : status;
     msy_buf_fini(&own.row);
-    return status == MESHSYNC_OK ? backup_put_contents(archive, store, is_tail) : status;
+    status = status == MESHSYNC_OK && archive->has_contents ? msy_elsewhere_open(archive) : status;
+    status = status == MESHSYNC_OK ? backup_put_contents(archive, store, is_tail) : status;
+    msy_elsewhere_close(archive);
+    return status;
 }
 
 static meshsync_status backup_put_spaces(struct msy_files_archive *archive, bool is_tail)

@@ -24,8 +24,9 @@ static const struct msy_content_root selection_no_base;
 void msy_selection_init(struct msy_selection *selection)
 {
     struct msy_alloc *alloc = &selection->space->node->alloc;
-    selection->checks = selection->archive->has_contents && selection->store != NULL &&
-                        !msy_pack_hooks.has_storage(selection->space);
+    selection->checks =
+        selection->archive->has_contents && selection->store != NULL &&
+        (selection->archive->is_backup || !msy_pack_hooks.has_storage(selection->space));
     selection->is_alone = selection->checks && !msy_other_members_exist(selection->space);
     msy_buf_init(&selection->items, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof(struct msy_selected));
     msy_buf_init(&selection->bases, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof selection_no_base);
@@ -135,11 +136,34 @@ static bool selection_is_new(const struct msy_vector *theirs, struct msy_view *v
            !covers;
 }
 
-static bool selection_may_be_lost(const struct msy_selection *selection,
-                                  const struct msy_cstore_info *info)
+/* Why an archive answers for a content that this node lacks. */
+enum selection_duty {
+    SELECTION_NONE,
+    SELECTION_IF_OWN, /* Only if this node has written it. */
+    SELECTION_ALWAYS
+};
+
+static meshsync_status selection_find_duty(const struct msy_selection *selection,
+                                           struct msy_cstore_info *info, enum selection_duty *duty)
 {
-    return !info->is_complete &&
-           ((info->flags & MSY_CSTORE_KEEP) != 0 || (info->is_live && selection->is_alone));
+    struct msy_files_archive *archive = selection->archive;
+    const bool is_kept = (info->flags & MSY_CSTORE_KEEP) != 0;
+    bool is_pushed = false;
+    *duty = SELECTION_NONE;
+    msy_elsewhere_correct(archive, info);
+    if (info->is_complete || msy_elsewhere_in_storage(archive, &info->root)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = archive->is_backup && info->is_live
+                                       ? msy_working_files_lists(archive, &info->root, &is_pushed)
+                                       : MESHSYNC_OK;
+    if ((is_kept && info->is_live) ||
+        (archive->elsewhere != NULL && (archive->elsewhere->has_storage || info->has_extents))) {
+        *duty = SELECTION_ALWAYS;
+    } else if (is_kept || is_pushed || (info->is_live && selection->is_alone)) {
+        *duty = SELECTION_IF_OWN;
+    }
+    return status;
 }
 
 static int32_t selection_tick(void *archive, const meshsync_content_progress *progress)
@@ -168,7 +192,8 @@ static meshsync_status selection_fetch(struct msy_files_archive *archive,
 }
 
 /* Fails if this node lacks a file that it is meant to keep, and that is current or its own. Its own
- * file also counts if no member can have taken it over. A storage or a cold tier would have it. */
+ * file also counts if no member can have taken it over. A bundle trusts a storage or a cold tier. A
+ * backup has asked them, and also answers for the current version that this node has pushed. */
 static meshsync_status selection_check(const struct msy_selection *selection, struct msy_view *view,
                                        uint32_t index, const struct msy_cstore_place *place,
                                        const struct msy_reference *reference)
@@ -181,17 +206,20 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
     if (!selection->checks) {
         return MESHSYNC_OK;
     }
+    enum selection_duty duty = SELECTION_NONE;
     meshsync_status status = msy_cstore_info(store, &reference->root, &info);
-    if (status != MESHSYNC_OK || !selection_may_be_lost(selection, &info)) {
+    status = status == MESHSYNC_OK ? selection_find_duty(selection, &info, &duty) : status;
+    if (status != MESHSYNC_OK || duty == SELECTION_NONE ||
+        reference->root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {
         return status;
     }
-    status = msy_cold_record_find(view->txn, &has_tier);
+    status = archive->is_backup ? status : msy_cold_record_find(view->txn, &has_tier);
     status = status == MESHSYNC_OK ? msy_view_sibling(view, index, &sibling, NULL) : status;
     if (status != MESHSYNC_OK || has_tier) {
         return status;
     }
     const bool is_own = memcmp(sibling.device, archive->node->id, sizeof sibling.device) == 0;
-    if (!is_own && !(info.is_live && (info.flags & MSY_CSTORE_KEEP) != 0)) {
+    if (!is_own && duty == SELECTION_IF_OWN) {
         return MESHSYNC_OK;
     }
     status = msy_working_files_find(archive, &store, &info);
@@ -200,7 +228,11 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
         return status;
     }
     bool has_arrived = false;
-    status = selection->is_alone ? status : selection_fetch(archive, reference, &has_arrived);
+    /* A fetch would count the tier that has not answered. */
+    const bool asks =
+        !selection->is_alone &&
+        (archive->elsewhere == NULL || archive->elsewhere->has_listed_tier || !info.has_extents);
+    status = !asks ? status : selection_fetch(archive, reference, &has_arrived);
     return status == MESHSYNC_OK && !has_arrived ? msy_files_archive_lost(archive, place) : status;
 }
 
@@ -297,9 +329,11 @@ meshsync_status msy_selection_check_all(struct msy_files_archive *archive, struc
     struct msy_selection selection = {.archive = archive, .space = archive->space, .store = store};
     struct msy_cstore_info info = {.flags = 0};
     msy_selection_init(&selection);
-    meshsync_status status = selection.checks ? msy_cstore_next(store, &info) : MESHSYNC_E_END;
-    while (status == MESHSYNC_OK && !selection_may_be_lost(&selection, &info)) {
-        status = msy_cstore_next(store, &info);
+    enum selection_duty duty = SELECTION_NONE;
+    meshsync_status status = selection.checks ? MESHSYNC_OK : MESHSYNC_E_END;
+    while (status == MESHSYNC_OK && duty == SELECTION_NONE &&
+           (status = msy_cstore_next(store, &info)) == MESHSYNC_OK) {
+        status = selection_find_duty(&selection, &info, &duty);
     }
     /* Only the references tell who wrote an absent content. */
     status = status == MESHSYNC_OK ? msy_selection_add_new(&selection, &nothing) : status;

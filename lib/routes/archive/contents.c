@@ -332,6 +332,13 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
                    (int)place->collection.len, (const char *)place->collection.data, (int)key.len,
                    (const char *)key.data);
     msy_text_escape(raw, name, sizeof name);
+    if (archive->elsewhere != NULL && archive->elsewhere->failure.status != MESHSYNC_OK) {
+        return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
+                                MESHSYNC_REASON_FILE_UNREADABLE,
+                                "the file '%.60s' is not here: make its storage or cold tier "
+                                "reachable, or leave it out (--anyway): %.90s",
+                                name, archive->elsewhere->failure.message);
+    }
     return msy_fail_because(
         &archive->call.error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_FILE_UNREADABLE,
         "the file '%s' is damaged or missing, and may have no other copy: fetch "
@@ -347,7 +354,8 @@ static meshsync_status archive_check_unreadable(struct msy_files_archive *archiv
     struct msy_files_space own = {.store = store};
     struct msy_cstore_use use = {.replaced_ms = 0};
     bool is_tagged = false;
-    if ((info->flags & MSY_CSTORE_KEEP) == 0 && !info->is_pinned) {
+    if (((info->flags & MSY_CSTORE_KEEP) == 0 && !info->is_pinned) ||
+        msy_elsewhere_in_storage(archive, &info->root)) {
         return MESHSYNC_OK;
     }
     msy_buf_init(&own.row, &archive->node->alloc, MESHSYNC_VALUE_BYTES_MAX);

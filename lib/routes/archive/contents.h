@@ -6,6 +6,7 @@
 
 #include <meshsync/bundle.h>
 
+#include "archive/elsewhere.h"
 #include "archive/working_files.h"
 #include "files/api_call.h"
 #include "files/archive_import.h"
@@ -28,6 +29,7 @@ struct msy_files_archive {
     struct msy_frames frames;
     struct msy_exporter *exporter;
     struct msy_working_files *working;
+    struct msy_elsewhere *elsewhere; /* While a backup with files handles a space, or NULL. */
     struct msy_thread_guard guard;
 };
 

@@ -67,8 +67,8 @@ static meshsync_status working_load(struct msy_files_archive *archive)
     files->space = archive->space;
     msy_buf_init(&files->items, alloc, SIZE_MAX / 2);
     msy_buf_init(&files->paths, alloc, SIZE_MAX / 2);
-    meshsync_status status =
-        msy_workcopy_hooks.files(archive->space, working_add, files, &archive->call.error);
+    meshsync_status status = msy_workcopy_hooks.files(archive->space, !archive->is_backup,
+                                                      working_add, files, &archive->call.error);
     if (status != MESHSYNC_OK || files->items.len == 0) {
         return status;
     }
@@ -107,21 +107,31 @@ static meshsync_status working_register(struct msy_files_archive *archive, const
     return status == MESHSYNC_E_BUSY || status == MESHSYNC_E_IO ? MESHSYNC_OK : status;
 }
 
+meshsync_status msy_working_files_lists(struct msy_files_archive *archive,
+                                        const struct msy_content_root *root, bool *is_listed)
+{
+    const bool is_loaded = archive->working != NULL && archive->working->space == archive->space;
+    const meshsync_status status = is_loaded ? MESHSYNC_OK : working_load(archive);
+    const struct msy_working_files *files = archive->working;
+    const size_t size = sizeof(struct working_file);
+    *is_listed = status == MESHSYNC_OK && files->store != NULL &&
+                 bsearch(root->id, files->items.data, files->items.len / size, size,
+                         working_compare) != NULL;
+    return status;
+}
+
 meshsync_status msy_working_files_find(struct msy_files_archive *archive, struct msy_cstore **store,
                                        struct msy_cstore_info *info)
 {
-    const bool is_loaded = archive->working != NULL && archive->working->space == archive->space;
-    meshsync_status status = is_loaded ? MESHSYNC_OK : working_load(archive);
+    bool is_listed = false;
+    meshsync_status status = msy_working_files_lists(archive, &info->root, &is_listed);
     const struct msy_working_files *files = archive->working;
-    if (status != MESHSYNC_OK || files->store == NULL) {
+    if (!is_listed) {
         return status;
     }
     struct working_file *first = (void *)files->items.data;
     const size_t count = files->items.len / sizeof *first;
     struct working_file *at = bsearch(info->root.id, first, count, sizeof *first, working_compare);
-    if (at == NULL) {
-        return MESHSYNC_OK;
-    }
     while (at > first && working_compare(at - 1, at) == 0) {
         at--;
     }

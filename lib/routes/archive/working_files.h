@@ -10,10 +10,10 @@
 typedef meshsync_status (*msy_working_file_fn)(void *user, const struct msy_content_root *root,
                                                const char *path);
 struct msy_workcopy_hooks {
-    /* Lists the files of the space's pushed paths on this machine, except erased ones. It lists
-     * none if a storage holds them. A client may call this too. */
-    meshsync_status (*files)(meshsync_space *space, msy_working_file_fn visit, void *user,
-                             meshsync_error *error);
+    /* Lists the files of the space's pushed paths on this machine, except erased ones. With
+     * `trusts_storage`, it lists none if there is a storage. A client may call this too. */
+    meshsync_status (*files)(meshsync_space *space, bool trusts_storage, msy_working_file_fn visit,
+                             void *user, meshsync_error *error);
 };
 extern const struct msy_workcopy_hooks msy_workcopy_hooks; /* Defined by the module workcopy. */
 
@@ -24,6 +24,9 @@ struct msy_working_files;
  * `info`, and sets `store` to one that reads them. Otherwise leaves both as they are. */
 meshsync_status msy_working_files_find(struct msy_files_archive *archive, struct msy_cstore **store,
                                        struct msy_cstore_info *info);
+/* Sets *is_listed if the version of a pushed path has the content, even if its file was edited. */
+meshsync_status msy_working_files_lists(struct msy_files_archive *archive,
+                                        const struct msy_content_root *root, bool *is_listed);
 /* Accepts NULL. */
 void msy_working_files_free(struct msy_working_files *files);
 

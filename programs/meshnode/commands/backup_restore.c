@@ -54,7 +54,7 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     backup_warn_of_rules(ctx);
     cold_tier_after_backup(ctx);
     archive_warn(ctx, info.files_missing,
-                 space_storage_any(ctx->node)
+                 space_storage_any(ctx->node) && !cli_given(&ctx->args, CLI_OPT_ANYWAY)
                      ? "left out, which only a storage or other nodes keep; back up the storage too"
                      : "left out, of which this node keeps no intact copy; back up a node that "
                        "keeps all files");

@@ -77,10 +77,13 @@ int cold_tier_set(struct cli_context *ctx)
 bool cold_tier_is_needed(const struct cli_context *ctx)
 {
     const uint32_t flags = ctx->command->flags;
+    /* With --anyway, a backup must work without the tier's credentials. */
+    const bool archives_files =
+        ctx->command->handler == cmd_bundle_create ||
+        (ctx->command->handler == cmd_backup && !cli_given(&ctx->args, CLI_OPT_ANYWAY));
     return ((flags & CLI_CONTENTS) != 0 || cli_given(&ctx->args, CLI_OPT_STORED) ||
             cli_given(&ctx->args, CLI_OPT_CONTENT) ||
-            (ctx->command->handler == cmd_bundle_create &&
-             !cli_given(&ctx->args, CLI_OPT_NO_CONTENT)) ||
+            (archives_files && !cli_given(&ctx->args, CLI_OPT_NO_CONTENT)) ||
             ((flags & CLI_WRITES) != 0 && cli_given(&ctx->args, CLI_OPT_FILE))) &&
            cold_location_exists(ctx->dir);
 }

@@ -407,6 +407,26 @@ static void a_pin_beyond_the_budget_is_refused(void **state)
     site_check(HUB, &a, 1, 6 * MIB);
 }
 
+static meshsync_status back_up(const char *name)
+{
+    return meshsync_node_backup(sites[HUB].node, sites_scratch(name), &error);
+}
+
+static void a_backup_checks_that_the_tier_has_its_files(void **state)
+{
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, LARGE, &a);
+    hub_freeze();
+    API_OK(back_up("first"));
+    objects.fault = OBJECTS_DOWN;
+    SAYS(MESHSYNC_E_NOT_FOUND, "reachable", back_up("refused"));
+    objects.fault = OBJECTS_WORK;
+    API_OK(back_up("second"));
+    assert_int_equal(unlink(objects_largest()), 0);
+    API_FAILS(MESHSYNC_E_NOT_FOUND, back_up("refused"));
+}
+
 static void local_writes_and_bundles_wait_for_uploads(void **state)
 {
     const meshsync_content_options with_files = {.size = sizeof with_files,
@@ -525,6 +545,7 @@ int main(int argc, char **argv)
         COLD_TEST(tags_keep_and_cleaning_frees),
         COLD_TEST(a_pin_brings_a_file_back_to_the_disk),
         COLD_TEST(a_pin_beyond_the_budget_is_refused),
+        COLD_TEST(a_backup_checks_that_the_tier_has_its_files),
         COLD_TEST(local_writes_and_bundles_wait_for_uploads),
         COLD_TEST(a_bundle_counts_a_file_beyond_the_budget),
         COLD_TEST(another_member_can_take_the_files_back),

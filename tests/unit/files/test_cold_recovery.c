@@ -34,7 +34,11 @@ static void hand_over(const char *key, uint64_t seed, size_t len, meshsync_refer
 static void back_up(void)
 {
     (void)unlink(sites_scratch("backup"));
-    API_OK(meshsync_node_backup(sites[HUB].node, sites_scratch("backup"), &error));
+    /* Without its tier, the node cannot confirm the files that it leaves out. */
+    const meshsync_content_options options = {
+        .size = sizeof options, .flags = sites[HUB].tier == NULL ? MESHSYNC_ARCHIVE_ANYWAY : 0};
+    API_OK(meshsync_node_backup_with(sites[HUB].node, sites_scratch("backup"), &options, NULL,
+                                     &error));
 }
 
 static void lose_disk(void)
