@@ -6,6 +6,7 @@ and that peers warn only of a real loss."""
 import os
 import shutil
 import socket
+import time
 from pathlib import Path
 
 import support
@@ -57,6 +58,31 @@ def generations(pair: Pair) -> None:
     pair.checks.that(support.until(warns, SECONDS), "the peer reports a real loss")
 
 
+def young_files(pair: Pair) -> None:
+    """Files that came in two commits, and go in two, are not two generations."""
+    first, second = pair.nodes
+    for number, deleted_first in enumerate(("abc", "abd", "abcde")):
+        young = pair.here / f"young-{number}"
+        for names in "abc", "def":
+            for name in names:
+                write(young / name, os.urandom(200))
+            send(first, second)
+        send(second)
+        before, began = tree(young), time.monotonic()
+        for name in deleted_first:
+            (young / name).unlink()
+        send(first)
+        shutil.rmtree(young)
+        send(first)
+        # A pause of ten seconds would end the deletion, and only a stalled machine makes one.
+        is_slow = time.monotonic() - began > 10
+        send(first, second)
+        send(second)
+        do(first, "folder", "restore", "lab", young.name)
+        pair.checks.that(tree(young) == before or is_slow,
+                         f"{deleted_first} were deleted first", sorted(tree(young)))
+
+
 def open_database(pair: Pair) -> None:
     first, second = pair.nodes
     for name in "train.py", "notes":
@@ -99,6 +125,7 @@ def test(checks: support.Checks) -> None:
     with support.Place("folder-restore") as place:
         pair = Pair(checks, place)
         generations(pair)
+        young_files(pair)
         open_database(pair)
         relay(checks, place)
 

@@ -98,8 +98,7 @@ def compaction(checks: support.Checks, place: support.Place) -> None:
     for node in (first, second, None):
         settle(wanted, "all files are there")
         assert '"put"' in first.run("history", "lab", "data", "set/tiny", "--json").out
-        # Deleted in two commits, such young files could count as two generations.
-        shutil.rmtree((here / "set").rename(place.path("gone")))
+        shutil.rmtree(here / "set")
         settle({}, "the files are deleted")
         if node:
             write(there / "later", b"a node keeps the last change of each writer")

@@ -17,8 +17,9 @@ struct generations_life {
 
 struct generations_moment {
     uint64_t ms, added, deleted;
-    uint64_t oldest_ms; /* The earliest birth among the deleted files. */
-    uint64_t replacing; /* New files that came with the deletion. */
+    uint64_t oldest_ms;   /* The earliest birth among the deleted files. */
+    uint64_t replacing;   /* New files that came with the deletion. */
+    uint64_t youngest_ms; /* The latest known birth among the deleted files. */
 };
 
 /* Reads a row into `value` if it exists, and returns the row's key. */
@@ -50,6 +51,7 @@ static struct generations_moment generations_add(struct msy_rows *rows,
     sum.added += more.added;
     sum.deleted += more.deleted;
     sum.replacing += more.replacing;
+    sum.youngest_ms = more.youngest_ms > sum.youngest_ms ? more.youngest_ms : sum.youngest_ms;
     msy_folder_due(&sum.oldest_ms, more.deleted > 0 ? more.oldest_ms : UINT64_MAX);
     msy_rows_put(rows, MSY_ROW_PUT, key, msy_bytes(&sum, sizeof sum));
     return sum;
@@ -62,9 +64,10 @@ void msy_generations_note(struct msy_folder *folder, meshsync_bytes key, uint64_
     key = generations_get(rows, GENERATIONS_LIFE, key, &life, sizeof life);
     if (deletes || life.born_ms == 0 || life.deleted_ms != 0) {
         /* A key of unknown age, such as a directory, shows no rotation. */
-        (void)generations_add(
-            rows, (struct generations_moment){ms, !deletes, deletes,
-                                              life.born_ms != 0 ? life.born_ms : ms, 0});
+        (void)generations_add(rows,
+                              (struct generations_moment){ms, !deletes, deletes,
+                                                          life.born_ms != 0 ? life.born_ms : ms, 0,
+                                                          deletes ? life.born_ms : 0});
         life = (struct generations_life){deletes ? life.born_ms : ms, deletes ? ms : 0};
         msy_rows_put(rows, MSY_ROW_PUT, key, msy_bytes(&life, sizeof life));
     }
@@ -85,8 +88,9 @@ void msy_generations_note_compacted(struct msy_folder *folder, meshsync_bytes ke
         life.born_ms = (uint64_t)copy->stamp.mtime_ns / 1000000;
         (void)generations_add(rows, (struct generations_moment){life.born_ms, .added = 1});
     }
-    (void)generations_add(rows,
-                          (struct generations_moment){life.deleted_ms, 0, 1, life.born_ms, 0});
+    (void)generations_add(
+        rows, (struct generations_moment){life.deleted_ms, 0, 1, life.born_ms, 0,
+                                          S_ISDIR(copy->stamp.mode) ? 0 : life.born_ms});
     msy_rows_put(rows, MSY_ROW_PUT, key, msy_bytes(&life, sizeof life));
 }
 
@@ -100,6 +104,7 @@ static uint64_t generations_survey(struct msy_folder *folder, bool is_held)
 {
     struct generations_moment at, last = {.ms = 0};
     uint64_t began_ms = 0, added_ms = 0, added = 0, newest = 0;
+    uint64_t outlived_ms = 0; /* The last deletion before the newest files. */
     for (struct msy_row row = {.kind = MSY_ROW_PUT, .prefix = msy_key_name(GENERATIONS_MOMENT)};
          msy_folder_next(folder, &row);) {
         memcpy(&at, row.value.data, sizeof at);
@@ -107,6 +112,7 @@ static uint64_t generations_survey(struct msy_folder *folder, bool is_held)
             added = at.added + (at.ms - added_ms <= GENERATIONS_PAUSE_MS ? added : 0);
             added_ms = at.ms;
             newest = at.added;
+            outlived_ms = last.ms;
         }
         if (at.deleted == 0) {
             if (at.ms - last.ms <= generations_pause_ms(last.deleted)) {
@@ -115,11 +121,12 @@ static uint64_t generations_survey(struct msy_folder *folder, bool is_held)
             }
             continue;
         }
-        /* A rotation deletes older files. It is closer to the new ones than to this deletion or,
-         * if a round has postponed it, about as large as they are. */
+        /* A rotation deletes only older files, which have outlived a generation themselves: without
+         * that, it looks like the start of a deletion of young files. It is closer to the new ones
+         * than to this deletion or, if a round has postponed it, about as large as they are. */
         const uint64_t pause_ms = at.ms - last.ms;
         const bool was_rotation =
-            added_ms > last.oldest_ms &&
+            last.oldest_ms <= outlived_ms && added_ms > last.youngest_ms &&
             (last.ms - added_ms < pause_ms ||
              (last.replacing <= last.deleted && last.deleted <= 2 * last.replacing));
         if (added_ms > last.ms || was_rotation ||
