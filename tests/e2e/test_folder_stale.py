@@ -403,6 +403,53 @@ def renamed_while_asleep(lab: Lab, commits: bool) -> None:
     lab.expect("an approval lasts", "", renamed="second")
 
 
+def edited_while_asleep(lab: Lab, commits: int) -> None:
+    """By the clock, the edit follows the erasure. With 2, a committed file is edited again."""
+    def append() -> None:
+        time.sleep(TICK_S)
+        with path.open("a") as file:
+            file.write("more\n")
+
+    path = lab.there / "erased"
+    lab.begin()
+    lab.b.stop()
+    lab.move_on(False)
+    append()
+    if commits:
+        lab.a.stop()
+        do(lab.b, "folder", "sync", "s")
+        do(lab.b, "bundle", "create", "s", lab.backup)
+        do(lab.a, "bundle", "apply", lab.backup)
+        status, = sync_rest(lab.a, "s")["folders"]
+        lab.equal((tree(lab.here), status["problems"]), (CURRENT, 1), "the edit is not installed")
+        lab.a.start()
+    lab.there.rename(lab.old.with_name("away"))
+    lab.b.run("sync", "--peer", lab.a.address())
+    lab.old.with_name("away").rename(lab.there)
+    if commits == 2:
+        append()
+    edit = path.read_text()
+    lab.settle()
+    lab.expect("the edit stays on its device", "erased")
+    summary = lab.b.run("folder", "sync", "s").err
+    lab.checks.that("their names" in summary and "Git" not in summary, "the remedy fits", summary)
+    for node in lab.a, lab.b:
+        lab.equal(node.run("erase", "s").code, min(commits, 1), "a committed edit is a listed copy")
+    do(lab.a, "erase", "s", "f", "erased")
+    lab.expect("also after another erasure", "erased")
+    lab.expect_no_trace()
+    do(lab.a, "erase", "s")
+    lab.equal(subprocess.run(["grep", "-rl", "erased-data", lab.here, lab.a.folder],
+                             capture_output=True, check=False).stdout, b"", "no trace elsewhere")
+    lab.equal(path.read_text(), edit, "the only copy is safe")
+    write(path, "cleaned")
+    do(lab.b, "folder", "approve", "s", "erased", "--publish")
+    lab.expect("an approval publishes it", "", erased="cleaned")
+    for directory, text in (lab.here, "later"), (lab.there, "last"):
+        write(directory / "erased", text)
+        lab.expect("later edits are ordinary", "", erased=text)
+
+
 def renamed_while_open(lab: Lab) -> None:
     """The old key is removed before the file can be read under its new name."""
     lab.begin()
@@ -491,6 +538,7 @@ def takeover_with_restart(lab: Lab) -> None:
 CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, (flag,)) for case in (old_directory, copied_node, ignored_at_first,
                                    renamed_while_asleep) for flag in (False, True)),
+    *((edited_while_asleep, (commits,)) for commits in range(3)),
     (running_job, ("repair", "delete")), (running_job, ("restore", "wal")),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node that had both the file and its copy records the content. Every node can also recognize a
- * rename that has a commit to itself, from the history of the erased key. */
+/* A node that had both the file and its copy records the content. Every node can also recognize an
+ * edit, or a rename that has a commit to itself, from the history of the erased key. */
 #include "files/survivors.h"
 
 #include <stdio.h>
@@ -40,7 +40,7 @@ meshsync_status msy_survivors_add(struct msy_buf *found, struct msy_cstore_place
     return msy_buf_end(found, start);
 }
 
-/* Loads a change if it is concurrent with the erasure. A successor has a higher LSN and HLC. */
+/* Loads a change if it is concurrent with the erasure. */
 static meshsync_status survivors_load(const struct msy_survivors *at, struct msy_keylog *keylog,
                                       const meshsync_history_change *change,
                                       struct msy_pathlog_change **loaded)
@@ -48,12 +48,20 @@ static meshsync_status survivors_load(const struct msy_survivors *at, struct msy
     const meshsync_bytes stamp = at->stamp;
     struct msy_vector seen;
     bool was_seen = true;
-    if (change->excluded != 0 || stamp.len < SURVIVORS_HEAD_BYTES ||
-        (change->lsn > msy_get_be64(stamp.data) && change->hlc >= msy_get_be64(stamp.data + 8))) {
+    bool follows = false;
+    if (change->excluded != 0 || stamp.len < SURVIVORS_HEAD_BYTES) {
         return MESHSYNC_OK;
     }
+    meshsync_status status = MESHSYNC_OK;
+    if (change->hlc >= msy_get_be64(stamp.data + 8)) {
+        status = msy_clear_follows(at->txn, keylog->alloc, keylog->space, change->lsn,
+                                   msy_get_be64(stamp.data), &follows);
+    }
+    if (status != MESHSYNC_OK || follows) {
+        return status;
+    }
     msy_vector_init(&seen, keylog->alloc);
-    meshsync_status status = msy_clear_read_vector(
+    status = msy_clear_read_vector(
         msy_bytes(stamp.data + SURVIVORS_HEAD_BYTES, stamp.len - SURVIVORS_HEAD_BYTES), &seen);
     status =
         status == MESHSYNC_OK ? msy_pathlog_change(&keylog->pathlog, change->lsn, loaded) : status;
@@ -67,11 +75,18 @@ static meshsync_status survivors_load(const struct msy_survivors *at, struct msy
 }
 
 static meshsync_status survivors_visit(const struct msy_survivors *at, struct msy_keylog *keylog,
+                                       struct msy_cstore_place place,
                                        const meshsync_history_change *change)
 {
     struct msy_pathlog_change *loaded = NULL;
     struct msy_reference reference;
     bool matches = false;
+    /* An edit of the erased file is likely to contain its data. */
+    if (at->root == NULL && change->ops_count > 0 && change->ops[0].type == MESHSYNC_EVENT_PUT &&
+        change->ops[0].value.type == MESHSYNC_VALUE_CONTENT) {
+        const meshsync_status status = survivors_load(at, keylog, change, &loaded);
+        return loaded != NULL ? msy_survivors_add(at->found, place) : status;
+    }
     for (size_t i = 0; i < change->ops_count && !matches; i++) {
         matches = at->root == NULL
                       ? change->ops_count == 1 && change->ops[i].type == MESHSYNC_EVENT_DELETE
@@ -119,7 +134,7 @@ meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cs
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     while (status == MESHSYNC_OK &&
            (status = msy_keylog_next(keylog, at->txn, &change, NULL)) == MESHSYNC_OK) {
-        status = survivors_visit(at, keylog, &change);
+        status = survivors_visit(at, keylog, place, &change);
         msy_store_release(at->txn, mark);
     }
     msy_keylog_fini(keylog);

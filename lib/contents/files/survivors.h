@@ -10,13 +10,13 @@ struct msy_survivors {
     meshsync_space *space;
     struct msy_store_txn *txn;
     meshsync_bytes stamp;
-    const struct msy_content_root *root; /* The content to find, or NULL to find renames. */
+    const struct msy_content_root *root; /* The content to find, or NULL for renames and edits. */
     struct msy_buf *found;     /* For each copy a zero-terminated name, a be16 length and a path. */
     struct msy_pathlog *whole; /* For renames: reads changes with all their ops. */
 };
 
 meshsync_status msy_survivors_add(struct msy_buf *found, struct msy_cstore_place place);
-/* Searches the history of a place. Returns E_EXISTS for the content, or adds the renames. */
+/* Searches the history of a place. Returns E_EXISTS for the content, or adds renames and edits. */
 meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cstore_place place);
 /* Sets `stamp` to the LSN and HLC of the current erasure, and the vector of one of its ops. */
 meshsync_status msy_survivors_stamp(struct msy_erased *erased, const struct msy_pathlog_decoded *op,

@@ -147,6 +147,35 @@ meshsync_status msy_clear_has_ancestor(struct msy_clear *clear, const struct msy
                                                                 : status;
 }
 
+meshsync_status msy_clear_follows(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t later, uint64_t earlier, bool *follows)
+{
+    struct msy_watermark watermark;
+    struct msy_record record;
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
+    *follows = status == MESHSYNC_OK && earlier < watermark.past && later < watermark.past;
+    if (status != MESHSYNC_OK || *follows || later <= earlier) {
+        return status;
+    }
+    status = msy_history_record(txn, later, &record);
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
+        *follows = true;
+        return status;
+    }
+    struct msy_change_header *headers = msy_new(alloc, 2 * sizeof *headers);
+    if (headers == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    struct msy_clear clear = {
+        .txn = txn, .space = space, .header = &headers[0], .lsn = later, .scratch = &headers[1]};
+    msy_clear_init(&clear, alloc);
+    status = msy_control_header(&record, &headers[0]);
+    status = status == MESHSYNC_OK ? clear_reaches(&clear, earlier, follows) : status;
+    msy_clear_fini(&clear);
+    msy_free(alloc, headers, 2 * sizeof *headers);
+    return status;
+}
+
 meshsync_status msy_clear_read_vector(meshsync_bytes payload, struct msy_vector *vector)
 {
     struct msy_cursor cursor;

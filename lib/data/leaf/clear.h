@@ -48,6 +48,11 @@ meshsync_status msy_clear_covers(struct msy_clear *clear, const struct msy_vecto
 meshsync_status msy_clear_has_ancestor(struct msy_clear *clear, const struct msy_tip *tip,
                                        uint64_t lsn, bool *knew);
 
+/* Sets *follows unless the change at LSN `later` is known not to have the one at `earlier` as an
+ * ancestor. Reads the log between them. */
+meshsync_status msy_clear_follows(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t later, uint64_t earlier, bool *follows);
+
 /* Parses the payload of a CLEAR op into vector, replacing its contents. The tips have no hashes.
  * Returns E_PROTOCOL if the payload is malformed. */
 meshsync_status msy_clear_read_vector(meshsync_bytes payload, struct msy_vector *vector);

@@ -153,9 +153,10 @@ struct msy_folder {
     int64_t exclude_ns; /* The ctime with which .git/info/exclude was last checked. */
 
     /* What folder/stale.h goes by. */
-    uint64_t erased_ms;  /* The Unix time of the collection's last erasure, or 0, */
-    uint64_t erased_lsn; /* among the erasures up to this one. */
-    bool is_compacted;   /* The history may lack versions of the collection. */
+    uint64_t erased_ms;        /* The Unix time of the collection's last erasure, or 0, */
+    uint64_t erased_lsn;       /* among the erasures up to this one. */
+    uint8_t erased_keys[1024]; /* A hash filter of their keys (folder/erased_edits.h). */
+    bool is_compacted;         /* The history may lack versions of the collection. */
     bool has_new_mtimes; /* The directory was copied without its mtimes since the last scan. */
     bool has_held;       /* There may be hints of held files. */
     bool has_worked;     /* Since the node was opened. */

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "folder/database.h"
+#include "folder/erased_edits.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
 #include "folder/live.h"
@@ -445,6 +446,10 @@ static void examine_place_versions(struct examine *at)
     }
     for (int32_t i = facts->versions_count - 1; i >= 0; i--) {
         struct msy_folder_version *version = &facts->versions[i];
+        if (msy_erased_edits_withholds(at->folder, at->entry, version)) {
+            examine_problem(at, MSY_ERASED_EDITS_TEXT, false);
+            continue;
+        }
         version->is_available =
             version->data != NULL || msy_folder_fetch(at->folder, &version->content.root);
         const char *problem =
@@ -614,17 +619,17 @@ static void examine_compare(struct examine *at)
         at->facts->files_count = 0;
     }
     const bool was_private = at->waited == MSY_WAIT_OUTDATED && record->hold >= MSY_HOLD_PRIVATE;
-    if (!examine_files(at) || msy_unsent_keep(at->folder, at->entry) ||
-        msy_stale_check(at->folder, at->entry)) {
-        return;
-    }
-    if (was_private) { /* The file was not read, since it was expected to stay held. */
-        msy_folder_postpone(at->folder, record, at->flags, 0);
+    if (!examine_files(at) || msy_unsent_keep(at->folder, at->entry)) {
         return;
     }
     if (msy_stale_withdraw(at->folder, at->entry)) {
         at->flags |= MSY_QUEUED_APPROVED;
         msy_folder_postpone(at->folder, record, 0, 0);
+    } else if (msy_stale_check(at->folder, at->entry)) {
+        return;
+    } else if (was_private) { /* The file was not read, since it was expected to stay held. */
+        msy_folder_postpone(at->folder, record, at->flags, 0);
+        return;
     }
     if (record->choice == MSY_CHOICE_IGNORED || at->facts->versions_count == 0) {
         record->choice = MSY_CHOICE_RULES;

@@ -7,6 +7,7 @@
 #include <meshsync/version.h>
 
 #include "base/path_encoding.h"
+#include "folder/erased_edits.h"
 #include "folder/private.h"
 #include "fs/identity.h"
 #include "log/compact_collections.h"
@@ -27,6 +28,7 @@ static meshsync_status stale_read_erasures(struct msy_folder *folder, const stru
     while (status == MESHSYNC_OK && erased.next > folder->erased_lsn &&
            (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
         const struct msy_pathlog_change *change = erased.change;
+        msy_erased_edits_note(folder, change);
         for (uint32_t i = 0; i < change->collections_count && status == MESHSYNC_OK; i++) {
             struct msy_change_header *header = &erased.pathlog.parsed->header;
             const uint8_t *signature = NULL;
@@ -447,6 +449,14 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
     record->wait_time = (uint64_t)found->stamp.mtime_ns;
     msy_folder_copy_drop(record, found->local); /* Deleting it must not delete the key. */
     msy_folder_unshare(folder, found, found->local);
+    if (hold == MSY_HOLD_ERASED && msy_folder_is_shared(found)) {
+        /* Reading the file may have left a copy, which no erasure would find without a key. */
+        const struct msy_cstore_info info = msy_folder_content_info(folder, &found->content.root);
+        if (info.disk_bytes > 0 && info.is_tentative && !info.is_used && !info.has_copies) {
+            (void)msy_rows_check(&folder->rows,
+                                 msy_cstore_erase(folder->contents, &info.root, UINT64_MAX), NULL);
+        }
+    }
     const meshsync_bytes hint = hold >= MSY_HOLD_PRIVATE ? stale_private_hint(folder, found, key)
                                                          : stale_hint(&found->stamp, key);
     if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, hint, NULL)) {
@@ -482,7 +492,8 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         }
         const enum msy_folder_hold marked = stale_private_hold(folder, entry);
         record->hold = marked != MSY_HOLD_NONE ? marked
-                       : stale_is_origin_erased(folder, entry, UINT64_MAX)
+                       : stale_is_origin_erased(folder, entry, UINT64_MAX) ||
+                               msy_erased_edits_is_file(folder, entry)
                            ? MSY_HOLD_ERASED
                            : stale_classify(folder, entry, is_inherited, &is_obsolete);
         if (record->hold == MSY_HOLD_NONE && !file->has_base && folder->may_write &&
@@ -508,34 +519,44 @@ bool msy_stale_withdraw(struct msy_folder *folder, struct msy_folder_entry *entr
 {
     struct msy_folder_file *file = &entry->facts.files[0];
     char message[256];
-    if (entry->record.origin == NULL || !folder->may_delete || !file->has_base ||
-        !msy_folder_content_equal(&file->base, &file->now)) {
+    if (folder->erased_ms == 0 || !folder->may_delete || entry->facts.files_count == 0 ||
+        !file->is_present || !file->has_base) {
         return false;
     }
+    const int32_t live = msy_folder_version_find(&entry->facts, &file->base);
+    if (live < 0) {
+        return false;
+    }
+    const struct msy_folder_version *version = &entry->facts.versions[live];
     /* A rename from before the erasure is a copy, which the user may have chosen to keep. */
-    const int32_t live = msy_folder_version_find(&entry->facts, &file->now);
-    if (live < 0 || !stale_is_origin_erased(folder, entry, entry->facts.versions[live].hlc)) {
+    const bool is_renamed = msy_folder_content_equal(&file->base, &file->now) &&
+                            stale_is_origin_erased(folder, entry, version->hlc);
+    const bool is_own =
+        memcmp(version->device, folder->space->node->id, sizeof version->device) == 0;
+    if (!is_renamed &&
+        !(is_own && msy_erased_edits_is_version(folder, entry->record.key, &file->base))) {
         return false;
     }
     file->is_present = false;
     entry->record.hold = MSY_HOLD_ERASED;
     entry->record.held = entry->found[0];
-    (void)snprintf(message, sizeof message,
-                   "an erased file was renamed here, and stays in the history until you erase its "
-                   "new key too: %.120s",
-                   entry->record.path);
+    (void)snprintf(
+        message, sizeof message,
+        "an erased file was %s here, and stays in the history until you erase %s: %.120s",
+        is_renamed ? "renamed" : "edited", is_renamed ? "its new key too" : "it again",
+        entry->record.path);
     msy_folder_notify(folder, message);
     return true;
 }
 
-void msy_stale_enqueue_renamed(struct msy_folder *folder)
+void msy_stale_enqueue_erased(struct msy_folder *folder)
 {
     msy_stale_read_gaps(folder);
     for (struct msy_row row = {.kind = MSY_ROW_RECORD};
          folder->erased_ms != 0 && msy_folder_next(folder, &row);) {
         struct msy_folder_record record;
         msy_folder_record_get(&folder->rows, row.key, &record);
-        if (record.origin != NULL) {
+        if (record.origin != NULL || msy_erased_edits_may_apply(folder, record.key)) {
             msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, 0);
         }
     }
@@ -548,6 +569,45 @@ void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record
         record->hold = MSY_HOLD_UNREAD;
         record->held = (struct msy_folder_copy){.local = found->local, .stamp = found->stamp};
     }
+}
+
+static const char *stale_remedy(enum msy_folder_hold hold)
+{
+    switch ((int)hold) {
+    case MSY_HOLD_DELETED:
+    case MSY_HOLD_ERASED: return "delete them, " MSY_FOLDER_PUBLISH_TEXT " with their names";
+    case MSY_HOLD_PRIVATE: return "ignore them again, " MSY_FOLDER_PUBLISH_TEXT;
+    case MSY_HOLD_NESTED:
+        return "correct the " MSY_FOLDER_IGNORE_FILE " above them, " MSY_FOLDER_PUBLISH_TEXT;
+    case MSY_HOLD_NODE:
+        return "move them out of the folder, or add them to " MSY_FOLDER_IGNORE_FILE;
+    case MSY_HOLD_GIT: return "a Git work tree needs a " MSY_FOLDER_IGNORE_FILE;
+    default: return "delete them, " MSY_FOLDER_PUBLISH_TEXT;
+    }
+}
+
+const char *msy_stale_remedy(struct msy_folder *folder)
+{
+    enum { REMEDY_RECORDS_MAX = 256 }; /* Every idle step asks. */
+    const char *first = NULL;
+    struct msy_row row = {.kind = MSY_ROW_PROBLEM};
+    for (int i = 0; i < REMEDY_RECORDS_MAX && msy_folder_next(folder, &row); i++) {
+        struct msy_folder_record record;
+        msy_folder_record_get(&folder->rows, row.key, &record);
+        if (record.wait != MSY_WAIT_OUTDATED) {
+            continue;
+        }
+        const char *remedy = stale_remedy(record.hold);
+        if (first != NULL && strcmp(first, remedy) != 0) {
+            first = NULL;
+            break;
+        }
+        first = remedy;
+    }
+    return !folder->may_write ? "delete them, or move them away"
+           : first != NULL    ? first
+                              : "'meshnode folder status' says for each whether to delete, ignore "
+                                "or approve it with --publish";
 }
 
 void msy_stale_recount(struct msy_folder *folder)

@@ -546,11 +546,8 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                            folder->lacks_ignore);
         } else if (totals->stale > 0) {
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
-                           "files that may be stale or private are held (%llu): delete them, %s",
-                           (unsigned long long)totals->stale,
-                           folder->may_write ? MSY_FOLDER_PUBLISH_TEXT
-                               "; a Git work tree needs a " MSY_FOLDER_IGNORE_FILE
-                                             : "or move them away");
+                           "files that may be stale or private are held (%llu): %s",
+                           (unsigned long long)totals->stale, msy_stale_remedy(folder));
         } else if (totals->held > 0) {
             msy_folder_guard_explain(folder);
         } else if (folder->is_revoked) {
@@ -567,7 +564,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     const uint64_t erasure = step_last_erasure(folder);
     if (erasure != folder->progress.erasure && !folder->is_erasing) {
         folder->is_erasing = true;
-        msy_stale_enqueue_renamed(folder);
+        msy_stale_enqueue_erased(folder);
         msy_folder_enqueue_index(folder, MSY_ROW_PENDING, false);
         msy_folder_enqueue_index(folder, MSY_ROW_PROBLEM, false);
     }
@@ -637,10 +634,9 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
         step_notify(folder, &folder->reported.held,
                     msy_folder_guard_awaits_answer(folder) ? 0 : totals->held,
                     "deletions that are held until they are approved or restored");
-        step_notify(
-            folder, &folder->reported.stale, totals->stale,
-            "files that may be stale or private are held (delete them, " MSY_FOLDER_PUBLISH_TEXT
-            ")");
+        step_notify(folder, &folder->reported.stale, totals->stale,
+                    "files that may be stale or private are held (the folder status says for each "
+                    "whether to delete, ignore or approve it with --publish)");
         step_notify(folder, &folder->reported.problems,
                     totals->problems - totals->open - totals->stale,
                     "paths that cannot be synced (the folder status says why)");
