@@ -57,9 +57,9 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
  * can be moved, use meshsync_tag_alias().
  *
  * A tag is whole or is not made: after a success, this node or another one keeps each of its files
- * until the tag is deleted. The call waits for the writers of files, and finds a copy of each file
- * before it writes the tag. It then waits until the files are copied out of synced folders, and
- * deletes the tag again if that fails.
+ * until the tag is deleted. The call waits for the writers of files, and until the files are copied
+ * out of synced folders, before it writes the tag. Commits that arrive during the copying are not
+ * part of the tag.
  *
  * @param[in]  name     1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name must not look like a
  *     version token or a time.
