@@ -295,10 +295,11 @@ typedef enum meshsync_revoke {
                                       space, and must join it again. The device may have been
                                       revoked before. Since 0.3. */
     MESHSYNC_REVOKE_OFFLINE = 4, /**< Do not sync first, even if that excludes writes that other
-                                      nodes have acknowledged. Since 0.6. */
+                                      nodes have acknowledged, and leave the delivery to a later
+                                      sync. Since 0.6. */
     MESHSYNC_REVOKE_START = 8,   /**< For a program that closes the node next: start the node if it
-                                      has peers or a relay, and give them some seconds to receive
-                                      the decision. Since 0.6. */
+                                      has peers or a relay, and send the decision to all that
+                                      answer. Since 0.6. */
     MESHSYNC_REVOKE_KEEP_TICKETS = 16, /**< Withdraw no ticket. Since 0.6. */
     MESHSYNC_REVOKE_ALL_TICKETS = 32   /**< Withdraw every open ticket. Since 0.6. */
 } meshsync_revoke;
@@ -312,16 +313,18 @@ typedef enum meshsync_revoke {
  * write, the call fails unless the storage and the relay answer. In a space without either, a peer
  * must answer if this node has an address of another member. Peers need a started node.
  *
+ * The call then delivers the revocation under the same rules, for a reader too. If that fails, the
+ * revocation stands here, and repeating the call or any sync delivers it.
+ *
  * The tickets that the device issued stop working, and those with which it joined are withdrawn in
  * the same change. In a space with a storage, so is every ticket without a use limit, because it
  * decrypts new data. meshsync_access_replace() and meshsync_access_recover() follow the same rules.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_NOT_FOUND    The device is not a member.
+ * @retval MESHSYNC_E_NOT_FOUND    The device is not a member, and this device did not revoke it.
  * @retval MESHSYNC_E_REFUSED      See meshsync_access_grant().
  * @retval MESHSYNC_E_UNREACHABLE  This node may lack writes of the device, and nothing was changed.
- *     Or the device is revoked here, but the storage lacks that until the next sync. @p error says
- *     which.
+ *     With MESHSYNC_REASON_SYNC_INCOMPLETE: the device is revoked here, but that is not delivered.
  * @threads Any. Blocks on the disk and the network.
  * @since 0.2
  */

@@ -43,9 +43,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_read_key_create(meshsyn
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID    The name is invalid.
- * @retval MESHSYNC_E_NOT_FOUND  No valid key has this name.
+ * @retval MESHSYNC_E_NOT_FOUND  No key has had this name.
  * @retval MESHSYNC_E_REFUSED    This device is not an administrator.
- * @threads Any. Blocks on the disk.
+ * @retval MESHSYNC_E_UNREACHABLE  The keys are revoked here, but that is not delivered. Repeat the
+ *     call; see meshsync_access_revoke().
+ * @threads Any. Blocks on the disk and the network.
  * @since 0.5
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_read_key_revoke(meshsync_space *space,

@@ -232,8 +232,9 @@ def revoking_when_full(scene, checks):
     do(a, "access", "grant", "s", id_of(b), "admin")
     sync(a)
     do(a, "put", "s", "c", "large", "--file", scene.place.write("large", os.urandom(1_500_000)))
-    do(a, "access", "revoke", "s", id_of(c))
-    checks.that("revocation is undelivered" in a.run("sync").err, "the error names the risk")
+    for words in ("access", "revoke", "s", id_of(c)), ("sync",):
+        failed = a.run(*words)
+        checks.that(failed.code and "revocation is undelivered" in failed.err, words[0], failed)
     do(b, "put", "s", "c", "k", "v")
     sync(b)
     checks.that(c.run("sync").code != 0 and value(c, "k") == "", "the revoked device stays out")

@@ -5,6 +5,7 @@ import os
 
 from diagnosis import SECONDS, do, id_of, run_scenes
 from support import converged, main, until
+from test_relayed_spaces import admit, begin, status
 
 DAY_MS = 24 * 3600 * 1000
 
@@ -80,7 +81,8 @@ def nobody_answers(scene, checks):
         refused = a.run("access", "revoke", "s", id_of(b))
         checks.that(refused.code == 3 and "--offline" in refused.err, "a refusal", refused)
     checks.equal(decisions(a), 0, "which changes nothing")
-    do(a, "access", "revoke", "s", id_of(reader))
+    checks.equal(a.run("access", "revoke", "s", id_of(reader)).code, 3, "it is not delivered")
+    checks.equal(decisions(a), 1, "but a reader is revoked at once")
     do(a, "access", "grant", "s", id_of(hub), "admin")
     do(a, "access", "revoke", "s", id_of(b), "--offline")
     scene.carry(a, hub)
@@ -88,6 +90,67 @@ def nobody_answers(scene, checks):
     notes = [note for note in scene.doctor(hub)["notes"] if "excluded" in note]
     checks.that(len(notes) == 1 and f"1 change of {id_of(b)[:16]} is" in notes[0], "doctor", notes)
     do(a, "access", "revoke", "s", id_of(hub))  # No other member is left to ask.
+
+
+def undelivered(checks, node, *words):
+    failed = node.run(*words)
+    checks.that(failed.code == 3 and "is made here" in failed.err, f"undelivered: {words}", failed)
+
+
+def delivery_is_repeated(scene, checks):
+    a, hub, b = behind_hub(scene)
+    readers = [id_of(scene.member(a, name, "--role", "reader")) for name in "rstu"]
+    do(a, "space", "invite", "s", "--uses", "1")
+    commands = [("access", "revoke", "s", *readers[:2]),
+                ("access", "replace", "s", readers[2], "ab" * 32),
+                ("access", "revoke", "s", readers[3]),
+                ("access", "revoke", "s", id_of(b), "--stolen"),
+                ("space", "invite", "s", "--withdraw", tickets(a)[-1]["id"])]
+    address = hub.address()
+    hub.stop()
+    for words in commands:
+        undelivered(checks, a, *words)
+    checks.equal(decisions(a), 6, "each decision stands here")
+    undelivered(checks, a, *commands[0])
+    assert hub.start(listen=[address])
+    for words in commands[:3]:
+        checks.equal((a.run(*words).code, decisions(a), decisions(hub)), (0, 6, 6), f"{words}")
+    for words in commands[3:]:
+        do(a, *words)
+
+
+def restriction_is_repeated(scene, checks):
+    a, hub, b = behind_hub(scene)
+    address, words = hub.address(), ("access", "grant", "s", id_of(b), "reader")
+    hub.stop()
+    do(a, *words, "--offline")
+    undelivered(checks, a, *words)
+    assert hub.start(listen=[address])
+    do(a, *words)
+    checks.equal(decisions(hub), decisions(a), "the repetition delivers it")
+
+
+def relay_is_away(scene, checks):
+    hub, a = begin(scene)
+    address, words = hub.address(), ("access", "revoke", "s", id_of(admit(scene, a, "b")))
+    hub.stop()
+    undelivered(checks, a, *words, "--stolen")
+    assert hub.start(listen=[address])
+    do(a, *words)
+    checks.equal(status(a)["unsent"], 0, "the repetition delivers it to the relay")
+
+
+def revoked_device_syncs(scene, checks):
+    """The timeout is longer than the test waits for the command."""
+    a, hub, b = behind_hub(scene)
+    do(a, "access", "revoke", "s", id_of(b))
+    for what in "it learns the cause", "it knows the cause":
+        refused = b.run("sync", "--timeout", 10 * SECONDS, seconds=SECONDS)
+        checks.that(refused.code == 5 and "was removed" in refused.err, what, refused)
+    do(a, "access", "grant", "s", id_of(b), "member")
+    do(a, "sync", seconds=SECONDS)
+    do(b, "sync", seconds=SECONDS)
+    write_through(hub, b, "reinstated")
 
 
 def storage_is_missing(scene, checks):
@@ -161,6 +224,7 @@ def ticket_options(scene, checks):
 
 def test(checks):
     run_scenes(checks, every_decision_syncs, withdrawal_syncs, metered, nobody_answers,
+               delivery_is_repeated, restriction_is_repeated, relay_is_away, revoked_device_syncs,
                storage_is_missing, ticket_of_another_issuer, ticket_options)
 
 

@@ -89,7 +89,7 @@ class Scene:
         node.kill()
         self.says(node, 0, text, "status")
         self.says(node, 0, text, "put", "s", "own", "k", "w")
-        self.says(node, 1, text, "sync", *QUICK)
+        self.says(node, 5, text, "sync", *QUICK)
 
     def syncs(self, *nodes):
         self.that(converged(nodes, "s", SECONDS), "the nodes converge",

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
-#include "node/storage_hooks.h"
+#include "node/decision_exchange.h"
 
 _Static_assert(MESHSYNC_LEVEL_MAX == MSY_RULES_LEVELS - 1,
                "all levels except the one for non-administrators");
@@ -26,23 +26,6 @@ static meshsync_status decide_leave(meshsync_node *node, meshsync_status status,
     status = msy_check_forward(status, inner, "changing access", error);
     msy_progress_leave(&node->progress);
     return status;
-}
-
-/* A node that syncs through a storage may not run again for a long time. Until the storage has a
- * revocation, the other members encrypt for the device, so a failure to store it is an error. */
-static meshsync_status decide_publish(meshsync_space *space, meshsync_status status, uint64_t flags,
-                                      enum msy_storage_errand errand, meshsync_error *error)
-{
-    meshsync_error cause = {.status = MESHSYNC_OK};
-    if (status != MESHSYNC_OK || msy_storage_hooks.publish(space, errand, &cause) == MESHSYNC_OK) {
-        return status;
-    }
-    if ((flags & MESHSYNC_REVOKE_OFFLINE) == 0 && !msy_storage_hooks.has_all(space)) {
-        return msy_fail_from(error, cause.status, &cause, "the decision is made here, but %s",
-                             cause.message);
-    }
-    msy_node_alarm(space->node, space->number, &cause);
-    return MESHSYNC_OK;
 }
 
 /* The flags of enum meshsync_revoke that each kind of call accepts. */
@@ -248,10 +231,10 @@ meshsync_status meshsync_access_grant(meshsync_space *space, const meshsync_gran
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_decide_grant(space, &full, msy_check_inner(&inner));
-    if (status == MESHSYNC_OK) {
-        msy_storage_hooks.errand(space, MSY_STORAGE_AFTER_DECIDING);
-    }
+    bool takes = false;
+    status = msy_decide_grant(space, &full, &takes, msy_check_inner(&inner));
+    status = msy_exchange_store(space, status, takes ? full.flags : MESHSYNC_REVOKE_OFFLINE,
+                                MSY_STORAGE_AFTER_DECIDING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -270,7 +253,7 @@ meshsync_status meshsync_access_revoke(meshsync_space *space, const uint8_t *dev
         return status;
     }
     status = msy_decide_revoke(space, device, (uint32_t)what, msy_check_inner(&inner));
-    status = decide_publish(space, status, (uint32_t)what, MSY_STORAGE_AFTER_REVOKING, &inner);
+    status = msy_exchange_store(space, status, (uint32_t)what, MSY_STORAGE_AFTER_REVOKING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -326,7 +309,7 @@ meshsync_status meshsync_access_replace_flags(meshsync_space *space, const uint8
     }
     status = msy_decide_replace(space, old_device, new_device, label, (uint32_t)flags,
                                 msy_check_inner(&inner));
-    status = decide_publish(space, status, flags, MSY_STORAGE_AFTER_REVOKING, &inner);
+    status = msy_exchange_store(space, status, flags, MSY_STORAGE_AFTER_REVOKING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }
 
@@ -360,7 +343,7 @@ meshsync_status meshsync_access_recover_flags(meshsync_space *space, const char 
     }
     status =
         msy_decide_recover(space, key, instead, label, (uint32_t)flags, msy_check_inner(&inner));
-    status = decide_publish(
+    status = msy_exchange_store(
         space, status, flags,
         instead != NULL ? MSY_STORAGE_AFTER_REVOKING : MSY_STORAGE_AFTER_DECIDING, &inner);
     return decide_leave(space->node, status, &inner, error);
@@ -539,6 +522,6 @@ meshsync_status meshsync_invite_withdraw_flags(meshsync_space *space, const uint
         return status;
     }
     status = msy_invites_withdraw(space, id, (uint32_t)flags, msy_check_inner(&inner));
-    status = decide_publish(space, status, flags, MSY_STORAGE_AFTER_DECIDING, &inner);
+    status = msy_exchange_store(space, status, flags, MSY_STORAGE_AFTER_DECIDING, &inner);
     return decide_leave(space->node, status, &inner, error);
 }

@@ -7,6 +7,7 @@
 #include <meshsync/access.h>
 
 #include "api/check_arguments.h"
+#include "node/decision_exchange.h"
 
 _Static_assert(MESHSYNC_READ_KEY_BYTES_MAX == MSY_TICKET_TEXT_BYTES_MAX, "the same format");
 
@@ -40,6 +41,32 @@ meshsync_status meshsync_read_key_create(meshsync_space *space, const char *name
     return status;
 }
 
+static bool read_key_is_key(meshsync_space *space, const uint8_t device[32])
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access;
+    if (msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const bool is_key = msy_access_may(txn, msy_space_in(txn, space->number), device, NULL,
+                                       &access) == MESHSYNC_OK &&
+                        access.read_key;
+    msy_node_end_read(txn);
+    return is_key;
+}
+
+static meshsync_status read_key_deliver(meshsync_space *space, meshsync_error *error)
+{
+    const struct msy_stakes stakes = {.takes = true};
+    meshsync_status status = msy_check_enter(space->node, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_exchange_after(space, &stakes, 0, msy_check_inner(error));
+        status = msy_exchange_store(space, status, 0, MSY_STORAGE_AFTER_DECIDING, error);
+        msy_progress_leave(&space->node->progress);
+    }
+    return status;
+}
+
 meshsync_status meshsync_read_key_revoke(meshsync_space *space, const char *name,
                                          meshsync_error *error)
 {
@@ -54,6 +81,9 @@ meshsync_status meshsync_read_key_revoke(meshsync_space *space, const char *name
            (status = meshsync_access_next(space, &access, &inner)) == MESHSYNC_OK) {
         const size_t len = strlen(others);
         if (access.reason != MESHSYNC_ACCESS_READ_KEY) {
+            /* An earlier call may have failed to deliver the revocation. */
+            found =
+                found || (strcmp(access.name, name) == 0 && read_key_is_key(own, access.device));
             continue;
         }
         if (strcmp(access.name, name) == 0) {
@@ -67,11 +97,11 @@ meshsync_status meshsync_read_key_revoke(meshsync_space *space, const char *name
             others[len] = '\0';
         }
     }
-    if (status != MESHSYNC_E_END) {
-        return msy_check_forward(status, &inner, "revoking a read key", error);
+    if (status == MESHSYNC_E_END && !found) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND, "no valid read key is named \"%s\"; %s%s",
+                        name, others[0] != '\0' ? "the names include" : "there is none at all",
+                        others);
     }
-    return found ? MESHSYNC_OK
-                 : msy_fail(error, MESHSYNC_E_NOT_FOUND, "no valid read key is named \"%s\"; %s%s",
-                            name, others[0] != '\0' ? "the names include" : "there is none at all",
-                            others);
+    status = status == MESHSYNC_E_END ? read_key_deliver(own, &inner) : status;
+    return msy_check_forward(status, &inner, "revoking a read key", error);
 }

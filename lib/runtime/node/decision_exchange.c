@@ -7,10 +7,11 @@
 #include "node/catch_up.h"
 #include "node/courier_hooks.h"
 #include "node/node.h"
+#include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/other_members.h"
-#include "node/storage_hooks.h"
 #include "node/sync_round.h"
+#include "node/wait_replication.h"
 
 enum {
     EXCHANGE_LOOK_MS = 20,
@@ -24,7 +25,9 @@ enum {
 
 struct exchange {
     meshsync_space *space;
-    bool sends;        /* True to wait for the peers to get changes, instead of this node. */
+    const struct msy_vector *sent;    /* The heads that peers are to get, or NULL to get theirs. */
+    meshsync_bytes members, subjects; /* With `sent`: a member counts unless it is a subject. */
+    bool stays;        /* True if the node goes on sending, so that one answer ends the wait. */
     bool needs_answer; /* True to keep waiting while no peer has answered. */
     bool is_new;       /* True if the node was started for this exchange. */
     bool answered;     /* Result: nothing remains to be exchanged with some peer. */
@@ -157,6 +160,14 @@ static bool exchange_is_connecting(meshsync_node *node)
     return false;
 }
 
+static bool exchange_has_stored(const struct exchange *at, const uint8_t peer[32])
+{
+    const struct msy_wait wait = {
+        .tips = at->sent->tips, .count = at->sent->count, .k = 1, .peer = peer};
+    return exchange_lists(at->members, peer) && !exchange_lists(at->subjects, peer) &&
+           msy_wait_for(at->space, &wait, NULL) == MESHSYNC_OK;
+}
+
 /* Updates the results, and returns the number of peers that have reported their changes. */
 static uint32_t exchange_look(struct exchange *at)
 {
@@ -167,8 +178,10 @@ static uint32_t exchange_look(struct exchange *at)
     for (uint32_t i = 0; msy_node_space_peer_at(node, at->space->number, i, &peer) == MESHSYNC_OK;
          i++) {
         if (peer.lag_changes != UINT64_MAX) {
-            const uint64_t left = at->sends ? peer.lag_changes : peer.behind_changes;
-            at->answered = at->answered || (left == 0 && exchange_is_alive(node, &peer));
+            const uint64_t left = at->sent != NULL ? peer.lag_changes : peer.behind_changes;
+            at->answered =
+                at->answered || (at->sent != NULL ? exchange_has_stored(at, peer.id)
+                                                  : left == 0 && exchange_is_alive(node, &peer));
             at->left += left;
             peers += 1;
         }
@@ -198,8 +211,8 @@ static void exchange_await(struct exchange *at)
                                          ? EXCHANGE_DIAL_MS
                                      : at->is_new ? EXCHANGE_START_MS
                                                   : 0;
-        if (at->left > 0 ? now_ms - moved_ms >= EXCHANGE_STALL_MS
-                         : now_ms - begin_ms >= patience_ms) {
+        if ((at->stays && at->answered) || (at->left > 0 ? now_ms - moved_ms >= EXCHANGE_STALL_MS
+                                                         : now_ms - begin_ms >= patience_ms)) {
             return;
         }
     } while (may_wait && msy_progress_sleep(&node->progress, EXCHANGE_LOOK_MS));
@@ -291,23 +304,113 @@ meshsync_status msy_exchange_before(meshsync_space *space, const struct msy_stak
                : status;
 }
 
-void msy_exchange_after(meshsync_space *space, uint32_t flags)
+static meshsync_status exchange_undelivered(const char *route, const char *cause,
+                                            meshsync_error *error)
 {
-    struct exchange at = {.space = space, .sends = true};
+    return msy_fail_because(
+        error, MESHSYNC_E_UNREACHABLE, MESHSYNC_REASON_SYNC_INCOMPLETE,
+        "the decision is made here, but %s; repeat it or sync to deliver it: %s", route, cause);
+}
+
+/* Sets at->answered if another member has stored all that this node has now. */
+static meshsync_status exchange_send(struct exchange *at, meshsync_error *error)
+{
+    meshsync_space *space = at->space;
+    struct msy_other_members members;
+    struct msy_store_txn *txn = NULL;
+    struct msy_vector heads;
+    msy_vector_init(&heads, &space->node->alloc);
+    meshsync_status status = msy_other_members_get(space, &members, error);
+    status = status == MESHSYNC_OK ? msy_node_begin_read(space->node, &txn, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_history_heads(txn, msy_space_in(txn, space->number), &heads);
+        msy_node_end_read(txn);
+    }
+    if (status == MESHSYNC_OK) {
+        struct exchange sending = *at;
+        sending.sent = &heads;
+        sending.members = msy_buf_bytes(&members.devices);
+        exchange_run_round(space->node);
+        exchange_await(&sending);
+        at->answered = sending.answered;
+    }
+    msy_vector_fini(&heads);
+    msy_buf_fini(&members.devices);
+    return status;
+}
+
+/* Files that are still on their way, or for which the mailbox is too small, do not count. */
+static meshsync_status exchange_await_relay(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_deadline deadline =
+        msy_deadline_of(msy_clock_mono_ms(), MESHSYNC_WHILE_MOVING + EXCHANGE_STALL_MS);
     meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_status status = msy_node_may_block(space->node, true, error);
+    for (bool waits = status == MESHSYNC_OK; waits;) {
+        status = msy_courier_hooks.wait(space, EXCHANGE_DIAL_MS, error);
+        if (status == MESHSYNC_E_TIMEOUT &&
+            msy_courier_hooks.describe(space, &relay) == MESHSYNC_OK && relay.unsent_changes == 0) {
+            return MESHSYNC_OK;
+        }
+        waits = status == MESHSYNC_E_TIMEOUT &&
+                !msy_node_is_late(space->node, space->number, &deadline);
+    }
+    return status;
+}
+
+meshsync_status msy_exchange_after(meshsync_space *space, const struct msy_stakes *stakes,
+                                   uint32_t flags, meshsync_error *error)
+{
+    struct exchange at = {.space = space,
+                          .subjects = stakes->subjects,
+                          .stays = (flags & MESHSYNC_REVOKE_START) == 0};
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
     if (space->node->simulation != NULL || (flags & MESHSYNC_REVOKE_OFFLINE) != 0) {
-        return;
+        return MESHSYNC_OK;
     }
     const bool has_relay = msy_courier_hooks.describe(space, &relay) == MESHSYNC_OK;
-    if ((!has_relay && !exchange_knows_peer(space, NULL)) || !exchange_start(&at, flags)) {
-        return;
+    if (!has_relay && !exchange_knows_peer(space, NULL)) {
+        return MESHSYNC_OK; /* The members come to this node, or get bundles. */
     }
-    exchange_run_round(space->node);
-    if ((flags & MESHSYNC_REVOKE_START) == 0) {
-        return; /* The node keeps running. */
+    (void)msy_storage_hooks.url(space, url, NULL);
+    at.needs_answer =
+        stakes->takes && !has_relay && url[0] == '\0' && exchange_knows_peer(space, stakes);
+    const bool is_started = exchange_start(&at, flags);
+    meshsync_status status = is_started
+                                 ? exchange_send(&at, &cause)
+                                 : msy_fail(&cause, MESHSYNC_E_STATE, "the node is not started");
+    if (at.needs_answer && !at.answered) {
+        return exchange_undelivered("no other member has it",
+                                    status != MESHSYNC_OK ? cause.message : "no peer answered",
+                                    error);
     }
-    exchange_await(&at);
-    if (has_relay) { /* The decision stands either way, and the next sync sends it. */
-        (void)msy_courier_hooks.wait(space, EXCHANGE_DIAL_MS, NULL);
+    if (!has_relay || (!stakes->takes && at.stays)) {
+        return MESHSYNC_OK;
     }
+    /* The relay serves a device until it is told otherwise, so no peer can stand in for it. */
+    status = is_started ? exchange_await_relay(space, &cause) : status;
+    return status == MESHSYNC_OK || !stakes->takes
+               ? MESHSYNC_OK
+               : exchange_undelivered("the relay lacks it", cause.message, error);
+}
+
+/* A node that syncs through a storage may not run again for a long time. Until the storage has a
+ * revocation, the other members encrypt for the device. */
+meshsync_status msy_exchange_store(meshsync_space *space, meshsync_status status, uint64_t flags,
+                                   enum msy_storage_errand errand, meshsync_error *error)
+{
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    const bool is_made =
+        status == MESHSYNC_OK || msy_error_reason(error) == MESHSYNC_REASON_SYNC_INCOMPLETE;
+    if (!is_made || msy_storage_hooks.publish(space, errand, &cause) == MESHSYNC_OK) {
+        return status;
+    }
+    if ((flags & MESHSYNC_REVOKE_OFFLINE) == 0 && !msy_storage_hooks.has_all(space)) {
+        return msy_fail_because(error, cause.status, MESHSYNC_REASON_SYNC_INCOMPLETE,
+                                "the decision is made here, but %s", cause.message);
+    }
+    msy_node_alarm(space->node, space->number, &cause);
+    return status;
 }

@@ -5,10 +5,10 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/dynamic_array.h"
 #include "node/decision_exchange.h"
+#include "node/decision_text.h"
 #include "node/invite_create_withdraw.h"
 #include "node/recovery_key_commit.h"
 #include "node/storage_hooks.h"
@@ -44,7 +44,9 @@ struct decide {
     uint32_t version;       /* The space version. */
     struct msy_buf revoked; /* Ids of the devices that it revokes, without read keys. Owned. */
     bool restricts;         /* True if the change being built may take rights from a member. */
+    bool takes;             /* True if it does, or repeats a decision that may have. */
     bool excludes;          /* True if those rights allow changes. */
+    bool is_made;           /* True if the decision exists, and may only need to be delivered. */
     bool strands;           /* True if a device that may have guests loses the right to invite. */
     meshsync_error *error;
 };
@@ -70,6 +72,7 @@ struct decide_call {
     struct decide_spec spec;          /* For `granted`. */
     const uint8_t *seed, *author;     /* Of the recovery key, or NULL if this node signs. */
     bool has_storage;
+    bool takes; /* Result: as in struct msy_stakes. */
 };
 
 /* ---- Checks and error messages ---- */
@@ -87,37 +90,6 @@ static meshsync_status decide_refuse_version(struct decide *decide)
                     "\"%s\" has space version 1, where nobody can be removed or restricted: its "
                     "founder must first do a space upgrade",
                     decide->space->name);
-}
-
-static const char *decide_day(uint64_t at_ms, char day[16])
-{
-    const time_t seconds = (time_t)(at_ms / 1000);
-    struct tm utc;
-    if (gmtime_r(&seconds, &utc) == NULL || strftime(day, 16, "%Y-%m-%d", &utc) == 0) {
-        return "?";
-    }
-    return day;
-}
-
-/* Describes the grant or revocation that gave a device its current access. An example is ":
- * 8f0c1d2e3a4b5c6d set its rights on 2026-05-03". Writes "" if there is none. */
-static void decide_describe(struct decide *decide, const uint8_t device[32], char *text,
-                            size_t size)
-{
-    struct msy_access access;
-    uint8_t by[32];
-    uint64_t at_ms = 0;
-    char name[DECIDE_LABEL_BYTES];
-    char day[16];
-    text[0] = '\0';
-    msy_perms_why(decide->perms, device, &access);
-    if (access.decision_lsn != 0 &&
-        msy_access_author(decide->txn, msy_space_in(decide->txn, decide->space->number),
-                          access.decision_lsn, by, &at_ms) == MESHSYNC_OK) {
-        (void)snprintf(text, size, ": %s %s on %s", decide_name(decide, by, name),
-                       access.why == MSY_ACCESS_REMOVED ? "removed it" : "set its rights",
-                       decide_day(at_ms, day));
-    }
 }
 
 /* Returns the part of an error message that says who can change the access of an administrator with
@@ -168,7 +140,8 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
     char why[2 * DECIDE_LABEL_BYTES];
     const struct msy_rules_answer now = msy_perms_now(decide->perms, device);
     if (decide->level >= MSY_RULES_LEVELS) {
-        decide_describe(decide, decide->author, why, sizeof why);
+        msy_decision_describe(decide->txn, decide->space, decide->perms, decide->author, why,
+                              sizeof why);
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
                         "this device has no administrator rights in \"%s\"%s", decide->space->name,
                         why);
@@ -178,7 +151,7 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
                         "a device cannot change its own access: %s", decide_remedy(decide->level));
     }
     if (now.level <= decide->level) {
-        decide_describe(decide, device, why, sizeof why);
+        msy_decision_describe(decide->txn, decide->space, decide->perms, device, why, sizeof why);
         return msy_fail(
             decide->error, MESHSYNC_E_REFUSED, "%s is an administrator of level %u%s%s; %s",
             decide_name(decide, device, name), (unsigned)now.level,
@@ -359,6 +332,7 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
     const uint32_t lost = access.member ? access.actions & ~spec->actions : 0;
     const bool demotes = msy_perms_now(decide->perms, device).level < spec->level;
     decide->restricts = decide->restricts || lost != 0 || demotes;
+    decide->takes = decide->takes || lost != 0 || demotes;
     decide->excludes = decide->excludes || (lost & ~(uint32_t)MSY_ACTION_READ) != 0 || demotes;
     meshsync_status status = decide_check(decide, device, spec);
     if (status == MESHSYNC_OK && spec->out && msy_perms_read_key(decide->perms, device) == 0) {
@@ -504,6 +478,7 @@ static meshsync_status decide_run(struct decide_call *call, meshsync_error *erro
         struct decide decide;
         status = decide_build(&decide, call, error);
         restricts = decide.restricts;
+        call->takes = decide.takes || call->revoked != NULL;
         /* A device that is unknown here may have joined through another node. */
         if (!synced &&
             (status == MESHSYNC_OK ? restricts : status == MESHSYNC_E_NOT_FOUND && tries == 0)) {
@@ -512,13 +487,15 @@ static meshsync_status decide_run(struct decide_call *call, meshsync_error *erro
             status = status == MESHSYNC_OK ? MESHSYNC_E_CONFLICT : status;
             continue;
         }
-        status = status == MESHSYNC_OK ? decide_finish(&decide, call) : status;
+        status = status == MESHSYNC_OK && !decide.is_made ? decide_finish(&decide, call) : status;
         decide_fini(&decide);
     }
-    if (status == MESHSYNC_OK && (restricts || call->revoked != NULL)) {
-        msy_exchange_after(call->space, call->flags);
-    }
-    return status;
+    const struct msy_stakes stakes = {
+        .takes = call->takes,
+        .subjects = msy_bytes(call->revoked != NULL ? call->revoked : call->granted, 32)};
+    return status == MESHSYNC_OK && (restricts || call->takes)
+               ? msy_exchange_after(call->space, &stakes, call->flags, error)
+               : status;
 }
 
 /* ---- Entry points ---- */
@@ -547,6 +524,23 @@ static meshsync_status decide_signer(struct decide *decide, const uint8_t device
                                  decide_name(decide, device, name), decide->space->name);
 }
 
+/* True if a device has the given rights by a decision of this author. Nothing records whether that
+ * decision was delivered, so its repetition must make sure. */
+static bool decide_repeats(struct decide *decide, const uint8_t device[32],
+                           const struct decide_spec *spec)
+{
+    struct msy_access access;
+    uint8_t by[32];
+    uint64_t at_ms = 0;
+    msy_perms_why(decide->perms, device, &access);
+    return access.why == (spec->out ? MSY_ACCESS_REMOVED : MSY_ACCESS_DECIDED) &&
+           access.actions == spec->actions && access.signer == spec->signer &&
+           (spec->out || msy_perms_now(decide->perms, device).level == spec->level) &&
+           msy_access_author(decide->txn, msy_space_in(decide->txn, decide->space->number),
+                             access.decision_lsn, by, &at_ms) == MESHSYNC_OK &&
+           memcmp(by, decide->author, sizeof by) == 0;
+}
+
 static meshsync_status decide_grant(struct decide *decide, const struct decide_call *call)
 {
     struct decide_spec spec = call->spec;
@@ -555,6 +549,7 @@ static meshsync_status decide_grant(struct decide *decide, const struct decide_c
     /* The device may have joined elsewhere with more rights. */
     decide->restricts = decide_find(decide, call->granted) == NULL && spec.key_name == NULL &&
                         spec.actions != MSY_ACTIONS_ALL;
+    decide->takes = decide_repeats(decide, call->granted, &spec);
     return status == MESHSYNC_OK ? decide_check_and_put(decide, call->granted, &spec) : status;
 }
 
@@ -571,6 +566,10 @@ static meshsync_status decide_revoke(struct decide *decide, const struct decide_
     char name[DECIDE_LABEL_BYTES];
     struct decide_device *found = decide_find(decide, device);
     meshsync_status status = MESHSYNC_OK;
+    decide->is_made = what == MESHSYNC_REVOKE_DEVICE && decide_repeats(decide, device, &out);
+    if (decide->is_made) {
+        return MESHSYNC_OK;
+    }
     if (found == NULL ||
         (!msy_perms_now(decide->perms, device).member && what == MESHSYNC_REVOKE_DEVICE)) {
         return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"%s",
@@ -597,6 +596,15 @@ static meshsync_status decide_revoke(struct decide *decide, const struct decide_
     return status;
 }
 
+/* True if one change has given a device its rights, and revoked `old`. */
+static bool decide_is_heir(struct decide *decide, const uint8_t device[32], const uint8_t old[32])
+{
+    struct msy_access granted, revoked;
+    msy_perms_why(decide->perms, device, &granted);
+    msy_perms_why(decide->perms, old, &revoked);
+    return granted.why == MSY_ACCESS_DECIDED && granted.decision_lsn == revoked.decision_lsn;
+}
+
 static meshsync_status decide_replace(struct decide *decide, const struct decide_call *call)
 {
     const uint8_t *from = call->revoked;
@@ -607,6 +615,11 @@ static meshsync_status decide_replace(struct decide *decide, const struct decide
                                      .level = now.level,
                                      .label = call->spec.label};
     char name[DECIDE_LABEL_BYTES];
+    decide->is_made =
+        decide_repeats(decide, from, &out) && decide_is_heir(decide, call->granted, from);
+    if (decide->is_made) {
+        return MESHSYNC_OK;
+    }
     if (!now.member || memcmp(from, call->granted, 32) == 0) {
         return msy_fail(decide->error, now.member ? MESHSYNC_E_INVALID : MESHSYNC_E_NOT_FOUND,
                         now.member ? "%s cannot replace itself" : "there is no member %s in \"%s\"",
@@ -619,7 +632,7 @@ static meshsync_status decide_replace(struct decide *decide, const struct decide
     return status == MESHSYNC_OK ? decide_check_and_put(decide, from, &out) : status;
 }
 
-meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *grant,
+meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *grant, bool *takes,
                                  meshsync_error *error)
 {
     struct decide_call call = {
@@ -631,7 +644,9 @@ meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *gr
                  .label = grant->label,
                  .signer = (grant->rights & MESHSYNC_ACTION_SIGN) != 0,
                  .level = grant->level == 0 ? MSY_RULES_LEVEL_OTHERS : (uint32_t)grant->level}};
-    return decide_run(&call, error);
+    const meshsync_status status = decide_run(&call, error);
+    *takes = call.takes;
+    return status;
 }
 
 meshsync_status msy_decide_read_key(meshsync_space *space, const uint8_t device[32],

@@ -623,8 +623,6 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
     status = syncs ? invites_find_synced(space, id, flags, &target, error)
                    : invites_find(space, id, &target, error);
     status = status == MESHSYNC_OK ? invites_end(space, &target, &facts.now, error) : status;
-    if (status == MESHSYNC_OK) {
-        msy_exchange_after(space, flags);
-    }
-    return status;
+    const struct msy_stakes stakes = {.takes = true};
+    return status == MESHSYNC_OK ? msy_exchange_after(space, &stakes, flags, error) : status;
 }

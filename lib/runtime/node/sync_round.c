@@ -55,6 +55,46 @@ static bool round_yields(meshsync_node *node)
     return atomic_load(&node->syncing) == MSY_ROUND_YIELDING;
 }
 
+static bool round_is_dialing(meshsync_node *node)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    for (uint32_t i = 0; msy_node_peer_at(node, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.last_error == MESHSYNC_OK && peer.state < MESHSYNC_PEER_SYNCING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Fails with E_REFUSED if this device is shut out of all its spaces, which no wait changes. */
+__attribute__((noinline)) static meshsync_status round_check_access(meshsync_node *node,
+                                                                    meshsync_error *error)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal}, first = {.reason = MESHSYNC_REFUSAL_NONE};
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        if (msy_wait_refusal(node, space->number, &refusal) != MESHSYNC_OK ||
+            refusal.reason < MESHSYNC_REFUSAL_TICKET_USED_UP) {
+            return MESHSYNC_OK;
+        }
+        if (first.reason == MESHSYNC_REFUSAL_NONE && refusal.reason != MESHSYNC_REFUSAL_LEFT) {
+            first = refusal;
+        }
+    }
+    return first.reason == MESHSYNC_REFUSAL_NONE
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_REFUSED, "%s", first.message);
+}
+
+/* True once the peers have had their chance to say that a refused device is admitted again. */
+static bool round_is_futile(meshsync_node *node, const struct msy_pace_round *round,
+                            uint64_t *active_ms)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    *active_ms = round->link != 0 || round_is_dialing(node) ? now_ms : *active_ms;
+    return now_ms >= *active_ms + ROUND_DIAL_MS && round_check_access(node, NULL) != MESHSYNC_OK;
+}
+
 static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_event *event,
                                   struct msy_pace_round *round, meshsync_error *error)
 {
@@ -62,7 +102,7 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
      * needed in case the round never begins. */
     uint64_t deadline_ms =
         msy_deadline_of(msy_clock_mono_ms(), event->lsn_last).at_ms + ROUND_RETRY_MS;
-    uint64_t end_at_ms = 0;
+    uint64_t end_at_ms = 0, active_ms = msy_clock_mono_ms();
     bool begun = false;
     atomic_store(&node->writer.receive_refused, MESHSYNC_OK);
     for (;;) {
@@ -83,11 +123,12 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
         deadline_ms =
             begun && round->stall_ms != 0 ? round->ends_ms + round->stall_ms : deadline_ms;
         uint64_t now_ms = msy_clock_mono_ms();
-        if (now_ms >= deadline_ms) {
+        const bool is_futile = round_is_futile(node, round, &active_ms);
+        if (now_ms >= deadline_ms || (is_futile && !begun)) {
             return msy_fail_because(error, MESHSYNC_E_TIMEOUT, MESHSYNC_REASON_NO_PEER, "%s",
                                     round_no_peer);
         }
-        if (round_yields(node) && now_ms >= end_at_ms) {
+        if ((is_futile || round_yields(node)) && now_ms >= end_at_ms) {
             const struct msy_mesh_event end = {.type = MSY_MESH_ROUND, .id = event->id};
             msy_network_post(node->network, &end);
             end_at_ms = now_ms + ROUND_RETRY_MS;
@@ -359,17 +400,6 @@ static meshsync_status round_until_stored(meshsync_node *node, struct msy_mesh_e
 
 /* ---- Completeness ---- */
 
-static bool round_is_dialing(meshsync_node *node)
-{
-    meshsync_peer_info peer = {.size = sizeof peer};
-    for (uint32_t i = 0; msy_node_peer_at(node, i, &peer) == MESHSYNC_OK; i++) {
-        if (peer.last_error == MESHSYNC_OK && peer.state < MESHSYNC_PEER_SYNCING) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool round_await_peer(meshsync_space *space, uint64_t begin_ms, uint64_t until_ms)
 {
     meshsync_node *node = space->node;
@@ -640,6 +670,9 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
     if (status == MESHSYNC_E_TIMEOUT && msy_error_reason(&why) != MESHSYNC_REASON_SYNC_INCOMPLETE) {
         round_explain_dial(node, error);
         round_explain(node, error);
+    }
+    if (status == MESHSYNC_E_TIMEOUT && round_check_access(node, error) != MESHSYNC_OK) {
+        status = MESHSYNC_E_REFUSED;
     }
     report->in_bytes = round.in_bytes;
     report->out_bytes = round.out_bytes;

@@ -307,6 +307,14 @@ static int grant_print_revoked(struct cli_context *ctx, const char *space, bool 
     return CLI_EXIT_DONE;
 }
 
+/* True if this device has made the decision, which it may still have to deliver. */
+static bool grant_is_own(struct cli_context *ctx, const meshsync_access *access)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    return meshsync_node_id(ctx->node, id) == MESHSYNC_OK &&
+           memcmp(id, access->author, sizeof id) == 0;
+}
+
 /* Looks up and checks all devices first, so that a mistake in the list revokes none. */
 static int grant_find_revoked(struct cli_context *ctx, meshsync_space *space, int argc, char **argv,
                               struct removed_devices *given)
@@ -321,6 +329,9 @@ static int grant_find_revoked(struct cli_context *ctx, meshsync_space *space, in
             group.items[0].reason == MESHSYNC_ACCESS_REMOVED &&
             grant_is_needless(ctx, &group.items[0])) {
             cli_warn(ctx, "'%.80s' is revoked already", argv[i]); /* A list may be repeated. */
+            code = !grant_is_own(ctx, &group.items[0]) || grant_add(given, &group.items[0])
+                       ? code
+                       : no_memory(ctx);
         } else if (code == CLI_EXIT_DONE && group.count > 0) {
             code = !grant_add(given, &group.items[0]) ? no_memory(ctx)
                    : argc > 2 || cli_given(&ctx->args, CLI_OPT_DRY_RUN)
@@ -332,12 +343,20 @@ static int grant_find_revoked(struct cli_context *ctx, meshsync_space *space, in
     return code;
 }
 
-/* Revokes one of the given devices, and adds the devices that this covers to `removed`. */
-static int grant_revoke_one(struct cli_context *ctx, meshsync_space *space, const char *name,
-                            const uint8_t *device, meshsync_revoke what,
-                            struct removed_devices *removed)
+/* True if the decision stands here, even if it is not delivered. */
+static bool grant_is_made(meshsync_status status, meshsync_error *error)
 {
-    meshsync_error error = {.status = MESHSYNC_OK};
+    error->status = status;
+    return status == MESHSYNC_OK || meshsync_error_reason(error) == MESHSYNC_REASON_SYNC_INCOMPLETE;
+}
+
+/* Revokes one of the given devices, and adds the devices that this covers to `removed`. A failed
+ * delivery stays in `error`, because it must not spare the next device. */
+static int grant_revoke_one(struct cli_context *ctx, meshsync_space *space, const char *name,
+                            const uint8_t *device, struct removed_devices *removed,
+                            meshsync_error *error)
+{
+    const meshsync_revoke what = (meshsync_revoke)decision_flags(ctx);
     struct removed_devices group = {.count = 0};
     meshsync_queue *alarms = NULL;
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
@@ -346,11 +365,13 @@ static int grant_revoke_one(struct cli_context *ctx, meshsync_space *space, cons
         code = alarms_begin(ctx, &alarms);
     }
     if (code == CLI_EXIT_DONE && !dry) {
-        meshsync_status status = meshsync_access_revoke(space, device, what, &error);
-        code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+        meshsync_status status = meshsync_access_revoke(space, device, what, error);
+        code = grant_is_made(status, error) ? CLI_EXIT_DONE : cli_error(ctx, status, error);
     }
     code = alarms_end(ctx, alarms, code);
-    code = code == CLI_EXIT_DONE ? grant_print_revoked(ctx, name, !dry, &group) : code;
+    if (code == CLI_EXIT_DONE && error->status == MESHSYNC_OK) {
+        code = grant_print_revoked(ctx, name, !dry, &group);
+    }
     for (size_t i = 0; i < group.count && code == CLI_EXIT_DONE; i++) {
         code = grant_add(removed, &group.items[i]) ? code : no_memory(ctx);
     }
@@ -364,14 +385,14 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     struct removed_devices given = {.count = 0}, removed = {.count = 0};
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
     const bool stolen = cli_given(&ctx->args, CLI_OPT_STOLEN);
-    const meshsync_revoke what = (meshsync_revoke)decision_flags(ctx);
+    meshsync_error error = {.status = MESHSYNC_OK};
     struct open_tickets tickets = {.count = 0};
     int code = find_space(ctx, argv[0], &space);
     code = code == CLI_EXIT_DONE ? grant_find_revoked(ctx, space, argc, argv, &given) : code;
     code = code == CLI_EXIT_DONE ? open_tickets_list(ctx, space, &tickets) : code;
     for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
         if (stolen || !removed_has(&removed, given.items[i].device)) {
-            code = grant_revoke_one(ctx, space, argv[0], given.items[i].device, what, &removed);
+            code = grant_revoke_one(ctx, space, argv[0], given.items[i].device, &removed, &error);
         }
         if (code == CLI_EXIT_DONE && dry) {
             code = open_tickets_preview(ctx, space, given.items[i].device, &tickets);
@@ -383,6 +404,9 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = open_tickets_report(ctx, space, &tickets, &removed);
         space_storage_warn_of_revoked(ctx, space);
+    }
+    if (code == CLI_EXIT_DONE && error.status != MESHSYNC_OK) {
+        code = cli_error(ctx, error.status, &error);
     }
     free(tickets.items);
     free(given.items);

@@ -5,7 +5,6 @@
 #include <ctype.h>
 #include <meshsync/read_key.h>
 #include <meshsync/storage.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +16,6 @@
 #include "print.h"
 #include "secret/unlock.h"
 #include "values/values.h"
-
-enum { PUSHED_DIAL_MS = 500 }; /* By then, a new node lists the addresses that it remembers. */
 
 struct pushed {
     struct sharing sharing; /* First, so that a callback can cast it. */
@@ -77,57 +74,11 @@ int pushed_tell_storage(struct sharing *sharing)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(sharing->ctx, status, &sharing->error);
 }
 
-/* Jobs also read from the relay, which obeys only what it has been told. */
-static int pushed_tell_relay(struct sharing *sharing)
-{
-    struct cli_context *ctx = sharing->ctx;
-    meshsync_space_relay relay = {.size = sizeof relay};
-    if (meshsync_space_relay_get(ctx->space, &relay, NULL) == MESHSYNC_E_NOT_FOUND) {
-        return CLI_EXIT_DONE;
-    }
-    for (const uint64_t begin_ms = monotonic_ms();
-         io_alive(&ctx->io) && !progress_is_late(&sharing->progress, begin_ms);
-         (void)poll(NULL, 0, SHARING_POLL_MS)) {
-        if (meshsync_space_relay_wait(ctx->space, WAIT_SLICE_MS, NULL) == MESHSYNC_OK) {
-            return CLI_EXIT_DONE;
-        }
-    }
-    return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
-                    "the key is revoked here, but the relay %s does not know that yet; run this "
-                    "node until 'meshnode wait %s --relay' succeeds",
-                    relay.address, ctx->args.argv[0]);
-}
-
-/* A node that was started only for the revocation must pass it to a member that serves jobs. */
-static int pushed_tell_members(struct cli_context *ctx)
-{
-    meshsync_space_info info = {.size = sizeof info};
-    meshsync_peer_info peer = {.size = sizeof peer};
-    if (!ctx->beside && meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK &&
-        info.members > 1 &&
-        meshsync_wait(ctx->space, NULL, 1, PUSHED_DIAL_MS, NULL) != MESHSYNC_OK &&
-        meshsync_peer_at(ctx->node, 0, &peer) == MESHSYNC_OK &&
-        meshsync_wait(ctx->space, NULL, 1, SHARING_CONNECT_MS, NULL) != MESHSYNC_OK) {
-        return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
-                        "the key is revoked here, but no other member was reached, so one that "
-                        "serves the path still accepts it; run 'meshnode sync' once it is online");
-    }
-    return CLI_EXIT_DONE;
-}
-
 static int pushed_revoke_key(struct sharing *sharing)
 {
     const char *name = cli_text(&sharing->ctx->args, CLI_OPT_REVOKE_KEY);
     int code = sharing_check(sharing,
                              meshsync_read_key_revoke(sharing->ctx->space, name, &sharing->error));
-    code = code == CLI_EXIT_DONE ? pushed_tell_relay(sharing) : code;
-    if (code == CLI_EXIT_DONE && (code = pushed_tell_storage(sharing)) != CLI_EXIT_DONE) {
-        cli_warn(sharing->ctx,
-                 "the key is revoked here, but works until this machine reaches the storage");
-    }
-    /* Members learn of the revocation from a storage, if there is one. */
-    code =
-        code == CLI_EXIT_DONE && !sharing->has_storage ? pushed_tell_members(sharing->ctx) : code;
     if (code == CLI_EXIT_DONE) {
         code = print_result(sharing->ctx, "revoked", name, "revoked the read key");
     }
