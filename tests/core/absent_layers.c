@@ -7,6 +7,7 @@
 #include "node/only_copy.h"
 #include "node/relay_hooks.h"
 #include "node/services.h"
+#include "node/sharer_hooks.h"
 #include "node/storage_hooks.h"
 #include "node/table_hooks.h"
 
@@ -75,8 +76,13 @@ static void errand(meshsync_space *space, enum msy_storage_errand why)
     (void)space, (void)why;
 }
 
+static void connected(meshsync_node *node)
+{
+    (void)node;
+}
+
 const struct msy_service msy_files_service, msy_courier_service, msy_storage_service,
-    msy_relay_service;
+    msy_relay_service, msy_sharer_service;
 
 /* A hook that is left out belongs to a call that mesh_node does not make. */
 const struct msy_files_hooks msy_files_hooks = {.health = healthy,
@@ -84,6 +90,7 @@ const struct msy_files_hooks msy_files_hooks = {.health = healthy,
                                                 .link = content_link,
                                                 .add_usage = add_usage,
                                                 .commit_end = commit_end};
+const struct msy_sharer_hooks msy_sharer_hooks = {.connected = connected};
 const struct msy_conversion_hooks msy_conversion_hooks = {.settle = settle};
 const struct msy_courier_hooks msy_courier_hooks = {
     .changed = changed, .describe = describe, .invite = invite};

@@ -29,7 +29,7 @@ SLOW = r"""
 int poll(struct pollfd *fds, nfds_t count, int ms) {
     char name[16] = "";
     prctl(PR_GET_NAME, name);
-    if (ms > 0 && strcmp(name, "meshnode-share") == 0) ms = 2000;
+    if (ms > 0 && strcmp(name, "meshsync-share") == 0) ms = 2000;
     return ppoll(fds, count, ms < 0 ? 0 : &(struct timespec){ms / 1000, ms % 1000 * 1000000}, 0);
 }
 """

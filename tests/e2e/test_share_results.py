@@ -168,8 +168,38 @@ def lacking_file(checks, a, b, c):
     refused(checks, c.run("clone", ticket, "--peer", address, "--timeout", "10"), "has '5.jpg'")
 
 
+PYTHON_SHARER = """
+import sys, meshsync
+with meshsync.open("meshnode-data", listen="127.0.0.1:0") as node:
+    print(node.addresses[0], flush=True)
+    sys.stdin.read()
+"""
+
+
+def python_sharer(checks, a, b, _):
+    """The edits are made while no program has the node open."""
+    a.write("d/x", "old")
+    a.write("f.bin", "old")
+    a.write("t.csv", "id,v\n1,old\n")
+    sharer, of_folder = a.serve("d")
+    of_file, of_table = a.share("f.bin"), a.share("t.csv", "--key", "id")
+    sharer.stop()
+    a.write("d/x", "edited")
+    a.write("f.bin", "edited")
+    with subprocess.Popen([sys.executable, "-c", PYTHON_SHARER], cwd=a.home, text=True,
+                          env=a.env | {"PYTHONPATH": f"{os.path.dirname(MESHNODE)}/python"},
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as program:
+        peer = "--peer", program.stdout.readline().strip()
+        for ticket in of_folder, of_file, of_table:
+            checks.equal(b.run("clone", ticket, *peer).code, 0, "a clone is confirmed")
+        checks.equal((b.text("d/x"), b.text("f.bin")), ("edited", "edited"), "and current")
+        a.write("t.csv", "id,v\n1,edited\n")
+        refused(checks, b.run("clone", of_table, *peer), "has changed")
+    checks.equal(program.returncode, 0, "the program closes its node")
+
+
 def test(checks):
-    for case in (single_file, table, links, folder, lacking_file):
+    for case in (single_file, table, links, folder, lacking_file, python_sharer):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("results") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))

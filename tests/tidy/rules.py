@@ -19,7 +19,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "base/moved_path.h", "secure/ticket_flags.h", "workcopy/lookup.h",
-                      "folder/conclude.h",
+                      "sharer/source.h", "sharer/watch.h",
                       "workcopy/session.h", "base/hide_keys.h", "storage/storage.h",
                       "workcopy/erased_tag.h", "workcopy/new_space.h", "folder/secrets.h",
                       "workcopy/revision.h", "files/api_read.h",
@@ -100,6 +100,8 @@ MAY_INCLUDE = {
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h",
                "state/key_history.h", "files/holders_poll.h"),
+    "sharer": ("base", "system", "node", "api", "files/shared_file.h", "folder/conclude.h",
+               "folder/secrets.h"),
     "workcopy": ("storage", "bucket/bucket.h", "archive/working_files.h",
                  *STATE, "system", "fs", "net/address.h", "node", "api", "content/content.h",
                  "net/net.h", "folder/names.h", "folder/secrets.h",

@@ -47,7 +47,7 @@ meshsync_status msy_shared_file_get(meshsync_node *node, meshsync_space *space,
     }
     if (status == MESHSYNC_OK && entry.value.bytes.len < sizeof *file) {
         status = MESHSYNC_E_STORE_CORRUPT;
-    } else if (status == MESHSYNC_OK) {
+    } else if (status == MESHSYNC_OK && file != NULL) {
         memcpy(file, entry.value.bytes.data, sizeof *file);
         file->stamp[sizeof file->stamp - 1] = file->path[sizeof file->path - 1] = 0;
     }

@@ -20,7 +20,8 @@ struct msy_shared_file {
 
 /* Describes a file's size and times. The stamp is "" if no regular file is at the path. */
 void msy_shared_file_stamp(const char *path, char stamp[MSY_SHARED_FILE_STAMP_BYTES]);
-/* Takes public handles. Returns E_NOT_FOUND if the space is not the share of a local file. */
+/* Takes public handles. Returns E_NOT_FOUND if the space is not the share of a local file. `file`
+ * may be NULL. */
 meshsync_status msy_shared_file_get(meshsync_node *node, meshsync_space *space,
                                     struct msy_shared_file *file);
 /* Returns how the file differs from its share, with the remedy, or NULL if it does not. */

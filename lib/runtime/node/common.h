@@ -82,6 +82,7 @@ struct meshsync_node {
     struct msy_network *network; /* Owned. */
     struct msy_files *files;     /* Owned by lib/contents/files. See node/files_hooks.h. */
     struct msy_folders *folders; /* Owned by lib/directories/folder, or NULL. */
+    struct msy_sharer *sharer;   /* Owned by lib/directories/sharer, or NULL. */
     struct msy_couriers
         *couriers; /* Owned by lib/routes/courier, or NULL. See node/courier_hooks.h. */
     struct msy_storages

@@ -7,11 +7,15 @@
 #include "node/common.h"
 #include "node/files_hooks.h"
 #include "node/relay_hooks.h"
+#include "node/sharer_hooks.h"
 
 static void port_notice(void *node, meshsync_event_type type, uint32_t space, const uint8_t *device,
                         const char *message)
 {
     msy_node_notice((meshsync_node *)node, type, space, device, message);
+    if (type == MESHSYNC_EVENT_PEER_UP) {
+        msy_sharer_hooks.connected(node);
+    }
     if (type == MESHSYNC_EVENT_SYNCED) {
         msy_spaces_synced((meshsync_node *)node, space);
     }

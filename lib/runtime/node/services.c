@@ -2,8 +2,9 @@
 /* The list of a node's services. */
 #include "node/services.h"
 
-static const struct msy_service *const services[] = {&msy_files_service, &msy_courier_service,
-                                                     &msy_storage_service, &msy_relay_service};
+static const struct msy_service *const services[] = {&msy_sharer_service, &msy_files_service,
+                                                     &msy_courier_service, &msy_storage_service,
+                                                     &msy_relay_service};
 enum { SERVICES = sizeof services / sizeof services[0] };
 
 meshsync_status msy_services_open(meshsync_node *node, enum msy_service_opening opening,

@@ -29,7 +29,7 @@ struct msy_service {
     void (*phase[MSY_SERVICE_PHASES])(meshsync_node *node);
 };
 extern const struct msy_service msy_files_service, msy_courier_service, msy_storage_service,
-    msy_relay_service;
+    msy_relay_service, msy_sharer_service;
 
 meshsync_status msy_services_open(meshsync_node *node, enum msy_service_opening opening,
                                   meshsync_error *error);

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "commands/space_storage.h"
+#include "sharer/source.h"
 
 void copies_warn_of_route(struct cli_context *ctx, bool waits)
 {
@@ -33,20 +34,10 @@ struct copies_check {
     int code;
 };
 
-bool copies_problem_has_data(const char *directory, const meshsync_folder_item *item)
-{
-    char path[PATH_MAX];
-    struct stat file;
-    return snprintf(path, sizeof path, "%s/%s", directory, item->path) >= (int)sizeof path ||
-           (lstat(path, &file) == 0
-                ? S_ISREG(file.st_mode) || S_ISDIR(file.st_mode) || S_ISLNK(file.st_mode)
-                : errno != ENOENT && errno != ENOTDIR);
-}
-
 static int32_t copies_warn_of_problem(void *user, const meshsync_folder_item *item)
 {
     struct copies_check *check = user;
-    if (copies_problem_has_data(check->directory, item)) {
+    if (msy_source_problem_has_data(check->directory, item)) {
         cli_warn(check->ctx, "%s/%s is not synced: %s", check->directory, item->path, item->detail);
         check->code = CLI_EXIT_STORE;
     }

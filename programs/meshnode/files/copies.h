@@ -11,8 +11,6 @@ void copies_warn_of_route(struct cli_context *ctx, bool waits);
 /* Waits until `peers` other nodes keep all files of folders that were just synced. Fails at once if
  * a local file is not committed. Returns an exit code. */
 int copies_await_folders(struct progress *progress, const struct folders *folders, uint32_t peers);
-/* Returns false if a problem's path is absent here, or is a socket, pipe or device. */
-bool copies_problem_has_data(const char *directory, const meshsync_folder_item *item);
 /* Returns true, after a warning, if another device's folder is paused or holds changes back. */
 bool copies_warn_of_stalls(struct cli_context *ctx, meshsync_space *space, const char *collection);
 /* The same, and also if a local file could not be committed. */

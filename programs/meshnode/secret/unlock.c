@@ -17,6 +17,7 @@
 #include "home_paths.h"
 #include "ml/rules.h"
 #include "secret/source.h"
+#include "sharer/watch.h"
 
 /* Only the main thread uses this. */
 static struct {
@@ -185,6 +186,9 @@ meshsync_status cli_node_open(const meshsync_options *options, meshsync_node **n
     if (status == MESHSYNC_OK && (status = meshsync_rules_enable(*node, error)) != MESHSYNC_OK) {
         (void)meshsync_node_close(*node);
         *node = NULL;
+    }
+    if (status == MESHSYNC_OK) { /* Only a node that stays should confirm its shares. */
+        msy_sharer_set_host(*node, NULL);
     }
     if (status == MESHSYNC_OK && held.current != NULL && held.derived == NULL &&
         (held.derived = secret_new()) != NULL) {

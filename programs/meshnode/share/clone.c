@@ -95,7 +95,7 @@ static int clone_join(struct clone *clone)
                        name);
     if (known != NULL && meshsync_space_get_info(known, &info, NULL) == MESHSYNC_OK &&
         meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
-        sharing_is_sharer(known, self, sizeof self)) {
+        msy_source_is_sharer(known, self, sizeof self)) {
         return cli_fail(ctx, MESHSYNC_E_EXISTS,
                         "the node in '%s' is the one that shares this data; to clone on the same "
                         "machine, add -d DIR for a second node",

@@ -83,7 +83,7 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
     for (uint32_t i = 0; folder != NULL && meshsync_folder_stall_at(ctx->space, folder->collection,
                                                                     i, &stall, NULL) == MESHSYNC_OK;
          i++) {
-        if (sharing_is_sharer(ctx->space, stall.device, sizeof stall.device)) {
+        if (msy_source_is_sharer(ctx->space, stall.device, sizeof stall.device)) {
             return cli_fail(ctx, MESHSYNC_E_STATE, "the copy differs from the shared folder: %s",
                             stall.message);
         }

@@ -428,7 +428,9 @@ int clone_table(struct sharing *sharing, bool *written)
         (is_file || memcmp(before, sharing->manifest.version, sizeof before) == 0)) {
         code = saving_publish(sharing, &file, fd, &now);
         if (code == CLI_EXIT_DONE) {
-            code = sharing_check(sharing, source_note_copy(sharing, sharing->path, false, &marks));
+            const struct msy_source source = source_of(sharing);
+            code =
+                sharing_check(sharing, msy_source_note_copy(&source, sharing->path, false, &marks));
         }
         *written = true;
     }

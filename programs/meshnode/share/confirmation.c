@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes, requests and checks the confirmations of a share. */
+/* Requests and checks the confirmations of a share. */
 #include "share/confirmation.h"
 
 #include <poll.h>
@@ -11,7 +11,6 @@
 
 #include "base/deadline.h"
 
-#define CONFIRMATION_KEY "confirmation"
 #define CONFIRMATION_LACKING "'%s' is as the sharer last published it, and may be outdated; "
 #define CONFIRMATION_SILENT                                                                        \
     CONFIRMATION_LACKING                                                                           \
@@ -19,11 +18,8 @@
 #define CONFIRMATION_REMEDY "; then repeat this command, or pass --anyway to accept the copy"
 
 enum {
-    CONFIRMATION_REQUESTS_MAX = 128,    /* Further devices ask again. */
-    CONFIRMATION_BYTES_MAX = 16 * 1024, /* Holds that many requests and a problem. */
-    CONFIRMATION_DEVICE_BYTES = 17,     /* The start of an id, in hex. */
-    CONFIRMATION_ASK_MS = 2 * SOURCE_HEARTBEAT_MS,
-    CONFIRMATION_SILENCE_MS = 20000 /* Then a connected sharer is taken not to watch its source. */
+    CONFIRMATION_BYTES_MAX = 16 * 1024, /* Holds all requests and a problem. */
+    CONFIRMATION_ASK_MS = 2 * MSY_SOURCE_HEARTBEAT_MS
 };
 
 static int64_t confirmation_unix_ms(void)
@@ -33,9 +29,9 @@ static int64_t confirmation_unix_ms(void)
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
-static const char *confirmation_device(const uint8_t *id, char out[CONFIRMATION_DEVICE_BYTES])
+static const char *confirmation_device(const uint8_t *id, char out[MSY_SOURCE_DEVICE_BYTES])
 {
-    return sodium_bin2hex(out, CONFIRMATION_DEVICE_BYTES, id, CONFIRMATION_DEVICE_BYTES / 2);
+    return sodium_bin2hex(out, MSY_SOURCE_DEVICE_BYTES, id, MSY_SOURCE_DEVICE_BYTES / 2);
 }
 
 /* Returns NULL on failure. */
@@ -46,68 +42,12 @@ static meshsync_feed *confirmation_open_feed(meshsync_space *space)
     return meshsync_feed_open(space, &options, &feed, NULL) == MESHSYNC_OK ? feed : NULL;
 }
 
-/* ---- The sharer ---- */
-
-void confirmation_begin(struct confirmation_writer *writer, meshsync_space *space)
-{
-    meshsync_event event = {.size = sizeof event};
-    char device[CONFIRMATION_DEVICE_BYTES];
-    meshsync_status status = MESHSYNC_OK;
-    writer->feed = writer->feed != NULL ? writer->feed : confirmation_open_feed(space);
-    writer->requests = writer->requests != NULL ? writer->requests : json_object();
-    if (!writer->is_due && (monotonic_ms() - writer->asked_ms >= CONFIRMATION_SILENCE_MS ||
-                            json_object_size(writer->requests) >= CONFIRMATION_REQUESTS_MAX)) {
-        (void)json_object_clear(writer->requests);
-    }
-    while (writer->feed != NULL &&
-           (status = meshsync_feed_next(writer->feed, 0, &event, NULL)) == MESHSYNC_OK) {
-        if (event.type == MESHSYNC_EVENT_CONTROL && event.local == 0 &&
-            json_object_size(writer->requests) < CONFIRMATION_REQUESTS_MAX) {
-            (void)json_object_set_new(writer->requests, confirmation_device(event.device, device),
-                                      json_integer((json_int_t)event.hlc));
-            writer->asked_ms = monotonic_ms();
-            writer->is_due = true;
-        }
-    }
-    if (status != MESHSYNC_E_TIMEOUT) {
-        meshsync_feed_close(writer->feed);
-        writer->feed = NULL;
-    }
-    writer->began_ms = (uint64_t)confirmation_unix_ms();
-}
-
-void confirmation_write(struct confirmation_writer *writer, meshsync_space *space,
-                        const char *problem, bool fails)
-{
-    MSY_ASSERT(!fails || problem[0] != '\0');
-    if (!writer->is_due) {
-        return;
-    }
-    json_t *json = json_pack("{s:I,s:O,s:s,s:b}", "began_ms", (json_int_t)writer->began_ms,
-                             "requests", writer->requests, "problem", problem, "fails", fails);
-    char *text = json_dumps(json, JSON_COMPACT);
-    if (text != NULL) {
-        /* A clone without its confirmation asks again, so a full disk causes no endless scans. */
-        (void)records_put(space, SHARING_MANIFEST, meshsync_bytes_of(CONFIRMATION_KEY),
-                          meshsync_value_string(text), NULL);
-    }
-    writer->is_due = false;
-    free(text);
-    json_decref(json);
-}
-
-void confirmation_writer_fini(struct confirmation_writer *writer)
-{
-    meshsync_feed_close(writer->feed);
-    json_decref(writer->requests);
-}
-
 /* ---- The clone ---- */
 
 /* Returns NULL if there is no valid confirmation. */
 static json_t *confirmation_read(meshsync_space *space)
 {
-    const meshsync_bytes key = meshsync_bytes_of(CONFIRMATION_KEY);
+    const meshsync_bytes key = meshsync_bytes_of(MSY_SOURCE_CONFIRMATION_KEY);
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
     json_t *json = NULL;
@@ -142,7 +82,7 @@ static void confirmation_request(struct confirmation_wait *wait, meshsync_space 
                       meshsync_access_explain(space, &question, &access, NULL) == MESHSYNC_OK &&
                       meshsync_access_set_name(space, access.name, NULL) == MESHSYNC_OK;
     while (sent && wait->request == 0 &&
-           meshsync_feed_next(feed, SOURCE_HEARTBEAT_MS, &event, NULL) == MESHSYNC_OK) {
+           meshsync_feed_next(feed, MSY_SOURCE_HEARTBEAT_MS, &event, NULL) == MESHSYNC_OK) {
         wait->request =
             memcmp(event.device, self, sizeof event.device) == 0 ? (int64_t)event.hlc : 0;
     }
@@ -157,7 +97,7 @@ static bool confirmation_find_sharer(struct confirmation_wait *wait, struct shar
     meshsync_space *space = sharing->ctx->space;
     meshsync_space_peer peer = {.size = sizeof peer};
     for (uint32_t i = 0; meshsync_space_peer_at(space, i, &peer, NULL) == MESHSYNC_OK; i++) {
-        if (sharing_is_sharer(space, peer.id, sizeof peer.id)) {
+        if (msy_source_is_sharer(space, peer.id, sizeof peer.id)) {
             const int64_t start_ms =
                 (int64_t)((uint64_t)confirmation_unix_ms() + (uint64_t)peer.clock_offset_ms -
                           (monotonic_ms() - sharing->progress.begin_ms));
@@ -174,7 +114,7 @@ static bool confirmation_find_sharer(struct confirmation_wait *wait, struct shar
 static bool confirmation_check(struct confirmation_wait *wait, meshsync_space *space,
                                const uint8_t *self)
 {
-    char device[CONFIRMATION_DEVICE_BYTES];
+    char device[MSY_SOURCE_DEVICE_BYTES];
     json_t *json = confirmation_read(space);
     const char *problem = json_string_value(json_object_get(json, "problem"));
     const int64_t began_ms = json_integer_value(json_object_get(json, "began_ms"));
@@ -196,10 +136,10 @@ bool confirmation_is_awaited(struct confirmation_wait *wait, struct sharing *sha
 {
     struct cli_context *ctx = sharing->ctx;
     struct progress *progress = &sharing->progress;
-    char notice[SOURCE_NOTICE_BYTES];
+    char notice[MSY_SOURCE_NOTICE_BYTES];
     uint8_t self[MESHSYNC_NODE_ID_BYTES];
     /* Release 0.4 publishes neither notices nor confirmations. */
-    if (wait->state != CONFIRMATION_AWAITED || !source_notice_read(ctx->space, notice) ||
+    if (wait->state != CONFIRMATION_AWAITED || !msy_source_notice_read(ctx->space, notice) ||
         meshsync_node_id(ctx->node, self) != MESHSYNC_OK) {
         return false;
     }
@@ -224,7 +164,7 @@ bool confirmation_is_awaited(struct confirmation_wait *wait, struct sharing *sha
     const uint64_t silent_ms = now_ms - wait->heard_ms;
     if (!progress_was_suspended(progress) &&
         (will_answer
-             ? silent_ms >= CONFIRMATION_SILENCE_MS && !progress_is_moving(ctx)
+             ? silent_ms >= MSY_SOURCE_SILENCE_MS && !progress_is_moving(ctx)
              : silent_ms >= SHARING_CONNECT_MS || now_ms + silent_ms >= progress->deadline_ms)) {
         wait->state = CONFIRMATION_MISSING;
     }
@@ -235,14 +175,14 @@ int confirmation_report(const struct confirmation_wait *wait, struct cli_context
 {
     MSY_ASSERT(wait->state == CONFIRMATION_ARRIVED || (!wait->fails && wait->problem[0] == '\0'));
     const char *name = meshsync_space_name(ctx->space);
-    char notice[SOURCE_NOTICE_BYTES] = "";
+    char notice[MSY_SOURCE_NOTICE_BYTES] = "";
     if (wait->fails) {
         return cli_fail(ctx, MESHSYNC_E_STATE,
                         "the copy differs from the shared folder: on the sharer's machine %s",
                         wait->problem);
     }
-    if (wait->state == CONFIRMATION_MISSING && source_notice_read(ctx->space, notice) &&
-        source_is_busy(notice)) {
+    if (wait->state == CONFIRMATION_MISSING && msy_source_notice_read(ctx->space, notice) &&
+        msy_source_is_busy(notice)) {
         notice[0] = '\0';
     }
     const char *problem = wait->state == CONFIRMATION_MISSING ? notice : wait->problem;
@@ -277,7 +217,8 @@ static meshsync_status confirmation_sync(struct confirmation_wait *wait, struct 
         /* Rounds become rarer during a long scan, since the link may be metered. */
         const uint64_t pause_ms =
             SHARING_POLL_MS + (monotonic_ms() - sharing->progress.begin_ms) / 8;
-        (void)poll(NULL, 0, pause_ms < SOURCE_HEARTBEAT_MS ? (int)pause_ms : SOURCE_HEARTBEAT_MS);
+        (void)poll(NULL, 0,
+                   pause_ms < MSY_SOURCE_HEARTBEAT_MS ? (int)pause_ms : MSY_SOURCE_HEARTBEAT_MS);
         const uint64_t now_ms = monotonic_ms();
         if (now_ms >= deadline_ms) {
             break;
@@ -298,7 +239,7 @@ static bool confirmation_is_foreign(struct cli_context *ctx)
     uint8_t self[MESHSYNC_NODE_ID_BYTES];
     return meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
            meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
-           !sharing_is_sharer(ctx->space, self, sizeof self);
+           !msy_source_is_sharer(ctx->space, self, sizeof self);
 }
 
 meshsync_status confirmations_sync(const struct progress *progress, uint64_t begin_ms,
@@ -317,7 +258,7 @@ meshsync_status confirmations_sync(const struct progress *progress, uint64_t beg
         json_t *last = confirmation_read(ctx->space);
         if (last != NULL && begin_ms != 0 && confirmation_find_sharer(&wait, &sharing)) {
             status = confirmation_sync(&wait, &sharing, report, error);
-            (void)source_notice_read(ctx->space, wait.notice); /* 'sync' reports that itself. */
+            (void)msy_source_notice_read(ctx->space, wait.notice); /* 'sync' reports that itself. */
             const bool has_news = wait.problem[0] != '\0' && strcmp(wait.problem, wait.notice) != 0;
             if (status == MESHSYNC_OK && (has_news || wait.state != CONFIRMATION_ARRIVED)) {
                 cli_warn(ctx, SOURCE_WARNING, meshsync_space_name(ctx->space),

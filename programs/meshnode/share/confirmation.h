@@ -7,31 +7,15 @@
 
 #include "share/source.h"
 
-/* The sharer's side. It starts as zeros. */
-struct confirmation_writer {
-    meshsync_feed *feed;
-    json_t *requests;  /* The HLC of the latest request of each device. */
-    uint64_t asked_ms; /* When the last request arrived. */
-    uint64_t began_ms; /* The Unix time of the last confirmation_begin(). */
-    bool is_due;
-};
-
-/* Collects the requests that the next comparison answers. Any request sets `is_due`. */
-void confirmation_begin(struct confirmation_writer *writer, meshsync_space *space);
-/* Commits a confirmation if one is due. `problem` may be "". With `fails`, it makes clones fail. */
-void confirmation_write(struct confirmation_writer *writer, meshsync_space *space,
-                        const char *problem, bool fails);
-void confirmation_writer_fini(struct confirmation_writer *writer);
-
-/* The clone's side. It starts as zeros. */
+/* It starts as zeros. */
 struct confirmation_wait {
     int64_t known_ms;  /* Identifies the confirmation that the node had before the command. */
     int64_t start_ms;  /* The command's start by the sharer's clock, or 0 if unknown. */
     int64_t request;   /* The HLC of the first request, or 0. */
     uint64_t heard_ms; /* When the wait began, or the notice last changed. */
     uint64_t ask_ms;   /* When to send a request. */
-    char notice[SOURCE_NOTICE_BYTES];
-    char problem[SOURCE_NOTICE_BYTES];
+    char notice[MSY_SOURCE_NOTICE_BYTES];
+    char problem[MSY_SOURCE_NOTICE_BYTES];
     bool fails;
     bool was_online; /* True if the node ran before the command, so no new session begins. */
     enum { CONFIRMATION_AWAITED, CONFIRMATION_ARRIVED, CONFIRMATION_MISSING } state;

@@ -77,7 +77,7 @@ static int destination_take_over(struct sharing *sharing, struct marker *marker)
     meshsync_space_info info = {.size = sizeof info};
     int code = sharing_check(sharing, meshsync_space_get_info(ctx->space, &info, &sharing->error));
     if (code == CLI_EXIT_DONE &&
-        sharing_is_sharer(ctx->space, marker->owner, sizeof marker->owner)) {
+        msy_source_is_sharer(ctx->space, marker->owner, sizeof marker->owner)) {
         return cli_fail(ctx, MESHSYNC_E_EXISTS,
                         "%s is the sharer's own folder, or was copied from it; choose a new "
                         "directory",

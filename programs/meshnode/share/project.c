@@ -40,7 +40,8 @@ meshsync_status project_follow_file(struct sharing *sharing)
         }
         if (msy_shared_file_problem(&moved) == NULL ||
             (access(file.path, F_OK) != 0 && errno == ENOENT)) {
-            status = source_remember(sharing, &moved);
+            const struct msy_source source = source_of(sharing);
+            status = msy_source_remember(&source, &moved);
         }
     }
     return status != MESHSYNC_OK || strcmp(then, now) == 0

@@ -74,27 +74,6 @@ meshsync_space *sharing_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPA
     return NULL;
 }
 
-bool sharing_is_sharer(meshsync_space *space, const uint8_t *id, size_t len)
-{
-    meshsync_space_info info = {.size = sizeof info};
-    uint8_t current[MESHSYNC_NODE_ID_BYTES];
-    uint8_t earlier[MESHSYNC_NODE_ID_BYTES];
-    if (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK) {
-        return false;
-    }
-    bool found = memcmp(id, info.founder, len) == 0;
-    if (found || meshsync_access_current(space, info.founder, current, NULL) != MESHSYNC_OK) {
-        return found;
-    }
-    found = memcmp(id, current, len) == 0;
-    for (uint32_t i = 0;
-         !found && meshsync_access_inherited_at(space, current, i, earlier, NULL) == MESHSYNC_OK;
-         i++) {
-        found = memcmp(id, earlier, len) == 0;
-    }
-    return found;
-}
-
 bool sharing_has(const char *directory, const char *name)
 {
     char path[2 * PATH_MAX];
@@ -105,15 +84,8 @@ bool sharing_has(const char *directory, const char *name)
 
 bool sharing_hash(int fd, uint8_t hash[SHARING_HASH_BYTES])
 {
-    crypto_generichash_state state;
     uint8_t chunk[16 * 1024];
-    ssize_t len = 0;
-    (void)crypto_generichash_init(&state, NULL, 0, SHARING_HASH_BYTES);
-    for (off_t at = 0; (len = pread(fd, chunk, sizeof chunk, at)) > 0; at += len) {
-        (void)crypto_generichash_update(&state, chunk, (size_t)len);
-    }
-    (void)crypto_generichash_final(&state, hash, SHARING_HASH_BYTES);
-    return len == 0;
+    return msy_source_hash(fd, chunk, sizeof chunk, hash);
 }
 
 /* Renaming or dropping a column changes no row. */
@@ -245,35 +217,13 @@ meshsync_status manifest_write(struct sharing *sharing, bool ready)
 meshsync_status local_record_read(struct sharing *sharing, const char *collection,
                                   meshsync_bytes key, void *out, size_t size)
 {
-    meshsync_space *local = NULL;
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_entry entry;
-    meshsync_status status =
-        meshsync_local_ensure(sharing->ctx->node, "_shares", &local, &sharing->error);
-    status =
-        status == MESHSYNC_OK ? meshsync_snapshot_open(local, &snapshot, &sharing->error) : status;
-    if (status == MESHSYNC_OK) {
-        status =
-            meshsync_get(snapshot, collection, &(meshsync_path){&key, 1}, &entry, &sharing->error);
-    }
-    if (status == MESHSYNC_OK && entry.value.bytes.len > 0) {
-        memcpy(out, entry.value.bytes.data,
-               entry.value.bytes.len < size ? entry.value.bytes.len : size);
-    }
-    meshsync_snapshot_close(snapshot);
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return msy_source_local_read(sharing->ctx->node, collection, key, out, size, &sharing->error);
 }
 
 meshsync_status local_record_write(struct sharing *sharing, const char *collection,
                                    meshsync_bytes key, meshsync_bytes value)
 {
-    meshsync_space *local = NULL;
-    const meshsync_status status =
-        meshsync_local_ensure(sharing->ctx->node, "_shares", &local, &sharing->error);
-    return status != MESHSYNC_OK
-               ? status
-               : records_put(local, collection, key, meshsync_value_bytes(value.data, value.len),
-                             &sharing->error);
+    return msy_source_local_write(sharing->ctx->node, collection, key, value, &sharing->error);
 }
 
 static meshsync_bytes file_record_key(const char *text, uint8_t hash[SHARING_HASH_BYTES])

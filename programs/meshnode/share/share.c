@@ -414,8 +414,9 @@ static int share_table(struct sharing *sharing)
     }
     status = sharing_digest(sharing, table, now.other);
     status = status == MESHSYNC_OK ? file_record_write(sharing, &now) : status;
+    const struct msy_source source = source_of(sharing);
     status =
-        status == MESHSYNC_OK ? source_note_copy(sharing, sharing->path, true, &marks) : status;
+        status == MESHSYNC_OK ? msy_source_note_copy(&source, sharing->path, true, &marks) : status;
     return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
 }
 
@@ -449,19 +450,21 @@ static int share_file(struct sharing *sharing)
                          "the share with 'meshnode space leave %s --erase'",
                          is_table ? "with" : "without", meshsync_space_name(ctx->space));
     }
+    const struct msy_source source = source_of(sharing);
     share_file_path(sharing, file.path);
     if (is_table) {
-        (void)source_describe(&file); /* The import reports an unreadable file. */
+        (void)msy_source_describe(&source, &file); /* The import reports an unreadable file. */
         code = share_table(sharing);
     } else {
         msy_shared_file_stamp(file.path, file.stamp);
         sharing->progress.action = "storing";
         const meshsync_status status =
-            source_store(sharing, &file, progress_options(&sharing->progress));
+            msy_source_store(&source, &file, progress_options(&sharing->progress));
         code =
             sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
     }
-    return code == CLI_EXIT_DONE ? sharing_check(sharing, source_remember(sharing, &file)) : code;
+    return code == CLI_EXIT_DONE ? sharing_check(sharing, msy_source_remember(&source, &file))
+                                 : code;
 }
 
 /* ---- The ticket ---- */
@@ -578,7 +581,7 @@ int share_begin_serving(struct sharing *sharing, const char *ticket)
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, project_follow_file(sharing)) : code;
     if (code == CLI_EXIT_DONE && !ctx->beside) {
         project_watch(ctx->dir);
-        sources_search();
+        msy_sharer_search(ctx->node);
     }
     return code;
 }
@@ -639,7 +642,7 @@ static int share_work(struct sharing *sharing)
         code = sharing->fd >= 0 ? share_file(sharing) : share_folder(sharing);
     }
     if (code == CLI_EXIT_DONE) {
-        code = sharing_check(sharing, source_notice_write(ctx->space, "", &sharing->error));
+        code = sharing_check(sharing, msy_source_notice_write(ctx->space, "", &sharing->error));
     }
     if (code == CLI_EXIT_DONE && relay != NULL) { /* Last, because its ticket works only once. */
         code = sharing_check(sharing,

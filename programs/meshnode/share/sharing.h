@@ -61,6 +61,7 @@
 #include "cli.h"
 #include "files/progress.h"
 #include "share/update.h"
+#include "sharer/source.h"
 
 #define SHARING_MANIFEST MSY_SHARE_MANIFEST
 /* The name of the default data directory, which is ignored at any depth of a folder. */
@@ -135,8 +136,6 @@ void sharing_space_name(struct sharing *sharing, const char *path,
                         char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 /* Returns NULL if the node does not have the space. */
 meshsync_space *sharing_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
-/* True if `id` starts an id that the space's founder has now, or had before a key rotation. */
-bool sharing_is_sharer(meshsync_space *space, const uint8_t *id, size_t len);
 bool sharing_has(const char *directory, const char *name);
 /* Returns false and sets errno on failure. */
 bool sharing_hash(int fd, uint8_t hash[SHARING_HASH_BYTES]);
