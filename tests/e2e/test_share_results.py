@@ -198,8 +198,27 @@ def python_sharer(checks, a, b, _):
     checks.equal(program.returncode, 0, "the program closes its node")
 
 
+def refusals_leave_nothing(checks, a, b, _):
+    for name in "f.bin", "t.csv", "pushed/x":
+        a.write(name, "id,v\n1,shared\n")
+        b.write(name, "mine")
+    _, of_file = a.serve("f.bin")
+    a.must("push", "pushed")
+    of_table, of_path = a.share("t.csv", "--key", "id"), a.share("pushed")
+    for ticket, text, *more in ((of_file, "exists"), (of_table, "exists"),
+                                (of_table, "says parquet", "t.parquet"),
+                                (of_path, "name another path"),
+                                (of_path, "no version", "new", "--at", "absent")):
+        refused(checks, b.run("clone", ticket, *more), text)
+        checks.equal(b.run("space", "list", "--json").out, "", f"no space is left: {text}")
+    for ticket, name in (of_file, "g.bin"), (of_table, "u.csv"), (of_path, "copy"):
+        checks.equal(b.run("clone", ticket, name).code, 0, "the ticket still works")
+    refused(checks, b.run("clone", of_file), "exists")
+    checks.equal(len(b.must("space", "list", "--json").lines()), 3, "an earlier join stays")
+
+
 def test(checks):
-    for case in (single_file, table, links, folder, lacking_file, python_sharer):
+    for case in (single_file, table, links, folder, lacking_file, python_sharer, refusals_leave_nothing):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("results") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))

@@ -8,6 +8,7 @@
 #include "bucket/bucket.h"
 #include "node/git_ignore.h"
 #include "secure/ticket_format.h"
+#include "workcopy/new_space.h"
 #include "workcopy/pull.h"
 #include "workcopy/report.h"
 #include "workcopy/session.h"
@@ -27,6 +28,7 @@ struct clone {
     struct msy_wc_pin pin;
     char path[PATH_MAX];
     char *learned;
+    bool has_joined; /* True if this call has made the node join. */
 };
 
 static bool clone_has_pin(struct clone *clone, const char *path, bool must_be_tracked)
@@ -112,6 +114,7 @@ static meshsync_status clone_join(struct clone *clone, const char *text)
     msy_wc_space_name(call->node, clone->ticket.name, name);
     status = meshsync_space_join(call->node, text, known != NULL ? NULL : name, &call->space,
                                  call->error);
+    clone->has_joined = known == NULL && status == MESHSYNC_OK;
     /* Another clone may be running. */
     if (msy_wc_find_space(call, clone->ticket.space, &known) != MESHSYNC_OK) {
         return call->error->status;
@@ -167,6 +170,18 @@ static meshsync_status clone_pull(struct clone *clone)
                           "this ticket is for a live share; choose one of its tags with --at");
 }
 
+/* True if the path or the version was refused before anything was written. With a pin, the path
+ * belongs to the space all the same, and its changes can be pushed. */
+static bool clone_is_refused(const struct clone *clone, meshsync_status status)
+{
+    const struct msy_wc_call *call = clone->call;
+    return status == MESHSYNC_E_EXISTS ||
+           (call->pin_error.status == MESHSYNC_E_NOT_FOUND &&
+            call->record.state.pulling.name[0] == '\0' &&
+            (status == MESHSYNC_E_CONFLICT || status == MESHSYNC_E_INVALID ||
+             (status == MESHSYNC_E_NOT_FOUND && call->options.at != NULL)));
+}
+
 static meshsync_status clone_work(struct clone *clone, const char *text)
 {
     struct msy_wc_call *call = clone->call;
@@ -213,6 +228,9 @@ static meshsync_status clone_run(struct msy_wc_call *call, const void *arguments
     clone->learned = given->learned;
     (void)snprintf(clone->path, PATH_MAX, "%s", given->path != NULL ? given->path : "");
     const meshsync_status status = clone_work(clone, given->ticket);
+    if (clone->has_joined && clone_is_refused(clone, status) && msy_wc_undo_join(call->space)) {
+        call->space = NULL;
+    }
     msy_ticket_wipe(&clone->ticket);
     msy_free(call->alloc, clone, sizeof *clone);
     return status;

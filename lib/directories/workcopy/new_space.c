@@ -120,3 +120,15 @@ meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new
     }
     return status;
 }
+
+bool msy_wc_undo_join(meshsync_space *space)
+{
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_access_question question = {
+        .size = sizeof question, .device = self, .action = MESHSYNC_ACTION_READ};
+    meshsync_access access = {.size = sizeof access};
+    return meshsync_node_id(meshsync_space_node(space), self) == MESHSYNC_OK &&
+           meshsync_access_explain(space, &question, &access, NULL) == MESHSYNC_OK &&
+           access.reason == MESHSYNC_ACCESS_INVITED &&
+           meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK;
+}

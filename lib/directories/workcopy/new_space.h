@@ -18,5 +18,8 @@ struct msy_wc_new_space {
 /* Takes and returns public handles. */
 meshsync_status msy_wc_create_space(meshsync_node *node, const struct msy_wc_new_space *wanted,
                                     meshsync_space **space, meshsync_error *error);
+/* Leaves and erases a space that a refused clone has just joined. Returns false if it stays, as
+ * after a ticket with a use limit, which would not admit the next attempt. */
+bool msy_wc_undo_join(meshsync_space *space);
 
 #endif

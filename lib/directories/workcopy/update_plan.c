@@ -98,8 +98,13 @@ static meshsync_status plan_refuse(const struct plan *plan)
             (void)snprintf(more, sizeof more, " and %" PRIu64 " more", plan->problems[i] - 1);
         }
         if (plan->problems[i] > 0) {
-            return msy_fail(call->error, MESHSYNC_E_CONFLICT, "'%s' %s ('%s'%s); %s", call->shown,
-                            plan_texts[i][0], plan->first[i], more, plan_texts[i][1]);
+            return msy_fail(
+                call->error, MESHSYNC_E_CONFLICT, "'%s' %s ('%s'%s); %s", call->shown,
+                plan_texts[i][0], plan->first[i], more,
+                i == PLAN_EDITED && call->pin_error.status == MESHSYNC_E_NOT_FOUND &&
+                        !call->record.exists
+                    ? "name another path, keep them with --merge, or discard them with --force"
+                    : plan_texts[i][1]);
         }
     }
     return MESHSYNC_OK;

@@ -24,6 +24,7 @@
 #include "share/sharing.h"
 #include "share/source.h"
 #include "values/values.h"
+#include "workcopy/new_space.h"
 
 enum { CLONE_FOLLOW_MS = 250, CLONE_REASON_BYTES = 272 };
 
@@ -44,6 +45,7 @@ struct clone {
     uint64_t moved_ms, moved;    /* When the measure of progress last changed, and its value. */
     int code;
     bool was_connected; /* A source that was reached once gets time to come back. */
+    bool has_joined;    /* True if this command has made the node join. */
     bool is_done;       /* True once the copy has been complete. */
 };
 
@@ -103,6 +105,7 @@ static int clone_join(struct clone *clone)
     }
     meshsync_status status = meshsync_space_join(
         ctx->node, sharing->ticket, known != NULL ? NULL : name, &ctx->space, &sharing->error);
+    clone->has_joined = clone->has_joined || (known == NULL && status == MESHSYNC_OK);
     /* A device that has joined needs only the addresses, so the ticket may have expired. */
     if (known != NULL && info.left == 0 &&
         (status == MESHSYNC_E_EXISTS || status == MESHSYNC_E_INVALID)) {
@@ -524,6 +527,17 @@ static int clone_follow(struct clone *clone)
     return code;
 }
 
+/* Only the data can show that a path is unfit, so the join comes first and is undone. */
+static void clone_undo_join(struct clone *clone, int code)
+{
+    meshsync_space *space = clone->sharing.ctx->space;
+    if (clone->has_joined && (code == CLI_EXIT_USAGE || code == CLI_EXIT_REFUSED) &&
+        meshsync_folder_at(space, 0, &clone->folder, NULL) == MESHSYNC_E_END &&
+        msy_wc_undo_join(space)) {
+        clone->sharing.ctx->space = NULL;
+    }
+}
+
 static int clone_work(struct sharing *sharing)
 {
     struct clone *clone = (struct clone *)sharing;
@@ -532,10 +546,12 @@ static int clone_work(struct sharing *sharing)
     while (code == CLI_EXIT_DONE && !clone->is_done) {
         bool complete = false;
         code = clone_await_manifest(clone);
-        code = code == CLI_EXIT_DONE ? destination_choose(sharing) : code;
         if (code == CLI_EXIT_DONE) {
-            code = clone_is_folder(clone) ? clone_folder(clone, &complete)
-                                          : clone_table(sharing, &complete);
+            code = destination_choose(sharing);
+            code = code != CLI_EXIT_DONE    ? code
+                   : clone_is_folder(clone) ? clone_folder(clone, &complete)
+                                            : clone_table(sharing, &complete);
+            clone_undo_join(clone, code);
         }
         if (code == CLI_EXIT_DONE && complete) {
             code = clone_conclude(sharing, clone_is_folder(clone) ? &clone->folder : NULL);
