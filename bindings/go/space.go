@@ -96,19 +96,37 @@ func (s *Space) WaitSynced(ctx context.Context) error {
 	return poll(ctx, s.node.do, func(c *raw.Call) { c.SpaceWaitSynced(s.handle, waitSliceMs) })
 }
 
-// Wait waits until a version is durable on this node and on a number of peers.
+// Wait waits until a version is durable on this node and on a number of peers, including the files
+// that those want from this node.
 func (s *Space) Wait(ctx context.Context, v Version, peers uint32) error {
-	return poll(ctx, s.node.do, func(c *raw.Call) {
-		c.Wait(s.handle, v.token(c), peers, waitSliceMs)
+	err := poll(ctx, s.node.do, func(c *raw.Call) {
+		c.WaitChanges(s.handle, v.token(c), peers, nil, waitSliceMs)
 	})
+	if err != nil || peers == 0 {
+		return err
+	}
+	return s.waitSent(ctx, v, peers)
 }
 
-// WaitPeer waits until a version is durable on this node and on one directly connected peer.
+// WaitPeer waits until a version is durable on this node and on one directly connected peer, and
+// another node keeps its files.
 func (s *Space) WaitPeer(ctx context.Context, v Version, peer NodeID) error {
-	return poll(ctx, s.node.do, func(c *raw.Call) {
+	err := poll(ctx, s.node.do, func(c *raw.Call) {
 		var id [raw.NODE_ID_BYTES]byte
 		c.HexParse(c.CString(string(peer)), &id[0], len(id))
-		c.WaitPeer(s.handle, v.token(c), &id[0], waitSliceMs)
+		c.WaitChanges(s.handle, v.token(c), 1, &id[0], waitSliceMs)
+	})
+	if err != nil || peer == s.node.ID() {
+		return err
+	}
+	return s.waitSent(ctx, v, 1)
+}
+
+// waitSent is not polled, because each call would begin with the first file.
+func (s *Space) waitSent(ctx context.Context, v Version, peers uint32) error {
+	return s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
+		options.StallMs = math.MaxUint64
+		c.ContentWaitSent(s.handle, v.token(c), peers, options)
 	})
 }
 
@@ -119,7 +137,8 @@ func (s *Space) WaitAgreed(ctx context.Context, v Version, peers uint32) error {
 	})
 }
 
-// WaitFiles is like [Space.Wait], but also waits for the bytes of the version's files.
+// WaitFiles is like [Space.Wait], but also waits for this node's downloads, and counts only peers
+// that keep all files.
 func (s *Space) WaitFiles(ctx context.Context, v Version, peers uint32) error {
 	err := s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
 		options.StallMs = math.MaxUint64

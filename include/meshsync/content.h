@@ -359,8 +359,8 @@ meshsync_content_wait(meshsync_space *space, const meshsync_token *token, uint32
                       const meshsync_content_options *options, meshsync_error *error);
 
 /**
- * Complete a meshsync_wait() for @p k peers: wait until k other nodes also keep each file of the
- * version that this node has. A connected peer whose rules select only some files counts once it
+ * Wait until @p k other nodes keep each file of a version that this node has. This is the last step
+ * of meshsync_wait(). A connected peer whose rules select only some files counts once it
  * asks for none. Unlike meshsync_content_wait(), this waits for no download.
  *
  * @param[in] token  The version, or NULL for this node's current state.

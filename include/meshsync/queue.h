@@ -95,7 +95,7 @@ meshsync_txn_commit_queued(meshsync_txn *txn, const meshsync_commit_options *opt
                            meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
 /**
- * The non-blocking form of meshsync_wait(). The queue delivers the result as one
+ * The non-blocking form of meshsync_wait_changes(). The queue delivers the result as one
  * MESHSYNC_EVENT_REACHED.
  *
  * @param[in] queue   Any queue of the same node.
@@ -115,7 +115,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_queued(
     meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
 /**
- * The non-blocking form of meshsync_wait_peer(). The other parameters and the results are the same
+ * The same for one peer, as in meshsync_wait_peer(). The other parameters and the results are the same
  * as for meshsync_wait_queued().
  *
  * @param[in] peer  The peer's node id. Used only during the call.

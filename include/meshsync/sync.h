@@ -464,8 +464,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
 
 /**
  * Wait until this node has stored a version durably. If @p k is 1 or more, also wait until each
- * change of the version is stored durably on k peers. The bytes of files travel separately; see
- * meshsync_content_wait_sent().
+ * change of the version is stored durably on k peers, and they keep the files that this node has
+ * for them, as in meshsync_content_wait_sent(). A timeout of 0 checks only the changes.
  *
  * @param[in] token       The version to wait for. NULL or an empty token selects the current
  *                        version.
@@ -490,6 +490,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *sp
  *
  * Only an acknowledgement from the peer itself counts, so the peer needs a direct session with this
  * node. Its last acknowledgement stays valid after the session ends, until this node is closed.
+ * Unless the timeout is 0, some other node must also keep the version's files.
  *
  * @param[in] token       The version to wait for. NULL or an empty token selects the current
  *                        version.
@@ -509,6 +510,18 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *sp
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_peer(
     meshsync_space *space, const meshsync_token *token, const uint8_t peer[MESHSYNC_NODE_ID_BYTES],
     uint64_t timeout_ms, meshsync_error *error);
+
+/**
+ * Like meshsync_wait(), but without the bytes of files, which may exist only on this node after it.
+ *
+ * @param[in] peer  NULL, or the one peer to wait for, as in meshsync_wait_peer(). @p k is then 1.
+ *
+ * @threads As for meshsync_wait().
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_wait_changes(meshsync_space *space, const meshsync_token *token, uint32_t k,
+                      const uint8_t *peer, uint64_t timeout_ms, meshsync_error *error);
 
 /**
  * Wait until this node has a version and @p k peers have confirmed its content. A peer confirms the

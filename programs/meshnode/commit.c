@@ -111,9 +111,10 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
         const uint64_t now_ms = monotonic_ms();
         uint64_t left_ms = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 0;
         uint64_t slice_ms = left_ms < WAIT_SLICE_MS ? left_ms : WAIT_SLICE_MS;
-        meshsync_status status = cli_given(&ctx->args, CLI_OPT_AGREED)
-                                     ? meshsync_wait_agreed(space, token, peers, slice_ms, error)
-                                     : meshsync_wait(space, token, peers, slice_ms, error);
+        meshsync_status status =
+            cli_given(&ctx->args, CLI_OPT_AGREED)
+                ? meshsync_wait_agreed(space, token, peers, slice_ms, error)
+                : meshsync_wait_changes(space, token, peers, NULL, slice_ms, error);
         if (status != MESHSYNC_E_TIMEOUT || left_ms <= WAIT_SLICE_MS) {
             return status;
         }

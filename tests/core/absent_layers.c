@@ -76,6 +76,13 @@ static void errand(meshsync_space *space, enum msy_storage_errand why)
     (void)space, (void)why;
 }
 
+static meshsync_status await_sent(meshsync_space *space, const meshsync_token *token, uint32_t k,
+                                  const meshsync_content_options *options, meshsync_error *error)
+{
+    (void)space, (void)token, (void)k, (void)options, (void)error;
+    return MESHSYNC_OK;
+}
+
 static void connected(meshsync_node *node)
 {
     (void)node;
@@ -98,4 +105,4 @@ const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks;
-const struct msy_only_copy_hooks msy_only_copy_hooks;
+const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};

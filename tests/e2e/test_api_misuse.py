@@ -47,6 +47,7 @@ put:token bytes_of:text
 value_string:text value_bytes:data value_json:text value_msgpack:data
 space_verify_watched:progress add:token delete:token put_field:token set_add:token set_remove:token
 wait_queued:token wait_peer:token wait_peer_queued:token wait_agreed:token
+wait_changes:token wait_changes:peer
 collection_ensure:merge_name txn_commit_queued:options transact:options transact:token
 txn_retry:message error_reason:error
 space_create_with:plan space_create_with:key access_recover:instead

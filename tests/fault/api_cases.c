@@ -730,6 +730,9 @@ static meshsync_status case_wait_peer(struct api_world *world)
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     meshsync_status status = meshsync_node_id(world->nodes[1], id);
+    status = status == MESHSYNC_OK ? meshsync_wait_changes(world->spaces[0], NULL, 1, id,
+                                                           world->patience_ms, &world->error)
+                                   : status;
     return status == MESHSYNC_OK
                ? meshsync_wait_peer(world->spaces[0], NULL, id, world->patience_ms, &world->error)
                : status;
@@ -935,7 +938,7 @@ const struct api_case api_cases[] = {
     {"meshsync_space_peer_at", case_space_peer_at},
     {"meshsync_member_at", case_member_at},
     /* This wait comes first, so that the peer catches up before each failure would restart it. */
-    {"meshsync_wait_peer", case_wait_peer},
+    {"meshsync_wait_peer meshsync_wait_changes", case_wait_peer},
     {"meshsync_wait", case_sync},
     {"meshsync_wait_agreed", case_wait_agreed},
     {"meshsync_wait_queued", case_wait_queued},

@@ -244,7 +244,7 @@ static PyObject *space_wait(struct core_space *self, PyObject *args)
     if (status == MESHSYNC_OK) {
         PyThreadState *state = core_release_gil(self->node);
         status = agreed ? meshsync_wait_agreed(self->handle, &token, peers, wait_ms, &error)
-                        : meshsync_wait(self->handle, &token, peers, wait_ms, &error);
+                        : meshsync_wait_changes(self->handle, &token, peers, NULL, wait_ms, &error);
         core_acquire_gil(self->node, state);
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {

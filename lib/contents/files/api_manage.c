@@ -211,7 +211,7 @@ static meshsync_status wait_version(struct msy_content_call *call, const meshsyn
     meshsync_status status = meshsync_wait(handle, token, k, 0, &call->error);
     while (status == MESHSYNC_E_TIMEOUT &&
            (status = msy_content_call_waited(call, &state)) == MESHSYNC_OK) {
-        status = meshsync_wait(handle, token, k, MSY_FILES_SLICE_MS, &call->error);
+        status = meshsync_wait_changes(handle, token, k, NULL, MSY_FILES_SLICE_MS, &call->error);
         status = status == MESHSYNC_E_TIMEOUT && k > 1 ? wait_behind_hubs(call, token, k) : status;
     }
     return status;

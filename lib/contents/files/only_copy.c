@@ -106,6 +106,7 @@ static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout
 
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.is_folder = sole_is_folder,
                                                         .await_files = sole_await_files,
+                                                        .await_sent = meshsync_content_wait_sent,
                                                         .check_synced = sole_check_synced};
 
 meshsync_status meshsync_content_wait_sent(meshsync_space *space, const meshsync_token *token,

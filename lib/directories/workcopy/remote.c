@@ -353,7 +353,8 @@ static meshsync_status remote_await_changes(struct msy_wc_call *call)
            !msy_wc_is_late(call, &deadline)) {
         status = msy_wc_tick(call);
         if (status == MESHSYNC_OK) {
-            status = meshsync_wait(call->space, NULL, 1, REMOTE_SLICE_MS, call->error);
+            status =
+                meshsync_wait_changes(call->space, NULL, 1, NULL, REMOTE_SLICE_MS, call->error);
         }
     }
     return status;

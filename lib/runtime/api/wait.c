@@ -6,6 +6,7 @@
 
 #include "api/check_arguments.h"
 #include "base/buf.h"
+#include "node/only_copy.h"
 #include "node/portable_version.h"
 #include "state/version_name.h"
 #include "system/clock.h"
@@ -43,20 +44,49 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
 }
 
+/* A program may exit after this wait, which must not leave it with the only copy of a file. */
+static meshsync_status sync_wait_whole(meshsync_space *space, const meshsync_token *token,
+                                       struct msy_wait wait, uint64_t timeout_ms,
+                                       meshsync_error *error)
+{
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    const meshsync_status status = sync_wait(space, token, wait, timeout_ms, error);
+    if (status != MESHSYNC_OK || wait.k == 0 || timeout_ms == 0 ||
+        (wait.peer != NULL && meshsync_node_id(meshsync_space_node(space), self) == MESHSYNC_OK &&
+         memcmp(wait.peer, self, sizeof self) == 0)) {
+        return status;
+    }
+    const uint64_t now_ms = msy_clock_mono_ms();
+    const uint64_t left_ms = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 1;
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .timeout_ms = deadline.stall_ms == 0 ? left_ms : 0,
+                                              .stall_ms = deadline.stall_ms};
+    return msy_only_copy_hooks.await_sent(space, token != NULL && token->len > 0 ? token : NULL,
+                                          wait.k, &options, error);
+}
+
 meshsync_status meshsync_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,
                               uint64_t timeout_ms, meshsync_error *error)
 {
-    return sync_wait(space, token, (struct msy_wait){.k = k}, timeout_ms, error);
+    return sync_wait_whole(space, token, (struct msy_wait){.k = k}, timeout_ms, error);
 }
 
 meshsync_status meshsync_wait_peer(meshsync_space *space, const meshsync_token *token,
                                    const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint64_t timeout_ms,
                                    meshsync_error *error)
 {
-    meshsync_status status = msy_check_given(peer, "peer", error);
-    return status == MESHSYNC_OK
-               ? sync_wait(space, token, (struct msy_wait){.k = 1, .peer = peer}, timeout_ms, error)
-               : status;
+    const struct msy_wait wait = {.k = 1, .peer = peer};
+    const meshsync_status status = msy_check_given(peer, "peer", error);
+    return status == MESHSYNC_OK ? sync_wait_whole(space, token, wait, timeout_ms, error) : status;
+}
+
+meshsync_status meshsync_wait_changes(meshsync_space *space, const meshsync_token *token,
+                                      uint32_t k, const uint8_t *peer, uint64_t timeout_ms,
+                                      meshsync_error *error)
+{
+    const struct msy_wait wait = {.k = peer != NULL ? 1 : k, .peer = peer};
+    return sync_wait(space, token, wait, timeout_ms, error);
 }
 
 meshsync_status meshsync_wait_agreed(meshsync_space *space, const meshsync_token *token, uint32_t k,

@@ -305,7 +305,7 @@ static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *spa
     } else if (meshsync_contact_list(space, space_note_session, &met, NULL) == MESHSYNC_OK && met &&
                meshsync_node_meter(ctx->node, MESHSYNC_METERED_NOTES, NULL) == MESHSYNC_OK &&
                meshsync_node_start(ctx->node, NULL) == MESHSYNC_OK &&
-               meshsync_wait(space, NULL, 1, CONNECT_MS, NULL) == MESHSYNC_OK) {
+               meshsync_wait_changes(space, NULL, 1, NULL, CONNECT_MS, NULL) == MESHSYNC_OK) {
         /* The metered node has sent no change, so the peer already had them all. */
         (void)!meshsync_node_meter(ctx->node, MESHSYNC_METERED_NOT, NULL);
     }

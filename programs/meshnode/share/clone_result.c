@@ -24,8 +24,9 @@ static int clone_upload(struct sharing *sharing, bool has_files)
     const uint64_t begin_ms = monotonic_ms();
     meshsync_status status = meshsync_space_version(space, &token, &sharing->error);
     for (bool waits = status == MESHSYNC_OK; waits;) {
-        status = relayed ? meshsync_space_relay_wait(space, SHARING_CONNECT_MS, &sharing->error)
-                         : meshsync_wait(space, &token, 1, WAIT_SLICE_MS, &sharing->error);
+        status =
+            relayed ? meshsync_space_relay_wait(space, SHARING_CONNECT_MS, &sharing->error)
+                    : meshsync_wait_changes(space, &token, 1, NULL, WAIT_SLICE_MS, &sharing->error);
         waits = status == MESHSYNC_E_TIMEOUT && io_alive(&sharing->ctx->io) &&
                 !progress_is_late(progress, begin_ms);
     }
