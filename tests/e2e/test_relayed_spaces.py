@@ -233,7 +233,7 @@ def revoking_when_full(scene, checks):
     sync(a)
     do(a, "put", "s", "c", "large", "--file", scene.place.write("large", os.urandom(1_500_000)))
     for words in ("access", "revoke", "s", id_of(c)), ("sync",):
-        failed = a.run(*words)
+        failed = a.run(*words, seconds=SECONDS)
         checks.that(failed.code and "revocation is undelivered" in failed.err, words[0], failed)
     do(b, "put", "s", "c", "k", "v")
     sync(b)

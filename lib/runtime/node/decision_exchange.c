@@ -7,7 +7,6 @@
 #include "node/catch_up.h"
 #include "node/courier_hooks.h"
 #include "node/node.h"
-#include "node/node_stats.h"
 #include "node/node_status.h"
 #include "node/other_members.h"
 #include "node/sync_round.h"
@@ -342,18 +341,16 @@ static meshsync_status exchange_send(struct exchange *at, meshsync_error *error)
 /* Files that are still on their way, or for which the mailbox is too small, do not count. */
 static meshsync_status exchange_await_relay(meshsync_space *space, meshsync_error *error)
 {
-    struct msy_deadline deadline =
-        msy_deadline_of(msy_clock_mono_ms(), MESHSYNC_WHILE_MOVING + EXCHANGE_STALL_MS);
+    static const uint64_t waits_ms[] = {EXCHANGE_DIAL_MS,
+                                        MESHSYNC_WHILE_MOVING + EXCHANGE_STALL_MS};
     meshsync_space_relay relay = {.size = sizeof relay};
     meshsync_status status = msy_node_may_block(space->node, true, error);
-    for (bool waits = status == MESHSYNC_OK; waits;) {
-        status = msy_courier_hooks.wait(space, EXCHANGE_DIAL_MS, error);
+    for (size_t i = 0; i < 2 && status == (i == 0 ? MESHSYNC_OK : MESHSYNC_E_TIMEOUT); i++) {
+        status = msy_courier_hooks.wait(space, waits_ms[i], error);
         if (status == MESHSYNC_E_TIMEOUT &&
             msy_courier_hooks.describe(space, &relay) == MESHSYNC_OK && relay.unsent_changes == 0) {
             return MESHSYNC_OK;
         }
-        waits = status == MESHSYNC_E_TIMEOUT &&
-                !msy_node_is_late(space->node, space->number, &deadline);
     }
     return status;
 }
