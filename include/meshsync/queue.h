@@ -115,8 +115,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_queued(
     meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
 /**
- * The same for one peer, as in meshsync_wait_peer(). The other parameters and the results are the same
- * as for meshsync_wait_queued().
+ * The same for one peer, as in meshsync_wait_peer(). The other parameters and the results are the
+ * same as for meshsync_wait_queued().
  *
  * @param[in] peer  The peer's node id. Used only during the call.
  *

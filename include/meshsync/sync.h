@@ -430,8 +430,8 @@ typedef struct meshsync_sync_report {
  * @retval MESHSYNC_E_BUSY         Another call is running a round. A timed round gives way.
  * @retval MESHSYNC_E_CLOCK        A wrong clock holds back the changes that were exchanged with
  *     each peer. If that affects only some peers, the sync is incomplete. Since 0.5.
- * @retval MESHSYNC_E_REFUSED      The device was revoked, or its ticket is closed, in all its spaces.
- *     Or no peer was reached, and a relay refuses the device or ticket.
+ * @retval MESHSYNC_E_REFUSED      The device was revoked, or its ticket is closed, in all its
+ *     spaces. Or no peer was reached, and a relay refuses the device or ticket.
  * @retval MESHSYNC_E_TIMEOUT      No peer was reached (MESHSYNC_REASON_NO_PEER), or the sync is
  *     incomplete (MESHSYNC_REASON_SYNC_INCOMPLETE), in which case the report is written too. That
  *     includes a space that has other members, but has reached no peer, relay or storage.

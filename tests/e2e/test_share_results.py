@@ -218,7 +218,8 @@ def refusals_leave_nothing(checks, a, b, _):
 
 
 def test(checks):
-    for case in (single_file, table, links, folder, lacking_file, python_sharer, refusals_leave_nothing):
+    for case in (single_file, table, links, folder, lacking_file, python_sharer,
+                 refusals_leave_nothing):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("results") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))

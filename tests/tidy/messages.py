@@ -19,7 +19,7 @@ ALLOWED = {
     "lib/runtime/api/transact.c": (2, "meshsync_txn_retry() receives nothing but a message"),
     "programs/meshnode/connect/source_pause.c": (1, "finds a collection's name, not a word"),
     "programs/meshnode/files/folder.c": (1, "the detail of an old version is its path"),
-    "programs/meshnode/share/source.c": (2, "this notice is a stored record, with a fixed format"),
+    "lib/directories/sharer/source.c": (2, "this notice is a stored record, with a fixed format"),
     "programs/meshnode/sql/statement.c": (1, "SQLite names a missing table only in its message"),
     "programs/meshnode/sql/hints.c": (5, "adds a hint to a message of SQLite"),
     "programs/drivers/kafka/connection.c": (1, "adds a hint to a log line of librdkafka"),

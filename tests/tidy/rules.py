@@ -73,7 +73,7 @@ MAY_INCLUDE = {
             "ipc/server.h", "node/keep_lineage.h", "net/proxy.h", "bucket/bucket.h",
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
             "node/report_record.h", "node/storage_hooks.h", "node/table_hooks.h",
-            "wire/value_content.h",
+            "wire/value_content.h", "node/decision_exchange.h",
             "state/feed_resume.h", "state/cache_facts.h", "state/read_set.h", "node/only_copy.h"),
     "content": TOOLS,
     "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "store/resident.h",

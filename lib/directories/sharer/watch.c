@@ -50,6 +50,7 @@ struct watcher {
     bool is_ready;
     /* These are too large for the stack. */
     meshsync_folder_info folder;
+    meshsync_content_info content;
     struct msy_shared_file file, now;
     meshsync_error error;
 };
@@ -150,7 +151,7 @@ static bool watcher_is_closed(const char *path)
 static bool watcher_must_read(struct watcher *watcher, bool has_changed)
 {
     const meshsync_bytes key = meshsync_bytes_of(watcher->name);
-    meshsync_content_info info = {.size = sizeof info};
+    meshsync_content_info *info = &watcher->content;
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
     if (strcmp(watcher->format, "file") != 0 || !(has_changed || watcher->answer.is_due)) {
@@ -160,8 +161,8 @@ static bool watcher_must_read(struct watcher *watcher, bool has_changed)
                       meshsync_get(snapshot, watcher->collection, &(meshsync_path){&key, 1}, &entry,
                                    NULL) == MESHSYNC_OK &&
                       (has_changed || (meshsync_content_get_info(watcher->space, &entry.value, NULL,
-                                                                 &info, NULL) == MESHSYNC_OK &&
-                                       info.complete == 0));
+                                                                 info, NULL) == MESHSYNC_OK &&
+                                       info->complete == 0));
     meshsync_snapshot_close(snapshot);
     return must;
 }
@@ -385,6 +386,7 @@ static void sharer_add(struct msy_sharer *sharer, meshsync_space *space)
     }
     watcher->sharer = sharer;
     watcher->space = space;
+    watcher->content.size = sizeof watcher->content;
     watcher->folder.size = sizeof watcher->folder;
     watcher->next = sharer->first;
     if (msy_thread_start(&watcher->thread, "meshsync-share", false, watcher_run, watcher, NULL) ==

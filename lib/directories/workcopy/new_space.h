@@ -6,6 +6,8 @@
 #ifndef MSY_WORKCOPY_NEW_SPACE_H
 #define MSY_WORKCOPY_NEW_SPACE_H
 
+#include <stdbool.h>
+
 #include <meshsync/meshsync.h>
 
 struct msy_wc_new_space {

@@ -50,11 +50,11 @@ static meshsync_status sync_wait_whole(meshsync_space *space, const meshsync_tok
                                        meshsync_error *error)
 {
     const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
-    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    meshsync_space *own = NULL;
     const meshsync_status status = sync_wait(space, token, wait, timeout_ms, error);
     if (status != MESHSYNC_OK || wait.k == 0 || timeout_ms == 0 ||
-        (wait.peer != NULL && meshsync_node_id(meshsync_space_node(space), self) == MESHSYNC_OK &&
-         memcmp(wait.peer, self, sizeof self) == 0)) {
+        (wait.peer != NULL && msy_check_space(space, &own, NULL) == MESHSYNC_OK &&
+         memcmp(wait.peer, own->node->id, sizeof own->node->id) == 0)) {
         return status;
     }
     const uint64_t now_ms = msy_clock_mono_ms();

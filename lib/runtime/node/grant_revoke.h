@@ -13,7 +13,8 @@
 #include "node/common.h"
 
 /* Sets a device's rights. If the device loses its invite right, the devices that joined with its
- * tickets keep their current rights. Sets *takes if the grant takes rights away, or repeats one that may have. */
+ * tickets keep their current rights. Sets *takes if the grant takes rights away, or repeats one
+ * that may have. */
 meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *grant, bool *takes,
                                  meshsync_error *error);
 /* Makes a new device a read key. */
