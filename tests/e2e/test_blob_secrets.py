@@ -78,7 +78,7 @@ def during_an_upload(scene, checks):
         assert a.start(listen=())
         put(scene, a, "first", os.urandom(999))
         assert reached.wait(SECONDS)
-        do(a, "access", "revoke", "s", device)
+        do(a, "access", "revoke", "s", device, "--offline")  # The relay is held up.
         part = part_of(a, "next", put(scene, a, "next", os.urandom(999)))
         resume.set()
         do(a, "wait", "s", "--relay")

@@ -37,7 +37,7 @@ def play(world: World, events: list[str]) -> None:
         world.sync(world.devices if number == ROUNDS else [world.pick()])
     if signer and signer in world.revoked:
         # It may have sealed its excluded changes, and only --stolen voids such a snapshot.
-        world.founder.cli(f"access revoke lab {signer.id} --stolen")
+        world.founder.cli(f"access revoke lab {signer.id} --stolen --offline")
         world.sync(world.devices)
     if world.revoked:
         return_of_the_revoked(world)
