@@ -169,8 +169,8 @@ static void test_those_that_a_removed_device_let_in(void **state)
     API_OK(meshsync_access_revoke(world.spaces[0], world.ids[2], MESHSYNC_REVOKE_DEVICE, &error));
     assert_int_equal(rights(0, 2), 0);
     assert_int_equal(rights(0, 3), ALL);
-    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_access_revoke(world.spaces[0], world.ids[2],
-                                                           MESHSYNC_REVOKE_DEVICE, &error));
+    /* A repetition only delivers, so the next test counts no removal for it. */
+    API_OK(meshsync_access_revoke(world.spaces[0], world.ids[2], MESHSYNC_REVOKE_DEVICE, &error));
     API_OK(grant(0, 2, MESHSYNC_ROLE_MEMBER, 0, &error));
     assert_int_equal(rights(0, 2), ALL);
     API_OK(meshsync_access_revoke(world.spaces[0], world.ids[2], MESHSYNC_REVOKE_INVITED, &error));
@@ -214,8 +214,9 @@ static void test_a_new_device_takes_the_place_of_an_old_one(void **state)
     API_OK(meshsync_access_replace(world.spaces[0], world.ids[1], world.ids[3], &error));
     assert_int_equal(rights(0, 1), 0);
     assert_int_equal(rights(0, 3), MESHSYNC_ROLE_WRITER);
+    API_OK(meshsync_access_replace(world.spaces[0], world.ids[1], world.ids[3], &error));
     API_FAILS(MESHSYNC_E_NOT_FOUND,
-              meshsync_access_replace(world.spaces[0], world.ids[1], world.ids[3], &error));
+              meshsync_access_replace(world.spaces[0], world.ids[1], world.ids[2], &error));
     API_FAILS(MESHSYNC_E_INVALID,
               meshsync_access_replace(world.spaces[0], world.ids[3], world.ids[3], &error));
     API_OK(grant(0, 1, MESHSYNC_ROLE_MEMBER, 0, &error));
