@@ -128,7 +128,7 @@ def test_readers_do_not_displace_an_older_writer(ticket):
     with offline("office") as space:
         space.node.apply_bundle("jobs")
         for job in sorted(space.access(), key=lambda member: member.joined)[100:104]:
-            space.grant(job, "reader")
+            space.grant(job, "reader", offline=True)
     write("office")
     visit("office")
     assert "office" in visit("laptop")
@@ -137,7 +137,7 @@ def test_readers_do_not_displace_an_older_writer(ticket):
 def test_a_revoked_device_is_not_recalled(ticket):
     hear_of_jobs("office")
     with offline("office") as space, offline("laptop") as lost:
-        space.revoke(lost.node.id)
+        space.revoke(lost.node.id, offline=True)
     before = stored()
     assert is_kept_waiting("laptop", "revoked")
     assert stored() == before
