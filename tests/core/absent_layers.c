@@ -7,6 +7,7 @@
 #include "node/only_copy.h"
 #include "node/relay_hooks.h"
 #include "node/services.h"
+#include "node/sharer_hooks.h"
 #include "node/storage_hooks.h"
 #include "node/table_hooks.h"
 
@@ -75,8 +76,20 @@ static void errand(meshsync_space *space, enum msy_storage_errand why)
     (void)space, (void)why;
 }
 
+static meshsync_status await_sent(meshsync_space *space, const meshsync_token *token, uint32_t k,
+                                  const meshsync_content_options *options, meshsync_error *error)
+{
+    (void)space, (void)token, (void)k, (void)options, (void)error;
+    return MESHSYNC_OK;
+}
+
+static void connected(meshsync_node *node)
+{
+    (void)node;
+}
+
 const struct msy_service msy_files_service, msy_courier_service, msy_storage_service,
-    msy_relay_service;
+    msy_relay_service, msy_sharer_service;
 
 /* A hook that is left out belongs to a call that mesh_node does not make. */
 const struct msy_files_hooks msy_files_hooks = {.health = healthy,
@@ -84,6 +97,7 @@ const struct msy_files_hooks msy_files_hooks = {.health = healthy,
                                                 .link = content_link,
                                                 .add_usage = add_usage,
                                                 .commit_end = commit_end};
+const struct msy_sharer_hooks msy_sharer_hooks = {.connected = connected};
 const struct msy_conversion_hooks msy_conversion_hooks = {.settle = settle};
 const struct msy_courier_hooks msy_courier_hooks = {
     .changed = changed, .describe = describe, .invite = invite};
@@ -91,4 +105,4 @@ const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks;
-const struct msy_only_copy_hooks msy_only_copy_hooks;
+const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};

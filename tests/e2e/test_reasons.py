@@ -18,7 +18,7 @@ REWORDED = {b"elsewhere": b"by a peer", b"erased data": b"wiped stuff",
 
 
 def because(checks, answer, reason):
-    error = json.loads(answer.err.splitlines()[-1])["error"] if answer.code else {}
+    error = answer.error()
     checks.that(error.get("reason") == f"MESHSYNC_REASON_{reason}", reason, answer)
     return error.get("message", "")
 

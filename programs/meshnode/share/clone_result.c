@@ -24,8 +24,9 @@ static int clone_upload(struct sharing *sharing, bool has_files)
     const uint64_t begin_ms = monotonic_ms();
     meshsync_status status = meshsync_space_version(space, &token, &sharing->error);
     for (bool waits = status == MESHSYNC_OK; waits;) {
-        status = relayed ? meshsync_space_relay_wait(space, SHARING_CONNECT_MS, &sharing->error)
-                         : meshsync_wait(space, &token, 1, WAIT_SLICE_MS, &sharing->error);
+        status =
+            relayed ? meshsync_space_relay_wait(space, SHARING_CONNECT_MS, &sharing->error)
+                    : meshsync_wait_changes(space, &token, 1, NULL, WAIT_SLICE_MS, &sharing->error);
         waits = status == MESHSYNC_E_TIMEOUT && io_alive(&sharing->ctx->io) &&
                 !progress_is_late(progress, begin_ms);
     }
@@ -83,7 +84,7 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
     for (uint32_t i = 0; folder != NULL && meshsync_folder_stall_at(ctx->space, folder->collection,
                                                                     i, &stall, NULL) == MESHSYNC_OK;
          i++) {
-        if (sharing_is_sharer(ctx->space, stall.device, sizeof stall.device)) {
+        if (msy_source_is_sharer(ctx->space, stall.device, sizeof stall.device)) {
             return cli_fail(ctx, MESHSYNC_E_STATE, "the copy differs from the shared folder: %s",
                             stall.message);
         }
