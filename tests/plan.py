@@ -168,6 +168,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_find_random", "python/test_text_merges", "python/test_text_conflicts",
+        "python/test_text_schedules",
         "python/test_versions_model", "python/test_push_cases",
         "e2e/test_late_rights", "e2e/test_released_stores", "e2e/test_session_refusals",
         "e2e/test_pinned_tags", "e2e/test_streams", "e2e/test_times", "fault/test_shrink",
@@ -565,6 +566,7 @@ def compatibility():
             *(with_release("older_peers", release) for release in without(RELEASES, [BRIDGE])),
             *(with_release("upgraded_store", release, goals=["python"]) for release in RELEASES),
             *(with_release(name, BRIDGE) for name in ("mixed_mesh", "rolling_upgrade")),
+            with_release("kept_text", "0.5"),
             with_release("older_clients", BRIDGE, goals=["python"]),
             *(with_release(f"{name}_with_release", release)
               for name, releases in WITH_RELEASES.items() for release in releases.split()),

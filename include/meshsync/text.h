@@ -43,13 +43,13 @@ typedef struct meshsync_list {
 
 /** A copy of a text, which the library allocates. */
 typedef struct meshsync_text {
-    const char *text;    /**< Zero-terminated UTF-8. */
+    const char *text;    /**< Zero-terminated UTF-8, with one side's words in each conflict. */
     size_t len;          /**< Length in bytes. The text may itself contain zeros. */
     const char *version; /**< The base for meshsync_txn_text_write(). NULL if the snapshot shows an
                               earlier version or uncommitted edits of this text. */
     uint64_t items;      /**< Number of stored words, or 0 if the text does not exist. */
     const meshsync_bytes *conflicts;    /**< The parts of `text` in which concurrent edits conflict.
-                                          Since 0.4. */
+                                          A part may be empty. Since 0.4. */
     size_t conflicts_count;             /**< Their number. Since 0.4. */
     const meshsync_bytes *alternatives; /**< With conflicts, the whole text once for each side:
                                              with its words in the conflicting passages, and all
@@ -63,7 +63,11 @@ typedef struct meshsync_text {
  * Replace a range of a list with other values. A key that does not exist is an empty list. The time
  * grows with the distance of the range from the end that its index counts from.
  *
- * The range {0, MESHSYNC_LIST_ALL} replaces whatever the key holds at commit, however long it is.
+ * A value that equals a removed item is that item, and moves. Concurrent sorts and moves therefore
+ * never copy an item, or restore a removed one. While a list has moved items, all calls except an
+ * append read all of it.
+ *
+ * The range {0, MESHSYNC_LIST_ALL} replaces the whole list, however long it is.
  *
  * @param[in] remove  The items to remove. With a count of 0, the values go before its index.
  * @param[in] insert  The values to insert, which are copied.
@@ -107,7 +111,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_list_length(meshsync_sn
 
 /**
  * Write the words in which @p text differs from the text at @p base. Edits that were made since
- * that version are preserved. Writing the current text with its version accepts its conflicts.
+ * that version are preserved. A conflict lasts until a write changes its passage. Writing the text
+ * at @p base, or one of its alternatives, resolves all conflicts of that version.
  *
  * @param[in] base  The version that was edited, in a form that meshsync_snapshot_open_at() accepts,
  *                  or NULL for the text that the transaction reads now.
@@ -116,6 +121,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_list_length(meshsync_sn
  * @retval MESHSYNC_E_INVALID    The text is not UTF-8, or @p base is malformed.
  * @retval MESHSYNC_E_LIMIT      The text or key is too long, or the transaction is too full.
  * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded @p base.
+ * @retval MESHSYNC_E_CONFLICT   The edit would discard a conflict that arose after @p base.
  * @threads One at a time per transaction. Reads the whole text.
  * @since 0.3
  */
@@ -128,6 +134,10 @@ meshsync_txn_text_write(meshsync_txn *txn, const char *collection, meshsync_byte
  * meshsync_list_read() does.
  *
  * @param[out] text  Receives the text. Free it with meshsync_text_free().
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_CONFLICT  The text has a conflict, and the history lacks words of the side to
+ *                              show. meshsync_text_next_conflict() still returns it.
  * @threads One at a time per snapshot. Reads the store.
  * @since 0.3
  */

@@ -9,6 +9,7 @@ UPGRADE_SECTION = "From 0.5 to 0.6"
 BREAKS = {
     "operating:141": "New tickets expire after 24 hours",
     "relays:51": "`sync`, `storage sync` and `folder sync` exit with 1 if anything remains",
+    "text:83": "A conflicting passage of a text reads as one side's words",
     "upgrading:66": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
     "upgrading:67": "`migrate 0.3` and `migrate 0.4-rollback` fail.",
 }

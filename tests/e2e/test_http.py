@@ -451,13 +451,19 @@ def text_conflicts(checks, api):
     for side in sides:
         api.put(f"{url}?base={base}", side)
     (found,) = listed()
-    checks.equal((found["conflicts"], found["alternatives"]), (["20 100"], sides), "both versions")
+    checks.equal((found["conflicts"], found["alternatives"]), (["20"], sides), "both versions")
     checks.that(sides[1] in api.node.run("conflicts", "s").out, "the command shows them")
     checks.that("conflicting values" in api.node.run("doctor").out, "doctor counts the text")
     api.expect(415, "PUT", url, '"pay"', JSON)
+    emptied = api.node.run("text", "s", "prompts", "k", "--file", "/dev/null")
+    checks.that(emptied.code != 0 and "--mass" in emptied.err, "empty input is refused")
+    read = api.node.run("text", "s", "prompts", "k")
+    checks.equal((read.out, read.err), (sides[0], ""), "the text reads as one side")
     api.put(f"{url}?base={found['version']}", sides[0])
     checks.equal((listed(), api.node.run("text", "s", "prompts", "k").out), ([], sides[0]),
                  "the conflict is resolved")
+    api.node.run("text", "s", "prompts", "k", "--file", "/dev/null", "--mass")
+    checks.equal(api.node.run("text", "s", "prompts", "k").out, "", "--mass empties the text")
 
 
 def counts(checks, api):

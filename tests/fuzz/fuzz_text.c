@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes positions, the word diff, and edits of fields that a peer wrote. The input is two strings
- * with '|' between them, which serve as positions, texts and notes. */
+ * with '|' between them, which serve as positions, texts, notes and records of moves. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -113,6 +113,42 @@ static void check_notes(meshsync_txn *txn, const meshsync_bytes halves[2])
     check_write(txn, key, meshsync_bytes_of("a c\nnew\n\nb"));
 }
 
+/* Reverses a list to which a peer has added this record and mark. */
+static void check_order(meshsync_txn *txn, const meshsync_bytes halves[2])
+{
+    static const char *const names[] = {"!order-needs-0.6:000000000001abcdef01",
+                                        "~order-needs-0.6:000000000001abcdef01", "+9AAAAA9",
+                                        "+9AAAAAA", "+9AAAAAB"};
+    const meshsync_bytes key = meshsync_bytes_of("moved");
+    const meshsync_list_range all = {0, MESHSYNC_LIST_ALL}, end = {MESHSYNC_LIST_END, 0};
+    const meshsync_value values[] = {{.type = MESHSYNC_VALUE_BYTES, .bytes = halves[0]},
+                                     {.type = MESHSYNC_VALUE_BYTES, .bytes = halves[1]},
+                                     meshsync_value_int(3),
+                                     meshsync_value_int(2),
+                                     meshsync_value_int(1)};
+    const meshsync_value wanted[] = {values[4], values[3], values[2], meshsync_value_int(4)};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_list *list = NULL;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        const meshsync_bytes parts[] = {key, meshsync_bytes_of(names[i])};
+        must(meshsync_txn_put(txn, "texts", &(meshsync_path){parts, 2}, &values[i], NULL, NULL) ==
+             MESHSYNC_OK);
+    }
+    meshsync_status status =
+        meshsync_txn_list_splice(txn, "texts", key, end, (meshsync_list){wanted + 3, 1}, NULL);
+    must(status == MESHSYNC_OK || status == MESHSYNC_E_TYPE);
+    status = meshsync_txn_list_splice(txn, "texts", key, all, (meshsync_list){wanted, 4}, NULL);
+    if (status != MESHSYNC_E_TYPE) {
+        must(status == MESHSYNC_OK && meshsync_txn_snapshot(txn, &snapshot, NULL) == MESHSYNC_OK);
+        must(meshsync_list_read(snapshot, "texts", key, all, &list, NULL) == MESHSYNC_OK);
+        must(list->count == 4);
+        for (size_t i = 0; i < list->count; i++) {
+            must(list->values[i].integer == wanted[i].integer);
+        }
+        meshsync_list_free(list);
+    }
+}
+
 static void check_edits(const meshsync_bytes halves[2])
 {
     meshsync_space *space = place_get()->space;
@@ -132,6 +168,7 @@ static void check_edits(const meshsync_bytes halves[2])
     check_write(txn, meshsync_bytes_of("new"), halves[0]);
     check_write(txn, meshsync_bytes_of("new"), halves[1]);
     check_notes(txn, halves);
+    check_order(txn, halves);
     meshsync_txn_abort(txn);
 }
 

@@ -146,6 +146,56 @@ static PyObject *text_list_splice(PyObject *module, PyObject *args)
     return result;
 }
 
+/* Writes the stored values again, because a round trip through Python could change their bytes. */
+static meshsync_status text_reorder(struct text_call *call, meshsync_list_range range,
+                                    const size_t *order, meshsync_value *values, size_t count)
+{
+    meshsync_list *list = NULL;
+    meshsync_status status = meshsync_list_read(call->snapshot->handle, call->table->name,
+                                                call->key, range, &list, &call->error);
+    for (size_t i = 0; status == MESHSYNC_OK && i < count; i++) {
+        /* The splice refuses the invalid type. */
+        values[i] = order[i] < list->count ? list->values[order[i]] : (meshsync_value){.type = -1};
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_list_splice(call->snapshot->txn->handle, call->table->name, call->key,
+                                          range, (meshsync_list){values, count}, &call->error);
+    }
+    meshsync_list_free(list);
+    return status;
+}
+
+/* list_reorder(table, key, index, count, tuple of offsets in that range) */
+static PyObject *text_list_reorder(PyObject *module, PyObject *args)
+{
+    struct text_call call = {0};
+    long long index = 0;
+    unsigned long long length = 0;
+    PyObject *offsets = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!OLKO!", core.table, &call.table, &call.key_object, &index,
+                          &length, &PyTuple_Type, &offsets)) {
+        return NULL;
+    }
+    const size_t count = (size_t)PyTuple_Size(offsets);
+    size_t *order = PyMem_Calloc(count + 1, sizeof *order);
+    meshsync_value *values = PyMem_Calloc(count + 1, sizeof *values);
+    const bool allocated = order != NULL && values != NULL;
+    PyObject *result = allocated ? NULL : PyErr_NoMemory();
+    for (size_t i = 0; allocated && i < count && !PyErr_Occurred(); i++) {
+        order[i] = PyLong_AsSize_t(PyTuple_GetItem(offsets, (Py_ssize_t)i));
+    }
+    if (allocated && !PyErr_Occurred() && text_begin(&call, true) == 0) {
+        const uint64_t before = text_count_writes(&call);
+        const meshsync_status status =
+            text_reorder(&call, (meshsync_list_range){index, length}, order, values, count);
+        result = text_end_write(&call, status, before);
+    }
+    PyMem_Free(values);
+    PyMem_Free(order);
+    return result;
+}
+
 static PyObject *text_strings(const meshsync_bytes *strings, size_t count)
 {
     PyObject *list = PyList_New(0);
@@ -242,6 +292,7 @@ static PyObject *text_write(PyObject *module, PyObject *args)
 static PyMethodDef text_methods[] = {
     {"list_read", text_list_read, METH_VARARGS, NULL},
     {"list_length", text_list_length, METH_VARARGS, NULL},
+    {"list_reorder", text_list_reorder, METH_VARARGS, NULL},
     {"list_splice", text_list_splice, METH_VARARGS, NULL},
     {"text_read", text_read, METH_VARARGS, NULL},
     {"text_conflicts", text_conflicts, METH_VARARGS, NULL},

@@ -10,6 +10,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import functools
+import itertools
 import os
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -563,17 +564,9 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         """
         return Watch(self, None, None, since, flag("node_events", node_events))
 
-    def conflicts(self) -> Iterator[Contested]:
-        """Iterate over the keys that have unresolved concurrent values.
-
-        Overlapping edits of texts are listed by text_conflicts().
-        This warns if a collection of texts has any.
-        """
-        # Searching ordinary maps too would make this call as slow as a scan of them.
-        if count := sum(len(one.conflicts()) for one in self._as_texts() if one._starts_as_text()):
-            warn(f"conflicts() omits {counted(count, 'text')} with conflicting edits: "
-                 "call text_conflicts()")
-        return self._unnamed_snapshot().conflicts()
+    def conflicts(self) -> Iterator[Contested | TextConflict]:
+        """Iterate over the keys that have unresolved concurrent values, and then the texts."""
+        return itertools.chain(self._unnamed_snapshot().conflicts(), self.text_conflicts())
 
     def text_conflicts(self) -> list[TextConflict]:
         """Return the texts of all collections in which concurrent edits overlap."""

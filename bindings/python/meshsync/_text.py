@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMappin
 from typing import Any, NamedTuple, Self, SupportsIndex, TypeVar
 
 from . import _core
-from ._arguments import flag, warn
-from ._errors import Conflict, Invalid, Limit, WrongState, WrongType
+from ._arguments import flag
+from ._errors import Conflict, Invalid, Limit
 from ._escape import escaped
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
@@ -113,11 +113,13 @@ class List(MutableSequence[Any]):
 
     def _reorder(self, arrange: Callable[[list[Any]], Iterable[int]]) -> None:
         def edit() -> None:
-            items = self._read()
-            order = list(arrange(items))
-            if moved := [at for at, source in enumerate(order) if at != source]:
-                part = order[moved[0]:moved[-1] + 1]
-                self._splice(moved[0], len(part), (items[source] for source in part))
+            order = tuple(arrange(self._read()))
+            moved = [at for at, source in enumerate(order) if at != source]
+            if moved and len(order) <= _BATCH_ITEMS:
+                _core.list_reorder(self._lists, self._key, 0, _ALL, order)
+            elif moved:  # The order of all items might not fit in a record.
+                part = tuple(source - moved[0] for source in order[moved[0]:moved[-1] + 1])
+                _core.list_reorder(self._lists, self._key, moved[0], len(part), part)
         self._lists._edit(edit, reports=True)
 
     def __len__(self) -> int:
@@ -209,12 +211,28 @@ class List(MutableSequence[Any]):
         """Remove all items that this node has."""
         self._lists[self._key] = ()
 
+    def move(self, index: SupportsIndex, to: SupportsIndex) -> None:
+        """Move the item at `index`, so that it has the index `to`.
+
+        Unlike pop() and insert(), this never copies an item that another device moves or removes.
+        """
+        def edit() -> None:
+            indices = range(len(self))
+            try:
+                source, target = indices[index], indices[to]
+            except IndexError:
+                raise IndexError(f"list {self._key!r} has only {len(indices)} items") from None
+            last = abs(target - source)
+            order = (*range(1, last + 1), 0) if source < target else (last, *range(last))
+            _core.list_reorder(self._lists, self._key, min(source, target), last + 1, order)
+        self._lists._edit(edit, reports=True)
+
     def reverse(self) -> None:
-        """Reverse the list, by removing its items and inserting them again."""
+        """Reverse the list. Of concurrent sorts and reversals, the latest applies."""
         self._reorder(lambda items: reversed(range(len(items))))
 
     def sort(self, *, key: Callable[[Any], Any] | None = None, reverse: bool = False) -> None:
-        """Sort the list, by removing its items and inserting them again."""
+        """Sort the list. Of concurrent sorts and reversals, the latest applies."""
         descending = flag("reverse", reverse)
         self._reorder(lambda items: sorted(
             range(len(items)), reverse=descending,
@@ -284,8 +302,8 @@ class TextConflict:
     Attributes:
         table: The name of the collection.
         key: The key of the text.
-        text: The text as it reads, with the new words of all sides.
-        passages: The parts of `text` that conflict.
+        text: The text as it reads, with one side's words in each conflicting passage.
+        passages: The parts of `text` that conflict. One is empty if its side removed the words.
         values: The whole text once for each side, with all other edits merged.
         partial: True if `values` may lack removed words.
     """
@@ -303,13 +321,11 @@ class TextConflict:
         if self.partial and value in self.values and value.count(_GAP) > self.text.count(_GAP):
             raise Invalid(f"this version lacks compacted or erased words: replace each {_GAP}")
         texts = Texts._make(self._space, self.table, None)
-        texts.write(self.key, value, base=self._base)
-        text, version, _, passages = _core.text_read(texts, self.key)
-        if passages and (text == value or set(passages) <= set(self.passages)):
-            if version is None:
-                raise WrongState("this conflict takes two commits to resolve: call resolve() "
-                                 "outside the transaction")
-            texts.write(self.key, text, base=version)  # Accepts the unchanged passages.
+
+        def edit() -> None:
+            texts.write(self.key, value, base=self._base)
+            texts.write(self.key, self.text, base=self._base)  # Accepts the unchanged passages.
+        texts._edit(edit)
 
     def __repr__(self) -> str:
         return f"<meshsync conflict at {escaped(self.table)}[{self.key!r}]: {self.values!r}>"
@@ -318,24 +334,10 @@ class TextConflict:
 class Texts(_Sequences, MutableMapping[str, str]):
     """A mapping from keys to texts, in which concurrent edits are merged word by word."""
 
-    def _read(self, key: str | bytes) -> tuple[str, str | None, int]:
-        text, version, items, conflicts = _core.text_read(self, key)
-        if conflicts:
-            warn(f"concurrent edits of the text {key!r} in {self.name!r} conflict: correct the "
-                 f"passages that review({key!r}) lists, or resolve() an item of conflicts()")
-        return text, version, items
-
     def _base(self, version: str | None) -> str | None:
         if version is None and self._snapshot is not None:
             return self._snapshot.tag or self._snapshot.version
         return version
-
-    def _starts_as_text(self) -> bool:
-        try:
-            _core.text_read(self, next(iter(self)))
-        except (StopIteration, WrongType, Limit):
-            return False
-        return True
 
     def conflicts(self) -> list[TextConflict]:
         """Return the texts in which concurrent edits overlap, with the version of each side."""
@@ -347,7 +349,7 @@ class Texts(_Sequences, MutableMapping[str, str]):
 
     def read(self, key: str | bytes) -> Text:
         """Return a text with its version. A key that does not exist gives an empty text."""
-        text, version, _ = self._read(key)
+        text, version, _, _ = _core.text_read(self, key)
         return Text(text, self._base(version))
 
     def write(self, key: str | bytes, text: str, *, base: str | None = None) -> str | None:
@@ -369,7 +371,7 @@ class Texts(_Sequences, MutableMapping[str, str]):
 
     def get(self, key: Any, default: Any = None) -> Any:
         """Return the text at a key, or `default` if the key does not exist."""
-        text, _, items = self._read(key)
+        text, _, items, _ = _core.text_read(self, key)
         return text if items else default
 
     def __getitem__(self, key: str | bytes) -> str:

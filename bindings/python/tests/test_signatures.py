@@ -401,6 +401,7 @@ CALLS = {
     "Lists.watch": lambda w: dict(prefix="k", since=""),
     "Lists.pop": lambda w: dict(key="k", default=None),
     "Lists.setdefault": lambda w: dict(key="k", default=[1]),
+    "List.move": lambda w: dict(index=0, to=1),
     "List.append": lambda w: dict(value=1),
     "List.extend": lambda w: dict(values=[1]),
     "List.index": lambda w: dict(value=1, start=0, stop=2),

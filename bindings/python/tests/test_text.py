@@ -183,41 +183,110 @@ def test_threads_and_processes_of_one_device(tmp_path):
 
 def test_random_concurrent_splices(space, join, exchange):
     rng, sites, names = random.Random(3), [space, *join(2)], map(str, itertools.count())
-    alive = {"l": set(), "t": set()}
-
-    def read(site, kind):
-        return site.lists("l")["k"][:] if kind == "l" else site.texts("t").read("k").text.split()
-
+    alive = set()
     for _ in range(10):
         views = []
-        for site, kind in itertools.product(sites, "lt"):
+        for site in sites:
             for _ in range(3):
-                items = read(site, kind)
+                items = site.lists("l")["k"][:]
                 part = slice(at := rng.randint(0, len(items)), at + rng.randrange(3))
                 added = [next(names) for _ in range(rng.randrange(5))]
-                alive[kind] = alive[kind] - set(items[part]) | set(added)
-                items[part] = added
-                if kind == "l":
-                    site.lists("l")["k"][part] = added
-                else:
-                    site.texts("t")["k"] = " ".join(items)
-            views.append((site, kind, items))
+                alive = alive - set(items[part]) | set(added)
+                items[part] = site.lists("l")["k"][part] = added
+            views.append((site, items))
         exchange(*sites)
-        for site, kind, items in views:
-            merged = read(site, kind)
-            assert merged == read(space, kind) and sorted(merged) == sorted(alive[kind])
+        for site, items in views:
+            merged = site.lists("l")["k"][:]
+            assert space.lists("l")["k"] == merged and sorted(merged) == sorted(alive)
             assert [one for one in merged if one in items] == [
                 one for one in items if one in merged]
     assert not list(space.conflicts())
 
 
+def test_concurrent_sorts_and_moves(space, join, exchange):
+    (other,) = join(1)
+    start = [3, 1, 4, 5, 2]
+    cases = [  # The edits of two sites, and the possible results.
+        (ms.List.sort, ms.List.sort, [[1, 2, 3, 4, 5]]),
+        (ms.List.sort, ms.List.reverse, [[1, 2, 3, 4, 5], [2, 5, 4, 1, 3]]),
+        (ms.List.sort, lambda items: items.remove(4), [[1, 2, 3, 5]]),
+        (ms.List.sort, ms.List.clear, [[]]),
+        (ms.List.sort, lambda items: items.append(0), [[1, 2, 3, 4, 5, 0]]),
+        (ms.List.sort, lambda items: items.insert(0, 9), [[9, 1, 2, 3, 4, 5]]),
+        (*[lambda items: items.__setitem__(slice(None), sorted(items))] * 2, [[1, 2, 3, 4, 5]]),
+        (lambda items: items.move(0, 2), lambda items: items.move(-1, 1), [[2, 1, 4, 3, 5]]),
+        (lambda items: items.move(2, 0), lambda items: items.move(2, -1),
+         [[4, 3, 1, 5, 2], [3, 1, 5, 2, 4]]),
+        (lambda items: items.move(2, 0), lambda items: items.pop(2), [[3, 1, 5, 2]])]
+    space.lists("l").update({str(n): start for n in range(len(cases))})
+    exchange(space, other)
+    for n, (ours, theirs, _) in enumerate(cases):
+        ours(space.lists("l")[str(n)]), theirs(other.lists("l")[str(n)])
+    exchange(space, other)
+    for n, (*_, results) in enumerate(cases):
+        assert space.lists("l")[str(n)] == other.lists("l")[str(n)][:] in results, n
+
+
+def test_making_room_for_inserts_copies_no_item(space, join, exchange):
+    (other,), key = join(1), "k" * 320
+    space.lists("l")[key] = [-1, 2, 3]
+    exchange(space, other)
+    values = [(-1) ** n / n for n in range(2, 150)]
+    for site, sign in (space, 1), (other, -1):
+        stored = site.lists("l")[key]
+        with site.txn():
+            for value in values:
+                stored.insert(bisect.bisect(stored[:], value * sign), value * sign)
+        assert any(field.startswith("!") for field in site.maps("l")[key])
+    exchange(space, other)
+    assert sorted(space.lists("l")[key]) == sorted([-1, 2, 3, *values, *(-one for one in values)])
+
+
+def test_an_order_with_undo_tags_branches_and_rules(space):
+    stored = space.lists("l")["k"]
+    stored.extend([3, 1, 2])
+    space.set_rules("l", {"additionalProperties": {"type": "integer"}})
+    stored.sort()
+    space.tag("sorted")
+    space.branch("l", "draft")
+    with space.txn() as reversal:
+        stored.reverse()
+    stored.append(4)
+    assert len(space.maps("l")["k"]) == 4 + 2  # The first record is gone.
+    space.undo(reversal.version)
+    assert stored == [1, 2, 3, 4]
+    space.lists("draft")["k"].reverse()
+    stored.remove(2)
+    assert space.merge("draft").conflicts == []
+    space.compact(keep=0)
+    assert (stored, space.at("sorted").lists("l")["k"]) == ([3, 1, 4], [1, 2, 3])
+    del stored[:2]
+    assert list(space.maps("l")["k"].values()) == [4]
+
+
+def test_a_stored_order(space):
+    """A sample of the format. The later record decides the place of the first item."""
+    fields, name = space.maps("l")["k"], "order-needs-0.6:00000000000{}abcdef01"
+    fields.update({"+9AAAAA9": "a", "+9AAAAAA": "b", "+9AAAAAB": "c",
+                   "!" + name.format(1): b"\0\10+9AAAAA9\0\10+9AAAAAB\7\1B\7\0019",
+                   "~" + name.format(1): b"+9AAAAAB",
+                   "!" + name.format(2): b"\0\10+9AAAAA9\0\10+AAAAAA9",
+                   "~" + name.format(2): b"+AAAAAA9"})
+    stored = space.lists("l")["k"]
+    assert (stored, stored[0], stored[-1], len(stored)) == (["c", "b", "a"], "c", "a", 3)
+    fields["!" + name.format(2)] = b"\0\10+9AAAAA9\0\10+8"
+    with pytest.raises(ms.WrongType, match="malformed"):
+        stored.pop()
+    stored.clear()
+
+
 MERGES = [
-    ("a quick brown fox", "a very slow brown fox", "a quick red fox", {"a very slow red fox"}),
-    ("a b c", "a new b c", "a B c", {"a new B c"}),
-    ("a b c", "a B c", "a new b c", {"a new B c"}),
-    ("a b c d", "a c d", "a d", {"a d"}),
-    ("a b c z", "a 1 2 z", "a 3 4 z", {"a 1 2 3 4 z", "a 3 4 1 2 z"}),
-    ("end", "1 2 end", "3 4 end", {"1 2 3 4 end", "3 4 1 2 end"}),
+    ("a quick brown fox", "a very slow brown fox", "a quick brown cat", {"a very slow brown cat"}),
+    ("a b c", "a new b c", "a B c", {"a new b c", "a B c"}),
+    ("a b c", "a B c", "a new b c", {"a new b c", "a B c"}),
+    ("a b c d", "a c d", "a d", {"a c d", "a d"}),
+    ("a b c z", "a 1 2 z", "a 3 4 z", {"a 1 2 z", "a 3 4 z"}),
+    ("end", "1 2 end", "3 4 end", {"1 2 end", "3 4 end"}),
     ("one\r\ntwo\r\n", "1\r\ntwo\r\n", "one\r\ntwo\r\n3\r\n", {"1\r\ntwo\r\n3\r\n"}),
     ("今天天气很好。", "明天天气很好。", "今天天气不好🙂", {"明天天气不好🙂"}),
 ]

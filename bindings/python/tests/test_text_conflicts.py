@@ -13,7 +13,6 @@ import pytest
 import meshsync as ms
 
 PAIRS = int(os.environ.get("MESHSYNC_TEXT_PAIRS", "40"))
-pytestmark = pytest.mark.filterwarnings("ignore:concurrent edits")
 # A base and two edits whose differences all conflict.
 OVERLAPS = [
     ("Refund at most 50 euros.\n", "Refund at most 20 euros.\n", "Refund at most 100 euros.\n"),
@@ -109,8 +108,11 @@ def test_offline_edits_conflict_as_in_git(space, other, exchange, cases):
     diverge(space, other, exchange, cases)
     assert listed(space) == conflicting(cases)
     assert repr(space.text_conflicts()) == repr(other.text_conflicts())
-    with pytest.warns(Warning, match="call text_conflicts"):
-        space.conflicts()
+    assert repr([one for one in space.conflicts() if isinstance(one, ms.TextConflict)]) == repr(
+        space.text_conflicts())
+    assert dict(space.texts("t")) == dict(other.texts("t"))
+    for key, text in space.texts("t").items():  # Each line has at most one conflict.
+        assert set(text.splitlines()) <= {*cases[key][3].splitlines(), *cases[key][4].splitlines()}
     for one in other.text_conflicts():
         assert not one.partial
         one.resolve(cases[one.key][3])
@@ -209,7 +211,7 @@ def test_later_edits_erasure_and_compaction(space, other, exchange, tmp_path):
 def test_opposite_resolutions_conflict_again(space, other, exchange):
     diverge(space, other, exchange, {"k": OVERLAPS[0]})
     for site, text in zip((space, other), OVERLAPS[0][1:], strict=True):
-        site.texts("t")["k"] = text
+        next(site.conflicts()).resolve(text)
     exchange(space, other)
     assert listed(space) == {"k": set(OVERLAPS[0][1:])}
 
@@ -266,6 +268,68 @@ def test_line_endings_merge_as_in_release_0_4(space, other, exchange, tmp_path):
     exchange(space, other)
     space.texts("t")["k"], other.texts("t")["k"] = "x b c", "b c"
     send("first")
+    space.texts("t").write("k", "x b c", base=space.texts("t").read("k").version)
     space.texts("t")["k"], other.texts("t")["k"] = "x b c d", "top\nb c"
     send("second")
     assert space.texts("t")["k"] == "top\nx\nb c d"
+
+
+def test_a_conflict_outlasts_the_notes_of_later_edits(space, other, exchange):
+    diverge(space, other, exchange, {"k": [f"pay {n} euros\nrun 0" for n in (50, 20, 100)]})
+    texts = space.texts("t")
+    first = texts["k"].split("\n")[0]
+    with space.txn():
+        for n in range(1, 140):
+            texts["k"] = f"{first}\nrun {n}"
+    exchange(space, other)
+    assert other.texts("t")["k"] == f"{first}\nrun 139"
+    assert listed(other) == {"k": {f"pay {n} euros\nrun 139" for n in (20, 100)}}
+
+
+ADJACENT = ("pay 50 euros now", "pay 20 euros now", "pay 50 yen now")
+
+
+def test_a_tag_recalls_the_words_of_its_own_time(space, other, exchange):
+    diverge(space, other, exchange, {"k": ADJACENT})
+    space.tag("v1")
+    assert (read := space.texts("t").pop("k")) in ADJACENT[1:]
+    space.texts("t")["k"] = "other words in those fields"
+    assert space.at("v1").texts("t")["k"] == read
+
+
+def test_a_read_fails_if_every_side_lacks_words(space, other, exchange):
+    space.texts("t")["k"] = ADJACENT[0]
+    fields = list(space.maps("t")["k"])
+    diverge(space, other, exchange, {"k": ADJACENT, "whole": OVERLAPS[1]})
+    for field in fields[1:3]:
+        space.erase("t", ("k", field))
+    assert space.texts("t")["whole"] == OVERLAPS[1][1]  # The other side needs the history.
+    with pytest.raises(ms.Conflict, match="list the conflicts"):
+        space.texts("t").read("k")
+    conflict, _ = space.conflicts()
+    assert conflict.partial and set(conflict.values) == {"pay 20 [...] now", "pay [...] yen now"}
+    conflict.resolve("pay 20 yen now")
+    assert (space.texts("t")["k"], list(listed(space))) == ("pay 20 yen now", ["whole"])
+
+
+def test_a_resolution_decides_only_what_it_has_seen(space):
+    texts = space.texts("t")
+    base = texts.write("k", "a 1 b 1 c")
+    texts.write("k", "a 2 b 2 c", base=base)
+    texts.write("k", "a 3 b 1 c", base=base)
+    (conflict,) = texts.conflicts()
+    for word in "45":
+        texts.write("k", f"a 1 b {word} c", base=base)
+    with space.txn():
+        conflict.resolve(conflict.text)
+    assert (texts["k"], listed(space)) == ("a 2 b 2 c", {"k": {f"a 2 b {n} c" for n in "245"}})
+
+
+def test_a_stale_write_cannot_remove_an_unseen_conflict(space):
+    texts = space.texts("t")
+    base = texts.write("k", ADJACENT[0])
+    for side in ADJACENT[1:]:
+        texts.write("k", side, base=base)
+    with pytest.raises(ms.Conflict, match="read the text again"):
+        texts.write("k", "pay 50 now", base=base)
+    assert (texts["k"], list(listed(space))) == (ADJACENT[1], ["k"])

@@ -14,7 +14,6 @@ import pytest
 import meshsync as ms
 
 PAIRS = int(os.environ.get("MESHSYNC_TEXT_PAIRS", "100"))
-pytestmark = pytest.mark.filterwarnings("ignore:concurrent edits")
 
 
 @pytest.fixture
@@ -144,7 +143,7 @@ def test_clean_merges_equal_gits(merge, tmp_path):
     assert wrong_merges(merge, cases) == []
 
 
-def test_edits_that_meet(merge):
+def test_edits_that_meet(merge, space):
     cases = [
         ("No tips.\n", "No jokes.\nNo tips.\n", "Give tips.\n", "No jokes.\nGive tips.\n"),
         ("a b\nc d", "a b\nc d\ne", "a b\nc d too", "a b\nc d too\ne"),
@@ -153,11 +152,11 @@ def test_edits_that_meet(merge):
         ("a b\n\nc d\n", "a b\n\nnew\n\nc d\n", "a b\n\nC d\n", "a b\n\nnew\n\nC d\n"),
         ("a b c\nd e f\n", "a b\nc d\ne f\n", "a b c\nd e F\n", "a b\nc d\ne F\n"),
         ("x y\nx y\nx y\n", "x 1\nx y\nx y\n", "x y\nx 2\nx y\n", "x 1\nx 2\nx y\n"),
-        ("Do it\n", "Try it\n", "Say it\n", "Try Say it\n|Say Try it\n"),
-        ("a\nyes\n", "a\nno\n", "a\nok\n", "a\nno ok\n|a\nok no\n|a\nno\nok\n|a\nok\nno\n"),
-        ("a\nyes", "a\nno", "a\nok", "a\nno ok|a\nok no|a\nno\nok|a\nok\nno"),
-        ("a Việt", "a Niệt", "a Việc", "a Niệt Việc|a Việc Niệt"),
-        ("a 학교", "a 학생", "a 종교", "a 학생 종교|a 종교 학생"),
+        ("Do it\n", "Try it\n", "Say it\n", "Try it\n|Say it\n"),
+        ("a\nyes\n", "a\nno\n", "a\nok\n", "a\nno\n|a\nok\n"),
+        ("a\nyes", "a\nno", "a\nok", "a\nno|a\nok"),
+        ("a Việt", "a Niệt", "a Việc", "a Niệt|a Việc"),
+        ("a 학교", "a 학생", "a 종교", "a 학생|a 종교"),
         ("see teh cat", "see the cat", "see the dog", "see the dog"),
         ("Teh cat\n", "The cat\n", "The dog\n", "The dog\n"),
         ("Teh cat sat\n", "The cat sat\n", "The dog sat\n", "The dog sat\n"),
@@ -167,35 +166,47 @@ def test_edits_that_meet(merge):
         ("a b\nc d", "a b\nx c d", "x c d", "x c d"),
         ("不要说谎\n不要迟到", "不要吸烟\n不要说话\n不要迟到", *["不要吸烟\n不要说话"] * 2),
         ("a", "", "a\nb", "b"),
-        ("a b c", "a x c", "a b x", "a x x"),
+        ("a b c", "a x c", "a b x", "a x c|a b x"),
         ("a b\nc d", "a b x\nc d", "a b\nx c d", "a b x\nx c d"),
-        ("a b c d", "a b\nc d", "a b C d", "a b\nC d"),
-        ("a b\nc d", "a b c d", "a b\nC d", "a b C d"),
+        ("a b c d", "a b\nc d", "a b C d", "a b\nC d|a b\nc d"),
+        ("a b\nc d", "a b c d", "a b\nC d", "a b C d|a b c d|a b\nC d"),
         ("a\nz", "a\nb c\nz", "a\nb c\nd e\nz", "a\nb c\nd e\nz"),
         ("we recieve it", "we receive it", "we often receive all of it",
-         "we often receive all of it"),
-        ("in red", "in blue", "in blue too", "in blue too"),
+         "we often receive all of it|we receive it"),
+        ("in red", "in blue", "in blue too", "in blue too|in blue"),
         ("a the the b c", "a the b c", "A the b c", "A the b c"),
         ("a b\n", "a b\nc d\n", "a B\nc d\n", "a B\nc d\n"),
     ]
-    assert wrong_merges(merge, cases + [(a, c, b, d) for a, b, c, d in cases]) == []
-
-
-def test_conflicts_keep_both_edits_and_are_reported(merge, space):
-    cases = [
-        ("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n", "a\nb C d\ne\n|a\nC\ne\n"),
-        ("b c\ne", "e", "B c\ne", "B c\ne|B\ne"),
-        ("a\nb c", "a", "a\nb c d", "a\nb c d|a\nd"),
-        ("a b\nc\nd\n", "c\nd\na b\n", "a B\nc\nd\n",
-         "a B\nc\nd\na b\n|B\nc\nd\na b\n"),
-        ("Do not lie\nc\nd\n", "c\nd\nDo not lie\n", "Do lie\nc\nd\n", "c\nd\nDo not lie\n"),
-        ("a cold tone", "a warm tone", "a dry tone", "a warm dry tone|a dry warm tone"),
-        ("a cold tone", "a tone", "a dry tone", "a dry tone"),
-        ("Hi. Be brief. Bye.", "Hi. Bye.", "Hi. Be very brief. Bye.", "Hi. very Bye."),
-    ]
     cases += [(a, c, b, d) for a, b, c, d in cases]
     assert wrong_merges(merge, cases) == []
+    for n, (*_, wanted) in enumerate(cases):  # The first outcome has both edits, or conflicts too.
+        assert space.texts("t")[str(n)] == wanted.split("|")[0] or space.texts("t").review(str(n))
+
+
+def test_conflicts_read_as_one_side_and_are_reported(merge, space):
+    cases = [
+        ("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n"),
+        ("b c\ne", "e", "B c\ne"),
+        ("a\nb c", "a", "a\nb c d"),
+        ("a b\nc\nd\n", "c\nd\na b\n", "a B\nc\nd\n"),
+        ("a b\nc\nd\n", "c\nd\na b\n", "So a b\nc\nd\n"),
+        ("Do not lie\nc\nd\n", "c\nd\nDo not lie\n", "Do lie\nc\nd\n"),
+        ("a cold tone", "a warm tone", "a dry tone"),
+        ("a cold tone", "a tone", "a dry tone"),
+        ("Hi. Be brief. Bye.", "Hi. Bye.", "Hi. Be very brief. Bye."),
+        ("pay 50 euros now", "pay 20 euros now", "pay 50 yen now"),
+        ("a b c d e", "a d e", "a b c X Y e"),
+        ('{"a": 1}', '{"a": 2}', '{"a": 3, "b": 4}'),
+    ]
+    cases = [(a, *sides, f"{b}|{c}") for a, b, c in cases for sides in ((b, c), (c, b))]
+    assert wrong_merges(merge, cases) == []
     assert [case for n, case in enumerate(cases) if not space.texts("t").review(str(n))] == []
+
+
+def test_edits_beside_a_conflict_of_removals_apply(merge):
+    cases = [("a b c d e f", "a d e f", "a c d X f", "a d X f|a c d X f"),
+             ("a b c d e f", "a b c f", "a X c d f", "a X c f|a X c d f")]
+    assert wrong_merges(merge, cases + [(a, c, b, d) for a, b, c, d in cases]) == []
 
 
 def test_three_devices_and_a_later_repetition(merge, space):
@@ -277,8 +288,8 @@ def test_undoing_one_of_two_edits_of_a_line(space):
 def test_a_change_of_every_line_of_a_long_text(merge):
     base = "".join(f"Do not say {n} now\n" for n in range(600))
     ours = base.replace("Do not say 300 now\n", "").replace("say", "tell")
-    theirs = base.replace("not say 301", "say 301")
-    assert merge([(base, ours, theirs)]) == [ours.replace("not tell 301", "tell 301")]
+    theirs = base.replace("Do not say 301", "not say 301")
+    assert merge([(base, ours, theirs)]) == [ours.replace("Do not tell 301", "not tell 301")]
 
 
 @pytest.mark.parametrize("create", [write_all, write_as_release_0_3])
@@ -291,24 +302,23 @@ def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, tmp_path, 
     write_all(sites[1], ["top\n\na B c\nd E\nf"] * 2)
     write_all(sites[2], ["top\n\na b c\nd e\nf g"] * 2)
     exchange(*sites)
-    wanted = "top\n\nB\nd E\nf g"
+    wanted = "top\n\nd E\nf g"
     sites[0].tag("served")
     sites[0].compact(keep=0)
     with ms.open(tmp_path / "late", network=False) as node:
         exchange(sites[0], late := node.join(sites[0].invite()))
         for one in (sites[0].at("served").texts("t"), late.texts("t"), *texts):
-            with pytest.warns(Warning, match="concurrent edits of the text '0'"):
-                assert (one["0"], one.review("0")) == (wanted, ["B"])
+            assert (one["0"], one.review("0")) == (wanted, [""])
     write_all(sites[0], [wanted := wanted + " h"] * 2)
-    assert "".join(words_of(sites[0], "0").values()) == " " + wanted
+    assert "".join(words_of(sites[0], "0").values()).endswith("B\nd E\nf g h")
     exchange(*sites)
-    assert texts[1].review("0") == texts[1].review("1") == ["B"]
+    assert texts[1].review("0") == texts[1].review("1") == [""]
     texts[1].write("0", wanted, base=texts[1].read("0").version)
-    texts[1]["1"] = wanted.replace("B", "x")
+    texts[1]["1"] = wanted.replace("d E", "x\nd E")
     write_all(sites[2], ["On " + wanted] * 2)
     exchange(*sites)
     for one in texts:
-        assert one["0"] == one["1"].replace("x", "B") == "On " + wanted
+        assert one["0"] == one["1"].replace("x\n", "") == "On " + wanted
         assert one.review("0") == one.review("1") == []
 
 
@@ -331,7 +341,7 @@ def test_a_removed_or_erased_word_stays_away(sites, exchange):
     exchange(*sites)
     here["k"], there["k"] = "top\nend", "top\nthe hunter2 token\nend"
     exchange(*sites)
-    assert (there["k"], there.review("k")) == ("top\ntoken\nend", ["token"])
+    assert (there["k"], there.review("k")) == ("top\nend", [""])
     assert "hunter2" in repr(list(sites[0].maps("t").history("k")))
     sites[0].erase("t", ("k", field))
     assert "hunter2" not in repr(list(sites[0].maps("t").history("k")))
@@ -344,7 +354,8 @@ def test_concurrent_creation(sites, exchange):
     texts = sites[0].texts("t")
     assert (texts["0"], texts.review("0")) == ("Hi.\n\nBe kind.\n", [])
     assert texts.review("1") == [texts["1"]]
-    assert set(texts["1"].splitlines()) == {"Be brief.", "Be kind."}
+    (conflict,) = texts.conflicts()
+    assert texts["1"] in {"Be brief.", "Be kind."} <= set(conflict.values)
 
 
 @pytest.mark.parametrize("how", ["undo", "delete", "release 0.3", "pruned"])
@@ -367,7 +378,9 @@ def test_a_conflict_with_an_edit_without_notes(sites, exchange, how):
                 here["k"] = f"a dry tone\nend {n}"
     assert here.review("k") == []
     exchange(*sites)
-    assert "hot" in str(here.review("k")) and here.review("k") == there.review("k")
+    assert "hot" in str(here.conflicts()) and here.review("k") == there.review("k") != []
+    wanted = {"delete": "", "pruned": "So a hot tone\nend 129"}.get(how, "So a hot tone\nend")
+    assert here["k"] == there["k"] == wanted
     here.write("k", here["k"], base=here.read("k").version)
     exchange(*sites)
     assert there.review("k") == []
@@ -380,7 +393,7 @@ def test_stored_notes(space):
         ",9AAAAA9": " a", ",9AAAAAB9BBBBB9": " C",
         removal: b"\0\1\0\0\10,9AAAAAA\20\7\1B\10",
         edit: b"\0\3\0\0\10,9AAAAAB\10\10\0079BBBBB9\1\7\1A\100\0\0\115"}
-    assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a\nC", ["C"])
+    assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a", [""])
     del space.maps("t")["k"][removal]
     assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a C", ["C"])
     space.maps("t")["k"][edit] = b"\0\3\0\0\10,9"
@@ -410,6 +423,6 @@ def test_rules_for_words_do_not_refuse_an_edit(space):
     base = space.texts("t").read("k").version
     for text in ("a c", "a d"):
         space.texts("t").write("k", text, base=base)
-    assert space.texts("t").review("k") == ["c d"]
+    assert space.texts("t").review("k") == ["c"]
     with pytest.raises(ms.Refused):
         space.texts("t")["k"] = "a forbidden"

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/list_order.h"
 #include "base/text_note.h"
 #include "ml/rules/renames.h"
 
@@ -707,8 +708,9 @@ meshsync_status msy_ruleset_check(struct msy_ruleset *set, const meshsync_candid
 {
     const bool plain = value->form == MESHSYNC_CANDIDATE_VALUE && value->fields.parts_count == 0;
     const struct msy_datum row = {.type = MSY_JSON_OBJECT, .row = value};
-    if (value->fields.parts_count == 1 && msy_is_text_note(value->fields.parts[0])) {
-        return MESHSYNC_OK; /* Rules apply to the words of a text. */
+    if (value->fields.parts_count == 1 &&
+        (msy_is_text_note(value->fields.parts[0]) || msy_is_list_order(value->fields.parts[0]))) {
+        return MESHSYNC_OK; /* Rules apply to the words of a text, and the items of a list. */
     }
     struct check at;
     at.set = set;

@@ -102,7 +102,11 @@ static bool edit_place_over(struct msy_edit *edit, struct run run)
         while (old < run.end && (at[old].position.len == 0 || at[old].position.data == taken)) {
             old++;
         }
-        if (old == run.end || !msy_position_is_own(&edit->author, at[old].position)) {
+        /* The field of an item that has moved, or moves now, is still that item's. */
+        if (old == run.end || (at[i].home.len > 0 && !at[i].shares) ||
+            (at[old].change != MSY_ITEM_REMOVE && !at[old].shares) ||
+            !msy_bytes_equal(at[old].position, at[old].home) ||
+            !msy_position_is_own(&edit->author, at[old].position)) {
             return false;
         }
         taken = at[old].position.data;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/list_order.h"
 #include "ml/text/bounds.h"
 
 enum { ITEMS_BATCH = 64 };
@@ -75,7 +76,8 @@ static meshsync_status items_refuse(const struct msy_sequence *sequence, meshsyn
 {
     const bool list = sequence->kind == MSY_POSITION_LIST;
     const char *wanted = list ? "list" : "text";
-    if (msy_position_valid(field, list ? MSY_POSITION_TEXT : MSY_POSITION_LIST)) {
+    if (msy_position_valid(field, list ? MSY_POSITION_TEXT : MSY_POSITION_LIST) ||
+        (!list && msy_is_list_order(field))) {
         return msy_fail(sequence->error, MESHSYNC_E_TYPE,
                         "this key of \"%s\" holds a %s, not a %s: use another key",
                         sequence->collection, list ? "text" : "list", wanted);
@@ -106,13 +108,29 @@ static meshsync_status items_visit(struct items_scan *scan, meshsync_bytes posit
     item.value.reserved = 0;
     if (items->count > 0 && msy_bytes_equal(items->at[items->count - 1].position, position)) {
         item.position = items->at[items->count - 1].position;
+        item.shares = items->at[items->count - 1].shares = true;
     } else {
         status = msy_items_copy(items, &item.position, sequence->error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_items_copy(items, &item.value.bytes, sequence->error);
     }
+    item.home = item.position;
+    item.index = items->count;
     return status == MESHSYNC_OK ? msy_items_add(items, &item, sequence->error) : status;
+}
+
+static meshsync_status items_visit_order(struct items_scan *scan, const meshsync_entry *entry)
+{
+    struct msy_items *orders = scan->window->orders;
+    struct msy_item field = {.position = entry->key, .value = entry->value};
+    meshsync_error *error = scan->sequence->error;
+    if (orders == NULL) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_items_copy(orders, &field.position, error);
+    status = status == MESHSYNC_OK ? msy_items_copy(orders, &field.value.bytes, error) : status;
+    return status == MESHSYNC_OK ? msy_items_add(orders, &field, error) : status;
 }
 
 static bool items_same(const meshsync_value *a, const meshsync_value *b)
@@ -164,7 +182,10 @@ static meshsync_status items_scan(struct items_scan *scan, const meshsync_scan_o
             if (i == 0 || i + 1 == count) {
                 msy_bounds_include(&scan->found, entry->key);
             }
-            if (entry->kind != 0 || !msy_position_valid(entry->key, sequence->kind)) {
+            if (entry->kind == 0 && sequence->kind == MSY_POSITION_LIST &&
+                msy_is_list_order(entry->key)) {
+                status = items_visit_order(scan, entry);
+            } else if (entry->kind != 0 || !msy_position_valid(entry->key, sequence->kind)) {
                 status = items_refuse(sequence, entry->key);
             } else if (entry->siblings_count > 1) {
                 status = items_visit_siblings(scan, entry->key);

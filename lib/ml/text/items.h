@@ -27,6 +27,11 @@ struct msy_item {
     meshsync_bytes position; /* Empty for a new item. Items of one field share the pointer. */
     meshsync_bytes target;   /* The position at which it will be added. */
     meshsync_value value;
+    meshsync_bytes home;          /* The field that holds it, which a move in a list keeps. */
+    const struct msy_item *order; /* The record that gives its position, or NULL. */
+    size_t index;                 /* Its number in the order of the fields. */
+    bool shares;                  /* True if its field has other values. */
+    bool reordered;               /* True if the edit records its position. */
     const meshsync_field_secret *secret; /* The key for the name of the passage that starts here. */
     uint8_t was, now;                    /* The states of a token. */
     bool stored;                         /* True if the token has a field of its own. */
@@ -47,14 +52,16 @@ struct msy_items {
 struct msy_window {
     uint64_t start, end;
     bool descending;
-    meshsync_bytes floor; /* Unless empty, a descending scan stops at about this position. */
+    meshsync_bytes floor;     /* Unless empty, a descending scan stops at about this position. */
+    struct msy_items *orders; /* Unless NULL, receives the records of moves that the scan meets. */
     /* Results. */
     uint64_t seen; /* The lesser of `end` and the number of items. */
     bool siblings; /* True if an item that was read shares its field. */
 };
 
 meshsync_status msy_sequence_open(struct msy_sequence *sequence);
-/* Copies a window into empty `items`, in list order. */
+/* Copies a window into empty `items`, in the order of the fields. The scan of a list with moves
+ * meets one of their records first, from either end. */
 meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct msy_window *window,
                                   struct msy_items *items);
 

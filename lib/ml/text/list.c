@@ -5,11 +5,15 @@
 #include <string.h>
 #include <time.h>
 
-#include "ml/text/edit.h"
+#include "ml/text/order.h"
+#include "ml/text/splice.h"
 
 /* An append looks for the last item only among the slots of the last minute and above. Without one,
  * it starts a run at the current time. It therefore never scans the older part of a queue. */
 enum { LIST_RUN_SECONDS = 60, LIST_SLOTS_PER_SECOND = 1 << 16 };
+
+/* Items that only move need no ops, but no record holds more than this many. */
+enum { LIST_SPLICE_ITEMS_MAX = 1 << 20 };
 
 struct list_copy {
     meshsync_list list; /* Must be the first member. */
@@ -38,50 +42,74 @@ static struct msy_window list_window(meshsync_list_range range)
         .start = list_subtract(distance, range.count), .end = distance, .descending = true};
 }
 
-/* Removes the items from `start` to `end`, and inserts the values after them. */
-static meshsync_status list_mark(struct msy_edit *edit, size_t start, size_t end,
-                                 const struct msy_items *added)
+/* Reads all items in the order of the list. */
+static meshsync_status list_read_all(const struct msy_sequence *sequence, struct msy_items *orders,
+                                     struct msy_items *items)
 {
-    struct msy_items *items = &edit->items;
-    for (size_t i = start; i < end; i++) {
-        items->at[i].change = MSY_ITEM_REMOVE;
+    struct msy_window all = {.end = UINT64_MAX, .orders = orders};
+    msy_items_fini(orders);
+    msy_items_fini(items);
+    const meshsync_status status = msy_sequence_read(sequence, &all, items);
+    return status == MESHSYNC_OK ? msy_order_apply(orders, items, sequence->error) : status;
+}
+
+struct list_edit {
+    struct msy_edit edit;
+    struct msy_items added, orders;
+    meshsync_bytes record, highest; /* See msy_order_plan(). */
+};
+
+static meshsync_status list_place(struct list_edit *list, struct msy_splice *splice)
+{
+    struct msy_edit *edit = &list->edit;
+    meshsync_status status = msy_splice_mark(&edit->items, splice, edit->sequence.error);
+    status = status == MESHSYNC_OK ? msy_edit_place(edit) : status;
+    return status == MESHSYNC_OK ? msy_order_plan(edit, &list->record, &list->highest) : status;
+}
+
+/* An append follows the last field and the last moved item, and needs no more of the order. */
+static meshsync_status list_plan_append(struct list_edit *list)
+{
+    struct msy_edit *edit = &list->edit;
+    struct msy_position_author earlier = edit->author;
+    struct msy_position floor;
+    struct msy_window window = {.end = 1, .descending = true, .orders = &list->orders};
+    struct msy_item moved = {.change = MSY_ITEM_KEEP};
+    earlier.first_slot -= (int64_t)LIST_RUN_SECONDS * LIST_SLOTS_PER_SECOND;
+    if (msy_position_between(&earlier, msy_bytes(NULL, 0), msy_bytes(NULL, 0), &floor)) {
+        window.floor = msy_position_bytes(&floor);
     }
-    if (added->count > 0) {
-        const meshsync_status status =
-            msy_ml_reserve(&items->at, &items->capacity, items->count + added->count,
-                           sizeof *items->at, edit->sequence.error);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        memmove(items->at + end + added->count, items->at + end,
-                (items->count - end) * sizeof *items->at);
-        memcpy(items->at + end, added->at, added->count * sizeof *items->at);
-        items->count += added->count;
+    meshsync_status status = msy_sequence_read(&edit->sequence, &window, &edit->items);
+    if (status == MESHSYNC_OK) {
+        status = msy_order_highest(&list->orders, &moved.position, edit->sequence.error);
     }
-    return msy_edit_place(edit);
+    if (status == MESHSYNC_OK &&
+        msy_bytes_compare(moved.position,
+                          window.seen > 0 ? edit->items.at->position : window.floor) > 0) {
+        status = msy_items_add(&edit->items, &moved, edit->sequence.error);
+    }
+    struct msy_splice splice = {edit->items.count, edit->items.count, &list->added, false, 0};
+    return status == MESHSYNC_OK ? list_place(list, &splice) : status;
 }
 
 /* Reads the range with its neighbours, or the whole list. Returns E_END if the latter is needed. */
-static meshsync_status list_plan(struct msy_edit *edit, meshsync_list_range remove,
-                                 const struct msy_items *added)
+static meshsync_status list_plan(struct list_edit *list, meshsync_list_range remove)
 {
+    struct msy_edit *edit = &list->edit;
     const struct msy_window range = list_window(remove);
-    const uint64_t margin = !edit->partial ? UINT64_MAX : added->count > 0 ? 1 : 0;
+    const uint64_t margin = !edit->partial ? UINT64_MAX : list->added.count > 0 ? 1 : 0;
     const bool rest = remove.count == MESHSYNC_LIST_ALL;
     struct msy_window window = {.start = list_subtract(range.start, margin),
                                 .end = list_add(range.end, margin),
-                                .descending = range.descending};
-    struct msy_position_author earlier = edit->author;
-    struct msy_position floor;
-    earlier.first_slot -= (int64_t)LIST_RUN_SECONDS * LIST_SLOTS_PER_SECOND;
-    if (edit->partial && remove.index == MESHSYNC_LIST_END &&
-        msy_position_between(&earlier, msy_bytes(NULL, 0), msy_bytes(NULL, 0), &floor)) {
-        window.floor = msy_position_bytes(&floor);
-    }
-    const meshsync_status status = msy_sequence_read(&edit->sequence, &window, &edit->items);
-    if (status != MESHSYNC_OK || (edit->partial && window.siblings)) {
+                                .descending = range.descending,
+                                .orders = &list->orders};
+    const meshsync_status status =
+        edit->partial ? msy_sequence_read(&edit->sequence, &window, &edit->items)
+                      : list_read_all(&edit->sequence, &list->orders, &edit->items);
+    if (status != MESHSYNC_OK || (edit->partial && (window.siblings || list->orders.count > 0))) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
+    window.seen = edit->partial ? window.seen : edit->items.count;
     const uint64_t end = rest && !range.descending ? window.seen : range.end;
     if (range.start > window.seen || end > window.seen) {
         return msy_fail(edit->sequence.error, MESHSYNC_E_INVALID,
@@ -95,16 +123,50 @@ static meshsync_status list_plan(struct msy_edit *edit, meshsync_list_range remo
                         "the items to remove extend beyond the end of the list");
     }
     const size_t first = range.descending ? window.seen - end : range.start - window.start;
-    return list_mark(edit, first, first + (end - range.start), added);
+    struct msy_splice splice = {first, first + (end - range.start), &list->added, false, 0};
+    return list_place(list, &splice);
 }
 
-/* Reads one item first, so that a text or an ordinary map is not replaced by mistake. */
-static meshsync_status list_plan_whole(struct msy_edit *edit, const struct msy_items *added)
+/* Keeps the items whose values remain. If there are none, or too many others, it deletes the key.
+ * It reads at least one item, so that a text or an ordinary map is not replaced by mistake. */
+static meshsync_status list_plan_whole(struct list_edit *list)
 {
+    struct msy_edit *edit = &list->edit;
     struct msy_window first = {.start = 1, .end = 1};
-    const meshsync_status status = msy_sequence_read(&edit->sequence, &first, &edit->items);
+    struct msy_splice splice = {.added = &list->added, .whole = true};
+    edit->partial = false;
+    meshsync_status status = list->added.count == 0
+                                 ? msy_sequence_read(&edit->sequence, &first, &edit->items)
+                                 : list_read_all(&edit->sequence, &list->orders, &edit->items);
+    splice.end = edit->items.count;
+    status = status == MESHSYNC_OK ? list_place(list, &splice) : status;
+    if (status != MESHSYNC_OK || (splice.kept > 0 && msy_edit_fits(edit))) {
+        return status;
+    }
+    msy_items_fini(&edit->items);
     edit->clears = true;
-    return status == MESHSYNC_OK ? list_mark(edit, 0, 0, added) : status;
+    splice.end = 0;
+    return list_place(list, &splice);
+}
+
+static meshsync_status list_apply(struct list_edit *list, meshsync_list_range remove)
+{
+    struct msy_edit *edit = &list->edit;
+    const bool appends = remove.index == MESHSYNC_LIST_END && remove.count == 0;
+    struct timespec now = {0};
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    edit->author.first_slot = (int64_t)now.tv_sec * LIST_SLOTS_PER_SECOND;
+    meshsync_status status = remove.index == 0 && remove.count == MESHSYNC_LIST_ALL
+                                 ? list_plan_whole(list)
+                             : appends ? list_plan_append(list)
+                                       : list_plan(list, remove);
+    if (status == MESHSYNC_E_END) {
+        edit->partial = false;
+        status = list_plan(list, remove);
+    }
+    status = status == MESHSYNC_OK ? msy_edit_write(edit) : status;
+    return status == MESHSYNC_OK ? msy_order_write(edit, &list->orders, list->record, list->highest)
+                                 : status;
 }
 
 /* The values may be borrowed from the transaction's snapshot, which the edit releases. */
@@ -112,18 +174,16 @@ static meshsync_status list_copy_values(meshsync_list insert, struct msy_items *
                                         meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    size_t bytes = 0;
     if (insert.values == NULL && insert.count > 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "insert.values is NULL");
     }
     for (size_t i = 0; i < insert.count && status == MESHSYNC_OK; i++) {
         struct msy_item item = {.value = insert.values[i], .change = MSY_ITEM_ADD};
-        bytes = list_add(bytes, item.value.bytes.len);
-        if (insert.count > MESHSYNC_TXN_OPS_MAX || bytes > MESHSYNC_TXN_BYTES_MAX) {
+        if (insert.count > LIST_SPLICE_ITEMS_MAX || item.value.bytes.len > MESHSYNC_TXN_BYTES_MAX) {
             return msy_fail(
                 error, MESHSYNC_E_LIMIT,
-                "the items exceed the %u ops or %u bytes of a transaction: split the edit",
-                (unsigned)MESHSYNC_TXN_OPS_MAX, MESHSYNC_TXN_BYTES_MAX);
+                "the edit exceeds %d items, or a value exceeds %u bytes: split the edit",
+                LIST_SPLICE_ITEMS_MAX, MESHSYNC_VALUE_BYTES_MAX);
         }
         if (item.value.bytes.len > 0) {
             status = item.value.bytes.data != NULL ? msy_items_copy(added, &item.value.bytes, error)
@@ -139,39 +199,45 @@ meshsync_status meshsync_txn_list_splice(meshsync_txn *txn, const char *collecti
                                          meshsync_bytes key, meshsync_list_range remove,
                                          meshsync_list insert, meshsync_error *error)
 {
-    struct msy_edit edit = {
-        .txn = txn,
-        .partial = true,
-        .sequence = {
-            .collection = collection, .key = key, .kind = MSY_POSITION_LIST, .error = error}};
-    struct msy_items added = {0};
-    struct timespec now = {0};
+    struct list_edit list = {.edit = {.txn = txn,
+                                      .partial = true,
+                                      .sequence = {.collection = collection,
+                                                   .key = key,
+                                                   .kind = MSY_POSITION_LIST,
+                                                   .error = error}}};
     meshsync_status status = meshsync_txn_pause_reads(txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = list_copy_values(insert, &added, error);
-    if (status == MESHSYNC_OK) {
-        status = msy_edit_open(&edit);
-    }
-    if (status == MESHSYNC_OK) {
-        (void)clock_gettime(CLOCK_REALTIME, &now);
-        edit.author.first_slot = (int64_t)now.tv_sec * LIST_SLOTS_PER_SECOND;
-        status = remove.index == 0 && remove.count == MESHSYNC_LIST_ALL
-                     ? list_plan_whole(&edit, &added)
-                     : list_plan(&edit, remove, &added);
-    }
-    if (status == MESHSYNC_E_END) {
-        msy_items_fini(&edit.items);
-        edit.partial = false;
-        status = list_plan(&edit, remove, &added);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_edit_write(&edit);
-    }
+    status = list_copy_values(insert, &list.added, error);
+    status = status == MESHSYNC_OK ? msy_edit_open(&list.edit) : status;
+    status = status == MESHSYNC_OK ? list_apply(&list, remove) : status;
     meshsync_txn_resume_reads(txn);
-    msy_items_fini(&edit.items);
-    msy_items_fini(&added);
+    msy_items_fini(&list.edit.items);
+    msy_items_fini(&list.added);
+    msy_items_fini(&list.orders);
+    return status;
+}
+
+/* Reads a window of a list. If items have moved, that takes the whole list. */
+static meshsync_status list_read_window(const struct msy_sequence *sequence,
+                                        struct msy_window window, struct msy_items *items)
+{
+    struct msy_items orders = {0};
+    const bool all = window.start == 0 && window.end == UINT64_MAX;
+    window.orders = &orders;
+    meshsync_status status = all ? MESHSYNC_OK : msy_sequence_read(sequence, &window, items);
+    if (status == MESHSYNC_OK && (all || orders.count > 0)) {
+        status = list_read_all(sequence, &orders, items);
+        const size_t end = window.end < items->count ? window.end : items->count;
+        const size_t count = list_subtract(end, window.start);
+        if (count > 0) {
+            memmove(items->at, items->at + (window.descending ? items->count - end : window.start),
+                    count * sizeof *items->at);
+        }
+        items->count = count;
+    }
+    msy_items_fini(&orders);
     return status;
 }
 
@@ -184,7 +250,6 @@ meshsync_status meshsync_list_read(meshsync_snapshot *snapshot, const char *coll
                                     .key = key,
                                     .kind = MSY_POSITION_LIST,
                                     .error = error};
-    struct msy_window window = list_window(range);
     struct msy_items items = {0};
     if (list == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "list is NULL");
@@ -192,7 +257,7 @@ meshsync_status meshsync_list_read(meshsync_snapshot *snapshot, const char *coll
     *list = NULL;
     meshsync_status status = msy_sequence_open(&sequence);
     if (status == MESHSYNC_OK) {
-        status = msy_sequence_read(&sequence, &window, &items);
+        status = list_read_window(&sequence, list_window(range), &items);
     }
     struct list_copy *copy =
         status == MESHSYNC_OK ? malloc(sizeof *copy + items.count * sizeof *copy->values) : NULL;

@@ -22,7 +22,8 @@ struct merge_output {
     bool *conflicts;
     size_t len;
     bool in_line;
-    bool marks; /* True if the next word follows a bare conflict. */
+    bool *disputed; /* For each word of the base: it stays although a side removed its line. */
+    bool marks;     /* True if the next word follows a bare conflict. */
 };
 
 /* Returns true if `outer` adds all that `inner` adds, in the same place. */
@@ -60,7 +61,7 @@ static bool merge_needs_line(const struct msy_hunk *edit, const struct msy_hunk 
 }
 
 /* Drops the parts of one side's hunks that the other side repeats or overrules. */
-static void merge_reduce(struct merge_side *side, const struct merge_side *other)
+static void merge_reduce(struct merge_side *side, const struct merge_side *other, bool *disputed)
 {
     const struct msy_hunks *others = &other->hunks;
     for (size_t i = 0, first = 0; i < side->hunks.count; i++) {
@@ -74,6 +75,7 @@ static void merge_reduce(struct merge_side *side, const struct merge_side *other
             const bool close = hunk->x <= near->x + MERGE_SEARCH_STEPS ||
                                near->x_end <= hunk->x_end + MERGE_SEARCH_STEPS;
             if (merge_needs_line(near, hunk)) {
+                memset(disputed + hunk->x, true, hunk->x_end - hunk->x);
                 hunk->x_end = hunk->x;
                 other->conflicts[k] = true;
             } else if (close && merge_includes(other->draft, near, side->draft, hunk)) {
@@ -118,6 +120,21 @@ static void merge_flag_adjacent(const struct msy_draft *base, struct merge_side 
     }
 }
 
+/* A comparison splits a run of changed words into several hunks, which conflict as one. */
+static void merge_flag_runs(struct merge_side *side)
+{
+    const struct msy_hunk *at = side->hunks.at;
+    for (size_t start = 0, end = 1; start < side->hunks.count; start = end++) {
+        bool conflict = side->conflicts[start] && !side->repeated[start];
+        for (; end < side->hunks.count && !at[end - 1].lines && !at[end].lines &&
+               at[end - 1].x_end == at[end].x;
+             end++) {
+            conflict |= side->conflicts[end] && !side->repeated[end];
+        }
+        memset(side->conflicts + start, conflict, end - start);
+    }
+}
+
 /* Returns the line that holds a word. */
 static const struct msy_word *merge_line_of(const struct msy_draft *draft, size_t word)
 {
@@ -157,30 +174,39 @@ static void merge_drop_rewritten(const struct msy_draft *base, struct merge_side
     }
 }
 
-/* Flags the new lines of a side that equal a line of the base. */
-static void merge_flag_copies(struct merge_side *side, const struct msy_word *old, size_t *steps)
+/* Flags the new lines of a side that equal a line of the base. Returns true if there are any. */
+static bool merge_flag_copies(struct merge_side *side, const struct msy_word *old, size_t *steps)
 {
+    bool found = false;
     for (size_t i = 0; i < side->hunks.count && ++*steps < MERGE_MOVE_STEPS; i++) {
         const struct msy_hunk *hunk = &side->hunks.at[i];
         for (const struct msy_word *line = merge_line_of(side->draft, hunk->y);
              hunk->y < hunk->y_end && line->item < hunk->y_end; line++, ++*steps) {
-            side->conflicts[i] |= msy_bytes_equal(line->bytes, old->bytes);
+            if (msy_bytes_equal(line->bytes, old->bytes)) {
+                found = side->conflicts[i] = true;
+            }
         }
     }
+    return found;
 }
 
-/* A line that a side moved still has the words that the other side removed from it. */
+/* A line that a side moved lacks the other side's edit. Readers see the earlier side, so with
+ * `disputed` that side's line also stays in its place. */
 static void merge_flag_moves(const struct msy_draft *base, struct merge_side *side,
-                             const struct merge_side *other)
+                             const struct merge_side *other, bool *disputed)
 {
     for (size_t i = 0, k = 0, steps = 0; i < side->hunks.count; i++) {
-        const struct msy_hunk *hunk = &side->hunks.at[i];
-        while (k < other->hunks.count && other->hunks.at[k].x_end <= hunk->x) {
+        struct msy_hunk *hunk = &side->hunks.at[i];
+        while (k < other->hunks.count && other->hunks.at[k].x_end <= hunk->x &&
+               (other->hunks.at[k].x < hunk->x || other->hunks.at[k].lines)) {
             k++;
         }
         if (hunk->lines && k < other->hunks.count && !other->hunks.at[k].lines &&
-            other->hunks.at[k].x_end < hunk->x_end) {
-            merge_flag_copies(side, merge_line_of(base, hunk->x), &steps);
+            other->hunks.at[k].x_end < hunk->x_end &&
+            merge_flag_copies(side, merge_line_of(base, hunk->x), &steps) && disputed != NULL) {
+            memset(disputed + hunk->x, true, hunk->x_end - hunk->x);
+            hunk->x_end = hunk->x;
+            other->conflicts[k] = true;
         }
     }
 }
@@ -237,7 +263,11 @@ static void merge_join(const struct msy_draft *base, struct merge_side *sides,
             continue;
         }
         if (x < base->words.count && merge_keeps(&sides[0], x) && merge_keeps(&sides[1], x)) {
+            const size_t start = out->len;
             merge_copy(out, base, x, x + 1);
+            if (out->disputed[x]) {
+                memset(out->conflicts + start, true, out->len - start);
+            }
         }
         x++;
     }
@@ -259,13 +289,15 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
         capacity += sides[i].draft->text.len + sides[i].draft->lines.count + base->ending.len;
         status = msy_draft_compare(base, sides[i].draft, &sides[i].hunks, error);
     }
-    const size_t flags = capacity + 3 * (sides[0].hunks.count + sides[1].hunks.count);
+    const size_t flags =
+        capacity + base->words.count + 3 * (sides[0].hunks.count + sides[1].hunks.count);
     struct merge_output out = {.bytes = msy_ml_arena_alloc(arena, capacity),
                                .conflicts = msy_ml_arena_alloc(arena, flags)};
     if (out.bytes == NULL || out.conflicts == NULL) {
         status = msy_ml_no_memory(error);
     } else if (status == MESHSYNC_OK) {
         *conflicts = memset(out.conflicts, 0, flags);
+        out.disputed = out.conflicts + flags - base->words.count;
         for (size_t i = 0; i < 2; i++) {
             sides[i].conflicts = out.conflicts + capacity + 3 * i * sides[0].hunks.count;
             sides[i].repeated = sides[i].conflicts + sides[i].hunks.count;
@@ -273,11 +305,13 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
         }
         merge_drop_rewritten(base, &sides[0], &sides[1]);
         merge_drop_rewritten(base, &sides[1], &sides[0]);
-        merge_reduce(&sides[1], &sides[0]);
-        merge_reduce(&sides[0], &sides[1]);
-        merge_flag_moves(base, &sides[0], &sides[1]);
-        merge_flag_moves(base, &sides[1], &sides[0]);
+        merge_flag_moves(base, &sides[1], &sides[0], out.disputed);
+        merge_reduce(&sides[1], &sides[0], out.disputed);
+        merge_reduce(&sides[0], &sides[1], out.disputed);
+        merge_flag_moves(base, &sides[0], &sides[1], NULL);
         merge_flag_adjacent(base, sides);
+        merge_flag_runs(&sides[0]);
+        merge_flag_runs(&sides[1]);
         merge_join(base, sides, &out);
         *merged = msy_bytes(out.bytes, out.len);
     }

@@ -17,12 +17,12 @@ enum {
     /* A name is the prefix, a time, a device and a nonce. */
     NOTES_ID_BYTES = 5,
     NOTES_NONCE_BYTES = 3,
+    NOTES_NAME_BYTES = MSY_TEXT_NOTE_NAME_BYTES + 1, /* Release 0.6 added a last byte. */
     NOTES_TICK_BYTES = 2 * NOTES_ID_BYTES,
     NOTES_STATE_BITS = 3,
     NOTES_STATE = 7,
     NOTES_SPAN_START = 64, /* These two take the place of states. The end adds the flags. */
-    NOTES_SPAN_END = 72,
-    NOTES_LONG = 0x80 /* Marks a length of two bytes. */
+    NOTES_SPAN_END = 72
 };
 
 void msy_notes_fini(struct msy_notes *notes)
@@ -56,11 +56,11 @@ bool msy_note_includes(const struct msy_note *later, const struct msy_note *earl
 
 static bool notes_take_length(meshsync_bytes *in, size_t *len)
 {
-    const size_t width = in->len > 0 && in->data[0] >= NOTES_LONG ? 2 : 1;
+    const size_t width = in->len > 0 && in->data[0] >= MSY_NOTE_LONG ? 2 : 1;
     if (in->len < width) {
         return false;
     }
-    *len = width == 1 ? in->data[0] : (size_t)(in->data[0] - NOTES_LONG) << 8 | in->data[1];
+    *len = width == 1 ? in->data[0] : (size_t)(in->data[0] - MSY_NOTE_LONG) << 8 | in->data[1];
     *in = msy_bytes(in->data + width, in->len - width);
     return true;
 }
@@ -75,8 +75,7 @@ static bool notes_take(meshsync_bytes *in, meshsync_bytes *bytes)
     return true;
 }
 
-/* `position` holds that of the previous entry. */
-static bool notes_take_entry(meshsync_bytes *in, struct msy_position *position, size_t *states)
+bool msy_notes_take_position(meshsync_bytes *in, struct msy_position *position)
 {
     size_t shared = 0;
     meshsync_bytes rest;
@@ -86,7 +85,12 @@ static bool notes_take_entry(meshsync_bytes *in, struct msy_position *position, 
     }
     memcpy(position->bytes + shared, rest.data, rest.len);
     position->len = shared + rest.len;
-    return notes_take_length(in, states) &&
+    return true;
+}
+
+static bool notes_take_entry(meshsync_bytes *in, struct msy_position *position, size_t *states)
+{
+    return msy_notes_take_position(in, position) && notes_take_length(in, states) &&
            (*states >= NOTES_SPAN_START ||
             (*states >> NOTES_STATE_BITS != MSY_TOKEN_CONFLICT &&
              (*states & NOTES_STATE) != MSY_TOKEN_CONFLICT &&
@@ -154,6 +158,15 @@ meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequenc
         notes->heads += later == i;
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+bool msy_notes_are_old(const struct msy_notes *notes)
+{
+    bool old = true;
+    for (size_t i = 0; i < notes->count; i++) {
+        old &= notes->at[i].name.len < NOTES_NAME_BYTES;
+    }
+    return old;
 }
 
 static int notes_order(const void *left, const void *right)
@@ -241,7 +254,7 @@ static void notes_put_number(struct notes_writer *out, uint64_t number, int byte
 
 static void notes_put_length(struct notes_writer *out, size_t len)
 {
-    notes_put_number(out, len | NOTES_LONG << 8, len < NOTES_LONG ? 1 : 2);
+    notes_put_number(out, len | MSY_NOTE_LONG << 8, len < MSY_NOTE_LONG ? 1 : 2);
 }
 
 static void notes_put(struct notes_writer *out, meshsync_bytes bytes)
@@ -273,7 +286,7 @@ static bool notes_fits(const struct notes_writer *out)
 static meshsync_status notes_store(struct notes_writer *out)
 {
     const struct msy_sequence *sequence = &out->edit->sequence;
-    uint8_t name[MSY_TEXT_NOTE_NAME_BYTES] = MSY_TEXT_NOTE_PREFIX;
+    uint8_t name[NOTES_NAME_BYTES] = MSY_TEXT_NOTE_PREFIX;
     const meshsync_bytes parts[] = {sequence->key, {name, sizeof name}};
     const meshsync_value value = {.type = MESHSYNC_VALUE_BYTES, .bytes = {out->bytes, out->len}};
     const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
@@ -286,6 +299,7 @@ static meshsync_status notes_store(struct notes_writer *out)
     notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_ID_BYTES, out->own.device, NOTES_ID_BYTES);
     notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_TICK_BYTES, randombytes_random(),
               NOTES_NONCE_BYTES);
+    name[MSY_TEXT_NOTE_NAME_BYTES] = 1;
     out->writes++;
     out->writes_bytes += value.bytes.len + NOTES_WRITE_BYTES;
     return meshsync_txn_put(out->edit->txn, sequence->collection, &(meshsync_path){parts, 2},
@@ -379,10 +393,17 @@ static meshsync_status notes_record(struct notes_writer *out, const struct msy_n
 static meshsync_status notes_prune(struct notes_writer *out, const struct msy_notes *notes)
 {
     meshsync_status status = MESHSYNC_OK;
+    size_t oldest = 0;
+    while (oldest < notes->count && notes->at[oldest].needed) {
+        oldest++;
+    }
     for (size_t i = notes->count, own = 0; i-- > 0 && status == MESHSYNC_OK && notes_fits(out);) {
+        if (notes->at[i].needed) {
+            continue;
+        }
         if ((notes->at[i].device == out->own.device && ++own >= MSY_NOTES_OWN_MAX) ||
             notes->count - i >= NOTES_WRITES_MAX ||
-            (i == 0 && notes->entries_count > NOTES_ENTRIES_MAX)) {
+            (i == oldest && notes->entries_count > NOTES_ENTRIES_MAX)) {
             out->writes++;
             out->writes_bytes += NOTES_WRITE_BYTES;
             status = msy_edit_delete(out->edit, notes->at[i].name, false);

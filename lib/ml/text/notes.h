@@ -11,6 +11,7 @@ enum { MSY_TOKEN_ABSENT, MSY_TOKEN_INLINE, MSY_TOKEN_LF, MSY_TOKEN_CRLF };
 enum { MSY_TOKEN_LEAD = 3, MSY_TOKEN_CONFLICT = 4 };
 
 enum { MSY_NOTES_OWN_MAX = 128 };    /* A writer keeps this many notes. */
+enum { MSY_NOTE_LONG = 0x80 };       /* Marks a number of two bytes. */
 enum { MSY_NOTE_NUMBERS = 1 << 15 }; /* The numbers in a note are below this. */
 
 /* The record of one write. It holds no words, so none outlives its deletion or erasure. */
@@ -18,6 +19,7 @@ struct msy_note {
     meshsync_bytes name, clock, entries;
     uint64_t device, time;
     bool head;     /* True if no other write had seen this one. */
+    bool needed;   /* True if it tells the sides of an open conflict apart. */
     uint8_t sides; /* For the use of the merge. */
 };
 
@@ -51,6 +53,10 @@ struct msy_notes {
 };
 
 meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequence *sequence);
+/* Reads a position. `position` holds the previous one. Returns false if the bytes are malformed. */
+bool msy_notes_take_position(meshsync_bytes *in, struct msy_position *position);
+/* Returns true if a release before 0.6 wrote all notes. */
+bool msy_notes_are_old(const struct msy_notes *notes);
 /* Fills `entries` and `spans`. */
 meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error);
 /* Returns true if the writer of `later` had seen `earlier`, or they are the same. */

@@ -15,6 +15,7 @@ struct fate {
     uint32_t hunks;      /* The number of hunks before it. */
     uint8_t state;
     bool follows_new;
+    bool raised; /* True if the write has a conflict of its own here. */
 };
 
 struct patch {
@@ -122,6 +123,25 @@ static void patch_keep_conflicts(struct patch *patch)
     }
 }
 
+/* Marks the words of open conflicts again. New bytes go before or after such a passage. */
+static void patch_keep_spared(struct patch *patch)
+{
+    struct fate next = {.state = MSY_TOKEN_ABSENT};
+    for (size_t i = patch->count; i-- > 0;) {
+        const struct msy_token *token = &patch->before->tokens[i];
+        struct fate *fate = &patch->fates[i];
+        if (!token->spared) {
+            next.start = next.hunks = 0;
+        } else if (token->state == MSY_TOKEN_ABSENT) {
+            *fate = (struct fate){.start = next.start, .end = next.start, .hunks = next.hunks};
+        } else if (fate->state != MSY_TOKEN_ABSENT) {
+            fate->raised = (fate->state & MSY_TOKEN_CONFLICT) != 0;
+            fate->state |= token->field != NULL ? MSY_TOKEN_CONFLICT : 0;
+            next = *fate;
+        }
+    }
+}
+
 static meshsync_status patch_emit(struct patch *patch, struct msy_item item)
 {
     item.value.type = MESHSYNC_VALUE_STRING;
@@ -147,7 +167,7 @@ static meshsync_status patch_emit_passage(struct patch *patch, size_t end, uint8
 
 static bool patch_is_gone(const struct msy_token *token)
 {
-    return token->field == NULL && token->state == MSY_TOKEN_ABSENT;
+    return token->field == NULL && token->state == MSY_TOKEN_ABSENT && !token->spared;
 }
 
 /* Puts new lines before token `index`, between the removed end of one line and the removed start of
@@ -206,8 +226,25 @@ static struct msy_item patch_item(const struct patch *patch, size_t index)
         .position = token->position,
         .value.bytes = {patch->after->bytes.data + fate->start, fate->end - fate->start},
         .stored = token->field != NULL && token->field->position.data == token->position.data,
-        .was = token->state,
+        .was =
+            token->spared ? token->stored | (fate->raised ? 0 : MSY_TOKEN_CONFLICT) : token->state,
         .now = fate->state};
+}
+
+/* Adds a token of an open conflict that is stored but not shown, or is not stored. Neither changes,
+ * so the notes still tell which side wrote it. */
+static meshsync_status patch_emit_spared(struct patch *patch, size_t index)
+{
+    const struct msy_token *token = &patch->before->tokens[index];
+    const struct fate *fate = &patch->fates[index];
+    struct msy_item item = {.position = token->position, .stored = token->field != NULL};
+    if (item.stored) {
+        item.value.bytes = token->field->value.bytes;
+        item.was = item.now = token->stored | MSY_TOKEN_CONFLICT;
+    }
+    const meshsync_status status = patch_emit_new(patch, index);
+    patch->done += fate->end - fate->start;
+    return status == MESHSYNC_OK ? patch_emit(patch, item) : status;
 }
 
 /* Returns true if a field of several tokens must be split: it changes, or its line does. */
@@ -238,6 +275,9 @@ static meshsync_status patch_emit_field(struct patch *patch, size_t start, size_
 {
     const struct msy_token *tokens = patch->before->tokens;
     const struct msy_item *field = tokens[start].field;
+    if (tokens[start].spared && (field == NULL || tokens[start].state == MSY_TOKEN_ABSENT)) {
+        return patch_emit_spared(patch, start);
+    }
     const bool same = field != NULL && field->change == MSY_ITEM_KEEP &&
                       (patch->fates[start].state & MSY_TOKEN_LEAD) == tokens[start].stored &&
                       (end == start + 1 || !patch_splits(patch, start, end));
@@ -314,9 +354,69 @@ meshsync_status msy_patch_plan(struct msy_edit *edit, struct msy_stored_text *be
     if (status == MESHSYNC_OK) {
         patch_match(&patch);
         patch_keep_conflicts(&patch);
+        patch_keep_spared(&patch);
         status = patch_fit(&patch);
     }
     free(patch.fates);
     free(patch.hunks.at);
     return status;
+}
+
+/* Returns true if the write leaves the words that a passage shows as they are, and can keep its
+ * other fields. */
+static bool patch_spares(const struct patch *patch, struct msy_passage passage)
+{
+    const struct msy_token *tokens = patch->before->tokens;
+    bool spares = !tokens[passage.first].settled;
+    bool shows = false;
+    for (size_t i = passage.start; i < passage.end; i++) {
+        const struct msy_item *field = tokens[i].field;
+        if (tokens[i].state != MSY_TOKEN_ABSENT) {
+            spares &= patch->fates[i].state && !(shows && patch->fates[i].follows_new);
+            shows = true;
+        } else if (field != NULL) {
+            spares &= msy_token_length(field->value.bytes) == field->value.bytes.len;
+        }
+    }
+    const struct fate *next = &patch->fates[passage.end];
+    return spares && (shows || !next->follows_new);
+}
+
+meshsync_status msy_patch_spare(struct msy_stored_text *text, struct msy_stored_text *shown,
+                                struct msy_stored_text *after, meshsync_error *error)
+{
+    struct patch patch = {.before = shown, .after = after, .count = shown->count};
+    patch.fates = calloc(patch.count + 1, sizeof *patch.fates);
+    if (patch.fates == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    meshsync_status status = msy_draft_compare(&shown->draft, &after->draft, &patch.hunks, error);
+    if (status == MESHSYNC_OK) {
+        patch_match(&patch);
+    }
+    for (struct msy_passage passage = {0};
+         status == MESHSYNC_OK && msy_passage_next(text, &passage);) {
+        const bool spared = patch_spares(&patch, passage);
+        if (spared) {
+            msy_passage_keep_notes(text, passage);
+        } else if (shown->tokens[passage.first].unseen) {
+            status = msy_fail(error, MESHSYNC_E_CONFLICT,
+                              "this edit changes a passage in which two later edits conflict: "
+                              "read the text again and repeat the edit");
+        }
+        for (size_t i = passage.start; i < passage.end; i++) {
+            struct msy_token *token = &text->tokens[i];
+            token->settled = !spared;
+            token->spared = spared;
+            token->state = spared ? shown->tokens[i].state : token->state;
+            token->body = spared ? shown->tokens[i].body : token->body;
+        }
+        if (spared && passage.end < text->count) {
+            text->tokens[passage.end].state = shown->tokens[passage.end].state;
+        }
+    }
+    free(patch.fates);
+    free(patch.hunks.at);
+    text->settles = true;
+    return status == MESHSYNC_OK ? msy_text_join(text, &(meshsync_bytes){NULL, 0}, error) : status;
 }

@@ -37,14 +37,33 @@ static bool spans_has_lost(const struct msy_stored_text *text, meshsync_bytes po
             spans_is_lost(&text->tokens[above - 1]));
 }
 
-/* A span conflicts if its words have lost their surroundings, or have a rival replacement. */
-static void spans_check(struct msy_stored_text *text, const struct msy_note_span *span,
+static int spans_lost_sides(const struct msy_stored_text *text, const struct msy_note_span *span)
+{
+    return (spans_has_lost(text, span->left) ? MSY_SPAN_LEFT : 0) |
+           (spans_has_lost(text, span->right) ? MSY_SPAN_RIGHT : 0);
+}
+
+static bool spans_lacks_neighbours(const struct msy_stored_text *text,
+                                   const struct msy_note_span *span)
+{
+    const int needed = span->flags & (MSY_SPAN_LEFT | MSY_SPAN_RIGHT);
+    return needed != 0 && (spans_lost_sides(text, span) & needed) == needed;
+}
+
+/* A replacement at the edge of the removed words may stand for a word that was not among them. */
+bool msy_span_is_orphaned(const struct msy_stored_text *text, const struct msy_note_span *span)
+{
+    return (span->flags & MSY_SPAN_REPLACES) != 0
+               ? spans_lost_sides(text, span) == (MSY_SPAN_LEFT | MSY_SPAN_RIGHT)
+               : spans_lacks_neighbours(text, span);
+}
+
+/* A span conflicts if its words have lost their surroundings, or have a rival replacement. Only words
+ * with one of the bits of `states` count. */
+static void spans_check(struct msy_stored_text *text, const struct msy_note_span *span, int states,
                         size_t *steps)
 {
     const size_t start = msy_text_above(text, span->left);
-    const int needed = span->flags & (MSY_SPAN_LEFT | MSY_SPAN_RIGHT);
-    const int lost = (spans_has_lost(text, span->left) ? MSY_SPAN_LEFT : 0) |
-                     (spans_has_lost(text, span->right) ? MSY_SPAN_RIGHT : 0);
     bool remains = false;
     bool rival = false;
     size_t end = start;
@@ -63,12 +82,13 @@ static void spans_check(struct msy_stored_text *text, const struct msy_note_span
                 return; /* Somebody has seen the words and edited them, or noted the conflict. */
             }
             known |= (own || later) && entry->now != MSY_TOKEN_ABSENT;
-            remains |= own && entry->now != MSY_TOKEN_ABSENT && token->state != MSY_TOKEN_ABSENT;
+            remains |= own && entry->now != MSY_TOKEN_ABSENT && (token->state & states) != 0;
         }
         rival |= !known;
     }
-    const bool conflict = rival ? lost == 0 && (span->flags & MSY_SPAN_REPLACES) != 0
-                                : needed != 0 && (lost & needed) == needed;
+    const bool conflict =
+        rival ? spans_lost_sides(text, span) == 0 && (span->flags & MSY_SPAN_REPLACES) != 0
+              : spans_lacks_neighbours(text, span);
     for (size_t i = start; i < end && remains && conflict; i++) {
         text->tokens[i].state |= text->tokens[i].state != MSY_TOKEN_ABSENT ? MSY_TOKEN_CONFLICT : 0;
     }
@@ -77,10 +97,9 @@ static void spans_check(struct msy_stored_text *text, const struct msy_note_span
 void msy_text_check_spans(struct msy_stored_text *text)
 {
     const struct msy_notes *notes = &text->notes;
-    /* Notes that follow an older span may have been pruned. */
-    for (size_t i = notes->spans_count, steps = 0;
-         i-- > 0 && steps < SPANS_STEPS_MAX &&
-         notes->at + notes->count - notes->spans[i].note <= MSY_NOTES_OWN_MAX;) {
-        spans_check(text, &notes->spans[i], &steps);
+    for (size_t i = notes->spans_count, steps = 0; i-- > 0 && steps < SPANS_STEPS_MAX;) {
+        /* Notes that follow an older span may have been pruned, so it only widens a conflict. */
+        const bool recent = notes->at + notes->count - notes->spans[i].note <= MSY_NOTES_OWN_MAX;
+        spans_check(text, &notes->spans[i], recent ? MSY_TOKEN_LEAD : MSY_TOKEN_CONFLICT, &steps);
     }
 }

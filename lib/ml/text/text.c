@@ -7,41 +7,107 @@
 #include "ml/text/patch.h"
 #include "ml/text/versions.h"
 
-struct text_write {
-    struct msy_edit edit;
-    struct msy_stored_text current, earlier, wanted;
-    bool stale; /* True if the base is `earlier`, and differs from `current`. */
+/* A write that spares a conflict can change which side it shows, and is then repeated. The last
+ * attempt settles all conflicts. */
+enum { TEXT_ATTEMPTS_MAX = 3 };
+
+/* A merged text with what its readers see. */
+struct text_state {
+    struct msy_stored_text merged;
+    struct msy_reading reading;
 };
 
-/* Finds the runs of tokens that conflict, as parts of `bytes`. `out` may be NULL. */
-static size_t text_conflicts(const struct msy_stored_text *state, const char *bytes,
-                             meshsync_bytes *out)
+struct text_write {
+    struct msy_edit edit;
+    struct text_state current, earlier;
+    struct msy_stored_text wanted;
+    bool stale; /* True if the base is `earlier`, and reads differently from `current`. */
+};
+
+static void text_state_fini(struct text_state *state)
 {
+    msy_text_fini(&state->merged);
+    msy_text_fini(&state->reading.text);
+    *state = (struct text_state){.merged.count = 0};
+}
+
+static bool text_has_conflicts(const struct msy_stored_text *merged)
+{
+    return msy_passage_next(merged, &(struct msy_passage){0});
+}
+
+/* With `as_released`, a text that only releases before 0.6 have edited reads as it did in those:
+ * with the words of all sides. Tags that exist therefore keep their reading. */
+static meshsync_status text_load(struct text_state *state, const struct msy_sequence *sequence,
+                                 bool edits, bool as_released)
+{
+    const meshsync_status status = msy_text_load(&state->merged, sequence, edits);
+    state->reading.text.bytes = state->merged.bytes;
+    return status == MESHSYNC_OK && !(as_released && msy_notes_are_old(&state->merged.notes))
+               ? msy_reading_find(&state->merged, sequence, &state->reading)
+               : status;
+}
+
+/* Finds the passages that conflict, as parts of `bytes`. `out` may be NULL. */
+static size_t text_conflicts(const struct text_state *state, const char *bytes, meshsync_bytes *out)
+{
+    const struct msy_stored_text *text = &state->reading.text;
+    const struct msy_token *tokens = text->count > 0 ? text->tokens : state->merged.tokens;
     size_t count = 0;
-    size_t start = 0;
-    bool open = false;
-    for (size_t i = 0; i < state->count; i++) {
-        const struct msy_token *token = &state->tokens[i];
-        const bool conflict = (token->state & MSY_TOKEN_CONFLICT) != 0;
-        if (conflict && !open) {
-            start = token->offset + (token->body.data[0] == ' ' ? 1u : 0u);
-            count++;
+    for (struct msy_passage passage = {0}; msy_passage_next(&state->merged, &passage); count++) {
+        size_t start =
+            passage.end < state->merged.count ? tokens[passage.end].offset + 1u : text->bytes.len;
+        size_t end = 0;
+        for (size_t i = passage.end; i-- > passage.start;) {
+            if (tokens[i].state != MSY_TOKEN_ABSENT) {
+                start = tokens[i].offset + (tokens[i].body.data[0] == ' ' ? 1u : 0u);
+                end = end > 0 ? end : tokens[i].offset + tokens[i].body.len;
+            }
         }
-        if (conflict && out != NULL) {
-            out[count - 1] = msy_bytes(bytes + start, token->offset + token->body.len - start);
+        if (out != NULL) {
+            out[count] = msy_bytes(bytes + start, end > 0 ? end - start : 0);
         }
-        open = token->state == MSY_TOKEN_ABSENT ? open : conflict;
     }
     return count;
+}
+
+/* A write decides the conflicts of its base if it is that text as it reads, or a version of it. */
+static meshsync_status text_decide(struct text_write *write, struct text_state *base,
+                                   const struct msy_sequence *sequence)
+{
+    const meshsync_bytes wanted = write->wanted.bytes;
+    const struct msy_stored_text *seen = &base->merged;
+    struct msy_stored_text *merged = &write->current.merged;
+    struct msy_versions versions;
+    const meshsync_status status = msy_versions_find(&base->merged, sequence, &versions);
+    bool decides = msy_bytes_equal(wanted, base->reading.text.bytes);
+    for (size_t i = 0; status == MESHSYNC_OK && i < versions.count; i++) {
+        decides |= msy_bytes_equal(msy_bytes(wanted.data + 1, wanted.len - 1), versions.at[i]);
+    }
+    for (struct msy_passage passage = {0}; msy_passage_next(merged, &passage);) {
+        bool known = true;
+        for (size_t i = passage.first; i <= passage.last && known; i++) {
+            const struct msy_token *token = &merged->tokens[i];
+            const size_t above = msy_text_above(seen, token->position);
+            known = !token->state ||
+                    (above > 0 && (seen->tokens[above - 1].state & MSY_TOKEN_CONFLICT) != 0 &&
+                     msy_bytes_equal(seen->tokens[above - 1].position, token->position));
+        }
+        struct msy_token *shown = &write->current.reading.text.tokens[passage.first];
+        shown->settled = decides && known;
+        shown->unseen = write->stale && !known;
+    }
+    return status;
 }
 
 static meshsync_status text_load_base(struct text_write *write, const char *base)
 {
     struct msy_sequence past = write->edit.sequence;
     char current[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token token;
     meshsync_token_format(&past.basis.version, current);
-    if (base == NULL || (strcmp(base, current) == 0 && past.basis.first_len == 0)) {
-        return MESHSYNC_OK;
+    if (strcmp(base, current) == 0 && past.basis.first_len == 0) {
+        return text_decide(write, &write->current, &past);
     }
     meshsync_status status =
         meshsync_snapshot_open_at(past.basis.space, base, &past.snapshot, past.error);
@@ -53,10 +119,14 @@ static meshsync_status text_load_base(struct text_write *write, const char *base
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_text_load(&write->earlier, &past, true);
-    write->stale =
-        status == MESHSYNC_E_NOT_FOUND ||
-        (status == MESHSYNC_OK && !msy_bytes_equal(write->earlier.bytes, write->current.bytes));
+    past.basis.lsn = 0;
+    /* A token comes from a read of what was then the current text. */
+    const bool is_tag = meshsync_token_parse(base, &token, NULL) != MESHSYNC_OK;
+    status = text_load(&write->earlier, &past, true, is_tag);
+    write->stale = status == MESHSYNC_E_NOT_FOUND ||
+                   (status == MESHSYNC_OK && !msy_bytes_equal(write->earlier.reading.text.bytes,
+                                                              write->current.reading.text.bytes));
+    status = status == MESHSYNC_OK ? text_decide(write, &write->earlier, &past) : status;
     meshsync_snapshot_close(past.snapshot);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The collection is newer. */
 }
@@ -104,22 +174,23 @@ static meshsync_status text_split(struct msy_stored_text *state, meshsync_bytes 
 }
 
 /* Splits the texts, and adds the edits since the base to the wanted one. */
-static meshsync_status text_merge(struct text_write *write, meshsync_error *error)
+static meshsync_status text_merge(struct text_write *write, struct msy_stored_text *current)
 {
+    meshsync_error *error = write->edit.sequence.error;
     struct msy_stored_text *wanted = &write->wanted;
-    const meshsync_bytes ending =
-        msy_draft_ending(write->current.bytes, wanted->bytes, write->earlier.bytes);
+    struct msy_stored_text *earlier = &write->earlier.reading.text;
+    const meshsync_bytes ending = msy_draft_ending(current->bytes, wanted->bytes, earlier->bytes);
     meshsync_bytes merged = {NULL, 0};
-    meshsync_status status = text_split(&write->current, ending, error);
+    meshsync_status status = text_split(current, ending, error);
     if (status == MESHSYNC_OK) {
         status = text_split(wanted, ending, error);
     }
     if (status != MESHSYNC_OK || !write->stale) {
         return status;
     }
-    status = text_split(&write->earlier, ending, error);
+    status = text_split(earlier, ending, error);
     if (status == MESHSYNC_OK) {
-        status = msy_draft_merge(&write->earlier.draft, &write->current.draft, &wanted->draft,
+        status = msy_draft_merge(&earlier->draft, &current->draft, &wanted->draft,
                                  &wanted->fields.arena, &merged, &wanted->conflicts, error);
     }
     if (status == MESHSYNC_OK) {
@@ -128,56 +199,93 @@ static meshsync_status text_merge(struct text_write *write, meshsync_error *erro
     return status == MESHSYNC_OK ? text_split(wanted, ending, error) : status;
 }
 
-static meshsync_status text_store(struct text_write *write)
+static meshsync_status text_store(struct msy_edit *edit, struct msy_stored_text *current,
+                                  struct msy_stored_text *wanted)
 {
-    struct msy_edit *edit = &write->edit;
-    meshsync_status status = msy_patch_plan(edit, &write->current, &write->wanted);
+    meshsync_status status = msy_patch_plan(edit, current, wanted);
     /* Deleting the key takes one write, but merges worse. A smaller transaction is the better
      * remedy if other writes have filled this one. */
     if (status == MESHSYNC_E_END && edit->sequence.basis.writes < MESHSYNC_TXN_OPS_MAX / 2) {
         edit->clears = true;
-        status = msy_patch_plan(edit, &write->current, &write->wanted);
+        status = msy_patch_plan(edit, current, wanted);
     }
     status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
-    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(&write->current.notes, edit)
-                                                  : status;
+    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(&current->notes, edit) : status;
+}
+
+static bool text_raises(const struct msy_stored_text *wanted)
+{
+    return wanted->conflicts != NULL &&
+           memchr(wanted->conflicts, true, wanted->draft.text.len) != NULL;
+}
+
+/* Writes the differences from the reading of the current text, if there are any. */
+static meshsync_status text_replace(struct text_write *write)
+{
+    struct msy_stored_text *merged = &write->current.merged;
+    struct msy_stored_text *shown = &write->current.reading.text;
+    meshsync_error *error = write->edit.sequence.error;
+    const bool conflicts = text_has_conflicts(merged);
+    meshsync_status status = text_merge(write, conflicts ? shown : merged);
+    if (write->earlier.merged.fields.count > 0 && merged->fields.count == 0 &&
+        write->wanted.draft.text.len == 0) {
+        return status; /* The text was deleted, and this write adds nothing. */
+    }
+    bool writes =
+        text_raises(&write->wanted) || !msy_bytes_equal(shown->bytes, write->wanted.bytes);
+    for (size_t i = 0; i < shown->count; i++) {
+        writes |= shown->tokens[i].settled;
+    }
+    if (status == MESHSYNC_OK && writes && conflicts) {
+        status = msy_patch_spare(merged, shown, &write->wanted, error);
+        status = status == MESHSYNC_OK ? text_split(merged, shown->draft.ending, error) : status;
+    }
+    return status == MESHSYNC_OK && writes ? text_store(&write->edit, merged, &write->wanted)
+                                           : status;
 }
 
 static meshsync_status text_apply(struct text_write *write, const char *base)
 {
     struct msy_edit *edit = &write->edit;
-    meshsync_status status = msy_text_load(&write->current, &edit->sequence, true);
-    if (status == MESHSYNC_OK) {
+    struct text_state *current = &write->current;
+    meshsync_status status = text_load(current, &edit->sequence, true, false);
+    if (status == MESHSYNC_OK && base != NULL) {
         status = text_load_base(write, base);
     }
-    if (status == MESHSYNC_OK) {
-        status = text_merge(write, edit->sequence.error);
+    for (int attempt = 1; status == MESHSYNC_OK; attempt++) {
+        for (size_t i = 0; attempt == TEXT_ATTEMPTS_MAX && i < current->reading.text.count; i++) {
+            current->reading.text.tokens[i].settled = true;
+        }
+        const bool conflicts = text_has_conflicts(&current->merged);
+        status = text_replace(write);
+        if (status != MESHSYNC_OK || !conflicts || text_raises(&write->wanted) ||
+            attempt == TEXT_ATTEMPTS_MAX) {
+            break;
+        }
+        text_state_fini(current);
+        write->stale = edit->clears = false;
+        status = msy_sequence_open(&edit->sequence);
+        status = status == MESHSYNC_OK ? text_load(current, &edit->sequence, true, false) : status;
+        if (msy_bytes_equal(current->reading.text.bytes, write->wanted.bytes)) {
+            break;
+        }
     }
-    if (write->earlier.fields.count > 0 && write->current.fields.count == 0 &&
-        write->wanted.draft.text.len == 0) {
-        return status; /* The text was deleted, and this write adds nothing. */
-    }
-    const bool accepts =
-        base != NULL && !write->stale && text_conflicts(&write->current, NULL, NULL) > 0;
-    const bool conflicts =
-        write->wanted.conflicts != NULL &&
-        memchr(write->wanted.conflicts, true, write->wanted.draft.text.len) != NULL;
-    if (status != MESHSYNC_OK ||
-        (!accepts && !conflicts && msy_bytes_equal(write->current.bytes, write->wanted.bytes))) {
-        return status;
-    }
-    return text_store(write);
+    return status;
 }
 
 meshsync_status msy_text_settle(const struct msy_edit *edit, struct msy_stored_text *current,
                                 meshsync_bytes wanted)
 {
-    struct text_write write = {.edit = *edit, .current = *current};
-    write.current.settles = true;
+    struct text_write write = {.edit = *edit};
+    current->settles = true;
+    for (struct msy_passage passage = {0}; msy_passage_next(current, &passage);) {
+        if (!current->tokens[passage.first].settled) {
+            msy_passage_keep_notes(current, passage);
+        }
+    }
     meshsync_status status = text_set(&write.wanted, wanted, edit->sequence.error);
-    status = status == MESHSYNC_OK ? text_merge(&write, edit->sequence.error) : status;
-    status = status == MESHSYNC_OK ? text_store(&write) : status;
-    *current = write.current;
+    status = status == MESHSYNC_OK ? text_merge(&write, current) : status;
+    status = status == MESHSYNC_OK ? text_store(&write.edit, current, &write.wanted) : status;
     msy_text_fini(&write.wanted);
     msy_items_fini(&write.edit.items);
     return status;
@@ -207,8 +315,8 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
         status = text_apply(&write, base);
     }
     meshsync_txn_resume_reads(txn);
-    msy_text_fini(&write.current);
-    msy_text_fini(&write.earlier);
+    text_state_fini(&write.current);
+    text_state_fini(&write.earlier);
     msy_text_fini(&write.wanted);
     msy_items_fini(&write.edit.items);
     return status;
@@ -225,10 +333,11 @@ struct text_copy {
 };
 
 static meshsync_status text_join(const struct msy_sequence *sequence,
-                                 const struct msy_stored_text *state,
+                                 const struct text_state *state,
                                  const struct msy_versions *versions, meshsync_text **text)
 {
-    size_t len = state->bytes.len + 2;
+    const meshsync_bytes shown = state->reading.text.bytes;
+    size_t len = shown.len + 2;
     for (size_t i = 0; i < versions->count; i++) {
         len += versions->at[i].len + 1;
     }
@@ -241,16 +350,16 @@ static meshsync_status text_join(const struct msy_sequence *sequence,
     copy->text.text = bytes + 1;
     copy->text.conflicts = copy->conflicts;
     copy->text.conflicts_count = text_conflicts(state, bytes, copy->conflicts);
-    if (state->bytes.len > 0) {
-        memcpy(bytes, state->bytes.data, state->bytes.len);
-        copy->text.len = state->bytes.len - 1;
-        copy->text.items = state->fields.count > 0 ? state->fields.count : 1;
+    if (shown.len > 0) {
+        memcpy(bytes, shown.data, shown.len);
+        copy->text.len = shown.len - 1;
+        copy->text.items = state->merged.fields.count > 0 ? state->merged.fields.count : 1;
     }
     if (sequence->basis.version.len > 0 && sequence->basis.first_len == 0) {
         meshsync_token_format(&sequence->basis.version, copy->version);
         copy->text.version = copy->version;
     }
-    bytes += state->bytes.len + 2;
+    bytes += shown.len + 2;
     for (size_t i = 0; i < versions->count; i++) {
         const meshsync_bytes version = versions->at[i];
         copy->versions[i] = msy_bytes(memcpy(bytes, version.data, version.len), version.len);
@@ -267,6 +376,32 @@ static meshsync_status text_join(const struct msy_sequence *sequence,
     return MESHSYNC_OK;
 }
 
+/* A listing accepts an incomplete reading, because the conflict could not be resolved otherwise. */
+static meshsync_status text_copy_out(struct msy_sequence *sequence, bool lists,
+                                     meshsync_text **text)
+{
+    struct text_state state = {.merged.count = 0};
+    struct msy_versions versions;
+    meshsync_status status = msy_sequence_open(sequence);
+    if (status == MESHSYNC_OK) {
+        status = text_load(&state, sequence, false, sequence->basis.lsn == 0);
+    }
+    if (status == MESHSYNC_OK && state.reading.incomplete && !lists) {
+        status = msy_fail(sequence->error, MESHSYNC_E_CONFLICT,
+                          "concurrent edits of this text in \"%s\" conflict, and this node no "
+                          "longer has the words of one side: list the conflicts, and resolve it",
+                          sequence->collection);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_versions_find(&state.merged, sequence, &versions);
+    }
+    if (status == MESHSYNC_OK) {
+        status = text_join(sequence, &state, &versions, text);
+    }
+    text_state_fini(&state);
+    return status;
+}
+
 meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *collection,
                                    meshsync_bytes key, meshsync_text **text, meshsync_error *error)
 {
@@ -275,24 +410,11 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
                                     .key = key,
                                     .kind = MSY_POSITION_TEXT,
                                     .error = error};
-    struct msy_stored_text state = {0};
-    struct msy_versions versions;
     if (text == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "text is NULL");
     }
     *text = NULL;
-    meshsync_status status = msy_sequence_open(&sequence);
-    if (status == MESHSYNC_OK) {
-        status = msy_text_load(&state, &sequence, false);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_versions_find(&state, &sequence, &versions);
-    }
-    if (status == MESHSYNC_OK) {
-        status = text_join(&sequence, &state, &versions, text);
-    }
-    msy_text_fini(&state);
-    return status;
+    return text_copy_out(&sequence, false, text);
 }
 
 /* Leaves *text NULL unless the key holds a text with conflicts. */
@@ -300,7 +422,12 @@ static meshsync_status text_read_conflict(meshsync_snapshot *snapshot, const cha
                                           meshsync_bytes key, meshsync_text **text,
                                           meshsync_error *error)
 {
-    const meshsync_status status = meshsync_text_read(snapshot, collection, key, text, error);
+    struct msy_sequence sequence = {.snapshot = snapshot,
+                                    .collection = collection,
+                                    .key = key,
+                                    .kind = MSY_POSITION_TEXT,
+                                    .error = error};
+    const meshsync_status status = text_copy_out(&sequence, true, text);
     if (*text != NULL && (*text)->conflicts_count == 0) {
         meshsync_text_free(*text);
         *text = NULL;

@@ -16,6 +16,9 @@ struct msy_token {
     uint32_t offset;       /* Of its body in the text's bytes. */
     uint8_t stored, state; /* In its field, and after the merge. */
     uint8_t side;          /* Its state on one side of a conflict. */
+    bool spared;           /* True if it is in a conflict that the write leaves open. `state` and
+                              `body` are then those that readers see. */
+    bool unseen;           /* True if the write's base lacks the conflict that starts here. */
     bool settled;          /* True if the write decides the conflict that starts here. */
     bool one_sided;        /* True if a branch merge has ruled out that conflict. */
     bool after_loss;       /* True if both sides of a branch merge removed a field before it. */
@@ -56,6 +59,8 @@ meshsync_status msy_text_join(struct msy_stored_text *text, meshsync_bytes *byte
                               meshsync_error *error);
 /* Marks the conflicts between noted edits and those without notes. */
 void msy_text_check_spans(struct msy_stored_text *text);
+/* Returns true if a span's words make no sense without neighbours that they have lost. */
+bool msy_span_is_orphaned(const struct msy_stored_text *text, const struct msy_note_span *span);
 /* Returns the length of the first token of stored bytes. */
 static inline size_t msy_token_length(meshsync_bytes bytes)
 {

@@ -20,11 +20,23 @@ struct msy_versions {
     bool partial; /* True if words or versions may be missing. */
 };
 
+/* A text as readers see it: each conflicting passage has the words of one side. Initialize with
+ * zeros, and free `text` with msy_text_fini(). */
+struct msy_reading {
+    struct msy_stored_text text; /* Has the merged text's tokens in other states, unless that has no
+                                    conflict. Borrows from it. */
+    bool incomplete;             /* True if this node cannot tell the words of the side. */
+};
+
 bool msy_passage_next(const struct msy_stored_text *text, struct msy_passage *passage);
 /* Gives a passage the words of one side. The caller has set `side` from `start` through `end`. */
 void msy_passage_choose(struct msy_stored_text *text, struct msy_passage passage);
 /* Returns true if more than one edit removed the token. */
 bool msy_token_is_contested(const struct msy_token *token);
+meshsync_status msy_reading_find(struct msy_stored_text *text, const struct msy_sequence *sequence,
+                                 struct msy_reading *reading);
+/* Sets `needed` for the notes that describe a passage. */
+void msy_passage_keep_notes(struct msy_stored_text *text, struct msy_passage passage);
 /* Derives the versions from the notes. Removed words come from the history. */
 meshsync_status msy_versions_find(struct msy_stored_text *text, const struct msy_sequence *sequence,
                                   struct msy_versions *versions);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "commands/read_snapshot.h"
 #include "commit.h"
 #include "input.h"
@@ -248,10 +249,34 @@ int cmd_list(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- Texts ---- */
 
+/* Empty input usually comes from a command that has failed earlier in a pipeline. */
+static meshsync_status text_check_empty(struct edit *edit, meshsync_txn *txn)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_text *text = NULL;
+    meshsync_status status = meshsync_txn_snapshot(txn, &snapshot, &edit->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_text_read(snapshot, edit->collection, edit->key, &text, &edit->error);
+    }
+    if (status == MESHSYNC_E_CONFLICT || (status == MESHSYNC_OK && text->len > 0)) {
+        status = msy_fail(&edit->error, MESHSYNC_E_REFUSED,
+                          "the input is empty, which would remove all words of the text: add "
+                          "--mass if you mean that, or delete the text with 'meshnode del'");
+    }
+    meshsync_text_free(text);
+    return status;
+}
+
 static meshsync_status text_apply(struct edit *edit, meshsync_txn *txn)
 {
-    return meshsync_txn_text_write(txn, edit->collection, edit->key, edit->text,
-                                   cli_text(&edit->ctx->args, CLI_OPT_BASE_VERSION), &edit->error);
+    const struct cli_args *args = &edit->ctx->args;
+    const meshsync_status status = edit->text.len == 0 && !cli_given(args, CLI_OPT_MASS)
+                                       ? text_check_empty(edit, txn)
+                                       : MESHSYNC_OK;
+    return status == MESHSYNC_OK
+               ? meshsync_txn_text_write(txn, edit->collection, edit->key, edit->text,
+                                         cli_text(args, CLI_OPT_BASE_VERSION), &edit->error)
+               : status;
 }
 
 /* A terminal gets a final newline, and CRLF as a line break rather than as an escape. */
@@ -354,10 +379,6 @@ static int text_show(struct cli_context *ctx, const meshsync_text *text, char **
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
                         "there is no text '%s' in '%s'; write one with --file", argv[2], argv[1]);
     }
-    if (text->conflicts_count > 0) {
-        cli_warn(ctx, "concurrent edits of this text conflict: correct the passages that --json "
-                      "lists, or write the text with its version as --base");
-    }
     if (ctx->json) {
         json_t *line =
             json_pack("{s:s%,s:s*}", "text", text->text, text->len, "version", text->version);
@@ -404,10 +425,6 @@ int cmd_text(struct cli_context *ctx, int argc, char **argv)
                         "the file is not UTF-8: name its encoding, as in --encoding windows-1252");
     }
     code = code == CLI_EXIT_DONE ? edit_run(&edit, argv) : code;
-    if (code == CLI_EXIT_DONE && edit.text.len == 0) {
-        cli_warn(ctx,
-                 "the file is empty, so all words were removed; 'meshnode undo' restores them");
-    }
     free(text);
     return code;
 }

@@ -3962,7 +3962,7 @@ layout!(meshsync_list 16: values 0, count 8);
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_text {
-    /// Zero-terminated UTF-8.
+    /// Zero-terminated UTF-8, with one side's words in each conflict.
     pub text: *const c_char,
     /// Length in bytes. The text may itself contain zeros.
     pub len: usize,
@@ -3970,7 +3970,7 @@ pub struct meshsync_text {
     pub version: *const c_char,
     /// Number of stored words, or 0 if the text does not exist.
     pub items: u64,
-    /// The parts of `text` in which concurrent edits conflict. Since 0.4.
+    /// The parts of `text` in which concurrent edits conflict. A part may be empty. Since 0.4.
     pub conflicts: *const meshsync_bytes,
     /// Their number. Since 0.4.
     pub conflicts_count: usize,
@@ -4924,7 +4924,7 @@ unsafe extern "C" {
     pub fn meshsync_list_free(list: *mut meshsync_list);
     /// Count the items of a list. Releases borrowed values as meshsync_list_read() does.
     pub fn meshsync_list_length(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, length: *mut u64, error: *mut meshsync_error) -> meshsync_status;
-    /// Write the words in which differs from the text at Edits that were made since that version are preserved. Writing the current text with its version accepts its conflicts.
+    /// Write the words in which differs from the text at Edits that were made since that version are preserved. A conflict lasts until a write changes its passage. Writing the text at or one of its alternatives, resolves all conflicts of that version.
     pub fn meshsync_txn_text_write(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, text: meshsync_bytes, base: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Copy a text. A key that does not exist is an empty text. Releases borrowed values as meshsync_list_read() does.
     pub fn meshsync_text_read(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, text: *mut *mut meshsync_text, error: *mut meshsync_error) -> meshsync_status;
