@@ -289,6 +289,7 @@ TESTS := \
     tests/unit/sync/test_trimmed.c \
     tests/unit/table/test_arrow.c \
     tests/unit/table/test_cells.c \
+    tests/unit/table/test_stamps.c \
     tests/unit/table/test_handles.c \
     tests/unit/table/test_old_rows.c \
     tests/unit/table/test_table_model.c \

@@ -541,7 +541,7 @@ def with_release(name, release, *arguments, goals=(), **more):
 
 # The releases with which each tests/compat/*_with_release.py runs.
 WITH_RELEASES = {
-    "branches": "0.3", "dialects": "0.3", "envelopes": "0.3 0.4", "files": "0.2",
+    "branches": "0.3", "cells": "0.5", "dialects": "0.3", "envelopes": "0.3 0.4", "files": "0.2",
     "folders": "0.3 0.4", "members": "0.4", "ml": "0.5", "pipeline": "0.5", "positions": "0.4",
     "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2", "shares": "0.4 0.5",
     "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4", "undo": "0.1 0.2 0.4",

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <meshsync/table.h>
+
 #include "base/internal_collections.h"
 
 static const char *const collection_types[] = {
@@ -124,4 +126,20 @@ int32_t priority_by_name(const char *name)
         }
     }
     return -1;
+}
+
+bool stores_rows(meshsync_space *space, const meshsync_collection_info *collection)
+{
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_table *table = NULL;
+    meshsync_snapshot *snapshot = NULL;
+    const bool found =
+        collection->type == MESHSYNC_REGISTER &&
+        meshsync_snapshot_open(space, &snapshot, NULL) == MESHSYNC_OK &&
+        meshsync_table_open(space, collection->name, NULL, &table, NULL) == MESHSYNC_OK &&
+        meshsync_table_get_info(table, snapshot, &info, NULL) == MESHSYNC_OK &&
+        info.columns_count > 0;
+    meshsync_table_close(table);
+    meshsync_snapshot_close(snapshot);
+    return found;
 }

@@ -27,5 +27,7 @@ int32_t collection_type_by_name(const char *name);
 int32_t collection_view_by_name(const char *name);
 /* Returns -1 if the name is unknown. */
 int32_t priority_by_name(const char *name);
+/* True if a collection is a table with columns that is stored by row. */
+bool stores_rows(meshsync_space *space, const meshsync_collection_info *collection);
 
 #endif

@@ -45,7 +45,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                         "create the node even if an earlier one was lost, its disk is missing, or "
                         "the file system is remote",
                         0},
-    [CLI_OPT_UPGRADE_VERSION] = {"version", "N", "the new space version: 2 (default) or 3", 0},
+    [CLI_OPT_UPGRADE_VERSION] = {"version", "N", "the new space version: 2 (default), 3 or 4", 0},
     [CLI_OPT_RESYNC_ANYWAY] = {"anyway", NULL, "leave out changes that no member can accept", 0},
     [CLI_OPT_UPGRADE_ANYWAY] = {"anyway", NULL,
                                 "upgrade even if some members run a release that is too old", 0},

@@ -334,6 +334,8 @@ class AccessMixin(SpaceBase):
             WrongState: A connected member does not support the version.
         """
         _core.access_upgrade(self, integer("version", version, 2, 4), flag("anyway", anyway))
+        if version >= 4:
+            cast(Any, self)._merge_older_rows()
 
     def name_device(self, name: str) -> None:
         """Set the name of this device in the space, or remove it with "".

@@ -417,6 +417,9 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                      has_schema: bool) -> type[Table]:
         """Return the class of a table, and check it against the `by_column` argument."""
         asked = None if by_column is DEFAULT else flag("by_column", by_column)
+        if asked and (existing is None or existing["type"] == _REGISTER) and (
+                self.info()["space_version"] >= 4):
+            asked = None  # Every table merges by cell.
         if existing is None:
             if asked and not has_schema:
                 raise Invalid(f"table {name} needs a schema to be stored by column")
@@ -571,6 +574,13 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
     def text_conflicts(self) -> list[TextConflict]:
         """Return the texts of all collections in which concurrent edits overlap."""
         return [conflict for texts in self._as_texts() for conflict in texts.conflicts()]
+
+    def _merge_older_rows(self) -> None:
+        """Merge the rows from before version 4, whose edited cells only their history shows."""
+        for name in self.tables():
+            if (info := self._collection(name)) and info["view"] == VIEWS["last"] and (
+                    info["type"] == _REGISTER and converter(self, name)._describe()[0].names):
+                self.table(name).merge_conflicts()
 
     def _as_texts(self) -> list[Texts]:
         return [Texts._make(self, name, None) for name in self.tables()

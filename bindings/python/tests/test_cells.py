@@ -2,7 +2,9 @@
 """In a space of version 4, concurrent edits of one row merge by cell, on every route."""
 
 import contextlib
+import tarfile
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -99,7 +101,7 @@ def test_a_write_with_an_old_context_hides_nothing(sites, tables, exchange):
 def test_a_delete_against_an_edit_keeps_the_whole_row(sites, exchange, options):
     sites[0].table("t", SCHEMA, **options)["k"] = {**FIRST, "b": 9}
     exchange(*sites)
-    del sites[0].table("t")["k"]
+    del sites[0].table("t", SCHEMA, **options)["k"]
     sites[1].table("t").patch("k", {"a": 1})
     exchange(*sites)
     assert sites[0].table("t")["k"] == {**FIRST, "a": 1, "b": 9}
@@ -207,3 +209,36 @@ def test_a_watch_delivers_merged_rows(sites, tables, exchange):
     exchange(*sites)
     with tables[0].watch(since=cursor) as watch:
         assert [next(watch).value, next(watch).value] == [{**FIRST, "a": 1, "b": 2}] * 2
+
+
+def test_an_upgrade_merges_the_existing_conflicts(tmp_path, exchange):
+    with (ms.open(tmp_path / "a", network=False) as a, ms.open(tmp_path / "b", network=False) as b):
+        here = a.space("lab", version=2)
+        there = b.join(here.invite())
+        here.table("t", SCHEMA).update({"k": FIRST, "both": FIRST})
+        exchange(here, there)
+        for key, column in ("k", "b"), ("both", "a"):
+            here.table("t").patch(key, {"a": 1})
+            there.table("t").patch(key, {column: 2})
+        exchange(here, there)
+        here.upgrade(version=4)
+        there.table("t").patch("k", {"c": "late"})  # It has not learned of the upgrade.
+        here.table("t").patch("both", {"c": "x"})
+        assert here.table("t")["k"] == {**FIRST, "a": 1, "b": 2}
+        assert listed(here) == {"both": {"a": [1, 2]}}
+        exchange(here, there)
+        assert there.info()["space_version"] == 4
+        assert listed(there)["k"] == {"c": ["", "late"]}
+
+
+@pytest.mark.parametrize("name", ["created", "upgraded"])
+def test_kept_stamps_are_read(tmp_path, name):
+    with tarfile.open(Path(__file__).parents[3] / "tests/vectors/cells-1.tar.xz") as archive:
+        archive.extractall(tmp_path)
+    with ms.open(tmp_path / "node", network=False) as node:
+        space = node.space(name, create=False)
+        for table in space.table("t"), space.at("met")["t"]:
+            assert {key: tuple(row[name] for name in "abcd") for key, row in table.items()} == {
+                "merged": (1, "x", None, None), "hidden": (2, "y", None, None),
+                "wider": (0, "", 3, 4)}
+        assert listed(space) == {"hidden": {"a": [1, 2]}}

@@ -18,7 +18,6 @@ struct msy_row_hooks {
     meshsync_status (*sibling)(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
     void (*free)(struct msy_row_merger *merger);
 };
-extern const struct msy_row_hooks msy_row_hooks; /* Defined by lib/tables/table. */
 
 /* Sets *has if the version of a space lets edited rows have stamps. */
 meshsync_status msy_space_has_stamps(struct msy_store_txn *txn, uint32_t space, bool *has);

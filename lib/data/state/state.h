@@ -73,6 +73,7 @@ struct msy_merge_port {
     void *user;
     const struct msy_row_hooks *rows; /* See state/merge_rules.h. NULL to read whole rows. */
 };
+extern const struct msy_row_hooks msy_row_hooks; /* Defined by lib/tables/table. */
 
 struct msy_row_merger;
 struct msy_rules_port; /* See state/rules_filter.h. */

@@ -7,7 +7,6 @@
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/storage_hooks.h"
-#include "state/merge_rules.h"
 
 #include <fcntl.h>
 #include <stdio.h>

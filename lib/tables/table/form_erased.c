@@ -274,7 +274,7 @@ static meshsync_status sweep_rows(struct sweep *at, meshsync_table *table,
         if (key.len > 0) {
             memcpy(bytes, row.key.data, key.len);
         }
-        /* A hidden value may yet be chosen, so it keeps its category. The last sibling is the row. */
+        /* A hidden value may yet be chosen, so it keeps its category. */
         for (uint32_t i = 0; i + 1 < siblings && status == MESHSYNC_OK; i++) {
             meshsync_sibling sibling;
             status = meshsync_sibling_at(snapshot, i, &sibling, at->error);

@@ -310,7 +310,7 @@ static int merged_version_order(const void *item, const void *stamp)
 }
 
 /* Drops the versions that a source has overwritten: it has seen them, lacks them, and has a later
- * one. The last condition keeps a value that was written although a future-dated one outranks it. */
+ * one. The last condition keeps a future-dated value that outranks a later insert. */
 static void merged_drop_overwritten(const struct msy_merged_row *row,
                                     struct msy_merged_column *column, struct merged_work *work)
 {

@@ -115,8 +115,7 @@ static int collection_read_schema(struct cli_context *ctx, meshsync_space *space
     const bool table = declare_given(ctx);
     const bool settings = plan->priority >= 0 || plan->fields != NULL || policy_given(ctx) || table;
     if (table && !plan->exists) {
-        plan->info.type =
-            cli_given(&ctx->args, CLI_OPT_BY_COLUMN) ? MESHSYNC_MAP : MESHSYNC_REGISTER;
+        plan->info.type = declare_by_column(ctx, space) ? MESHSYNC_MAP : MESHSYNC_REGISTER;
     }
     if (type == 0 && !settings && !(plan->exists && view != 0)) {
         return cli_usage(ctx, "--type is required: register, counter, set or map");

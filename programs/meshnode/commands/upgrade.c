@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'space upgrade' command, which upgrades a space to version 2 or 3. It first lists the members
- * whose software may be too old. */
+/* The 'space upgrade' command, which upgrades a space to a later version. It first lists the
+ * members whose software may be too old. */
 #include <string.h>
+
+#include <meshsync/branch.h>
 
 #include "commands.h"
 #include "commands/access.h"
@@ -55,6 +57,21 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, uint6
     return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
+/* Rows from before version 4 have no stamps, so only their history shows the edits. */
+static meshsync_status upgrade_merge_tables(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        meshsync_branch_report report = {.size = sizeof report};
+        status = meshsync_collection_at(space, i, &info, error);
+        if (status == MESHSYNC_OK && info.view == MESHSYNC_VIEW_LWW && stores_rows(space, &info)) {
+            status = meshsync_conflicts_merge(space, info.name, NULL, &report, error);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -84,6 +101,9 @@ static int upgrade_run(struct cli_context *ctx, const char *name, json_t *line)
     const bool raises = !dry && info.space_version < target;
     if (raises) {
         status = meshsync_space_upgrade_to(space, target, when, &error);
+    }
+    if (status == MESHSYNC_OK && !dry && target >= 4) { /* A repeated command finishes the merge. */
+        status = upgrade_merge_tables(space, &error);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);

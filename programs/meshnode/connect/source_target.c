@@ -254,6 +254,14 @@ static bool declare_as(struct source_writer *writer, const char *name,
     if (type != MESHSYNC_REGISTER && type != MESHSYNC_MAP) {
         return row_fail(&writer->error, "type", "must be register or map for a table");
     }
+    /* In a space of version 4, a new table would otherwise be a register. */
+    if (type == MESHSYNC_MAP &&
+        !row_check(&writer->error,
+                   meshsync_collection_ensure(writer->space, name, type, MESHSYNC_VIEW_LWW, NULL, 0,
+                                              &error),
+                   &error)) {
+        return false;
+    }
     const meshsync_table_options options = {.size = sizeof options,
                                             .columns = columns->columns,
                                             .columns_count = columns->count,

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "doctor/checks.h"
+#include "lookup.h"
 #include "ml/text.h"
 
 enum {
@@ -172,8 +173,25 @@ static struct tally conflicts_tally(struct probe *probe)
     return tally;
 }
 
+static void conflicts_name_upgrade(struct probe *probe)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    for (uint32_t i = 0; probe->info.space_version < 4 &&
+                         meshsync_collection_at(probe->space, i, &info, NULL) == MESHSYNC_OK;
+         i++) {
+        if (stores_rows(probe->space, &info)) {
+            report_note(probe->report,
+                        "space '%s': concurrent edits of a row do not merge by cell until its "
+                        "founder runs 'meshnode space upgrade %s --version 4'",
+                        probe->info.name, probe->info.name);
+            return;
+        }
+    }
+}
+
 void check_conflicts(struct probe *probe)
 {
+    conflicts_name_upgrade(probe);
     struct report *report = probe->report;
     const struct tally tally = conflicts_tally(probe);
     if (tally.count > 0) {

@@ -94,9 +94,16 @@ static void declare_warn_of_former(struct cli_context *ctx, const char *name,
     tables_close(&tables);
 }
 
+bool declare_by_column(const struct cli_context *ctx, meshsync_space *space)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    return cli_given(&ctx->args, CLI_OPT_BY_COLUMN) &&
+           (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK || info.space_version < 4);
+}
+
 int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool write)
 {
-    const bool by_column = cli_given(&ctx->args, CLI_OPT_BY_COLUMN);
+    const bool by_column = declare_by_column(ctx, ctx->space);
     if (type == MESHSYNC_COUNTER || type == MESHSYNC_SET) {
         return cli_fail(ctx, MESHSYNC_E_TYPE, "a counter or a set cannot have columns or a key");
     }

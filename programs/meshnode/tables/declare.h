@@ -11,6 +11,8 @@ bool declare_given(const struct cli_context *ctx);
 /* Creates the table, or adds columns to it. `type` is the collection type that it must have, or 0
  * for any. With `write` unset, only checks that this is possible. */
 int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool write);
+/* True if --by-column was given in a space whose other tables do not merge by cell. */
+bool declare_by_column(const struct cli_context *ctx, meshsync_space *space);
 int declare_drop(struct cli_context *ctx, const char *name);
 /* Returns true if --drop-column, --rename-column or --add-column was given. */
 bool declare_alters(const struct cli_context *ctx);
