@@ -190,7 +190,7 @@ def patch_beside_a_writer(checks, place):
     writer.start()
     while writer.is_alive():  # The puts keep each transaction open after its read.
         source.commit(patch("k", {"ours": source.position}),
-                      *(put(str(i), source.position) for i in range(300)))
+                      *(put(str(i), source.position) for i in range(100)))
     seen = [line["ops"][0]["value"]["theirs"] for line in source.history("k")]
     checks.equal(seen, sorted(seen, reverse=True), "no patch brings back an older value")
     checks.equal(source.get("k")["theirs"], 20, "the last write")

@@ -386,6 +386,10 @@ def test_processes_and_a_peer_agree_with_a_serial_order(tmp_path):
                 assert client.returncode == 0, errors
                 done += map(int, out.split())
             events = [next(watch) for _ in done]
+        # The events give the order. Of concurrent values, they show only the one that is read.
+        written = {(key, change.version): [op.value for op in change.ops if op.key == key]
+                   for key in "abcdefgh" for change in table.history(key)}
+    events = [event._replace(value=written[event.key, event.version].pop(0)) for event in events]
     assert sorted(event.value["id"] for event in events) == sorted(done)
     # A peer's write may be concurrent with others, and then any of them may be the one read.
     readable = {key: {None} for key in "abcdefgh"}
