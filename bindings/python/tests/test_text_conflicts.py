@@ -13,6 +13,7 @@ import pytest
 import meshsync as ms
 
 PAIRS = int(os.environ.get("MESHSYNC_TEXT_PAIRS", "40"))
+ADJACENT = ("pay 50 euros now", "pay 20 euros now", "pay 50 yen now")
 # A base and two edits whose differences all conflict.
 OVERLAPS = [
     ("Refund at most 50 euros.\n", "Refund at most 20 euros.\n", "Refund at most 100 euros.\n"),
@@ -275,7 +276,7 @@ def test_line_endings_merge_as_in_release_0_4(space, other, exchange, tmp_path):
 
 
 def test_a_conflict_outlasts_the_notes_of_later_edits(space, other, exchange):
-    diverge(space, other, exchange, {"k": [f"pay {n} euros\nrun 0" for n in (50, 20, 100)]})
+    diverge(space, other, exchange, {"k": [f"{one}\nrun 0" for one in ADJACENT]})
     texts = space.texts("t")
     first = texts["k"].split("\n")[0]
     with space.txn():
@@ -283,10 +284,7 @@ def test_a_conflict_outlasts_the_notes_of_later_edits(space, other, exchange):
             texts["k"] = f"{first}\nrun {n}"
     exchange(space, other)
     assert other.texts("t")["k"] == f"{first}\nrun 139"
-    assert listed(other) == {"k": {f"pay {n} euros\nrun 139" for n in (20, 100)}}
-
-
-ADJACENT = ("pay 50 euros now", "pay 20 euros now", "pay 50 yen now")
+    assert listed(other) == {"k": {f"{one}\nrun 139" for one in ADJACENT[1:]}}
 
 
 def test_a_tag_recalls_the_words_of_its_own_time(space, other, exchange):

@@ -58,8 +58,8 @@ bool msy_span_is_orphaned(const struct msy_stored_text *text, const struct msy_n
                : spans_lacks_neighbours(text, span);
 }
 
-/* A span conflicts if its words have lost their surroundings, or have a rival replacement. Only words
- * with one of the bits of `states` count. */
+/* A span conflicts if its words have lost their surroundings, or have a rival replacement. Only
+ * words with one of the bits of `states` count. */
 static void spans_check(struct msy_stored_text *text, const struct msy_note_span *span, int states,
                         size_t *steps)
 {
