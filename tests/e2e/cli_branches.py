@@ -77,6 +77,7 @@ def rollouts(case, space):
     checks.that(answer.code != 0 and "van-3: slow" in answer.err and "\x1b" not in answer.err,
                 "promoting a version that has failed", answer)
     checks.equal(run("tag", space, "edge", "--as", "v8", "--anyway").code, 0, "doing so anyway")
+    run("collection", space, "models", "--type", "register")
     follow_guide(case, space, "rollouts.md")
 
 

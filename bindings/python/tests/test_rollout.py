@@ -215,7 +215,7 @@ def test_readers_roll_back_a_fleet_and_gain_no_right(fleet, exchange):
     assert sorted(one[1:] for one in office.rollout("prod").devices) == [
         ("van-0", "failed", "ValueError: low accuracy"), ("van-1", "failed", "drift"),
         ("van-2", "healthy", "")]
-    with pytest.raises(ms.Refused, match='"anyway", because the version "v8" failed'):
+    with pytest.raises(ms.Refused, match='anyway=True, because the version "v8" failed'):
         office.alias("prod", "v8")
     assert [tag.of for tag in office.tags() if tag.name == "prod"] == ["v7"]
     office.alias("prod", "v8", anyway=True)

@@ -313,7 +313,7 @@ def test_likely_mistakes_cause_warnings(space):
             ({"properties": {"id": {"enum": ["1"]}}}, "'id' has the type i8.*every value")]:
         if misspelled := "no column" in message:
             before = space.version
-            with pytest.raises(ms.Refused, match="check the spelling, or set force"):
+            with pytest.raises(ms.Refused, match="check the spelling, or pass force=True"):
                 space.set_rules("rows", rules)
             assert space.version == before
         with pytest.warns(ms.ArgumentWarning, match=message):

@@ -44,6 +44,8 @@ static const struct remedy {
     {NULL, "use a node that is open for writing", REMEDY_KEEP,
      "open the node without read_only=True"},
     {NULL, "the data, or set force", "the data, or pass --force", "the data, or pass force=True"},
+    {NULL, "spelling, or set force", "spelling, or pass --force", "spelling, or pass force=True"},
+    {NULL, "the alias needs \"anyway\"", "the alias needs --anyway", "the alias needs anyway=True"},
     {NULL, "or set MESHSYNC_REVOKE_OFFLINE", "or pass --offline", "or pass offline=True"},
     {NULL, "or upgrade anyway", "or pass --anyway", "or call space.upgrade(anyway=True)"},
     {NULL, "use wait to learn", "use 'meshnode wait SPACE --peers N' to learn",
