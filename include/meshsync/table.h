@@ -141,6 +141,8 @@ typedef struct meshsync_table_info {
     size_t names_count;                /**< Number of names. Since 0.5. */
     uint64_t conflicts_read; /**< Number of rows that this handle has read in which the last
                                   writer's value hid a different one. Since 0.5. */
+    uint64_t preferred_read; /**< Number of rows that this handle has read in which `x-prefer` chose
+                                  one of several concurrent values. Since 0.6. */
 } meshsync_table_info;
 
 /**

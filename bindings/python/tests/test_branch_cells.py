@@ -7,15 +7,24 @@ import pytest
 
 import meshsync as ms
 
-Sites = pytest.importorskip("test_sites").Sites
 ZEROS = dict.fromkeys("abcd", 0)
 STORAGES = pytest.mark.parametrize("by_column", [False, True])
 
 
+@pytest.fixture(params=[3, 4])
+def version(request):
+    return request.param
+
+
 @pytest.fixture
-def sites(tmp_path):
-    with contextlib.closing(Sites(tmp_path, 2)) as made:
-        yield made.spaces
+def sites(tmp_path, exchange, version):
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(ms.open(tmp_path / name, network=False)) for name in "01"]
+        first = nodes[0].space("lab", version=2)  # The only earlier version that Python creates.
+        first.upgrade(version=version)
+        spaces = [first, nodes[1].join(first.invite())]
+        exchange(*spaces)
+        yield spaces
 
 
 def start(sites, exchange, typed=True, **options):
@@ -153,3 +162,35 @@ def test_unmerged_work_is_not_deleted(sites, exchange):
         space.delete_branch("b")
     space.delete_branch("b", mass=True)
     assert not space.branches()
+
+
+def test_a_preference_of_the_rules_is_no_conflict(sites, exchange):
+    table = start(sites, exchange)
+    sites[0].set_rules("b", {"x-prefer": {"column": "a"}})
+    exchange(*sites)
+    edit(sites, exchange, "b", {"a": 1}, {"a": 2})
+    assert not sites[0].merge("b").conflicts and table["k"]["a"] == 2
+
+
+@pytest.mark.parametrize("version", [4])
+def test_only_the_cells_that_conflict_stop_a_merge(sites, exchange):
+    space, table = sites[0], start(sites, exchange)
+    edit(sites, exchange, "t", {"a": 0}, {"a": 2})
+    space.table("b").patch("k", {"b": 1})
+    assert space.merge("b")[:3] == (1, 0, [])
+    space.table("b").patch("k", {"a": 7, "c": 1})
+    assert space.merge("b", prefer="target").cells == [("k", "a")]
+    assert (table["k"]["b"], table["k"]["c"]) == (1, 1)
+    assert [sorted(one.cells["a"]) for one in space.conflicts()] == [[0, 2]]
+
+
+@pytest.mark.parametrize("version", [4])
+def test_a_merge_writes_only_the_cells_that_the_branch_changed(sites, exchange):
+    table = start(sites, exchange)
+    sites[1].table("t").put("k", ZEROS | {"b": 2}, ttl=3600)
+    sites[0].table("b").patch("k", {"a": 1})
+    sites[0].table("b").put("j", ZEROS, ttl=3600)
+    assert sites[0].merge("b").changes == 2
+    exchange(*sites)
+    assert table["k"] == ZEROS | {"a": 1, "b": 2} and not list(sites[0].conflicts())
+    assert table.due("k") and table.due("j") == sites[0].table("b").due("j")

@@ -8,20 +8,26 @@ import time
 
 import pytest
 
-Sites = pytest.importorskip("test_sites").Sites
+import meshsync as ms
+
 SCHEMA = {"price": int, "stock": int, "note": int}
 FIRST = {"price": 3, "stock": 0, "note": 0}
 
 
-@pytest.fixture
-def mesh(tmp_path):
-    with contextlib.closing(Sites(tmp_path, 2)) as made:
-        yield made
+@pytest.fixture(params=[3, 4])
+def version(request):
+    return request.param
 
 
 @pytest.fixture
-def sites(mesh):
-    return mesh.spaces
+def sites(tmp_path, exchange, version):
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(ms.open(tmp_path / name, network=False)) for name in "01"]
+        first = nodes[0].space("lab", version=2)  # The only earlier version that Python creates.
+        first.upgrade(version=version)
+        spaces = [first, nodes[1].join(first.invite())]
+        exchange(*spaces)
+        yield spaces
 
 
 @pytest.fixture
@@ -59,7 +65,7 @@ def test_a_load_is_undone_under_a_later_load(sites):
     assert space.undo(load=bad).commits == 0
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(6))
 def test_random_edits_and_undos_match_a_replay(table, seed):
     """The row is always what the commits that remain in effect would make of it."""
     chance, values, log = random.Random(seed), itertools.count(10), []
@@ -82,6 +88,13 @@ def test_random_edits_and_undos_match_a_replay(table, seed):
                 undone.add(what)
         assert table["k"] == FIRST | wanted, log
         assert not list(table.space.conflicts())
+
+
+def test_a_value_that_is_written_again_stays(table):
+    bad = patch(table, price=300)
+    table.space.undo(bad)
+    patch(table, price=300)
+    assert table.space.undo(bad).changed == 0 and table["k"]["price"] == 300
 
 
 def test_an_edited_row_outlasts_the_undo_of_its_insert(table):
@@ -113,13 +126,28 @@ def test_a_redo_reaches_a_row_that_was_deleted_and_restored(table):
     assert table["k"] == FIRST | {"price": 300, "stock": 5}
 
 
-def test_a_new_insert_takes_no_old_cells(table):
-    bad = patch(table, price=300)
-    del table["k"]
+@pytest.mark.parametrize("undone", ["edit", "insert"])
+def test_a_new_insert_takes_no_old_cells(table, sites, exchange, undone):
+    """The insert refers to the old row too, because another device has deleted that."""
+    edit = patch(table, price=300)
+    del other(table, sites, exchange)["k"]
+    exchange(*sites)
     table["k"] = {"price": 300}
+    insert = commit(table)
     patch(table, stock=5)
-    assert table.space.undo(bad).changed == 0
+    assert table.space.undo(edit if undone == "edit" else insert).changed == 0
     assert table["k"] == {"price": 300, "stock": 5, "note": None}
+
+
+def test_cells_do_not_return_from_a_pending_erasure(table, sites, exchange):
+    there = other(table, sites, exchange)
+    sites[0].grant(sites[1].node.id, "admin", offline=True)
+    sites[0].erase("t", "k", allow_pending=True)
+    bad = patch(there, price=300)
+    patch(there, stock=5)
+    exchange(*sites)
+    sites[0].undo(bad)
+    assert table["k"]["price"] == 300
 
 
 def test_repeating_reaches_the_edit_of_a_node_that_was_offline(table, sites, exchange):
@@ -184,13 +212,129 @@ def test_expired_cells_do_not_return(table):
     assert table["k"]["price"] == 300
 
 
-def test_an_erasure_removes_what_an_undo_restores(mesh, table, sites, exchange):
+def test_an_erasure_removes_what_an_undo_restores(table, sites, exchange, tmp_path):
     bad = patch(table, price=300)
     patch(table, stock=5)
     exchange(*sites)
-    sites[1].erase("t", "k", allow_pending=True)
-    assert table.space.undo(bad).changed == 1
-    mesh.sync()
-    for space in mesh.spaces:
+    sites[0].erase("t", "k", allow_pending=True)
+    assert sites[1].undo(bad).changed == 1
+    for sender, receiver in (sites, sites[::-1]) * 2:
+        sender.create_bundle(tmp_path / "erased", encrypt=False)
+        receiver.node.apply_bundle(tmp_path / "erased", trust=True)
+        (tmp_path / "erased").unlink()
+    for space in sites:
         assert "k" not in space.table("t")
         assert space.undo(bad).restored == 0 and "k" not in space.table("t")
+
+
+def listed(space):
+    return [{name: sorted(values) for name, values in one.cells.items()}
+            for one in space.conflicts()]
+
+
+def test_a_settled_conflict_returns(table, sites, exchange):
+    patch(other(table, sites, exchange), price=1)
+    patch(table, price=2)
+    exchange(*sites)
+    before = table["k"]
+    settled = patch(table, price=9)
+    assert not listed(table.space)
+    table.space.undo(settled)
+    assert table["k"] == before and listed(table.space) == [{"price": [1, 2]}]
+    assert table.space.undo(settled).commits == 0
+
+
+def test_edits_from_before_the_upgrade_are_undone(table, sites):
+    bad = patch(table, price=300)
+    patch(table, stock=5)
+    table.space.upgrade(version=4)
+    patch(table, note=1)
+    table.space.undo(bad)
+    assert table["k"] == {"price": 3, "stock": 5, "note": 1}
+
+
+def test_the_rules_still_choose_among_siblings(table, sites, exchange):
+    table.space.set_rules("t", {"x-prefer": {"column": "note"}})
+    bad = patch(table, price=300)
+    patch(other(table, sites, exchange), note=2)
+    patch(table, note=1, stock=5)
+    exchange(*sites)
+    table.space.undo(bad)
+    assert table["k"] == FIRST | {"note": 2}
+
+
+WITH_STAMPS = pytest.mark.parametrize("version", [4])
+
+
+@WITH_STAMPS
+@pytest.mark.parametrize("how", ["commit", "tag", "pinned tag"])
+def test_an_undo_merges_with_a_concurrent_edit(table, sites, exchange, how):
+    space = table.space
+    space.tag("good")
+    for price in 30, 300:
+        bad = patch(table, price=price)
+    there = other(table, sites, exchange)
+    if how == "pinned tag":
+        exchange(*sites)
+        assert space.compact(keep=0).changes > 0
+    patch(there, stock=5)
+    space.undo(bad) if how == "commit" else space.undo(to="good")
+    exchange(*sites)
+    assert table["k"] == there["k"] == FIRST | {"price": 30 if how == "commit" else 3, "stock": 5}
+    assert not listed(space)
+
+
+@WITH_STAMPS
+def test_an_undone_delete_merges_with_a_concurrent_edit(table, sites, exchange):
+    there = other(table, sites, exchange)
+    patch(table, price=4)
+    del table["k"]
+    table.space.undo(commit(table))
+    patch(there, stock=5)
+    exchange(*sites)
+    assert table["k"] == {"price": 4, "stock": 5, "note": 0} and not listed(table.space)
+
+
+@WITH_STAMPS
+def test_a_cell_that_was_confirmed_stays(table):
+    bad = patch(table, price=300, note=1)
+    patch(table, price=300)
+    table.space.undo(bad)
+    assert table["k"] == FIRST | {"price": 300}
+
+
+@WITH_STAMPS
+@pytest.mark.parametrize("seed", range(8))
+def test_random_undos_on_two_nodes_match_a_register_for_each_cell(table, sites, exchange, seed):
+    """Each cell has the values of the remaining writes that no remaining write has seen."""
+    chance, values = random.Random(seed), itertools.count(10)
+    tables, log, known = [table, other(table, sites, exchange)], {}, [set(), set()]
+    for _ in range(10):
+        for at in chance.choices(range(2), k=3):
+            names = chance.sample(list(SCHEMA), chance.randint(1, 2))
+            cells = {name: next(values) for name in names}
+            version = patch(tables[at], **cells)
+            log[version] = cells, set(known[at])
+            known[at].add(version)
+        exchange(*sites)
+        target = chance.choice(list(log)[-7:])
+        report = chance.choice(sites).undo(target)
+        if report.commits:
+            log[report.version] = target, None
+        exchange(*sites)
+        known = [set(log), set(log)]
+        undone, writes = set(), {}
+        for version, (what, past) in reversed(log.items()):
+            if version not in undone and past is None:
+                undone.add(what)
+            elif version not in undone:
+                writes[version] = what, past
+        wanted = {}
+        for name in SCHEMA:
+            own = {version: one for version, one in writes.items() if name in one[0]}
+            seen = set().union(*(past for _, past in own.values()))
+            wanted[name] = sorted(cells[name] for version, (cells, _) in own.items()
+                                  if version not in seen) or [FIRST[name]]
+        for space in sites:
+            found = {name: [cell] for name, cell in space.table("t")["k"].items()}
+            assert found | next(iter(listed(space)), {}) == wanted, log

@@ -214,10 +214,21 @@ meshsync_status msy_undo_wrote(struct msy_undo_path *at, uint64_t lsn, bool *wro
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
                                  bool *follows)
 {
+    const uint64_t horizon = at->rewind.horizon > 0 ? at->rewind.horizon : 1;
+    const uint64_t from = earlier < at->undo->from ? horizon : at->undo->from;
+    if (earlier < horizon) {
+        *follows = true; /* Every node had it before it was compacted. */
+        return MESHSYNC_OK;
+    }
+    if (at->has_causality && from < at->causality_from) {
+        msy_causality_fini(&at->causality);
+        at->has_causality = false;
+    }
     if (!at->has_causality) {
         at->has_causality = true;
+        at->causality_from = from;
         meshsync_status status =
-            msy_causality_init(&at->causality, at->alloc, at->txn, at->undo->space, at->undo->from);
+            msy_causality_init(&at->causality, at->alloc, at->txn, at->undo->space, from);
         if (status != MESHSYNC_OK) {
             return status;
         }

@@ -28,6 +28,7 @@ struct msy_undo_path {
     struct msy_rewind rewind;
     struct msy_causality causality; /* Built on first use. */
     bool has_causality;
+    uint64_t causality_from;
     uint32_t collection;       /* Number of the current collection. */
     struct msy_schema schema;  /* Schema of the current collection. */
     meshsync_bytes key, path;  /* The current key in the STATE table, and the part of that key that
@@ -91,8 +92,8 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
 /* Gets the key by which a value is sorted among its siblings. */
 meshsync_status msy_undo_order(struct msy_undo_path *at, struct msy_undo_dot dot,
                                struct msy_sibling_order *order);
-/* Sets *follows if the change at `earlier` happened before the change at `later`. Neither LSN may
- * precede undo->from. */
+/* Sets *follows if the change at `earlier` happened before the change at `later`. Only `earlier`
+ * may precede undo->from, which is slow. */
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
                                  bool *follows);
 /* Sets *wrote to true if the change at an LSN was written by an undo. */
@@ -118,8 +119,8 @@ meshsync_status msy_undo_ops_at(struct msy_undo_path *at, meshsync_bytes key, ms
 /* Calls msy_undo_ops_at() for each ancestor of the current path. */
 meshsync_status msy_undo_ops_above(struct msy_undo_path *at, msy_undo_visit visit, void *user);
 
-/* Reads the versions of the current path into at->row, and traces their cells (row_history.c). */
-meshsync_status msy_undo_row_trace(struct msy_undo_path *at);
+/* Reads the versions of the current path into at->row (row_history.c). */
+meshsync_status msy_undo_row_read(struct msy_undo_path *at);
 /* Finds the position of a dot among those versions. */
 bool msy_undo_row_find(const struct msy_undo_path *at, struct msy_undo_dot dot, uint32_t *version);
 

@@ -90,6 +90,57 @@ static meshsync_status restore_remove(struct msy_undo_path *at)
     return status;
 }
 
+/* Describes a leaf for the row hooks. Returns E_TYPE unless all its entries are rows. */
+static meshsync_status restore_as_rows(struct msy_undo_path *at, const struct msy_leaf *leaf,
+                                       struct msy_undo_values *rows)
+{
+    struct msy_undo_value *items =
+        msy_arena_take(&at->row.arena, (leaf->entries_count + 1) * sizeof *items);
+    meshsync_status status = items != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &leaf->entries[i];
+        items[i] = (struct msy_undo_value){.lsn = entry->lsn};
+        status = entry->kind == MSY_OP_VALUE
+                     ? msy_control_payload(at->txn, entry, &items[i].payload)
+                     : MESHSYNC_E_TYPE;
+        items[i].reverted = items[i].payload;
+        if (status == MESHSYNC_OK) {
+            status = at->undo->rows->is_row(items[i].payload)
+                         ? msy_control_order(at->txn, entry, &items[i].op)
+                         : MESHSYNC_E_TYPE;
+        }
+    }
+    *rows = (struct msy_undo_values){items, leaf->entries_count};
+    return status;
+}
+
+/* Writes the tag's values as one row, which refers first to `oldest`. Returns E_TYPE if the table
+ * cannot merge them. */
+static meshsync_status restore_row(struct msy_undo_path *at, uint32_t oldest)
+{
+    struct msy_undo_values now, then;
+    meshsync_bytes payload = {NULL, 0};
+    meshsync_status status = at->undo->rows != NULL && at->then.entries_count > 0
+                                 ? restore_as_rows(at, &at->then, &then)
+                                 : MESHSYNC_E_TYPE;
+    status = status == MESHSYNC_OK ? restore_as_rows(at, &at->now, &now) : status;
+    status =
+        status == MESHSYNC_OK ? at->undo->rows->combine(&at->row, now, then, &payload) : status;
+    if (status != MESHSYNC_OK || payload.len == 0) {
+        return status;
+    }
+    const struct msy_leaf_entry *original = &at->then.entries[oldest];
+    status = restore_reference(at, original);
+    for (uint32_t i = 0; i < at->now.entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &at->now.entries[i];
+        if (entry->lsn != original->lsn || entry->index != original->index) {
+            status = msy_undo_dot_add(at, &at->dots, entry->lsn, entry->index);
+        }
+    }
+    at->effect.restored = true;
+    return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_VALUE, payload) : status;
+}
+
 static meshsync_status restore_entries(struct msy_undo_path *at, struct msy_sibling_order *order)
 {
     static const uint8_t nil[] = {0xc0};
@@ -98,8 +149,12 @@ static meshsync_status restore_entries(struct msy_undo_path *at, struct msy_sibl
     meshsync_status status = restore_sort(at, &at->now, order);
     status = status == MESHSYNC_OK ? restore_sort(at, &at->then, then) : status;
     status = status == MESHSYNC_OK ? restore_same(at, order, then, &same) : status;
-    status = status == MESHSYNC_OK && !same ? restore_remove(at) : status;
-    for (uint32_t i = 0; i < at->then.entries_count && status == MESHSYNC_OK && !same; i++) {
+    if (status != MESHSYNC_OK || same ||
+        (status = restore_row(at, then[0].entry)) != MESHSYNC_E_TYPE) {
+        return status;
+    }
+    status = restore_remove(at);
+    for (uint32_t i = 0; i < at->then.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->then.entries[then[i].entry];
         meshsync_bytes payload;
         status = msy_control_payload(at->txn, entry, &payload);

@@ -34,7 +34,8 @@ struct values_item {
     uint64_t lsn;                   /* lsn and index form the value's dot. */
     uint32_t index;
     meshsync_bytes payload;
-    bool back; /* True if the undo restores or removes this value. */
+    meshsync_bytes stored; /* The payload before values_revert_cells(). */
+    bool back;             /* True if the undo restores or removes this value. */
 };
 
 struct values {
@@ -309,6 +310,7 @@ static meshsync_status values_push(struct values *list, const struct msy_leaf_en
     struct values_item *item = &list->items[list->count];
     *item = (struct values_item){.lsn = entry->lsn, .index = entry->index, .back = back};
     meshsync_status status = msy_control_payload(at->txn, entry, &item->payload);
+    item->stored = item->payload;
     if (status != MESHSYNC_OK || list->alone) {
         list->count += status == MESHSYNC_OK ? 1 : 0;
         return status;
@@ -442,17 +444,16 @@ static meshsync_status values_revert_cells(struct values *wanted)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; rows != NULL && i < wanted->count && status == MESHSYNC_OK; i++) {
         struct values_item *item = &wanted->items[i];
-        const uint8_t *stored = item->payload.data;
         uint32_t version = 0;
         if (item->lsn < at->undo->from || !rows->is_row(item->payload)) {
             continue;
         }
-        status = at->row.count == 0 ? msy_undo_row_trace(at) : MESHSYNC_OK;
+        status = at->row.count == 0 ? msy_undo_row_read(at) : MESHSYNC_OK;
         if (status == MESHSYNC_OK &&
             msy_undo_row_find(at, (struct msy_undo_dot){item->lsn, item->index}, &version)) {
             status = rows->revert(&at->row, version, &item->payload);
         }
-        item->back = item->back || item->payload.data != stored;
+        item->back = item->back || item->payload.data != item->stored.data;
     }
     at->effect.lost = at->effect.lost || at->row.lost;
     return status;
@@ -492,6 +493,69 @@ static meshsync_status values_gather_live(struct values *live, struct values *wa
     return status;
 }
 
+/* Describes a list for the row hooks. Returns E_TYPE unless all its values are rows. */
+static meshsync_status values_as_rows(const struct values *list, struct msy_undo_values *rows)
+{
+    struct msy_undo_path *at = list->at;
+    struct msy_undo_value *items =
+        msy_arena_take(&at->row.arena, (list->count + 1) * sizeof *items);
+    meshsync_status status = items != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    for (uint32_t i = 0; i < list->count && status == MESHSYNC_OK; i++) {
+        const struct values_item *item = &list->items[i];
+        items[i] = (struct msy_undo_value){
+            .lsn = item->lsn, .payload = item->stored, .reverted = item->payload};
+        status =
+            at->undo->rows->is_row(item->stored)
+                ? msy_undo_order(at, (struct msy_undo_dot){item->lsn, item->index}, &items[i].op)
+                : MESHSYNC_E_TYPE;
+    }
+    *rows = (struct msy_undo_values){items, list->count};
+    return status;
+}
+
+static meshsync_status values_supersede(struct msy_undo_path *at, const struct values_item *item)
+{
+    for (uint32_t i = 0; i < at->dots.count; i++) {
+        if (at->dots.items[i].lsn == item->lsn && at->dots.items[i].index == item->index) {
+            return MESHSYNC_OK;
+        }
+    }
+    return msy_undo_dot_add(at, &at->dots, item->lsn, item->index);
+}
+
+/* Writes the wanted values as one row. Returns E_TYPE if the table cannot merge them. */
+static meshsync_status values_write_row(const struct values *wanted, const struct values *live)
+{
+    struct msy_undo_path *at = wanted->at;
+    struct msy_undo_values now, then;
+    meshsync_bytes payload = {NULL, 0};
+    meshsync_status status = at->undo->rows != NULL && wanted->count > 0
+                                 ? values_as_rows(wanted, &then)
+                                 : MESHSYNC_E_TYPE;
+    status = status == MESHSYNC_OK ? values_as_rows(live, &now) : status;
+    status =
+        status == MESHSYNC_OK ? at->undo->rows->combine(&at->row, now, then, &payload) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    at->dots.count = 0;
+    if (payload.len == 0) {
+        return MESHSYNC_OK;
+    }
+    /* An erasure finds the row by its first reference, so the restored values come first. */
+    for (uint32_t i = 0; i < wanted->count && status == MESHSYNC_OK; i++) {
+        status = wanted->items[i].back ? values_supersede(at, &wanted->items[i]) : MESHSYNC_OK;
+    }
+    for (uint32_t i = 0; i < wanted->count && status == MESHSYNC_OK; i++) {
+        status = values_supersede(at, &wanted->items[i]);
+    }
+    for (uint32_t i = 0; i < live->count && status == MESHSYNC_OK; i++) {
+        status = values_supersede(at, &live->items[i]);
+    }
+    at->effect.restored = true;
+    return status == MESHSYNC_OK ? msy_undo_write(at, MSY_OP_VALUE, payload) : status;
+}
+
 static meshsync_status values_siblings(struct msy_undo_path *at)
 {
     const bool alone = at->now.entries_count <= 1 && at->then.entries_count <= 1;
@@ -514,7 +578,8 @@ static meshsync_status values_siblings(struct msy_undo_path *at)
     if (status == MESHSYNC_OK && values_same(&live, &wanted)) {
         at->dots.count = 0; /* The path already has the values that the undo would give it. */
     } else if (status == MESHSYNC_OK) {
-        status = values_write(&wanted, &live);
+        status = values_write_row(&wanted, &live);
+        status = status == MESHSYNC_E_TYPE ? values_write(&wanted, &live) : status;
         at->effect.scalar = at->effect.restored;
     }
     values_fini(&live);

@@ -124,12 +124,15 @@ static meshsync_status batch_reserve(struct msy_branch_batch *batch,
         status = msy_branch_batch_flush(batch);
     }
     status = status == MESHSYNC_OK && batch->txn == NULL ? batch_begin(batch) : status;
-    if (status == MESHSYNC_OK && (batch->ops == 0 || batch->due_ms != item->due_ms)) {
-        status = item->due_ms != 0 || batch->default_ttl
-                     ? meshsync_txn_set_due(batch->txn, item->due_ms, error)
+    const uint64_t due_ms = item->keeps_due ? 0 : item->due_ms;
+    if (status == MESHSYNC_OK &&
+        (batch->ops == 0 || batch->due_ms != due_ms || batch->keeps_due != item->keeps_due)) {
+        status = due_ms != 0 || batch->default_ttl || item->keeps_due
+                     ? meshsync_txn_set_due(batch->txn, due_ms, error)
                      : meshsync_txn_set_ttl(batch->txn, MESHSYNC_TTL_NONE, error);
     }
-    batch->due_ms = item->due_ms;
+    batch->due_ms = due_ms;
+    batch->keeps_due = item->keeps_due;
     batch->ops += 1;
     batch->bytes += bytes;
     return status;

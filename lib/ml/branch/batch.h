@@ -21,6 +21,7 @@ struct msy_branch_batch {
     bool has_values; /* True if the transaction has more than records. */
     meshsync_txn *txn;
     size_t ops, bytes;
+    bool keeps_due;
     uint64_t due_ms, flushes;
     meshsync_token version; /* Of the last commit of values. */
 };

@@ -437,6 +437,7 @@ meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch
         return msy_ml_no_memory(error);
     }
     row.cells = cells;
+    item.keeps_due = due_ms == merge->theirs.item.due_ms && (due_ms != 0 || !batch->default_ttl);
     item.entry.value.bytes.len += merge->ours.item.entry.value.bytes.len; /* An upper bound. */
     meshsync_status status = cells_collect(merge, true, cells, &row.cells_count);
     status = status == MESHSYNC_OK ? cells_collect(merge, false, cells, &row.cells_count) : status;

@@ -47,8 +47,12 @@ static meshsync_status resolve_base(struct resolver *at, uint32_t index)
                                   .siblings = at->siblings,
                                   .siblings_count = index + 1};
     struct msy_cells_row other = {.count = 0};
+    /* Reads have already merged typed rows with stamps, so what still differs is in conflict. */
     meshsync_status status =
-        meshsync_table_ancestors(at->side.table, at->side.snapshot, &ancestry, at->call.error);
+        at->side.has_stamps && !merge->ours.is_object && !merge->theirs.is_object
+            ? MESHSYNC_E_FORGOTTEN
+            : meshsync_table_ancestors(at->side.table, at->side.snapshot, &ancestry,
+                                       at->call.error);
     merge->base = (struct msy_cells_row){.is_row = true, .arena = merge->base.arena};
     if (status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_LIMIT) {
         /* With this base, every difference between the two sides is a conflict. */
@@ -72,9 +76,8 @@ static meshsync_status resolve_sibling(struct resolver *at, uint32_t index)
 {
     struct msy_cells_merge *merge = &at->merge;
     meshsync_value joined = merge->theirs.item.entry.value;
-    meshsync_status status = resolve_base(at, index);
-    status =
-        status == MESHSYNC_OK ? resolve_split(at, &merge->ours, at->siblings[index].value) : status;
+    meshsync_status status = resolve_split(at, &merge->ours, at->siblings[index].value);
+    status = status == MESHSYNC_OK ? resolve_base(at, index) : status;
     if (status != MESHSYNC_OK || !msy_cells_choose(merge)) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_CONFLICT;
     }

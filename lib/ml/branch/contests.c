@@ -109,6 +109,22 @@ static meshsync_status contest_compare(struct contest_search *search, const mesh
     return status == MESHSYNC_OK ? contest_add_cells(contests, item, &rows->theirs) : status;
 }
 
+/* With stamps, a write keeps the target's conflicts in the cells that it does not set. */
+static meshsync_status contest_target_cells(struct contest_search *search,
+                                            const meshsync_path *path)
+{
+    struct msy_cells_merge *rows = &search->rows;
+    const meshsync_status status = msy_base_cells(search->contests->base, path, &rows->base);
+    for (size_t i = 0; i < rows->theirs.count; i++) {
+        struct msy_cells_cell *cell = &rows->theirs.cells[i];
+        cell->conflicts &= !rows->base.is_row || msy_cells_get(rows, &rows->ours, cell->id) !=
+                                                     msy_cells_get(rows, &rows->base, cell->id);
+    }
+    const struct msy_contest item = {.path = *path, .conflicts = true, .in_cell = true};
+    return status == MESHSYNC_OK ? contest_add_cells(search->contests, item, &rows->theirs)
+                                 : status;
+}
+
 static meshsync_status contest_row(struct contest_search *search, const meshsync_path *path,
                                    bool in_branch, bool in_target)
 {
@@ -125,6 +141,13 @@ static meshsync_status contest_row(struct contest_search *search, const meshsync
     }
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (item.in_target && rows->target->has_stamps && rows->ours.is_row && rows->theirs.is_row &&
+        !rows->ours.is_object && !rows->theirs.is_object) {
+        item.in_target = false;
+        status = contest_target_cells(search, path);
+        status = status == MESHSYNC_OK && in_branch ? contest_add(contests, item) : status;
+        return status == MESHSYNC_OK ? contest_add_cells(contests, item, &rows->ours) : status;
     }
     contests->merges_branch |= in_branch && !stuck && !contests->has_merged;
     contests->merges_target |= in_target && !item.in_target && !contests->has_merged;
@@ -323,23 +346,52 @@ meshsync_status msy_contests_find(struct msy_contests *contests)
     return status;
 }
 
+/* Returns the position of the first item at a path, and gets the end of those items. */
+static size_t contest_seek(const struct msy_contests *contests, const meshsync_path *path,
+                           size_t *end)
+{
+    size_t low = 0;
+    for (size_t high = contests->count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (msy_side_path_order(&contests->items[middle].path, path) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    *end = low;
+    while (*end < contests->count && msy_side_path_order(&contests->items[*end].path, path) == 0) {
+        *end += 1;
+    }
+    return low;
+}
+
 struct msy_contest msy_contests_at(const struct msy_contests *contests, const meshsync_path *path)
 {
     struct msy_contest all = {.path = *path};
-    const struct msy_contest *items = contests->items;
-    const struct msy_contest *found =
-        contests->count > 0 ? bsearch(&all, items, contests->count, sizeof all, contest_order)
-                            : NULL;
-    while (found != NULL && found > items && contest_order(found - 1, &all) == 0) {
-        found -= 1;
-    }
-    for (; found != NULL && found < items + contests->count && contest_order(found, &all) == 0;
-         found++) {
-        all.conflicts |= found->conflicts;
-        all.awaits |= found->awaits;
-        all.in_target |= found->in_target;
+    size_t end = 0;
+    for (size_t i = contest_seek(contests, path, &end); i < end; i++) {
+        all.conflicts |= contests->items[i].conflicts;
+        all.awaits |= contests->items[i].awaits;
+        all.in_target |= contests->items[i].in_target;
     }
     return all;
+}
+
+void msy_contests_spare(const struct msy_contests *contests, struct msy_cells_merge *rows)
+{
+    size_t end = 0;
+    const size_t first = contest_seek(contests, rows->ours.item.path, &end);
+    rows->takes = false;
+    for (size_t i = 0; i < rows->ours.count + rows->theirs.count; i++) {
+        struct msy_cells_cell *cell =
+            i < rows->ours.count ? &rows->ours.cells[i] : &rows->theirs.cells[i - rows->ours.count];
+        for (size_t k = first; k < end; k++) {
+            cell->from_branch &= !contests->items[k].in_cell ||
+                                 !msy_bytes_equal(contests->items[k].column, cell->name);
+        }
+        rows->takes |= cell->from_branch;
+    }
 }
 
 void msy_contests_close(struct msy_contests *contests)

@@ -14,6 +14,7 @@ struct msy_contest {
     bool conflicts;
     bool awaits;    /* True if the row is compared only once its concurrent edits are merged. */
     bool in_target; /* True if a write of the path would discard a concurrent value. */
+    bool in_cell;   /* The same for a write of the column, whereas the rest can be written. */
 };
 
 /* Set the first group of members, and the rest to zero. */
@@ -35,6 +36,8 @@ struct msy_contests {
 meshsync_status msy_contests_find(struct msy_contests *contests);
 /* Returns the combined flags of a path's items. */
 struct msy_contest msy_contests_at(const struct msy_contests *contests, const meshsync_path *path);
+/* Keeps the target's side in the cells that have concurrent values there. */
+void msy_contests_spare(const struct msy_contests *contests, struct msy_cells_merge *rows);
 /* Records the branch's drops as merged, so that the target can undo one. */
 meshsync_status msy_contests_settle(const struct msy_contests *contests,
                                     struct msy_branch_batch *batch);

@@ -168,8 +168,10 @@ static meshsync_status merge_split(struct merge *merge, struct msy_side *side,
                                  : status;
 }
 
-/* Merges a key that both sides changed, and sets `done`, if its values are rows. */
-static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf, bool *done)
+/* Merges a key cell by cell, and sets `done`, if its values are rows. Where only the branch has
+ * changed it, that is needed just for stamps, so that concurrent edits of the target merge. */
+static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf, bool both,
+                                   bool *done)
 {
     struct msy_cells_merge rows = {.branch = &merge->branch,
                                    .target = &merge->target,
@@ -178,7 +180,12 @@ static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf,
     meshsync_status status = msy_base_cells(&merge->base, leaf->path, &rows.base);
     status = status == MESHSYNC_OK ? merge_split(merge, &merge->branch, &rows.ours) : status;
     status = status == MESHSYNC_OK ? merge_split(merge, &merge->target, &rows.theirs) : status;
-    *done = status == MESHSYNC_OK && msy_cells_choose(&rows);
+    *done = status == MESHSYNC_OK && (both || !rows.ours.is_object) && msy_cells_choose(&rows);
+    if (*done && !rows.prefers_branch) {
+        msy_contests_spare(&merge->contests, &rows);
+    }
+    rows.takes |= !both && leaf->ours.due_ms != leaf->base.due_ms &&
+                  rows.theirs.item.due_ms == leaf->base.due_ms;
     if (merge->unit_is_unknown && rows.takes) {
         rows.conflicts = true;
         rows.takes = rows.prefers_branch;
@@ -358,9 +365,9 @@ static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
         status = msy_base_is_unknown(&merge->base, &merge->branch, &merge->unit.path,
                                      &merge->unit_is_unknown);
     }
-    if (status == MESHSYNC_OK && verdict == VERDICT_CONFLICT &&
-        merge->target.type == MESHSYNC_REGISTER) {
-        status = merge_cells(merge, leaf, &done);
+    if (status == MESHSYNC_OK && merge->target.type == MESHSYNC_REGISTER &&
+        (verdict == VERDICT_CONFLICT || merge->target.has_stamps)) {
+        status = merge_cells(merge, leaf, verdict == VERDICT_CONFLICT, &done);
     }
     status = status == MESHSYNC_OK && !done ? merge_clashes(merge, &clashes) : status;
     if (status != MESHSYNC_OK || done) {

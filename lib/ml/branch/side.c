@@ -10,6 +10,7 @@
 
 /* A few milliseconds of work. */
 enum { POLL_STEPS = 4096 };
+enum { STAMPS_SPACE_VERSION = 4 };
 
 meshsync_status msy_branch_step(struct msy_branch_call *call)
 {
@@ -72,12 +73,18 @@ static meshsync_status side_open_table(struct msy_side *side, const char *versio
     if (status != MESHSYNC_OK || now.type == MESHSYNC_SET || now.type == MESHSYNC_COUNTER) {
         return status;
     }
-    status = meshsync_table_open(side->call->space, side->name, &options, &side->table, error);
+    meshsync_space_info space = {.size = sizeof space};
+    status = meshsync_space_get_info(side->call->space, &space, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_table_open(side->call->space, side->name, &options, &side->table, error)
+                 : status;
     status = status == MESHSYNC_OK
                  ? meshsync_table_get_info(side->table, side->snapshot, &info, error)
                  : status;
     side->type = info.by_column != 0 ? MESHSYNC_MAP : MESHSYNC_REGISTER;
     side->has_columns = info.columns_count + info.key_count > 0;
+    side->has_stamps = space.space_version >= STAMPS_SPACE_VERSION && side->has_columns &&
+                       side->type == MESHSYNC_REGISTER && side->view == MESHSYNC_VIEW_LWW;
     side->dropped = calloc(info.names_count + 1, sizeof *side->dropped);
     for (size_t i = 0; side->dropped != NULL && i < info.names_count; i++) {
         side->dropped[side->dropped_count] =
@@ -377,7 +384,8 @@ static bool side_rules_decide(const struct msy_side *side, meshsync_bytes key)
     return meshsync_table_get_info(side->table, side->snapshot, &before, NULL) == MESHSYNC_OK &&
            meshsync_table_get(side->table, side->snapshot, key, &row, NULL) == MESHSYNC_OK &&
            meshsync_table_get_info(side->table, side->snapshot, &after, NULL) == MESHSYNC_OK &&
-           row.is_row != 0 && after.conflicts_read == before.conflicts_read;
+           after.preferred_read > before.preferred_read &&
+           after.conflicts_read == before.conflicts_read;
 }
 
 meshsync_status msy_side_hides(struct msy_side *side, const meshsync_path *path, bool *hides)

@@ -43,6 +43,7 @@ struct msy_side_item {
     const meshsync_path *path;
     meshsync_entry entry;
     uint64_t due_ms;
+    bool keeps_due; /* True if a write of cells leaves the expiry time alone. */
 };
 
 struct msy_side {
@@ -53,6 +54,7 @@ struct msy_side {
     meshsync_snapshot *snapshot;
     meshsync_table *table; /* NULL for a set. */
     bool has_columns;
+    bool has_stamps;   /* True if its typed rows merge by cell, so that siblings are conflicts. */
     uint64_t *dropped; /* Owned. The hashes of the stored names of dropped columns. */
     size_t dropped_count;
     uint64_t now_ms; /* Values that have expired by then are absent, even at an earlier version. */

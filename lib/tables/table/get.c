@@ -73,6 +73,7 @@ meshsync_status msy_table_info(meshsync_table *table, meshsync_snapshot *snapsho
                                   .names = catalog->names.items,
                                   .names_count = catalog->names.count,
                                   .conflicts_read = table->conflicts_read,
+                                  .preferred_read = table->preferred_read,
                                   .tentative = shown->tentative,
                                   .tentative_count = shown->tentative_count};
     return MESHSYNC_OK;
@@ -207,6 +208,7 @@ static meshsync_status get_entry(meshsync_table *table, struct msy_table_view at
     status = status == MESHSYNC_OK ? msy_row_from_entry(&table->reader, at, entry, error) : status;
     status = status == MESHSYNC_OK ? get_check_key_order(table, lookup, error) : status;
     table->conflicts_read += status == MESHSYNC_OK && table->reader.hides;
+    table->preferred_read += status == MESHSYNC_OK && table->reader.prefers;
     status = get_finish(table, status, entry, row, error);
     if (status == MESHSYNC_OK && msy_merge_is_missing(at.view, entry)) {
         char text[MSY_KEY_DESCRIPTION_BYTES];

@@ -59,6 +59,7 @@ struct meshsync_table {
     uint64_t form_build;     /* The build of the catalog from which it was read. */
     uint64_t form_erasure;   /* The LSN of the last erasure at that time. */
     uint64_t conflicts_read; /* See meshsync_table_info. */
+    uint64_t preferred_read;
     struct msy_pathlog past; /* Caches the changes in which ancestors were found. */
     uint64_t past_stamp;     /* Of the view that they were read from, or 0 if `past` is unused. */
 };

@@ -84,7 +84,7 @@ meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
     reader->count = catalog->slots_count;
     reader->layout = NULL;
     reader->is_row = true;
-    reader->hides = reader->inline_layout = false;
+    reader->hides = reader->prefers = reader->inline_layout = false;
     reader->indexed = reader->from_fields = reader->conflicts = false;
     reader->due_ms = 0;
     return MESHSYNC_OK;
@@ -504,6 +504,7 @@ static meshsync_status read_note_siblings(struct msy_row_reader *reader, struct 
         const uint32_t preferred = view->siblings_count;
         view->ordered = view->ordered && preferred == all;
         view->siblings_count = all;
+        reader->prefers = reader->prefers || (preferred == 1 && all > 1);
         if (status != MESHSYNC_OK || preferred == 1) {
             return status;
         }

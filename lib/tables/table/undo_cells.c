@@ -2,15 +2,21 @@
 /*
  * Undoes writes of rows cell by cell.
  *
- * A write sets the cells in which it differs from each row that it replaces, and copies the others.
- * A copied cell whose writer is undone gets the latest value that remains. If the undone write was
- * the insert, no value remains, and the cell stays, so that the editor's row is kept whole.
+ * undo_stamps.c handles the rows that have stamps. Any other write sets the cells in which it
+ * differs from each row that it replaces, and copies the others. A copied cell whose writer is
+ * undone gets the latest value that remains. If the undone write was the insert, no value remains,
+ * and the cell stays, so that the editor's row is kept whole.
  */
 #include "table/undo_cells.h"
 
+#include <meshsync/validator.h>
+
+#include "base/path_encoding.h"
+#include "state/merge_rules.h"
 #include "table/cell_convert.h"
 #include "table/handle.h"
 #include "table/row_encoding.h"
+#include "table/undo_stamps.h"
 #include "wire/value_ttl.h"
 
 /* The expiry time is traced like a cell. Columns follow it. */
@@ -28,6 +34,7 @@ struct trace_version {
     struct trace_source *sources;
     uint32_t count;                  /* Columns from here on were first seen in later versions. */
     const struct msy_layout *layout; /* NULL unless it is a typed row. */
+    bool inline_layout;
 };
 
 struct trace {
@@ -35,9 +42,12 @@ struct trace {
     struct msy_view view;
     struct msy_buf encoded, payload;
     struct msy_undo_row *row;
-    struct trace_version *versions;
-    struct msy_name_index index; /* Finds the position of a column. */
-    uint32_t count;              /* The number of positions so far. */
+    struct msy_undo_stamps stamps;
+    bool has_stamps, has_rules;
+    uint32_t replayed;              /* The number of versions whose `reverted` payload is final. */
+    struct trace_version *versions; /* NULL until a row without stamps needs them. */
+    struct msy_name_index index;    /* Finds the position of a column. */
+    uint32_t count;                 /* The number of positions so far. */
 };
 
 /* ---- The state of a step ---- */
@@ -59,6 +69,7 @@ static void trace_release(struct msy_undo_row *row)
         return;
     }
     if (trace->table != NULL) {
+        msy_undo_stamps_fini(&trace->stamps);
         msy_table_free(trace->table);
     }
     msy_name_index_fini(&trace->index, alloc);
@@ -67,6 +78,18 @@ static void trace_release(struct msy_undo_row *row)
     msy_view_fini(&trace->view);
     msy_free(alloc, trace, sizeof *trace);
     row->state = NULL;
+}
+
+static meshsync_status trace_find_rules(struct trace *trace)
+{
+    uint8_t path[2 * MESHSYNC_NAME_BYTES_MAX + 2];
+    size_t len = 0;
+    meshsync_entry entry;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(trace->table->name));
+    const meshsync_status status = msy_view_get(
+        &trace->view, msy_key_name(MESHSYNC_RULES_COLLECTION), msy_bytes(path, len), &entry, NULL);
+    trace->has_rules = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 static meshsync_status trace_open(struct msy_undo_row *row)
@@ -84,13 +107,20 @@ static meshsync_status trace_open(struct msy_undo_row *row)
     trace->row = row;
     msy_buf_init(&trace->encoded, alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&trace->payload, alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
-    const meshsync_status status =
-        msy_view_init(&trace->view, alloc, row->txn, NULL, row->space, NULL);
+    meshsync_status status = msy_view_init(&trace->view, alloc, row->txn, NULL, row->space, NULL);
     trace->table = msy_table_new((meshsync_space *)row->user, msy_key_name(row->table));
-    if (status != MESHSYNC_OK || trace->table == NULL) {
-        return status != MESHSYNC_OK ? status : MESHSYNC_E_NO_MEMORY;
+    if (trace->table == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     trace->table->reader.as_written = true;
+    msy_undo_stamps_init(&trace->stamps, row, &trace->table->catalog, &trace->view);
+    if (status == MESHSYNC_OK) {
+        status = msy_space_has_stamps(row->txn, row->space, &trace->has_stamps);
+    }
+    status = status == MESHSYNC_OK ? trace_find_rules(trace) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     return msy_catalog_refresh(&trace->table->catalog, (struct msy_table_view){&trace->view, NULL},
                                NULL);
 }
@@ -116,7 +146,7 @@ static meshsync_status trace_place(struct trace *trace, const char *name, uint32
 /* Decodes a version. Its cells then point into its payload, the catalog or the row's arena. */
 static meshsync_status trace_decode(struct trace *trace, uint32_t at)
 {
-    const struct msy_undo_version *stored = &trace->row->versions[at];
+    const struct msy_undo_value *stored = &trace->row->versions[at].value;
     struct trace_version *version = &trace->versions[at];
     struct msy_row_reader *reader = &trace->table->reader;
     meshsync_value value;
@@ -138,6 +168,7 @@ static meshsync_status trace_decode(struct trace *trace, uint32_t at)
         return MESHSYNC_E_NO_MEMORY;
     }
     version->layout = reader->layout;
+    version->inline_layout = reader->inline_layout;
     version->cells[TRACE_EXPIRY] =
         (meshsync_cell){.type.kind = MESHSYNC_KIND_I8, .integer = (int64_t)due_ms};
     for (uint32_t i = 0, place = 0; i < reader->count && status == MESHSYNC_OK; i++) {
@@ -192,9 +223,12 @@ static bool trace_outranks(const struct trace *trace, uint32_t a, uint32_t b)
     if (a == TRACE_UNSET || b == TRACE_UNSET) {
         return a != TRACE_UNSET;
     }
-    return versions[a].omitted != versions[b].omitted
-               ? versions[b].omitted
-               : msy_sibling_compare(&versions[a].order, &versions[b].order) > 0;
+    if (versions[a].omitted != versions[b].omitted) {
+        return versions[b].omitted;
+    }
+    return versions[a].time != versions[b].time
+               ? versions[a].time > versions[b].time
+               : msy_sibling_compare(&versions[a].value.op, &versions[b].value.op) > 0;
 }
 
 static meshsync_status trace_find_source(struct trace *trace, uint32_t at, uint32_t place)
@@ -233,18 +267,13 @@ static meshsync_status trace_find_source(struct trace *trace, uint32_t at, uint3
     return MESHSYNC_OK;
 }
 
-static meshsync_status trace_versions(struct msy_undo_row *row)
+static meshsync_status trace_versions(struct trace *trace)
 {
-    meshsync_status status = trace_open(row);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    struct trace *trace = (struct trace *)row->state;
+    struct msy_undo_row *row = trace->row;
     msy_name_index_fini(&trace->index, row->arena.alloc);
-    trace->index = (struct msy_name_index){.count = 0};
     trace->count = TRACE_EXPIRY + 1;
     trace->versions = trace_take(trace, row->count, sizeof *trace->versions);
-    status = trace->versions != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    meshsync_status status = trace->versions != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
     for (uint32_t at = 0; at < row->count && status == MESHSYNC_OK; at++) {
         struct trace_version *version = &trace->versions[at];
         status = trace_decode(trace, at);
@@ -261,7 +290,8 @@ static meshsync_status trace_versions(struct msy_undo_row *row)
 
 /* Encodes the cells with a layout. Returns E_TYPE if it cannot hold them. */
 static meshsync_status trace_encode(struct trace *trace, const struct msy_layout *layout,
-                                    const meshsync_cell *cells, meshsync_bytes *payload)
+                                    bool is_inline, const meshsync_cell *cells,
+                                    meshsync_bytes *payload)
 {
     meshsync_cell *placed = trace_take(trace, layout->columns_count, sizeof *placed);
     meshsync_status status = placed != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
@@ -276,7 +306,8 @@ static meshsync_status trace_encode(struct trace *trace, const struct msy_layout
         }
     }
     msy_buf_reset(&trace->payload);
-    status = status == MESHSYNC_OK ? msy_row_encode(layout, placed, &trace->encoded, &value, NULL)
+    status = status == MESHSYNC_OK ? (is_inline ? msy_row_encode_inline : msy_row_encode)(
+                                         layout, placed, &trace->encoded, &value, NULL)
                                    : status;
     status = status == MESHSYNC_OK ? msy_value_encode(&value, &trace->payload, NULL) : status;
     if (status == MESHSYNC_OK && cells[TRACE_EXPIRY].integer != 0) {
@@ -290,13 +321,17 @@ static meshsync_status trace_encode(struct trace *trace, const struct msy_layout
     return copy != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
-static meshsync_status trace_revert(struct msy_undo_row *row, uint32_t at, meshsync_bytes *payload)
+/* Sets the `reverted` payload of a version without stamps. Returns E_TYPE if no layout fits. */
+static meshsync_status trace_revert_cells(struct trace *trace, uint32_t at)
 {
-    struct trace *trace = (struct trace *)row->state;
-    const struct trace_version *version = &trace->versions[at];
-    const struct msy_layout_cache *layouts = &trace->table->catalog.layouts;
+    const struct msy_catalog *catalog = &trace->table->catalog;
+    meshsync_bytes *payload = &trace->row->versions[at].value.reverted;
+    meshsync_status status = trace->versions == NULL ? trace_versions(trace) : MESHSYNC_OK;
     meshsync_cell *cells = trace_take(trace, trace->count, sizeof *cells);
-    meshsync_status status = cells != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    if (status != MESHSYNC_OK || cells == NULL) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_NO_MEMORY;
+    }
+    const struct trace_version *version = &trace->versions[at];
     bool differs = false;
     for (uint32_t i = 0; i < version->count && status == MESHSYNC_OK; i++) {
         const struct trace_source source = version->sources[i];
@@ -308,17 +343,89 @@ static meshsync_status trace_revert(struct msy_undo_row *row, uint32_t at, meshs
     if (status != MESHSYNC_OK || !differs || version->layout == NULL) {
         return status;
     }
-    const uint64_t due_ms = (uint64_t)cells[TRACE_EXPIRY].integer;
-    status = MESHSYNC_E_TYPE;
-    if (due_ms == 0 || due_ms > row->now_ms) {
-        status = trace_encode(trace, version->layout, cells, payload);
-        for (uint32_t i = 0; i < layouts->count && status == MESHSYNC_E_TYPE; i++) {
-            status = trace_encode(trace, layouts->items[i]->layout, cells, payload);
+    status = trace_encode(trace, version->layout, version->inline_layout, cells, payload);
+    for (uint32_t i = 0; i < catalog->layouts.count && status == MESHSYNC_E_TYPE; i++) {
+        const struct msy_cached_layout *other = catalog->layouts.items[i];
+        if (other->listed == catalog->builds) {
+            status = trace_encode(trace, other->layout, false, cells, payload);
         }
     }
-    row->lost = row->lost || status == MESHSYNC_E_TYPE;
-    return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+    return status;
 }
 
-const struct msy_undo_row_hooks msy_undo_cells = {trace_is_row, trace_versions, trace_revert,
-                                                  trace_release};
+/* ---- The hooks ---- */
+
+static bool trace_is_stamped(meshsync_bytes payload)
+{
+    meshsync_value value;
+    (void)msy_value_decode_timed(payload, &value);
+    return msy_value_stamps(payload, &value).len > 0;
+}
+
+static meshsync_status trace_begin(struct msy_undo_row *row)
+{
+    const meshsync_status status = trace_open(row);
+    if (status == MESHSYNC_OK) {
+        struct trace *trace = (struct trace *)row->state;
+        trace->versions = NULL;
+        trace->replayed = 0;
+    }
+    return status;
+}
+
+static meshsync_status trace_revert_version(struct trace *trace, uint32_t at)
+{
+    const struct msy_undo_version *version = &trace->row->versions[at];
+    if (version->omitted || !version->affected) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = trace_is_stamped(version->value.payload)
+                                       ? msy_undo_stamps_replay(&trace->stamps, at)
+                                       : MESHSYNC_E_TYPE;
+    return status == MESHSYNC_E_TYPE ? trace_revert_cells(trace, at) : status;
+}
+
+static meshsync_status trace_revert(struct msy_undo_row *row, uint32_t at, meshsync_bytes *payload)
+{
+    struct trace *trace = (struct trace *)row->state;
+    const struct msy_undo_value *value = &row->versions[at].value;
+    meshsync_status status = MESHSYNC_OK;
+    /* Only a row with stamps builds on the reverted ones before it. */
+    for (; trace_is_stamped(value->payload) && trace->replayed < at && status == MESHSYNC_OK;
+         trace->replayed++) {
+        status = trace_revert_version(trace, trace->replayed);
+        status = status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+    }
+    status = status == MESHSYNC_OK ? trace_revert_version(trace, at) : status;
+    meshsync_bytes reverted = value->reverted;
+    const uint64_t due_ms = msy_timed_open(&reverted);
+    if (status == MESHSYNC_E_TYPE ||
+        (status == MESHSYNC_OK && due_ms != 0 && due_ms <= row->now_ms)) {
+        row->lost = true;
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_OK && !msy_bytes_equal(value->reverted, value->payload)) {
+        *payload = value->reverted;
+    }
+    return status;
+}
+
+static meshsync_status trace_combine(struct msy_undo_row *row, struct msy_undo_values live,
+                                     struct msy_undo_values wanted, meshsync_bytes *payload)
+{
+    const meshsync_status status = trace_open(row);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct trace *trace = (struct trace *)row->state;
+    /* Rules judge each sibling by itself, so one must not become part of another. */
+    const bool separate = trace->has_rules && (live.count > 1 || wanted.count > 1);
+    const bool inserted =
+        live.count == 0 && wanted.count == 1 && !trace_is_stamped(wanted.items[0].payload);
+    return trace->has_stamps && row->last_writer_wins && !separate && !inserted
+               ? msy_undo_stamps_combine(&trace->stamps, live, wanted, payload)
+               : MESHSYNC_E_TYPE;
+}
+
+const struct msy_undo_row_hooks msy_undo_cells = {trace_is_row, trace_begin, trace_revert,
+                                                  trace_combine, trace_release};

@@ -892,9 +892,10 @@ type TableInfo struct {
 	Names          *ColumnName
 	NamesCount     int
 	ConflictsRead  uint64
+	PreferredRead  uint64
 }
 
-var _ [128]int = [unsafe.Sizeof(TableInfo{})]int{}
+var _ [136]int = [unsafe.Sizeof(TableInfo{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableInfo{}.Columns)]int{}
 var _ [16]int = [unsafe.Offsetof(TableInfo{}.ColumnsCount)]int{}
 var _ [24]int = [unsafe.Offsetof(TableInfo{}.Key)]int{}
@@ -910,6 +911,7 @@ var _ [96]int = [unsafe.Offsetof(TableInfo{}.Exact)]int{}
 var _ [104]int = [unsafe.Offsetof(TableInfo{}.Names)]int{}
 var _ [112]int = [unsafe.Offsetof(TableInfo{}.NamesCount)]int{}
 var _ [120]int = [unsafe.Offsetof(TableInfo{}.ConflictsRead)]int{}
+var _ [128]int = [unsafe.Offsetof(TableInfo{}.PreferredRead)]int{}
 
 type TableOptions struct {
 	Size         int
@@ -1615,7 +1617,7 @@ func (c *Call) TableClose(table_ Table) {
 
 func (c *Call) TableGetInfo(table_ Table, snapshot_ Snapshot, info_ *TableInfo) bool {
 	if info_ != nil {
-		info_.Size = 128
+		info_.Size = 136
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_get_info(C.uintptr_t(table_), C.uintptr_t(snapshot_), unsafe.Pointer(info_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

@@ -2666,9 +2666,11 @@ pub struct meshsync_table_info {
     pub names_count: usize,
     /// Number of rows that this handle has read in which the last writer's value hid a different one. Since 0.5.
     pub conflicts_read: u64,
+    /// Number of rows that this handle has read in which `x-prefer` chose one of several concurrent values. Since 0.6.
+    pub preferred_read: u64,
 }
 default!(meshsync_table_info, size);
-layout!(meshsync_table_info 128: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88, exact 96, names 104, names_count 112, conflicts_read 120);
+layout!(meshsync_table_info 136: size 0, columns 8, columns_count 16, key 24, key_count 32, clashes 40, revision 48, by_column 56, key_clashes 64, untyped_count 72, tentative 80, tentative_count 88, exact 96, names 104, names_count 112, conflicts_read 120, preferred_read 128);
 /// A row that was read from a table.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4386,7 +4388,7 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_erased(snapshot: *mut meshsync_snapshot, version: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the registers and maps of a space in order of name, including dropped ones. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last one.
     pub fn meshsync_erasable_next(space: *mut meshsync_space, collection: *mut meshsync_erasable, error: *mut meshsync_error) -> meshsync_status;
-    /// List the copies and renames of erased files that the erasing node had not received. A path may be listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
+    /// List the edits, copies and renames of erased files that the erasing node had not received. A path may be listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
     pub fn meshsync_erasure_survivors(space: *mut meshsync_space, callback: meshsync_survivor_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset.
     pub fn meshsync_folder_add(space: *mut meshsync_space, collection: *const c_char, directory: *const c_char, options: *const meshsync_folder_options, error: *mut meshsync_error) -> meshsync_status;
