@@ -116,7 +116,7 @@ func (s *Space) WaitPeer(ctx context.Context, v Version, peer NodeID) error {
 		c.HexParse(c.CString(string(peer)), &id[0], len(id))
 		c.WaitChanges(s.handle, v.token(c), 1, &id[0], waitSliceMs)
 	})
-	if err != nil || peer == s.node.ID() {
+	if err != nil || peer == s.node.id {
 		return err
 	}
 	return s.waitSent(ctx, v, 1)
