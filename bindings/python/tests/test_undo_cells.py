@@ -51,6 +51,13 @@ def other(table, sites, exchange):
     return sites[1].table(table.name)
 
 
+def exchange_erased(sites, folder):
+    for sender, receiver in (sites, sites[::-1]) * 2:
+        sender.create_bundle(folder / "erased", encrypt=False)
+        receiver.node.apply_bundle(folder / "erased", trust=True)
+        (folder / "erased").unlink()
+
+
 def test_a_load_is_undone_under_a_later_load(sites):
     space = sites[0]
     table = space.create_table("t", [{"id": i, **FIRST} for i in range(3)], key="id")
@@ -139,15 +146,15 @@ def test_a_new_insert_takes_no_old_cells(table, sites, exchange, undone):
     assert table["k"] == {"price": 300, "stock": 5, "note": None}
 
 
-def test_cells_do_not_return_from_a_pending_erasure(table, sites, exchange):
+def test_erased_cells_do_not_return_to_a_concurrent_edit(table, sites, exchange, tmp_path):
     there = other(table, sites, exchange)
-    sites[0].grant(sites[1].node.id, "admin", offline=True)
     sites[0].erase("t", "k", allow_pending=True)
     bad = patch(there, price=300)
     patch(there, stock=5)
-    exchange(*sites)
-    sites[0].undo(bad)
-    assert table["k"]["price"] == 300
+    exchange_erased(sites, tmp_path)
+    for space in sites:
+        space.undo(bad)
+        assert space.table("t")["k"]["price"] == 300
 
 
 def test_repeating_reaches_the_edit_of_a_node_that_was_offline(table, sites, exchange):
@@ -218,10 +225,7 @@ def test_an_erasure_removes_what_an_undo_restores(table, sites, exchange, tmp_pa
     exchange(*sites)
     sites[0].erase("t", "k", allow_pending=True)
     assert sites[1].undo(bad).changed == 1
-    for sender, receiver in (sites, sites[::-1]) * 2:
-        sender.create_bundle(tmp_path / "erased", encrypt=False)
-        receiver.node.apply_bundle(tmp_path / "erased", trust=True)
-        (tmp_path / "erased").unlink()
+    exchange_erased(sites, tmp_path)
     for space in sites:
         assert "k" not in space.table("t")
         assert space.undo(bad).restored == 0 and "k" not in space.table("t")
