@@ -418,7 +418,7 @@ def test_an_erasure_reaches_all_branches(node, space, compacted, key, spares):
         space.branch(source, name)
     space.table("gone")[ann] = {"address": f"{MARK}, edited"}
     space.tag("v1")
-    space.delete_branch("gone")
+    space.delete_branch("gone", mass=True)
     if compacted:
         space.compact()
     node.close()
