@@ -179,6 +179,31 @@ def protection(checks, place):
                 and "cat second" not in log, "the audit log has the changes", log)
 
 
+def beside_the_data(checks, place):
+    node = filled(place, "beside")
+    inside = Path(node.folder, "secret")
+    inside.write_text(OTHER + "\n")
+    os.symlink(inside, "link")
+    for source in (("--secret-file", str(inside)), ("--secret-file", "link"),
+                   ("--secret-command", f"cat {inside}")):
+        refused(checks, node, ("encrypt", *CHEAP, *source), "'secret' in the node's folder")
+    refused(checks, node, ("key", "protect", *CHEAP, *SECOND), "in the node's folder")
+    do(node, "encrypt", *CHEAP, *FIRST)
+    inside.unlink()
+    inside.symlink_to(place.path("first"))
+    checks.that(opens(node, "--secret-file", str(inside)), "a link to a file elsewhere is safe")
+    copy = Path(node.folder, "etc/keys/copy")
+    copy.parent.mkdir(parents=True)
+    copy.write_text(SECRET + "\r\n", encoding="utf-16")
+    refused(checks, node, ("get", "s", "r", "k", *FIRST), "'copy' in the node's folder")
+    copy.rename("moved")
+    checks.that(opens(node, "--secret-file", "moved"), "moving the file is the remedy")
+    new = place.node("unborn")
+    os.makedirs(new.folder, exist_ok=True)
+    Path(new.folder, "secret").write_text(OTHER)
+    refused(checks, new, ("init", "--encrypt", *CHEAP, *SECOND), "in the node's folder")
+
+
 def configuration(checks, place):
     def config(text):
         return "--config", place.write("etc/conf", f"[node]\nencrypt = yes\ncost = minimal\n{text}")
@@ -256,7 +281,7 @@ def test(checks):
         node = filled(place, "node", *FIRST)
         for part in (sources, terminal, locked):
             part(checks, place, node)
-        for part in (protection, configuration, long_reads):
+        for part in (protection, beside_the_data, configuration, long_reads):
             part(checks, place)
 
 

@@ -10,6 +10,7 @@
 #include "base/callback_wrappers.h"
 #include "base/error.h"
 #include "secure/aead.h"
+#include "secure/secret_copy.h"
 
 /* The shortest secret for the minimal cost: 128 random bits in hexadecimal. */
 enum { KEYRING_RANDOM_BYTES_MIN = 32, UNLOCK_PREFIX_BYTES = 16 };
@@ -92,7 +93,7 @@ static meshsync_status secret_ask(const meshsync_options *options, int32_t purpo
                             sodium_hex2bin((uint8_t *)secret->keys, sizeof secret->keys,
                                            (const char *)secret->bytes + UNLOCK_PREFIX_BYTES,
                                            2 * sizeof secret->keys, NULL, NULL, NULL) == 0;
-    return MESHSYNC_OK;
+    return msy_secret_check_absent(options->path, msy_bytes(secret->bytes, secret->len), error);
 }
 
 static meshsync_status secret_derive(const struct secret *secret, struct msy_keyring *ring,
