@@ -11,11 +11,11 @@
 
 #include "api/check_arguments.h"
 #include "base/internal_collections.h"
-#include "base/json_scan.h"
 #include "folder/conclude.h"
 #include "node/services.h"
 #include "node/sharer_hooks.h"
 #include "sharer/answer.h"
+#include "sharer/manifest.h"
 #include "system/clock.h"
 #include "system/file_writers.h"
 #include "system/thread.h"
@@ -45,9 +45,7 @@ struct watcher {
     unsigned waits; /* The slices of this scan that ended in waiting. */
     bool is_whole;  /* This scan has committed everything, also of open logs and databases. */
     const char *notice;
-    /* From the manifest. */
-    char collection[MESHSYNC_NAME_BYTES_MAX + 3], name[NAME_MAX + 3], format[16];
-    bool is_ready;
+    struct msy_share_manifest manifest;
     /* These are too large for the stack. */
     meshsync_folder_info folder;
     meshsync_content_info content;
@@ -75,25 +73,12 @@ static bool watcher_pause(struct msy_sharer *sharer, int wait_ms)
 static void watcher_say(struct watcher *watcher, const char *problem)
 {
     (void)msy_source_notice_write(watcher->space, problem, NULL);
-    if (watcher->is_ready) {
+    if (watcher->manifest.is_ready) {
         msy_answer_write(&watcher->answer, watcher->space, problem, false);
     }
 }
 
 /* ---- The manifest ---- */
-
-static bool watcher_span_is(struct msy_json_span span, const char *text)
-{
-    return msy_bytes_equal(msy_bytes(span.at, span.len), meshsync_bytes_of(text));
-}
-
-static void watcher_decode(struct msy_json_span value, char *out, size_t size)
-{
-    size_t len = 0;
-    if (value.at[0] != '"' || value.len > size || !msy_json_decode(value, out, &len)) {
-        out[0] = '\0';
-    }
-}
 
 /* Returns false if the space has no manifest that names its data. */
 static bool watcher_read_manifest(struct watcher *watcher)
@@ -101,29 +86,13 @@ static bool watcher_read_manifest(struct watcher *watcher)
     const meshsync_bytes key = meshsync_bytes_of("manifest");
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
-    struct msy_json_span name, value;
-    watcher->collection[0] = watcher->name[0] = watcher->format[0] = '\0';
-    watcher->is_ready = false;
-    if (meshsync_snapshot_open(watcher->space, &snapshot, NULL) == MESHSYNC_OK &&
-        meshsync_get(snapshot, MSY_SHARE_MANIFEST, &(meshsync_path){&key, 1}, &entry, NULL) ==
-            MESHSYNC_OK &&
-        entry.value.bytes.len > 0) {
-        const char *text = (const char *)entry.value.bytes.data;
-        struct msy_json_scan scan = {.at = text, .end = text + entry.value.bytes.len};
-        while (msy_json_member(&scan, &name, &value)) {
-            if (watcher_span_is(name, "\"collection\"")) {
-                watcher_decode(value, watcher->collection, sizeof watcher->collection);
-            } else if (watcher_span_is(name, "\"name\"")) {
-                watcher_decode(value, watcher->name, sizeof watcher->name);
-            } else if (watcher_span_is(name, "\"format\"")) {
-                watcher_decode(value, watcher->format, sizeof watcher->format);
-            } else if (watcher_span_is(name, "\"ready\"")) {
-                watcher->is_ready = watcher_span_is(value, "true");
-            }
-        }
-    }
+    const bool found = meshsync_snapshot_open(watcher->space, &snapshot, NULL) == MESHSYNC_OK &&
+                       meshsync_get(snapshot, MSY_SHARE_MANIFEST, &(meshsync_path){&key, 1}, &entry,
+                                    NULL) == MESHSYNC_OK;
+    const bool is_valid = msy_share_manifest_parse(found ? entry.value.bytes : msy_bytes(NULL, 0),
+                                                   &watcher->manifest);
     meshsync_snapshot_close(snapshot);
-    return watcher->collection[0] != '\0' && watcher->format[0] != '\0';
+    return is_valid;
 }
 
 /* ---- Files ---- */
@@ -150,16 +119,16 @@ static bool watcher_is_closed(const char *path)
  * restore from a backup without contents. */
 static bool watcher_must_read(struct watcher *watcher, bool has_changed)
 {
-    const meshsync_bytes key = meshsync_bytes_of(watcher->name);
+    const meshsync_bytes key = meshsync_bytes_of(watcher->manifest.name);
     meshsync_content_info *info = &watcher->content;
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
-    if (strcmp(watcher->format, "file") != 0 || !(has_changed || watcher->answer.is_due)) {
+    if (strcmp(watcher->manifest.format, "file") != 0 || !(has_changed || watcher->answer.is_due)) {
         return has_changed;
     }
     const bool must = meshsync_snapshot_open(watcher->space, &snapshot, NULL) == MESHSYNC_OK &&
-                      meshsync_get(snapshot, watcher->collection, &(meshsync_path){&key, 1}, &entry,
-                                   NULL) == MESHSYNC_OK &&
+                      meshsync_get(snapshot, watcher->manifest.collection,
+                                   &(meshsync_path){&key, 1}, &entry, NULL) == MESHSYNC_OK &&
                       (has_changed || (meshsync_content_get_info(watcher->space, &entry.value, NULL,
                                                                  info, NULL) == MESHSYNC_OK &&
                                        info->complete == 0));
@@ -170,12 +139,12 @@ static bool watcher_must_read(struct watcher *watcher, bool has_changed)
 /* Only 'share' imports a table, since that may need options or overwrite the rows of others. */
 static void watcher_read_file(struct watcher *watcher)
 {
-    const struct msy_source source = {watcher->space, watcher->collection, watcher->name,
-                                      &watcher->error};
+    const struct msy_source source = {watcher->space, watcher->manifest.collection,
+                                      watcher->manifest.name, &watcher->error};
     const meshsync_content_options options = {
         .size = sizeof options, .progress = watcher_on_progress, .user = watcher};
     struct msy_shared_file *now = &watcher->now;
-    const bool is_table = strcmp(watcher->format, "file") != 0;
+    const bool is_table = strcmp(watcher->manifest.format, "file") != 0;
     msy_source_say_busy(watcher->space);
     const bool agrees = is_table ? msy_source_describe(&source, now) &&
                                        memcmp(now->hash, watcher->file.hash, sizeof now->hash) == 0
@@ -231,7 +200,7 @@ static bool watcher_has_marker(const char *directory)
 static bool watcher_scan(struct watcher *watcher, meshsync_folder_info *info)
 {
     meshsync_space *space = watcher->space;
-    const char *name = watcher->collection;
+    const char *name = watcher->manifest.collection;
     int rounds = 0;
     /* A sync would resume a directory without a marker, which may be only half rebuilt. */
     while (watcher_pause(watcher->sharer, 0) &&
@@ -274,8 +243,8 @@ static void watcher_check_folder(struct watcher *watcher)
     const struct msy_sharer_host *host = &watcher->sharer->host;
     meshsync_space *space = watcher->space;
     meshsync_folder_info *info = &watcher->folder;
-    const bool answers = watcher->answer.is_due && watcher->is_ready;
-    watcher->ready_ms = watcher->is_ready ? msy_clock_mono_ms() : watcher->ready_ms;
+    const bool answers = watcher->answer.is_due && watcher->manifest.is_ready;
+    watcher->ready_ms = watcher->manifest.is_ready ? msy_clock_mono_ms() : watcher->ready_ms;
     const bool takes_over = host->folder_checked != NULL &&
                             msy_clock_mono_ms() - watcher->ready_ms >= WATCHER_TAKEOVER_MS;
     watcher->waits = 0;
@@ -284,7 +253,7 @@ static void watcher_check_folder(struct watcher *watcher)
     if (!watcher_pause(watcher->sharer, 0) || !watcher_read_manifest(watcher)) {
         return;
     }
-    if (meshsync_folder_get_info(space, watcher->collection, info, NULL) != MESHSYNC_OK ||
+    if (meshsync_folder_get_info(space, watcher->manifest.collection, info, NULL) != MESHSYNC_OK ||
         info->state == MESHSYNC_FOLDER_WAITING) {
         watcher_say(watcher, "the folder is not syncing; repeat 'meshnode share'");
         return;
@@ -301,7 +270,7 @@ static void watcher_check_folder(struct watcher *watcher)
         return;
     }
     watcher->notice = watcher->waits < WATCHER_WAITS_MAX ? "" : "files are still changing";
-    if (meshsync_folder_list(space, watcher->collection, MESHSYNC_FOLDER_PROBLEM,
+    if (meshsync_folder_list(space, watcher->manifest.collection, MESHSYNC_FOLDER_PROBLEM,
                              watcher_note_problem, watcher, NULL) != MESHSYNC_OK) {
         return;
     }
@@ -361,7 +330,7 @@ static void *watcher_run(void *user)
         if (!watcher_is_asked(watcher)) {
             continue;
         }
-        if (strcmp(watcher->format, "folder") == 0) {
+        if (strcmp(watcher->manifest.format, "folder") == 0) {
             watcher_check_folder(watcher);
         } else {
             watcher_check_file(watcher);
