@@ -199,8 +199,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_get_info(meshsync
  * rights, use meshsync_invite_create().
  *
  * @param[in]  expires_ms  The expiry time in Unix milliseconds (not seconds), 0 for 24 hours from
- *     now, or MESHSYNC_EXPIRES_NEVER. A time in seconds is not rejected. It is taken as a date in
- *     1970, so the ticket admits nobody.
+ *     now, or MESHSYNC_EXPIRES_NEVER. A time that is more than a minute in the past, such as a
+ *     duration or a time in seconds, fails with MESHSYNC_E_INVALID.
  * @param[out] text        A buffer of MESHSYNC_TICKET_TEXT_BYTES_MAX bytes that receives the
  *     zero-terminated ticket.
  *

@@ -157,8 +157,9 @@ def expiry_ms(expires: timedelta | datetime | str | None) -> int:
         warn(f"expires={expires!r} is treated as microseconds since 1970: {remedy}")
         return at_ms
     if at_ms <= now_ms:
-        warn(f"expires={expires!r} is in the past: the ticket will admit nobody")
-    return max(at_ms, 1)
+        raise Invalid(f"expires={expires!r} is in the past, so the ticket would admit nobody: pass "
+                      "a later time")
+    return at_ms
 
 
 def text(name: str, value: Any) -> str:

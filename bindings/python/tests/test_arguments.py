@@ -155,9 +155,9 @@ def test_a_ticket_never_outlives_its_expiry(space):
     with refused(space, ms.Invalid, "uses"):
         space.invite(uses=2**64)
     for past in (datetime(1970, 1, 1, tzinfo=UTC), timedelta(days=-36500), timedelta(seconds=-1)):
-        with warns("in the past"):
+        with refused(space, ms.Invalid, "in the past"):
             space.invite(expires=past)
-    assert [one.open for one in space.invitations()] == [False] * 3
+    assert not space.invitations()
 
 
 def test_an_empty_id_selects_nothing(space):

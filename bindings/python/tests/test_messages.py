@@ -25,13 +25,14 @@ def test_errors_name_python_arguments(space):
         pass
 
 
-def test_log_messages_name_python_arguments(space, caplog):
-    with pytest.warns(ms.ArgumentWarning):
-        space.invite(expires=timedelta(hours=-1))
-    deadline = time.monotonic() + 10
-    while "admits nobody" not in caplog.text and time.monotonic() < deadline:
-        time.sleep(0.01)
-    assert "expires is in the past" in caplog.text and "milliseconds" not in caplog.text
+def test_log_messages_name_python_arguments(tmp_path, caplog):
+    ms.open(tmp_path).close()
+    with ms.open(tmp_path, read_only=True) as node:
+        node._meter(1)  # Python itself refuses each call of which the library warns.
+        deadline = time.monotonic() + 60
+        while "have no effect" not in caplog.text and time.monotonic() < deadline:
+            time.sleep(0.01)
+    assert "with read_only=True" in caplog.text and "MESHSYNC_MODE_READ" not in caplog.text
 
 
 def test_a_transaction_that_times_out_says_that_it_was_committed(tmp_path):
@@ -86,7 +87,7 @@ def test_remedies_name_python_calls(tmp_path):
             space.set_rules("t", {"type": "string"})
         with pytest.raises(ms.Error, match=r"space\.wait\(peers="):
             node.sync()
-        node.meter("notes")
+        node._meter(1)  # Python itself refuses each call of which the library warns.
         with pytest.raises(ms.Error, match=r"node\.add_peer\(\)"):
             node.sync(timeout=0.05)
 

@@ -459,9 +459,6 @@ meshsync_status meshsync_invite_create(meshsync_space *space, const meshsync_inv
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (full.expires_ms != 0 && full.expires_ms < msy_node_unix_ms(space->node)) {
-        msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
-    }
     const struct msy_invite_spec spec = {.expires_ms = full.expires_ms,
                                          .uses = full.uses,
                                          .actions = (uint32_t)full.rights,

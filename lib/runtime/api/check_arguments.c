@@ -19,8 +19,6 @@ void msy_check_warn(meshsync_node *node, enum msy_warning warning)
         [MSY_WARN_COMPACTABLE] = "compactable has no effect unless the plan's version is 2: other "
                                  "spaces can always be compacted",
         [MSY_WARN_MERGE_VERSION] = "merge_version has no effect without MESHSYNC_VIEW_CUSTOM",
-        [MSY_WARN_EXPIRED_TICKET] = "expires_ms is in the past, so the ticket admits nobody: it is "
-                                    "a Unix time in milliseconds, not a duration",
         [MSY_WARN_CONTEXT] = "a condition's context has no effect unless its kind is "
                              "MESHSYNC_IF_CONTEXT or MESHSYNC_WITH_CONTEXT",
         [MSY_WARN_NIL] = "the content of a value of type NIL is not stored: set its type",

@@ -169,9 +169,6 @@ meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms
         status = msy_check_enter(space->node, error);
     }
     if (status == MESHSYNC_OK) {
-        if (expires_ms != 0 && expires_ms < msy_node_unix_ms(space->node)) {
-            msy_check_warn(space->node, MSY_WARN_EXPIRED_TICKET);
-        }
         status = msy_invites_create(space, &spec, text, msy_check_inner(&inner));
         status = msy_check_forward(status, &inner, "inviting", error);
         msy_progress_leave(&space->node->progress);

@@ -195,6 +195,9 @@ static void invites_ticket(meshsync_node *node, const struct msy_space_row_descr
     msy_ticket_bind(ticket->invite_seed, node->id);
 }
 
+/* A short lifetime may run out between the caller's look at the clock and ours. */
+enum { INVITES_DELAY_MS = 60000 };
+
 meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invite_spec *requested,
                                    char *text, meshsync_error *error)
 {
@@ -208,6 +211,11 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         spec.expires_ms = invites_now_ms(node) + (spec.own ? INVITES_OWN_MS : INVITES_DEFAULT_MS);
     } else if (spec.expires_ms == MESHSYNC_EXPIRES_NEVER) {
         spec.expires_ms = 0; /* As in records and tickets. */
+    } else if (spec.expires_ms < invites_now_ms(node) &&
+               invites_now_ms(node) - spec.expires_ms > INVITES_DELAY_MS) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "expires_ms is in the past, so the ticket would admit nobody: it is a Unix "
+                        "time in milliseconds, not a duration");
     }
     meshsync_status status = invites_read(space, false, &facts, error);
     if (status == MESHSYNC_OK) {

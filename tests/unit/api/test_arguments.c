@@ -134,8 +134,12 @@ static void test_spaces_and_collections(void **state)
     assert_warned("merge_version");
     API_OK(meshsync_space_invite(space, 0, ticket, &error));
     assert_int_equal(warnings, 0);
-    API_OK(meshsync_space_invite(space, 3600000, ticket, &error));
-    assert_warned("not a duration");
+    const uint64_t before = changes();
+    const meshsync_invite in_seconds = {.size = sizeof in_seconds, .expires_ms = 4000000000};
+    assert_int_equal(meshsync_space_invite(space, 3600000, ticket, &error), MESHSYNC_E_INVALID);
+    assert_non_null(strstr(error.message, "not a duration"));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_invite_create(space, &in_seconds, ticket, &error));
+    assert_int_equal(changes(), before);
 }
 
 static void test_a_guard_percentage_needs_a_key_count(void **state)
