@@ -483,10 +483,14 @@ static int folder_wait(struct progress *progress, meshsync_folder_info *info,
         const meshsync_content_progress now =
             is_local ? folder_work(progress, info, first_bytes) : folder_progress(info, &content);
         const uint64_t now_ms = monotonic_ms();
-        const bool needs_peer =
-            info->state == MESHSYNC_FOLDER_WAITING ||
-            (info->reason[0] != '\0' && info->pending_files > 0 && content.missing_count > 0);
-        if (!ctx->running && needs_peer) {
+        if (!ctx->running && info->state == MESHSYNC_FOLDER_WAITING) {
+            progress_clear(progress);
+            return cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                            "%s is waiting, and no node is running: %s", info->directory,
+                            info->reason);
+        }
+        if (!ctx->running && info->reason[0] != '\0' && info->pending_files > 0 &&
+            content.missing_count > 0) {
             return progress_end(progress, MESHSYNC_E_TIMEOUT, NULL);
         }
         if (!progress_report(progress, &now)) {
