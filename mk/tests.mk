@@ -210,6 +210,7 @@ TESTS := \
     tests/unit/mesh/test_message.c \
     tests/unit/mesh/test_outdated.c \
     tests/unit/ml/test_branch.c \
+    tests/unit/ml/test_erased_copies.c \
     tests/unit/ml/test_rollout.c \
     tests/unit/ml/test_federated.c \
     tests/unit/ml/test_federated_mechanism.c \

@@ -63,7 +63,7 @@ meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
  *
  * Besides the kinds of meshsync_erasure_copies(), "file" is a file in a pushed path, or the source
  * or a clone of a share, "report" the roll-out reports of readers, and "unsearched" a search that
- * failed.
+ * failed, or that meshsync_erase() has left out.
  *
  * @param erasure  The data to erase, or NULL to list the copies that earlier calls have left. The
  *                 call then fails with MESHSYNC_REASON_ERASURE_PENDING, and the report has

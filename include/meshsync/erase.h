@@ -84,8 +84,8 @@ typedef struct meshsync_erase_report {
  *
  * Each node also deletes the derived files in its folder: frozen tables of the collection,
  * checkouts, old journal records, and the dead letters of the keys. It then overwrites the unused
- * parts of its data file, which reads the whole file, so erase many keys with one call. To find
- * copies under other keys too, use meshsync_erase_with_copies().
+ * parts of its data file, which reads the whole file, so erase many keys with one call. Only
+ * meshsync_erase_with_copies() searches for copies under other keys, and reports a missed search.
  *
  * @param erasure  The data to erase, or NULL to continue earlier erasures and report whether any is
  *                 still pending.

@@ -5,6 +5,7 @@ lacks, and that folders resume over every route. Arguments select cases by name.
 
 import contextlib
 import os
+import shlex
 import shutil
 import socket
 import sqlite3
@@ -104,8 +105,18 @@ class Lab:
         self.equal([item["path"] for item in items if item["detail"].startswith("held")],
                    held.split(), f"{what}: the held files")
 
+    def erasure_leaves(self) -> list[str]:
+        """Finishes b's erasures, and returns the names of the files that they list."""
+        answer = self.b.json("erase", "s")
+        copies = answer.one()["copies"]
+        self.equal((answer.code, answer.one()["held_by"]), (1, "copy") if copies else (0, None),
+                   "only copies keep an erasure incomplete")
+        return [Path(shlex.split(one["command"])[-1]).name for one in copies]
+
     def expect_no_trace(self) -> None:
-        do(self.b, "erase", "s")
+        held = [item["path"] for item in sync_rest(self.b, "s")["folders"][0]["items"]
+                if "erased" in item["detail"]]
+        self.equal(self.erasure_leaves(), held, "files that are held as erased are listed copies")
         found = subprocess.run(["grep", "-rl", "erased-data", self.there, self.b.folder],
                                capture_output=True, text=True, check=False).stdout.splitlines()
         self.equal(set(found) - {str(self.there / "erased")}, set(), "copies of the erased file")
@@ -318,7 +329,7 @@ def conflicts_and_erasure(lab: Lab) -> None:
     write(lab.there / "erased", "changed")
     do(lab.a, "erase", "s", "f", "deleted")
     lab.settle()
-    do(lab.b, "erase", "s")
+    lab.equal(lab.erasure_leaves(), ["erased"], "the held file is a listed copy")
     lab.expect("an erasure reaches a held file, and outlasts an edit", "erased", same="winner")
     (lab.there / "erased").unlink()
     lab.settle()
@@ -395,7 +406,7 @@ def renamed_while_asleep(lab: Lab, commits: bool) -> None:
         lab.b.run("sync")
         lab.backup.rename(lab.there)
     lab.settle()
-    lab.equal(lab.b.run("erase", "s").code, int(commits), "a committed rename is a listed copy")
+    lab.equal(lab.erasure_leaves(), ["renamed"] * (1 + commits), "the file and its key are listed")
     lab.expect("the erasure follows the rename", "renamed")
     do(lab.b, "folder", "approve", "s", "renamed", "--publish")
     lab.settle()
@@ -433,8 +444,8 @@ def edited_while_asleep(lab: Lab, commits: int) -> None:
     lab.expect("the edit stays on its device", "erased")
     summary = lab.b.run("folder", "sync", "s").err
     lab.checks.that("their names" in summary and "Git" not in summary, "the remedy fits", summary)
-    for node in lab.a, lab.b:
-        lab.equal(node.run("erase", "s").code, min(commits, 1), "a committed edit is a listed copy")
+    lab.equal(lab.a.run("erase", "s").code, min(commits, 1), "a committed edit is a listed copy")
+    lab.equal(lab.erasure_leaves(), ["erased"] * (1 + min(commits, 1)), "and so is the held file")
     do(lab.a, "erase", "s", "f", "erased")
     lab.expect("also after another erasure", "erased")
     lab.expect_no_trace()
@@ -458,8 +469,45 @@ def renamed_while_open(lab: Lab) -> None:
     lab.move_on(False)
     with (lab.there / "renamed").open("a"):
         lab.settle()
-        do(lab.b, "erase", "s")
+        lab.erasure_leaves()
     lab.expect("the erasure follows the rename", "renamed")
+
+
+def renamed_and_edited(lab: Lab, is_open: bool) -> None:
+    lab.begin()
+    lab.b.stop()
+    lab.move_on(False)
+    (lab.there / "erased").rename(lab.there / "renamed")
+    with (lab.there / "renamed").open("a") as file:
+        file.write("more\n")
+    if subprocess.check_output(["stat", "-c", "%W", lab.there / "renamed"]).strip() == b"0":
+        return  # The file system records no times of birth.
+    write(lab.there / "unrelated", "new")
+    lab.there.rename(lab.backup)
+    lab.b.run("sync")
+    lab.backup.rename(lab.there)
+    with (lab.there / "renamed").open("a" if is_open else "r"):
+        lab.settle()
+    lab.expect("the edit stays on its device", "renamed", unrelated="new")
+    lab.equal(lab.erasure_leaves(), ["renamed"], "it is a listed copy")
+    lab.b.stop()
+    (lab.there / "renamed").unlink()
+    lab.equal(lab.erasure_leaves(), [], "until it is deleted")
+
+
+def restored_alone(lab: Lab) -> None:
+    """The backup is all that is left of both devices."""
+    lab.begin()
+    do(lab.b, "backup", lab.backup)
+    lab.a.stop()
+    lab.b.stop()
+    shutil.rmtree(lab.there)
+    lab.lose_node("restore")
+    answer = lab.b.run("folder", "sync", "s")
+    lab.checks.that(answer.code == 3 and "--assume" in answer.err, "the remedy is named", answer)
+    do(lab.b, "space", "caught-up", "s", "--assume")
+    do(lab.b, "folder", "sync", "s")
+    lab.equal(tree(lab.there), tree(lab.here), "the files return without a peer")
 
 
 def dropped(lab: Lab) -> None:
@@ -537,14 +585,15 @@ def takeover_with_restart(lab: Lab) -> None:
 
 CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, (flag,)) for case in (old_directory, copied_node, ignored_at_first,
-                                   renamed_while_asleep) for flag in (False, True)),
+                                   renamed_while_asleep, renamed_and_edited)
+      for flag in (False, True)),
     *((edited_while_asleep, (commits,)) for commits in range(3)),
     (running_job, ("repair", "delete")), (running_job, ("restore", "wal")),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
                               outdated_peer, renamed_while_open, dropped, name_used_again,
                               copied_before_first_pass, open_during_erasure,
-                              takeover_with_restart, restored_with_marker_file)),
+                              takeover_with_restart, restored_with_marker_file, restored_alone)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 

@@ -217,7 +217,8 @@ static int32_t commands_reason(const struct msy_folder_record *record)
         record->hold != MSY_HOLD_GIT) {
         return record->hold == MSY_HOLD_PRIVATE || record->hold == MSY_HOLD_NESTED
                    ? MESHSYNC_REASON_HELD_IGNORED
-                   : MESHSYNC_REASON_HELD_OUTDATED;
+               : record->hold == MSY_HOLD_ERASED ? MESHSYNC_REASON_ERASURE_PENDING
+                                                 : MESHSYNC_REASON_HELD_OUTDATED;
     }
     return record->cause == MSY_CAUSE_LINK_OUTSIDE ? MESHSYNC_REASON_LINK_OUTSIDE
                                                    : MESHSYNC_REASON_NONE;

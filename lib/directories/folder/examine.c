@@ -138,7 +138,7 @@ static bool examine_file(struct examine *at, const char *local)
         return false;
     }
     if (result != MSY_SEEN_PRESENT && result != MSY_SEEN_ABSENT && known == NULL) {
-        msy_stale_note_origin(at->folder, at->record, &seen.found.stamp);
+        msy_stale_note_origin(at->folder, at->record, &seen.found);
     }
     if ((result == MSY_SEEN_OPEN || result == MSY_SEEN_PROBLEM) && known == NULL) {
         msy_stale_defer(at->folder, at->record, &seen.found);

@@ -225,13 +225,37 @@ static const char *stale_find_origin(struct msy_folder *folder, const struct msy
                : NULL;
 }
 
-void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *record,
-                           const struct msy_disk_stamp *stamp)
+/* True if the file is an erased one that was renamed and edited. Its time of birth shows that it
+ * has not merely got the inode of a deleted file. */
+static bool stale_is_erased_inode(struct msy_folder *folder, const struct msy_folder_copy *found)
 {
     struct msy_folder_copy moved;
-    if (record->origin == NULL && msy_folder_find_moved(folder, stamp->inode, &moved) &&
-        msy_disk_same(&moved.stamp, stamp)) {
+    int64_t birth_ns = INT64_MAX;
+    if (folder->erased_ms == 0 || !msy_folder_find_moved(folder, found->stamp.inode, &moved)) {
+        return false;
+    }
+    msy_fs_get_birth(msy_folder_absolute(folder, found->local), &birth_ns);
+    const char *origin =
+        birth_ns <= moved.stamp.ctime_ns ? stale_find_origin(folder, &moved) : NULL;
+    if (origin == NULL) {
+        return false;
+    }
+    const struct stale_history history = stale_read_history(folder, msy_key_name(origin), &moved);
+    return history.erasure_hlc != 0 && !history.has_content;
+}
+
+void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *record,
+                           const struct msy_folder_copy *found)
+{
+    struct msy_folder_copy moved;
+    if (record->origin != NULL || !msy_folder_find_moved(folder, found->stamp.inode, &moved)) {
+        return;
+    }
+    if (msy_disk_same(&moved.stamp, &found->stamp)) {
         record->origin = stale_find_origin(folder, &moved);
+    } else if (record->hold == MSY_HOLD_NONE && stale_is_erased_inode(folder, found)) {
+        record->hold = MSY_HOLD_ERASED;
+        record->held = (struct msy_folder_copy){.local = found->local, .stamp = found->stamp};
     }
 }
 
@@ -493,6 +517,7 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         const enum msy_folder_hold marked = stale_private_hold(folder, entry);
         record->hold = marked != MSY_HOLD_NONE ? marked
                        : stale_is_origin_erased(folder, entry, UINT64_MAX) ||
+                               (!file->has_base && stale_is_erased_inode(folder, found)) ||
                                msy_erased_edits_is_file(folder, entry)
                            ? MSY_HOLD_ERASED
                            : stale_classify(folder, entry, is_inherited, &is_obsolete);

@@ -26,7 +26,7 @@ void msy_stale_enqueue_erased(struct msy_folder *folder);
 /* Records the previous key of a renamed file that cannot be read now. That key may be gone by the
  * time it can. */
 void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *record,
-                           const struct msy_disk_stamp *stamp);
+                           const struct msy_folder_copy *found);
 /* Keeps a file that cannot be read now from passing as new after the merge. */
 void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record,
                      const struct msy_folder_copy *found);

@@ -3,11 +3,26 @@
 #ifndef MSY_BASE_ERASE_PENDING_H
 #define MSY_BASE_ERASE_PENDING_H
 
+#include <string.h>
+
 #include <meshsync/erase.h>
 #include <meshsync/storage.h>
 
 #include "base/error.h"
 #include "base/sized.h"
+
+/* A bit of meshsync_erasure.flags, which libmeshsync-ml sets once it has searched for copies. */
+#define MSY_ERASE_SEARCHED (UINT64_C(1) << 61)
+
+enum { MSY_ERASE_UNSEARCHED_NAME_BYTES = 24 + 2 * MESHSYNC_SPACE_ID_BYTES };
+
+/* Names the private file that has one byte after an erasure without that search, and none once the
+ * user has accepted that. */
+static inline void msy_erase_unsearched_name(const uint8_t *space_id,
+                                             char name[MSY_ERASE_UNSEARCHED_NAME_BYTES])
+{
+    meshsync_hex_format(space_id, MESHSYNC_SPACE_ID_BYTES, stpcpy(name, "meshsync.unsearched-"));
+}
 
 static inline const char *msy_erase_remedy(int32_t held_by)
 {

@@ -16,5 +16,9 @@ meshsync_status msy_copies_of_pushed(meshsync_space *space,
 meshsync_status msy_copies_of_shared(meshsync_space *space,
                                      const meshsync_dependents_options *options,
                                      meshsync_error *error);
+/* Reports the files that synced folders hold back, because they may contain erased data. */
+meshsync_status msy_copies_of_folders(meshsync_space *space,
+                                      const meshsync_dependents_options *options,
+                                      meshsync_error *error);
 
 #endif

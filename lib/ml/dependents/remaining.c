@@ -261,10 +261,13 @@ static meshsync_status remaining_search(struct remaining *at, const meshsync_era
         return remaining_note_failure(
             at, meshsync_erasure_copies(at->space, erasure, &options, at->error));
     }
-    const meshsync_status status =
+    meshsync_status status =
         remaining_note_failure(at, msy_copies_of_pushed(at->space, &options, at->error));
+    if (status == MESHSYNC_OK) {
+        status = remaining_note_failure(at, msy_copies_of_shared(at->space, &options, at->error));
+    }
     return status == MESHSYNC_OK
-               ? remaining_note_failure(at, msy_copies_of_shared(at->space, &options, at->error))
+               ? remaining_note_failure(at, msy_copies_of_folders(at->space, &options, at->error))
                : status;
 }
 
@@ -438,8 +441,10 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
         return status;
     }
     meshsync_error failure = {.status = MESHSYNC_OK};
+    meshsync_erasure searched = *at->erasure;
+    searched.flags |= MSY_ERASE_SEARCHED;
     const meshsync_status erased =
-        msy_erase_allow_pending(meshsync_erase(at->space, at->erasure, report, &failure), &failure);
+        msy_erase_allow_pending(meshsync_erase(at->space, &searched, report, &failure), &failure);
     if (has_reports && report->held_by == MESHSYNC_HELD_BY_NOTHING) {
         report->held_by = MESHSYNC_HELD_BY_COPY; /* These are the erased values themselves. */
     }
@@ -457,6 +462,34 @@ static meshsync_status remaining_erase(struct remaining *at, meshsync_erase_repo
     return erased != MESHSYNC_OK ? erased : status;
 }
 
+/* Lists, or dismisses, the note that a plain meshsync_erase() leaves. */
+static meshsync_status remaining_check_unsearched(struct remaining *at)
+{
+    meshsync_node *node = meshsync_space_node(at->space);
+    const char *space = meshsync_space_name(at->space);
+    const uint8_t *id = meshsync_space_id(at->space);
+    char name[MSY_ERASE_UNSEARCHED_NAME_BYTES];
+    uint8_t byte = 0;
+    size_t len = 0;
+    if (space == NULL || id == NULL) {
+        return meshsync_erase(at->space, NULL, NULL, at->error); /* It names the cause. */
+    }
+    msy_erase_unsearched_name(id, name);
+    const meshsync_status status = meshsync_private_read(node, name, &byte, 1, &len, at->error);
+    if (status != MESHSYNC_OK || len == 0) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (at->options.dismiss) {
+        return meshsync_private_write(node, name, msy_bytes(NULL, 0), at->error);
+    }
+    return remaining_append(at, &at->found,
+                            (const char *[]){"unsearched", space, "", "",
+                                             "a program erased values with meshsync_erase(), which "
+                                             "does not search for copies under other keys; look "
+                                             "for them yourself, and then dismiss this note",
+                                             "", "0"});
+}
+
 static meshsync_status remaining_check_all(struct remaining *at, meshsync_erase_report *report)
 {
     struct remaining_copy copy;
@@ -465,6 +498,7 @@ static meshsync_status remaining_check_all(struct remaining *at, meshsync_erase_
         msy_erase_allow_pending(meshsync_erase(at->space, NULL, report, at->error), at->error);
     status = status == MESHSYNC_OK ? remaining_search(at, at->erasure) : status;
     status = status == MESHSYNC_OK ? remaining_search(at, NULL) : status;
+    status = status == MESHSYNC_OK ? remaining_check_unsearched(at) : status;
     status = status == MESHSYNC_OK ? remaining_load(at) : status;
     if (status == MESHSYNC_OK &&
         (at->stored.len > 0 || (at->options.dismiss && at->found.len > 0))) {

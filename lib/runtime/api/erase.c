@@ -8,6 +8,7 @@
 #include "base/branch_records.h"
 #include "base/erase_pending.h"
 #include "base/internal_collections.h"
+#include "node/private_files.h"
 #include "node/storage_hooks.h"
 #include "node/table_hooks.h"
 
@@ -117,6 +118,25 @@ static meshsync_status erase_related(meshsync_space *space, meshsync_erasure era
     return status;
 }
 
+/* Nothing can be compared with destroyed values, so a later check must know that copies of them may
+ * exist. An erasure is one way to free a full disk, which therefore does not stop it. */
+static meshsync_status erase_note_unsearched(meshsync_space *space, meshsync_error *error)
+{
+    char name[MSY_ERASE_UNSEARCHED_NAME_BYTES];
+    uint8_t byte = 1;
+    size_t len = 0;
+    if (space->local || space->node->simulation != NULL) {
+        return MESHSYNC_OK;
+    }
+    msy_erase_unsearched_name(space->id, name);
+    meshsync_status status = msy_node_may_write(space->node, error);
+    if (status == MESHSYNC_OK &&
+        (msy_private_read(space->node, name, &byte, 1, &len, NULL) != MESHSYNC_OK || len == 0)) {
+        status = msy_private_write(space->node, name, msy_bytes(&byte, 1), error);
+    }
+    return status == MESHSYNC_E_DISK_FULL ? MESHSYNC_OK : status;
+}
+
 static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *given,
                                  meshsync_erase_report *report, meshsync_error *error)
 {
@@ -127,7 +147,12 @@ static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *
         status = msy_check_read_sized(given, &erasure, sizeof erasure, "erasure", error);
     }
     if (given != NULL && status == MESHSYNC_OK) {
+        const bool is_searched = (erasure.flags & MSY_ERASE_SEARCHED) != 0;
+        erasure.flags &= ~MSY_ERASE_SEARCHED;
         status = msy_erase_targets_find(space, &erasure, &targets, error);
+        if (status == MESHSYNC_OK && !is_searched && targets.items[0].keys.len > 0) {
+            status = erase_note_unsearched(space, error);
+        }
         status = status == MESHSYNC_OK ? erase_related(space, erasure, &targets, error) : status;
     }
     if (status == MESHSYNC_OK) {

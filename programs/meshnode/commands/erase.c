@@ -72,7 +72,8 @@ static void erase_print(struct cli_context *ctx, const meshsync_erase_report *re
         io_text(&ctx->io, " has confirmed the erasure, which happens when its node syncs\n");
     } else if (report->version.len == 0) {
         io_text(&ctx->io, "all erasures known to this node are complete here; devices that have "
-                          "not synced since still have the data\n");
+                          "not synced since still have the data\n"
+                          "copies under other keys are listed only by the node that erased\n");
     } else {
         io_printf(&ctx->io, "%s %s erased here; other nodes follow when they sync\n",
                   group_digits(report->values, number), report->values == 1 ? "value" : "values");

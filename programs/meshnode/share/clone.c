@@ -373,11 +373,13 @@ static int32_t clone_note_problem(void *user, const meshsync_folder_item *item)
 {
     struct clone *clone = user;
     struct cli_context *ctx = clone->sharing.ctx;
-    if (!sharing_has(clone->sharing.path, item->path) ||
-        item->reason == MESHSYNC_REASON_HELD_OUTDATED ||
+    const int32_t reason = item->reason == MESHSYNC_REASON_ERASURE_PENDING
+                               ? MESHSYNC_REASON_HELD_OUTDATED
+                               : item->reason;
+    if (!sharing_has(clone->sharing.path, item->path) || reason == MESHSYNC_REASON_HELD_OUTDATED ||
         !clone_lacks_key(clone, meshsync_bytes_of(item->path))) {
         clone->code = cli_fail_because(
-            ctx, MESHSYNC_E_CONFLICT, item->reason,
+            ctx, MESHSYNC_E_CONFLICT, reason,
             "the copy differs at '%s': %s%s; 'meshnode folder status %s' lists all such paths",
             item->path, item->detail[0] != '\0' ? item->detail : "it is missing here",
             item->reason == MESHSYNC_REASON_LINK_OUTSIDE
