@@ -96,8 +96,6 @@ static const struct remedy {
      "key was given without a table: pass table as well"},
     {NULL, "bytes: raise the limit", REMEDY_UNREACHED, "bytes: raise it with table.limit_view()"},
     {NULL, "set that member", REMEDY_UNREACHED, "pass it as a keyword argument instead"},
-    {NULL, "expires_ms is in the past", REMEDY_UNREACHED, "expires is in the past"},
-    {NULL, ": it is a Unix time in milliseconds, not a duration", REMEDY_UNREACHED, ""},
     {NULL, "with MESHSYNC_MODE_READ", REMEDY_UNREACHED, "with read_only=True"},
     {NULL, "since it was read: read it again", REMEDY_KEEP,
      "since table.entry() read it: read it again"},
