@@ -245,6 +245,13 @@ static meshsync_status history_replaces(struct history *history, const struct hi
     return status;
 }
 
+static bool history_is_toggled(const struct msy_undo_path *at, const struct history_item *item)
+{
+    const unsigned flags = msy_undo_flags(at->undo, item->dot.lsn);
+    return (flags & MSY_UNDO_RECORDED) == 0 &&
+           ((flags & MSY_UNDO_WAS_OFF) == 0) != ((flags & MSY_UNDO_OFF) == 0);
+}
+
 /* Appends an item to the row's versions, which already have its parents. */
 static meshsync_status history_link(struct history *history, const struct history_item *item)
 {
@@ -255,6 +262,8 @@ static meshsync_status history_link(struct history *history, const struct histor
         .value = {.lsn = item->dot.lsn, .payload = item->payload, .reverted = item->payload},
         .parents = parents,
         .omitted = item->omitted,
+        .undoes = (msy_undo_flags(at->undo, item->dot.lsn) & MSY_UNDO_RECORDED) != 0,
+        .toggled = history_is_toggled(at, item),
         .affected = item->omitted};
     meshsync_status status =
         parents != NULL ? msy_undo_order(at, item->dot, &version->value.op) : MESHSYNC_E_NO_MEMORY;
@@ -265,8 +274,7 @@ static meshsync_status history_link(struct history *history, const struct histor
         }
         version->parents_count += replaces ? 1 : 0;
     }
-    if (status == MESHSYNC_OK && version->parents_count > 0 &&
-        (msy_undo_flags(at->undo, item->dot.lsn) & MSY_UNDO_RECORDED) != 0) {
+    if (status == MESHSYNC_OK && version->parents_count > 0 && version->undoes) {
         status = history_add_skipped(history, version);
     }
     if (status == MESHSYNC_OK && version->parents_count > 1) {
@@ -290,7 +298,10 @@ meshsync_status msy_undo_row_read(struct msy_undo_path *at)
     meshsync_status status = history_read(&history);
     at->row.versions = history_take(&history, history.count, sizeof *at->row.versions);
     status = status == MESHSYNC_OK && at->row.versions == NULL ? MESHSYNC_E_NO_MEMORY : status;
+    at->row.toggles_delete = false;
     for (uint32_t i = 0; i < history.count && status == MESHSYNC_OK; i++) {
+        at->row.toggles_delete |=
+            history.items[i].payload.len == 0 && history_is_toggled(at, &history.items[i]);
         status = history.items[i].payload.len > 0 ? history_link(&history, &history.items[i])
                                                   : MESHSYNC_OK;
     }

@@ -33,6 +33,8 @@ struct msy_undo_version {
     const uint32_t *parents; /* The positions of the earlier versions that it replaced. */
     uint32_t parents_count;
     bool omitted;  /* True if it is undone, or is an undo whose result is computed again. */
+    bool undoes;   /* True in the second of those cases. */
+    bool toggled;  /* True if this undo disables it, or enables it again. */
     bool affected; /* True if it or an ancestor is omitted. */
     uint8_t mark;  /* Scratch for the hooks, initially 0. */
 };
@@ -44,12 +46,14 @@ struct msy_undo_row {
     struct msy_store_txn *txn;
     uint32_t space;
     const char *table;
+    meshsync_bytes path;
     bool last_writer_wins; /* True if that is the view of the table. */
     uint64_t now_ms;
     struct msy_arena arena;            /* Holds the versions and the results for this row. */
     struct msy_undo_version *versions; /* In the order of the log. */
     uint32_t count;
-    bool lost; /* Output: true if cells stay because their earlier row has expired. */
+    bool toggles_delete; /* True if this undo disables a delete of the row, or enables one. */
+    bool lost;           /* Output: true if cells stay because their earlier row has expired. */
 };
 
 struct msy_undo_row_hooks {

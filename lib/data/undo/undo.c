@@ -22,6 +22,7 @@ static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
     at->path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
     at->effect = (struct msy_undo_effect){.changed = false};
     at->row.count = 0;
+    at->row.path = at->path;
     at->row.lost = false;
     msy_arena_reset(&at->row.arena);
     if (number == at->collection) {

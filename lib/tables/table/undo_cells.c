@@ -9,10 +9,8 @@
  */
 #include "table/undo_cells.h"
 
-#include <meshsync/validator.h>
-
-#include "base/path_encoding.h"
 #include "state/merge_rules.h"
+#include "state/rules_filter.h"
 #include "table/cell_convert.h"
 #include "table/handle.h"
 #include "table/row_encoding.h"
@@ -80,16 +78,15 @@ static void trace_release(struct msy_undo_row *row)
     row->state = NULL;
 }
 
+/* A program that cannot apply the table's rules gets no checker, but knows that there are some. */
 static meshsync_status trace_find_rules(struct trace *trace)
 {
-    uint8_t path[2 * MESHSYNC_NAME_BYTES_MAX + 2];
-    size_t len = 0;
-    meshsync_entry entry;
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(trace->table->name));
-    const meshsync_status status = msy_view_get(
-        &trace->view, msy_key_name(MESHSYNC_RULES_COLLECTION), msy_bytes(path, len), &entry, NULL);
-    trace->has_rules = status == MESHSYNC_OK;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    struct msy_view *view = &trace->view;
+    view->rules = atomic_load(&trace->table->space->node->rules);
+    meshsync_status status = msy_view_schema(view, msy_key_name(trace->table->name), NULL);
+    status = status == MESHSYNC_OK ? msy_filter_load(view) : status;
+    trace->has_rules = view->filters;
+    return status == MESHSYNC_E_STATE ? MESHSYNC_OK : status;
 }
 
 static meshsync_status trace_open(struct msy_undo_row *row)
@@ -410,21 +407,68 @@ static meshsync_status trace_revert(struct msy_undo_row *row, uint32_t at, meshs
     return status;
 }
 
+/* Returns E_TYPE if the rules hide a value, or cannot be applied. */
+static meshsync_status trace_check(struct trace *trace, meshsync_bytes payload,
+                                   meshsync_sibling *sibling)
+{
+    struct msy_view *view = &trace->view;
+    (void)msy_value_decode_timed(payload, &sibling->value);
+    const meshsync_status status =
+        view->rules->check(view->checker, view, trace->row->path, sibling, NULL);
+    return status == MESHSYNC_E_REFUSED ? MESHSYNC_E_TYPE : status;
+}
+
+/* Returns E_TYPE if the rules hide or prefer one of several siblings. */
+static meshsync_status trace_check_siblings(struct trace *trace, struct msy_undo_values values,
+                                            bool reverted)
+{
+    struct msy_view *view = &trace->view;
+    meshsync_sibling pair[2];
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; values.count > 1 && i < values.count && status == MESHSYNC_OK; i++) {
+        const struct msy_undo_value *value = &values.items[i];
+        meshsync_sibling *sibling = &pair[i > 0];
+        struct msy_epoch epoch;
+        int32_t order = 0;
+        *sibling = (meshsync_sibling){.hlc = value->op.hlc, .lsn = value->lsn};
+        status = msy_history_epoch(view->txn, view->space, &value->op.actor, &epoch);
+        if (status == MESHSYNC_OK) {
+            memcpy(sibling->device, epoch.device, sizeof sibling->device);
+            status = trace_check(trace, reverted ? value->reverted : value->payload, sibling);
+        }
+        if (status == MESHSYNC_OK && i > 0) {
+            status = view->rules->compare(view->checker, view, trace->row->path, pair, &order);
+        }
+        status = order != 0 || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_TYPE : status;
+    }
+    return status;
+}
+
 static meshsync_status trace_combine(struct msy_undo_row *row, struct msy_undo_values live,
                                      struct msy_undo_values wanted, meshsync_bytes *payload)
 {
-    const meshsync_status status = trace_open(row);
+    meshsync_status status = trace_open(row);
     if (status != MESHSYNC_OK) {
         return status;
     }
     struct trace *trace = (struct trace *)row->state;
-    /* Rules judge each sibling by itself, so one must not become part of another. */
-    const bool separate = trace->has_rules && (live.count > 1 || wanted.count > 1);
     const bool inserted =
         live.count == 0 && wanted.count == 1 && !trace_is_stamped(wanted.items[0].payload);
-    return trace->has_stamps && row->last_writer_wins && !separate && !inserted
-               ? msy_undo_stamps_combine(&trace->stamps, live, wanted, payload)
-               : MESHSYNC_E_TYPE;
+    if (!trace->has_stamps || !row->last_writer_wins || inserted) {
+        return MESHSYNC_E_TYPE;
+    }
+    /* Rules judge each sibling by itself. If that decides the read, the siblings stay apart. */
+    const bool judged = trace->has_rules && (live.count > 1 || wanted.count > 1);
+    if (judged) {
+        status = trace->view.checker != NULL ? trace_check_siblings(trace, live, false)
+                                             : MESHSYNC_E_TYPE;
+        status = status == MESHSYNC_OK ? trace_check_siblings(trace, wanted, true) : status;
+    }
+    status = status == MESHSYNC_OK ? msy_undo_stamps_combine(&trace->stamps, live, wanted, payload)
+                                   : status;
+    return status == MESHSYNC_OK && judged && payload->len > 0
+               ? trace_check(trace, *payload, &(meshsync_sibling){.lsn = 0})
+               : status;
 }
 
 const struct msy_undo_row_hooks msy_undo_cells = {trace_is_row, trace_begin, trace_revert,

@@ -18,6 +18,7 @@ void msy_undo_stamps_init(struct msy_undo_stamps *work, struct msy_undo_row *row
     msy_merged_init(&work->stored, catalog);
     msy_merged_init(&work->before, catalog);
     msy_merged_init(&work->result, catalog);
+    msy_merged_init(&work->toggled, catalog);
     msy_buf_init(&work->payload, catalog->alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
 }
 
@@ -26,6 +27,7 @@ void msy_undo_stamps_fini(struct msy_undo_stamps *work)
     msy_merged_fini(&work->stored);
     msy_merged_fini(&work->before);
     msy_merged_fini(&work->result);
+    msy_merged_fini(&work->toggled);
     msy_buf_fini(&work->payload);
 }
 
@@ -92,8 +94,7 @@ static meshsync_status replay_encode(struct msy_undo_stamps *work, meshsync_byte
 {
     const meshsync_status status = msy_merged_payload(&work->result, &work->payload);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_CONFLICT || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_TYPE
-                                                                           : status;
+        return status == MESHSYNC_E_STATE || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_TYPE : status;
     }
     const char *copy = msy_arena_text(&work->row->arena, msy_buf_bytes(&work->payload));
     if (copy == NULL) {
@@ -228,6 +229,50 @@ static meshsync_status combine_cell(struct msy_merged_row *result, uint32_t at,
     return MESHSYNC_OK;
 }
 
+static bool combine_has_stamp(const struct msy_merged_row *row,
+                              const struct msy_merged_column *column,
+                              const struct msy_undo_version *version)
+{
+    bool has = false;
+    for (uint32_t i = 0; i < column->count && !has; i++) {
+        const struct msy_stamp *stamp = &row->stamps[column->versions[i].stamp];
+        has = stamp->seq == version->value.op.seq &&
+              msy_actor_equal(&stamp->actor, &version->value.op.actor);
+    }
+    return has;
+}
+
+/* Decides whether the undo writes a cell. The replay omits earlier undos, so it can also differ
+ * where one of them has met a concurrent edit. Such a cell stays, unless this undo concerns it. */
+static meshsync_status combine_changes(struct msy_undo_stamps *work, uint32_t at, bool *changes)
+{
+    struct msy_merged_row *result = &work->result;
+    const struct msy_merged_column *now = replay_column(&work->stored, result, at);
+    const struct msy_undo_version *versions = work->row->versions;
+    bool restored = false;
+    *changes = !replay_same(result, now, replay_column(&work->before, result, at));
+    for (uint32_t i = 0; *changes && i < work->row->count && !restored; i++) {
+        restored = versions[i].undoes && combine_has_stamp(&work->stored, now, &versions[i]);
+    }
+    if (!restored || work->row->toggles_delete) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    *changes = false;
+    for (uint32_t i = 0; i < work->row->count && !*changes && status == MESHSYNC_OK; i++) {
+        struct msy_row_sibling own;
+        struct replay_siblings list = {&own, 0};
+        if (versions[i].toggled) {
+            replay_add(&list, &versions[i].value, false);
+            status = replay_merge(work, &work->toggled, list);
+            *changes = status == MESHSYNC_OK &&
+                       combine_has_stamp(&work->toggled, replay_column(&work->toggled, result, at),
+                                         &versions[i]);
+        }
+    }
+    return status;
+}
+
 meshsync_status msy_undo_stamps_combine(struct msy_undo_stamps *work, struct msy_undo_values live,
                                         struct msy_undo_values wanted, meshsync_bytes *payload)
 {
@@ -253,10 +298,12 @@ meshsync_status msy_undo_stamps_combine(struct msy_undo_stamps *work, struct msy
     /* This merge provides only the columns and the stamps. */
     status = status == MESHSYNC_OK ? replay_merge(work, result, all) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < result->columns_count; i++) {
-        const bool writes = !replay_same(result, replay_column(&work->stored, result, i),
-                                         replay_column(&work->before, result, i));
+        bool writes = false;
+        status = combine_changes(work, i, &writes);
         differs = differs || writes;
-        status = combine_cell(result, i, writes ? &work->before : &work->stored, writes);
+        status = status == MESHSYNC_OK
+                     ? combine_cell(result, i, writes ? &work->before : &work->stored, writes)
+                     : status;
     }
     *payload = msy_bytes(NULL, 0);
     return status == MESHSYNC_OK && differs ? replay_encode(work, payload) : status;

@@ -10,7 +10,7 @@
 struct msy_undo_stamps {
     struct msy_undo_row *row;
     struct msy_table_view at;
-    struct msy_merged_row stored, before, result;
+    struct msy_merged_row stored, before, result, toggled;
     struct msy_buf payload;
 };
 
