@@ -11,9 +11,10 @@ fn add_one(txn: &mut WriteTransaction) -> Result<i64> {
 }
 
 #[test]
-fn only_a_key_that_was_read_and_written_fails_a_commit() -> Outcome {
+fn only_a_key_that_was_read_fails_a_commit() -> Outcome {
     let (_folder, space) = lab(offline())?;
-    for (key, failure) in [("n", Some(ErrorKind::Conflict)), ("blind", None), ("seen", None)] {
+    let conflict = Some(ErrorKind::Conflict);
+    for (key, failure) in [("n", conflict), ("blind", None), ("seen", conflict)] {
         let mut txn = space.begin_write()?;
         add_one(&mut txn)?;
         txn.open_collection(NOTES)?.get("seen")?;
