@@ -104,6 +104,7 @@ TESTS := \
     tests/sim/test_sim.c \
     tests/sim/test_snapshot_schedules.c \
     tests/sim/test_ttl.c \
+    tests/sim/test_cell_schedules.c \
     tests/sim/test_undo_erased.c \
     tests/sim/test_undo_malicious.c \
     tests/sim/test_undo_model.c \

@@ -39,6 +39,7 @@ TRIES = {
     "laws/test_schedules": 160, "laws/test_undo": 70, "sim/test_access_decisions": 2,
     "sim/test_checkpoints": 3, "sim/test_compaction": 4, "sim/test_histories": 22,
     "sim/test_malicious": 7, "sim/test_pairwise_sync": 14, "sim/test_revocation": 3,
+    "sim/test_cell_schedules": 20,
     "sim/test_sim": 3, "sim/test_ttl": 12, "sim/test_undo_model": 60, "sim/test_upgrade": 2,
     "unit/sync/test_compact_random": 7, "unit/sync/test_compare_since": 12,
     "unit/table/test_table_model": 2, "laws/test_image": 60, "sim/test_folded_counters": 6,
@@ -207,6 +208,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "python/test_misuse", "python/test_signatures", "python/test_stolen_disk",
         "python/test_tag_promise", "sim/test_checkpoints", "sim/test_contents",
         "sim/test_folded_counters", "sim/test_revocation_races", "sim/test_snapshot_schedules",
+        "sim/test_cell_schedules",
         "sim/test_undo_model", "unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
         "unit/content_store/test_split", "unit/folder/test_folder_guard",
         "unit/folder/test_folder_model", "unit/replica/test_pinned_tags",
@@ -868,6 +870,8 @@ def beyond_check(make):
     """The jobs of the plans "campaign" and "extended"."""
     slow = [job for job in functional(slow=True) if job.name != "plain fault/test_alloc_api"]
     return [*slow, *python_campaign(make), *compatibility(), *consumers(make), *tooling(),
+            script("safeguards of the merge by cell", "tests/sim/cell_safeguards.py", BUILD,
+                   targets=plain(f"{BUILD}/tests/sim/test_cell_schedules")),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")), *gateway(make),
             script("docs site", "tests/docs/test_site.py", BUILD, *make.argv("docs"),

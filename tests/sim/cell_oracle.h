@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What one row must contain, computed from its whole history: a multi-value register per cell. */
+#ifndef CELL_ORACLE_H
+#define CELL_ORACLE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <meshsync/meshsync.h>
+
+/* The expiry time is a cell too. The value 0 is a missing cell, or "never". */
+enum { EXPIRY, CELLS = 4, EVENTS_MAX = 64, NO_EVENT = -1 };
+
+typedef uint64_t event_set;
+#define ONLY(event) ((event_set)1 << (event))
+#define EACH(event, set)                                                                           \
+    for (int event = 0; event < EVENTS_MAX; event++)                                               \
+        if (((set) >> event & 1) != 0)
+
+/* A write or a delete of the row. */
+struct event {
+    event_set past;  /* Every event that it follows. */
+    event_set basis; /* Itself, and the writes that made the row that it edited. */
+    unsigned wrote;  /* One bit for each cell that it set. A delete sets none. */
+    int64_t values[CELLS];
+    bool deletes;
+    int undone;
+    event_set revives[CELLS]; /* Of an undo: the conflicts that the undone write had settled. */
+    uint64_t time;
+    uint8_t actor[MESHSYNC_ACTOR_ID_BYTES];
+    uint64_t due_ms;
+    uint32_t site;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+};
+
+static struct event events[EVENTS_MAX];
+
+struct oracle {
+    event_set heads, basis, deleted;
+    event_set must[CELLS]; /* The values that were neither overwritten nor deleted. */
+    event_set may[CELLS];  /* Those, and the deleted values that a concurrent edit has kept. */
+};
+
+static inline event_set oracle_writers(int cell, event_set among)
+{
+    event_set writers = 0;
+    EACH (one, among) {
+        writers |= (events[one].wrote >> cell & 1) != 0 ? ONLY(one) : 0;
+    }
+    return writers;
+}
+
+static inline event_set oracle_undos(event_set among)
+{
+    event_set undos = 0;
+    EACH (one, among) {
+        undos |= events[one].undone != NO_EVENT ? ONLY(one) : 0;
+    }
+    return undos;
+}
+
+/* An undo replaces only the write that it undoes. */
+static inline event_set oracle_register(int cell, event_set among, bool by_basis)
+{
+    const event_set writers = oracle_writers(cell, among);
+    event_set left = writers;
+    EACH (one, writers) {
+        const struct event *write = &events[one];
+        const event_set replaced = write->undone == NO_EVENT ? writers : ONLY(write->undone);
+        left &= ~((by_basis ? write->basis : write->past) & replaced & ~ONLY(one));
+    }
+    return left;
+}
+
+static inline struct oracle oracle_of(event_set known)
+{
+    struct oracle oracle = {.heads = known};
+    EACH (one, known) {
+        oracle.heads &= ~(events[one].past | (events[one].wrote == 0 ? ONLY(one) : 0));
+        oracle.deleted |= events[one].deletes ? events[one].past : 0;
+    }
+    EACH (one, oracle.heads) {
+        oracle.basis |= events[one].basis;
+    }
+    for (int cell = 0; cell < CELLS; cell++) {
+        oracle.may[cell] = oracle_register(cell, oracle.basis, true);
+        oracle.must[cell] = oracle_register(cell, known, false) & ~oracle.deleted;
+    }
+    return oracle;
+}
+
+static inline int oracle_latest(event_set among)
+{
+    int latest = NO_EVENT;
+    EACH (one, among) {
+        const struct event *a = &events[one], *b = &events[latest == NO_EVENT ? one : latest];
+        const int order = memcmp(a->actor, b->actor, sizeof a->actor);
+        if (a->time != b->time ? a->time > b->time : order >= 0) {
+            latest = one;
+        }
+    }
+    return latest;
+}
+
+static inline int64_t oracle_shown(const struct oracle *oracle, int cell)
+{
+    return oracle->may[cell] != 0 ? events[oracle_latest(oracle->may[cell])].values[cell] : 0;
+}
+
+/* Returns one bit for each value of a cell other than the expiry time. */
+static inline unsigned oracle_values(int cell, event_set writers)
+{
+    unsigned values = 0;
+    EACH (one, writers) {
+        values |= 1u << events[one].values[cell];
+    }
+    return values;
+}
+
+/* Adds to some writers of a cell the values that they have brought back. */
+static inline event_set oracle_with_revived(int cell, event_set writers)
+{
+    event_set all = writers;
+    EACH (one, writers) {
+        all |= events[one].revives[cell];
+    }
+    return all;
+}
+
+/* Returns INT64_MAX if none of these writes of the expiry time has set one. */
+static inline int64_t oracle_earliest(event_set writers)
+{
+    int64_t earliest = INT64_MAX;
+    EACH (one, writers) {
+        const int64_t due_ms = events[one].values[EXPIRY];
+        earliest = due_ms != 0 && due_ms < earliest ? due_ms : earliest;
+    }
+    return earliest;
+}
+
+/* Returns those of the writes that have set the expiry time to this value. */
+static inline event_set oracle_expiring_at(event_set writers, int64_t due_ms)
+{
+    EACH (one, writers) {
+        writers &= events[one].values[EXPIRY] == due_ms ? ~(event_set)0 : ~ONLY(one);
+    }
+    return writers;
+}
+
+#endif

@@ -1,0 +1,655 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests that sites which edit one row in random schedules read what cell_oracle.h expects, with
+ * restores, wrong clocks, expiry, undo, writes from before the upgrade, erasure, revocation, rules
+ * and changes of columns. Only bundles connect the sites, so that each one's past is known. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <meshsync/bundle.h>
+#include <meshsync/erase.h>
+#include <meshsync/rules.h>
+#include <meshsync/sim.h>
+#include <meshsync/table.h>
+#include <meshsync/version.h>
+
+#include "sim/cell_oracle.h"
+#include "tries.h"
+#include "unit/api/api_kit.h"
+
+enum { SITES_MAX = 5, STEPS = 80, UPGRADE_STEP = 12, SETTLE_MS = 600000, FORBIDDEN = 3 };
+#define DAY_MS INT64_C(86400000)
+#define KEY meshsync_bytes_of("k")
+#define EXPECT(holds, fault) ((holds) ? (void)0 : report_fault(fault))
+
+struct site {
+    event_set known;
+    bool upgraded; /* True if it knows that the space has stamps. */
+};
+
+struct reading {
+    bool exists;
+    int64_t shown[CELLS];
+    unsigned listed[CELLS]; /* One bit for each value. */
+    uint64_t due_ms;
+};
+
+/* What a schedule includes. */
+static struct {
+    uint64_t seed;
+    uint32_t sites;
+    bool deletes, erases, ahead, upgrades, lags, alters, rules, revokes;
+} plan;
+
+static struct {
+    uint64_t conflicts, edits, undos, refusals, hidden, expired;
+} counts;
+
+static meshsync_error error;
+static meshsync_sim *sim;
+static struct site sites[SITES_MAX], backups[SITES_MAX];
+static int events_count, step;
+static int64_t start_ms;
+static bool erased;
+static event_set checked; /* What the site knew that was checked last. */
+static struct reading latest;
+static const char *const names[CELLS] = {NULL, "a", "b", "c"};
+
+static void report_fault(const char *fault)
+{
+    for (int i = 0; i < events_count; i++) {
+        const struct event *event = &events[i];
+        print_message("%2d: site %u, past %llx, basis %llx, undoes %d, sets", i, event->site,
+                      (unsigned long long)event->past, (unsigned long long)event->basis,
+                      event->undone);
+        for (int cell = 0; cell < CELLS; cell++) {
+            print_message((event->wrote >> cell & 1) != 0 ? " %lld" : " -",
+                          (long long)event->values[cell]);
+        }
+        print_message(", time %llx\n", (unsigned long long)event->time);
+    }
+    for (int cell = 1; cell < CELLS; cell++) {
+        print_message("read %s = %lld, of the values %#x\n", names[cell],
+                      (long long)latest.shown[cell], latest.listed[cell]);
+    }
+    fail_msg("seed %llu, step %d, events %llx: %s", (unsigned long long)plan.seed, step,
+             (unsigned long long)checked, fault);
+}
+
+static uint32_t draw(uint32_t bound)
+{
+    return (uint32_t)meshsync_sim_draw(sim, bound);
+}
+
+static meshsync_node *node_of(uint32_t site)
+{
+    meshsync_node *node = NULL;
+    API_OK(meshsync_sim_node(sim, site, &node, &error));
+    return node;
+}
+
+static meshsync_space *space_of(uint32_t site)
+{
+    meshsync_space *space = NULL;
+    API_OK(meshsync_space_find(node_of(site), "sim", &space, &error));
+    return space;
+}
+
+/* Declares the first `count` columns, or none. */
+static meshsync_table *table_of(uint32_t site, size_t count, const char *type_of_b)
+{
+    meshsync_column columns[CELLS - 1];
+    meshsync_table *table = NULL;
+    for (size_t i = 0; i < count; i++) {
+        columns[i].name = names[i + 1];
+        API_OK(meshsync_type_parse(i == 1 ? type_of_b : "i8", &columns[i].type, &error));
+    }
+    const meshsync_table_options options = {.size = sizeof options,
+                                            .columns = columns,
+                                            .columns_count = count,
+                                            .create = step == 0,
+                                            .widen = strcmp(type_of_b, "i8") == 0};
+    API_OK(meshsync_table_open(space_of(site), "t", &options, &table, &error));
+    return table;
+}
+
+/* ---- Reading ---- */
+
+static void cells_of(const meshsync_table_row *row, int64_t *values)
+{
+    memset(values, 0, CELLS * sizeof *values);
+    for (size_t i = 0; i < row->cells_count; i++) {
+        const char letter = row->cells[i].name[0];
+        values[letter == 'z' ? CELLS - 1 : letter - 'a' + 1] = row->cells[i].integer;
+    }
+}
+
+static struct reading read_row(uint32_t site, const char *at)
+{
+    const meshsync_bytes key = KEY;
+    const meshsync_path path = {&key, 1};
+    struct reading read = {.exists = false};
+    meshsync_table *table = table_of(site, 0, "");
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry = {.siblings_count = 0};
+    API_OK(at == NULL ? meshsync_snapshot_open(space_of(site), &snapshot, &error)
+                      : meshsync_snapshot_open_at(space_of(site), at, &snapshot, &error));
+    const meshsync_status status = meshsync_table_get(table, snapshot, key, &row, &error);
+    EXPECT(status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND, error.message);
+    read.exists = status == MESHSYNC_OK;
+    if (read.exists) {
+        cells_of(&row, read.shown);
+        API_OK(meshsync_get(snapshot, "t", &path, &entry, &error));
+        API_OK(meshsync_entry_due(snapshot, &read.due_ms, &error));
+    }
+    for (uint32_t i = 0; i < entry.siblings_count; i++) {
+        int64_t values[CELLS];
+        meshsync_sibling sibling;
+        API_OK(meshsync_get(snapshot, "t", &path, &entry, &error));
+        API_OK(meshsync_sibling_at(snapshot, i, &sibling, &error));
+        API_OK(meshsync_table_decode(table, snapshot, &path, &sibling, &row, &error));
+        cells_of(&row, values);
+        for (int cell = 1; cell < CELLS; cell++) {
+            read.listed[cell] |= 1u << values[cell];
+        }
+    }
+    meshsync_snapshot_close(snapshot);
+    meshsync_table_close(table);
+    latest = read;
+    return read;
+}
+
+static bool breaks_rules(const struct oracle *oracle)
+{
+    return plan.rules && oracle_shown(oracle, 1) == FORBIDDEN &&
+           oracle_shown(oracle, 2) == FORBIDDEN;
+}
+
+static void check_reading(const struct reading *read, const struct oracle *oracle)
+{
+    if (breaks_rules(oracle)) {
+        EXPECT(read->shown[1] != FORBIDDEN || read->shown[2] != FORBIDDEN, "a bad row is read");
+        counts.hidden += 1;
+        return;
+    }
+    EXPECT(read->exists == (oracle->heads != 0), "the row exists on one side only");
+    for (int cell = 1; cell < CELLS; cell++) {
+        const unsigned listed = read->listed[cell];
+        EXPECT(read->shown[cell] == oracle_shown(oracle, cell), "a wrong value is read");
+        EXPECT((oracle_values(cell, oracle->must[cell]) & ~listed) == 0,
+               "a concurrent value is lost");
+        EXPECT((listed & ~oracle_values(cell, oracle_with_revived(cell, oracle->may[cell]))) == 0,
+               "a false conflict is listed");
+        counts.conflicts += (listed & (listed - 1)) != 0;
+    }
+}
+
+static struct oracle check_site(uint32_t site)
+{
+    const struct oracle oracle = oracle_of(sites[site].known);
+    const struct reading read = read_row(site, NULL);
+    checked = sites[site].known;
+    check_reading(&read, &oracle);
+    return oracle;
+}
+
+/* ---- Writing ---- */
+
+/* Starts the next event. It counts only once event_commit() was called. */
+static struct event *event_begin(uint32_t site, event_set basis)
+{
+    struct event *event = &events[events_count];
+    *event = (struct event){.past = sites[site].known,
+                            .basis = basis | ONLY(events_count),
+                            .undone = NO_EVENT,
+                            .time = UINT64_MAX,
+                            .site = site};
+    return event;
+}
+
+static void event_set_cell(struct event *event, int cell, int64_t value)
+{
+    event->wrote |= 1u << cell;
+    event->values[cell] = value;
+}
+
+static bool event_breaks_rules(const struct event *event)
+{
+    const struct oracle after = oracle_of(event->past | ONLY(events_count));
+    return breaks_rules(&after);
+}
+
+static void event_read_change(struct event *event)
+{
+    const meshsync_bytes key = KEY;
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    API_OK(meshsync_history_open(space_of(event->site), "t", &(meshsync_path){&key, 1}, &history,
+                                 &error));
+    API_OK(meshsync_history_next(history, &change, &error));
+    event->time = change.hlc;
+    memcpy(event->actor, change.actor, sizeof event->actor);
+    meshsync_history_close(history);
+}
+
+static void event_commit(struct event *event, const meshsync_token *token)
+{
+    const event_set own = ONLY(events_count++);
+    const struct reading read = read_row(event->site, NULL);
+    sites[event->site].known |= own;
+    meshsync_token_format(token, event->version);
+    event_read_change(event);
+    event->due_ms = read.due_ms;
+    EACH (one, event->basis & ~own) { /* An edit ranks above the rows that it replaces. */
+        event->time = events[one].time >= event->time ? events[one].time + 1 : event->time;
+    }
+    const struct oracle after = check_site(event->site);
+    if (event->wrote != 0) {
+        const int64_t due_ms = read.due_ms != 0 ? (int64_t)read.due_ms : INT64_MAX;
+        EXPECT(oracle_earliest(oracle_with_revived(EXPIRY, after.may[EXPIRY])) <= due_ms &&
+                   due_ms <= oracle_earliest(after.must[EXPIRY]),
+               "the expiry time is wrong");
+        EXPECT(event->undone != NO_EVENT || read.due_ms == 0 ||
+                   oracle_expiring_at(after.must[EXPIRY], 0) == 0,
+               "a lasting row expires");
+    }
+}
+
+/* Writes the cells that `given` has through a handle with the first `columns` of the table. */
+static meshsync_status write_row(const struct event *given, size_t columns, meshsync_row_mode mode,
+                                 meshsync_token *token)
+{
+    meshsync_table *table = table_of(given->site, columns, "i4");
+    meshsync_cell cells[CELLS];
+    meshsync_table_write write = {
+        .size = sizeof write, .key = KEY, .cells = cells, .mode = (int32_t)mode};
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_txn_begin(space_of(given->site), &txn, &error));
+    if ((given->wrote & 1u << EXPIRY) != 0) {
+        API_OK(given->values[EXPIRY] != 0
+                   ? meshsync_txn_set_due(txn, (uint64_t)given->values[EXPIRY], &error)
+                   : meshsync_txn_set_ttl(txn, MESHSYNC_TTL_NONE, &error));
+    }
+    for (int cell = 1; cell < CELLS; cell++) {
+        if ((given->wrote >> cell & 1) != 0) {
+            cells[write.cells_count++] = given->values[cell] != 0
+                                             ? meshsync_cell_int(names[cell], given->values[cell])
+                                             : meshsync_cell_null(names[cell]);
+        }
+    }
+    meshsync_status status = meshsync_table_put(table, txn, &write, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_commit(txn, NULL, token, &error);
+    } else {
+        meshsync_txn_abort(txn);
+    }
+    meshsync_table_close(table);
+    return status;
+}
+
+static bool expiry_is_ambiguous(event_set writers)
+{
+    const event_set lasting = oracle_expiring_at(writers, 0);
+    return lasting != 0 && lasting != writers;
+}
+
+/* Before the upgrade, a site acts like release 0.5: it rewrites the last writer's whole row. */
+static void act_write(uint32_t site, const struct oracle *oracle, bool assigns)
+{
+    const bool inserts = !sites[site].upgraded || oracle->heads == 0;
+    const event_set expiry = oracle_with_revived(EXPIRY, oracle->may[EXPIRY]);
+    const size_t columns = plan.alters && sites[site].upgraded && draw(2) == 0 ? 2 : CELLS - 1;
+    struct event *event = event_begin(site, inserts ? 0 : oracle->basis);
+    struct event given = *event;
+    meshsync_token token;
+    assigns = !sites[site].upgraded ||
+              (assigns && oracle_expiring_at(expiry, oracle_shown(oracle, EXPIRY)) == expiry);
+    for (int cell = 0; cell <= (int)columns && assigns; cell++) {
+        event_set_cell(&given, cell, oracle_shown(oracle, cell));
+    }
+    for (uint32_t i = draw(2); i < 2; i++) {
+        event_set_cell(&given, 1 + (int)draw((uint32_t)columns), draw(4));
+    }
+    if (plan.deletes && draw(100) < 15) {
+        event_set_cell(&given, EXPIRY, draw(2) == 0 ? 0 : start_ms + (10 + draw(30)) * DAY_MS);
+    }
+    for (int cell = 0; cell < CELLS; cell++) {
+        if (inserts || ((given.wrote >> cell & 1) != 0 &&
+                        (!assigns || given.values[cell] != oracle_shown(oracle, cell)))) {
+            event_set_cell(event, cell, given.values[cell]);
+        }
+    }
+    event->deletes = inserts && oracle->heads != 0;
+    if (event->wrote == 0) {
+        return;
+    }
+    const bool keeps = !inserts && (given.wrote & 1u << EXPIRY) == 0;
+    const meshsync_status status =
+        write_row(&given, columns, assigns ? MESHSYNC_ROW_REPLACE : MESHSYNC_ROW_UPDATE, &token);
+    if (status != MESHSYNC_OK) {
+        EXPECT(event_breaks_rules(event) || (keeps && expiry_is_ambiguous(expiry)), error.message);
+        counts.refusals += 1;
+        return;
+    }
+    EXPECT(!event_breaks_rules(event), "a bad row is written");
+    counts.edits += !inserts;
+    event_commit(event, &token);
+}
+
+/* Sets each cell of the undone write to what the remaining writes give it. Returns false if the
+ * outcome is not specified. */
+static bool plan_undo(struct event *event, const struct oracle *oracle)
+{
+    for (int cell = 0; cell < CELLS; cell++) {
+        const event_set left = oracle_register(cell, oracle->basis & ~ONLY(event->undone), true);
+        if ((oracle->must[cell] & ONLY(event->undone)) == 0) {
+            continue;
+        }
+        EACH (one, left) {
+            /* A deleted value may or may not be listed, and an equal one needs no write. */
+            if ((oracle->deleted & ONLY(one)) != 0 ||
+                events[one].values[cell] == events[event->undone].values[cell]) {
+                return false;
+            }
+        }
+        event_set_cell(event, cell, events[oracle_latest(left)].values[cell]);
+        event->revives[cell] = left;
+    }
+    const struct oracle after = oracle_of(event->past | ONLY(events_count));
+    return event->wrote != 0 && !breaks_rules(&after) &&
+           !expiry_is_ambiguous(
+               oracle_with_revived(EXPIRY, oracle->may[EXPIRY] | after.may[EXPIRY]));
+}
+
+static void act_undo(uint32_t site, const struct oracle *oracle)
+{
+    struct event *event = event_begin(site, oracle->basis);
+    unsigned settled = 0; /* test_undo_cells.py has repeated undos of one cell. */
+    EACH (one, oracle_undos(sites[site].known)) {
+        settled |= events[events[one].undone].wrote;
+    }
+    EACH (one, oracle->basis & ~oracle->deleted) {
+        if (events[one].basis != ONLY(one) && (events[one].wrote & settled) == 0 &&
+            (event->undone == NO_EVENT || draw(3) > 0)) {
+            event->undone = one;
+        }
+    }
+    if (event->undone == NO_EVENT || erased || !plan_undo(event, oracle)) {
+        return;
+    }
+    const meshsync_undo_selection selection = {
+        .size = sizeof selection, .commit = events[event->undone].version, .collection = "t"};
+    meshsync_undo_report report = {.size = sizeof report};
+    API_OK(meshsync_undo(space_of(site), &selection, &report, &error));
+    counts.undos += 1;
+    event_commit(event, &report.version);
+}
+
+static void act_delete(uint32_t site, const struct oracle *oracle)
+{
+    const meshsync_bytes key = KEY;
+    meshsync_token token = {.len = 0};
+    if (oracle->heads == 0) {
+        return;
+    }
+    if (plan.erases && site == 0) {
+        const meshsync_erasure erasure = {.size = sizeof erasure,
+                                          .collection = "t",
+                                          .paths = &(meshsync_path){&key, 1},
+                                          .paths_count = 1};
+        meshsync_erase_report report = {.size = sizeof report};
+        API_OK(meshsync_erase(space_of(site), &erasure, &report, &error));
+        erased = true;
+    } else {
+        meshsync_txn *txn = NULL;
+        API_OK(meshsync_txn_begin(space_of(site), &txn, &error));
+        API_OK(meshsync_txn_delete(txn, "t", &(meshsync_path){&key, 1}, NULL, &error));
+        API_OK(meshsync_txn_commit(txn, NULL, &token, &error));
+    }
+    struct event *event = event_begin(site, 0);
+    event->basis = 0;
+    event->deletes = true;
+    event_commit(event, &token);
+}
+
+/* ---- Schedules ---- */
+
+static void carry(uint32_t from, uint32_t to)
+{
+    char file[] = "/tmp/meshsync-cells-XXXXXX";
+    const int fd = mkstemp(file);
+    assert_true(fd >= 0 && close(fd) == 0 && unlink(file) == 0);
+    API_OK(meshsync_bundle_create(space_of(from), file, NULL, NULL, &error));
+    API_OK(meshsync_bundle_apply_trusted(node_of(to), file, NULL, &error));
+    assert_int_equal(unlink(file), 0);
+    sites[to].known |= sites[from].known;
+    sites[to].upgraded |= sites[from].upgraded;
+}
+
+static void gather(uint32_t count)
+{
+    for (uint32_t i = 1; i < 2 * count; i++) {
+        if (i != count) {
+            carry(i < count ? i : 0, i < count ? 0 : i - count);
+        }
+    }
+}
+
+static void meet_and_part(void)
+{
+    API_OK(meshsync_sim_settle(sim, SETTLE_MS, &error));
+    for (uint32_t i = 0; i < plan.sites * plan.sites; i++) {
+        const meshsync_sim_pair pair = {i / plan.sites, i % plan.sites};
+        if (pair.from != pair.to) { /* An open connection would deliver its data after the heal. */
+            API_OK(meshsync_sim_cut(sim, pair));
+            API_OK(meshsync_sim_reset(sim, pair));
+        }
+    }
+    for (uint32_t i = 0; i < 2 * plan.sites; i++) {
+        sites[0].known |= sites[i % plan.sites].known;
+        sites[i % plan.sites] = sites[0];
+    }
+}
+
+static void upgrade(void)
+{
+    API_OK(meshsync_space_upgrade_to(space_of(0), 4, MESHSYNC_UPGRADE_ANYWAY, &error));
+    sites[0].upgraded = true;
+}
+
+static void start(uint64_t seed)
+{
+    const meshsync_sim_collection other = {"other", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW};
+    meshsync_sim_options options;
+    meshsync_sim_options_init(&options, sizeof options);
+    options.seed = plan.seed = seed;
+    options.nodes_count = plan.sites = 3 + (uint32_t)(seed / 7 % 3);
+    start_ms = (int64_t)options.unix_ms;
+    API_OK(meshsync_sim_new(&options, &sim, &error));
+    API_OK(meshsync_sim_begin(sim, &other, 1, &error));
+    plan.deletes = draw(2) == 0, plan.erases = draw(3) == 0, plan.ahead = draw(5) == 0;
+    plan.upgrades = draw(3) == 0, plan.lags = plan.upgrades && !plan.ahead && draw(2) == 0;
+    plan.alters = draw(3) == 0, plan.rules = draw(4) == 0, plan.revokes = draw(4) == 0;
+    memset(sites, 0, sizeof sites);
+    events_count = step = 0;
+    erased = false;
+    meshsync_table_close(table_of(0, plan.alters ? 2 : CELLS - 1, "i4"));
+    API_OK(meshsync_space_upgrade_to(space_of(0), 3, MESHSYNC_UPGRADE_ANYWAY, &error));
+    if (plan.rules) {
+        API_OK(meshsync_rules_set(space_of(0), "t",
+                                  "{\"not\": {\"required\": [\"a\", \"b\"], \"properties\":"
+                                  "{\"a\": {\"const\": 3}, \"b\": {\"const\": 3}}}}",
+                                  0, &error));
+    }
+    if (!plan.upgrades) {
+        upgrade();
+    }
+    meet_and_part();
+    for (uint32_t i = 0; i < plan.sites; i++) {
+        backups[i] = sites[i];
+        API_OK(meshsync_sim_backup(sim, i));
+        API_OK(meshsync_sim_clock_jump(sim, i, draw(100)));
+    }
+}
+
+/* Peers accept a future-dated row once its author's clock is right, but keep their own time. */
+static void write_ahead(void)
+{
+    const struct oracle oracle = check_site(1);
+    API_OK(meshsync_sim_clock_jump(sim, 1, DAY_MS / 4));
+    if (!breaks_rules(&oracle)) {
+        act_write(1, &oracle, false);
+    }
+    API_OK(meshsync_sim_clock_jump(sim, 1, -DAY_MS / 4));
+    meet_and_part();
+}
+
+static void act(void)
+{
+    const uint32_t site = draw(plan.sites), peer = (site + 1 + draw(plan.sites - 1)) % plan.sites;
+    const bool lags = plan.lags && site == plan.sites - 1;
+    const struct oracle oracle = check_site(site);
+    const uint32_t choice = draw(29);
+    const bool writes = events_count < EVENTS_MAX - SITES_MAX && !breaks_rules(&oracle);
+    if (choice < 12) {
+        if (!lags || !sites[peer].upgraded) {
+            carry(peer, site);
+        }
+    } else if (choice < 22 && writes) {
+        act_write(site, &oracle, choice >= 19);
+    } else if (choice < 24 && writes && plan.deletes) {
+        act_delete(site, &oracle);
+    } else if (choice < 26 && writes && sites[site].upgraded) {
+        act_undo(site, &oracle);
+    } else if (choice == 26) {
+        API_OK(meshsync_sim_backup(sim, site));
+        backups[site] = sites[site];
+    } else if (choice == 27) {
+        API_OK(meshsync_sim_crash(sim, site, MESHSYNC_SIM_KILL));
+        API_OK(meshsync_sim_restart(sim, site, &error));
+    } else if (choice == 28 && site != 0) { /* The founder must not forget its decisions. */
+        API_OK(meshsync_sim_restore(sim, site, &error));
+        sites[site] = backups[site];
+    }
+}
+
+static void alter(void)
+{
+    meshsync_table *table = table_of(0, CELLS - 1, step == STEPS / 2 ? "i8" : "i4");
+    if (step != STEPS / 2) {
+        const meshsync_status status =
+            meshsync_table_rename_column(table, "c", "z", NULL, NULL, &error);
+        EXPECT(status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND,
+               error.message); /* Not added yet. */
+    }
+    meshsync_table_close(table);
+}
+
+/* The revoked site's unseen writes vanish, except in rows that others have since edited. */
+static void finish_by_revoking(void)
+{
+    const uint32_t revoked = plan.sites - 1;
+    const event_set accepted = sites[0].known;
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    event_set honest = 0, possible = 0;
+    API_OK(meshsync_node_id(node_of(revoked), device));
+    API_OK(meshsync_access_revoke(space_of(0), device, MESHSYNC_REVOKE_DEVICE, &error));
+    gather(revoked);
+    EACH (one, sites[0].known) {
+        if (events[one].site != revoked || (accepted & ONLY(one)) != 0) {
+            honest |= ONLY(one);
+            possible |= events[one].basis;
+        }
+    }
+    const struct oracle oracle = oracle_of(sites[0].known);
+    const struct reading first = read_row(0, NULL);
+    for (uint32_t site = 1; site < revoked; site++) {
+        const struct reading read = read_row(site, NULL);
+        assert_memory_equal(read.shown, first.shown, sizeof read.shown);
+        assert_memory_equal(read.listed, first.listed, sizeof read.listed);
+    }
+    for (int cell = 1; cell < CELLS && !plan.rules; cell++) {
+        EXPECT((oracle_values(cell, oracle.must[cell] & honest) & ~first.listed[cell]) == 0,
+               "a revocation has lost another site's value");
+        EXPECT((first.listed[cell] & ~oracle_values(cell, oracle_writers(cell, possible))) == 0,
+               "a revoked site's value is listed");
+    }
+}
+
+/* The merge needs no history, and each sibling expires at its own time. */
+static void finish_by_ageing(void)
+{
+    const meshsync_compact_options options = {.size = sizeof options};
+    const meshsync_value value = meshsync_value_int(1);
+    gather(plan.sites);
+    const struct oracle oracle = oracle_of(sites[0].known);
+    API_OK(meshsync_tag_create(space_of(0), "v1", NULL, NULL, NULL, &error));
+    for (uint32_t i = 0; i < 2 * plan.sites; i++) {
+        meshsync_compact_report report = {.size = sizeof report};
+        API_OK(meshsync_put(space_of(i % plan.sites), "other", KEY, &value, NULL, &error));
+        API_OK(meshsync_sim_settle(sim, SETTLE_MS, &error));
+        API_OK(meshsync_space_compact(space_of(i % plan.sites), &options, &report, &error));
+        (void)check_site(i % plan.sites);
+    }
+    const struct reading tagged = read_row(1, "v1");
+    check_reading(&tagged, &oracle);
+    struct event *expiry = event_begin(0, 0);
+    *expiry = (struct event){.deletes = true, .undone = NO_EVENT};
+    EACH (one, oracle.heads) {
+        if (events[one].due_ms != 0 && (int64_t)events[one].due_ms < start_ms + 25 * DAY_MS) {
+            expiry->past |= events[one].past | ONLY(one);
+            counts.expired += 1;
+        }
+    }
+    sites[0].known |= ONLY(events_count);
+    API_OK(meshsync_sim_clock_jump(sim, 0, 24 * DAY_MS + DAY_MS / 2));
+    (void)check_site(0);
+}
+
+static void run(uint64_t seed)
+{
+    start(seed);
+    for (step = 1; step <= STEPS; step++) {
+        API_OK(meshsync_sim_run_for(sim, 10));
+        if (plan.upgrades && step == UPGRADE_STEP) {
+            upgrade();
+        }
+        if (plan.alters && (step == STEPS / 4 || step == STEPS / 2)) {
+            alter();
+        }
+        if (plan.ahead && step == STEPS / 3) {
+            write_ahead();
+        }
+        act();
+    }
+    if (plan.revokes) {
+        finish_by_revoking();
+    } else {
+        finish_by_ageing();
+    }
+    meshsync_sim_free(sim);
+}
+
+static void test_sites_agree_with_the_oracle(void **state)
+{
+    const uint64_t base = number_of("MESHSYNC_SEED", 1);
+    uint64_t count = number_of("MESHSYNC_CELL_SEEDS", 1000);
+    (void)state;
+    for (uint64_t i = 0; tries_go_on(i, &count); i++) {
+        run(base + i);
+    }
+    print_message("%llu edits, %llu undos, %llu refusals, %llu cells in conflict, %llu bad merges, "
+                  "%llu expired siblings\n",
+                  (unsigned long long)counts.edits, (unsigned long long)counts.undos,
+                  (unsigned long long)counts.refusals, (unsigned long long)counts.conflicts,
+                  (unsigned long long)counts.hidden, (unsigned long long)counts.expired);
+    assert_true(count < 100 || (counts.edits > 0 && counts.undos > 0 && counts.refusals > 0 &&
+                                counts.conflicts > 0 && counts.hidden > 0 && counts.expired > 0));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_sites_agree_with_the_oracle)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
