@@ -156,9 +156,10 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_set_name(meshsyn
 /** Options for meshsync_space_create_with(). */
 typedef struct meshsync_space_plan {
     size_t size;          /**< Set this to the sizeof of the struct. */
-    uint64_t version;     /**< The kind of space. 0 creates the default, a version 3 space. 2
-                               creates a strict version 2 space, in which only administrators may
-                               change policies and erase values. */
+    uint64_t version;     /**< The kind of space. 0 creates the default, a version 4 space. 3
+                               creates one that release 0.5 can join, whose rows do not merge by
+                               cell. 2 creates a strict version 2 space, in which only
+                               administrators may change policies and erase values. */
     uint64_t compactable; /**< Applies only to a strict space. 0 retains all history forever. 1
                                allows compaction, as in all other spaces. Compaction requires some
                                trust: nodes accept the list of compacted changes from any member
@@ -211,7 +212,7 @@ typedef enum meshsync_upgrade {
  *
  * Let all members sync once before you revoke the first device. docs/guides/access.md explains why.
  *
- * @retval MESHSYNC_OK         The space was upgraded, or already had version 2 or 3.
+ * @retval MESHSYNC_OK         The space was upgraded, or already had version 2 or later.
  * @retval MESHSYNC_E_REFUSED  This device is not the founder.
  * @retval MESHSYNC_E_STATE    A connected member, which @p error names, does not support version 2,
  *                             or this node has left the space.
@@ -223,14 +224,17 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_upgrade(meshsync_
                                                                        meshsync_error *error);
 
 /**
- * Upgrade a space to @p version, which is 2 or 3, under the rules of meshsync_space_upgrade().
+ * Upgrade a space to @p version, which is 2 to 4, under the rules of meshsync_space_upgrade().
  *
  * Version 3 adds named signers (MESHSYNC_ACTION_SIGN), and lets compaction discard the increments
  * of counters. Nodes of releases before 0.3 cannot join such a space, receive no more data from it,
  * and cannot open a store that contains it.
  *
+ * Version 4 merges concurrent edits of a row by cell, and needs release 0.6. Afterwards, call
+ * meshsync_conflicts_merge() for each table, to merge the edits from before the upgrade.
+ *
  * @retval MESHSYNC_OK         The space was upgraded, or already had at least that version.
- * @retval MESHSYNC_E_INVALID  @p version is not 2 or 3.
+ * @retval MESHSYNC_E_INVALID  @p version is not 2, 3 or 4.
  * @retval MESHSYNC_E_REFUSED  This device is not the founder.
  * @retval MESHSYNC_E_STATE    A connected member, which @p error names, does not support the
  *                             version, or this node has left the space.

@@ -52,7 +52,7 @@ typedef struct meshsync_space_info {
     uint64_t readable_ms;                    /**< Earliest time at which this node can read past
                                                   versions, in Unix milliseconds, or 0 if all are
                                                   readable. See compact.h. */
-    uint64_t space_version;                  /**< The space version: 1, or 2 or 3 for a space with
+    uint64_t space_version;                  /**< The space version: 1, or 2 to 4 for a space with
                                                   administrators. See access.h. */
     uint64_t install_state;                  /**< enum meshsync_install_state. Since 0.3. */
     uint64_t install_bytes;                  /**< Bytes of the signed snapshot that have been
@@ -79,7 +79,7 @@ typedef struct meshsync_space_info {
  * Create a space. @p name must be 1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name is local,
  * so other nodes may use a different name for the same space.
  *
- * The result is a version 3 space with this device as its administrator (see access.h). The space
+ * The result is a version 4 space with this device as its administrator (see access.h). The space
  * has no recovery key, so no other device can replace this one if it is lost. Use
  * meshsync_space_create_with() to get a recovery key, or to create a strict space.
  *

@@ -77,15 +77,15 @@ typedef struct meshsync_table_options {
     int32_t create;                 /**< 1 to create a missing table and record new columns. With
                                          0, the call writes nothing. Columns are then recorded
                                          together with the first row that uses them. */
-    int32_t by_column;              /**< 1 to store each cell of a new table as a map field, so that
-                                         concurrent writes to different columns do not conflict. */
-    int32_t missing_ok;             /**< 1 to open a table that does not exist at present, for
+    int32_t by_column;  /**< 1 to store each cell of a new table as a map field, unless the
+                                         space has version 4, in which all rows merge by cell. */
+    int32_t missing_ok; /**< 1 to open a table that does not exist at present, for
                                          example to read a dropped table at a tag. */
-    int32_t reserved;               /**< Must be 0. */
-    uint64_t widen;                 /**< 1 to let `columns` give existing columns wider types, such
+    int32_t reserved;   /**< Must be 0. */
+    uint64_t widen;     /**< 1 to let `columns` give existing columns wider types, such
                                          as f8 for i8. The call then reads all rows, and fails if a
                                          value does not fit exactly. No row is rewritten. */
-    uint64_t naming;                /**< enum meshsync_naming. Since 0.5. */
+    uint64_t naming;    /**< enum meshsync_naming. Since 0.5. */
 } meshsync_table_options;
 
 /**

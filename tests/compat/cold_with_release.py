@@ -13,8 +13,13 @@ from cold_kit import BUDGET_BYTES, Tier, do, s3_server  # noqa: E402
 from support import main  # noqa: E402
 
 
+class OlderTier(Tier):
+    def founder(self, *options):
+        return super().founder("--version", 3, *options)  # The release cannot join a later one.
+
+
 def test(checks):
-    with s3_server() as server, Tier.open(checks, server, "released") as tier:
+    with s3_server() as server, OlderTier.open(checks, server, "released") as tier:
         hub, old = tier.hub, tier.place.node("old")
         old.program = releases.meshnode(sys.argv[1])
         do(old, "space", "join", do(hub, "space", "invite", "s")["ticket"])

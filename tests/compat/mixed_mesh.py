@@ -128,7 +128,7 @@ def access_and_takeover(checks, old, new, late):
 def snapshots_and_archives(checks: Checks, place: Place, maker: Node, taker: Node) -> None:
     """`taker` installs a snapshot, and applies a bundle that `maker` wrote. The current release
     restores the backup."""
-    do(maker, "space", "create", "home")
+    do(maker, "space", "create", "home", *(("--version", 3) if maker.program == MESHNODE else ()))
     do(maker, "collection", "home", "notes", "--type", "register")
     assert maker.start()
     for word in ("first", "second"):

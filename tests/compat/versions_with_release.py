@@ -22,7 +22,9 @@ def test(checks):
         hub.program = releases.meshnode(sys.argv[1])
         for name, data in ONE.items():
             ada.write(f"d/{name}", data)
+        ada.within = "sh", "-c", 'shift; exec "$0" "$@"', hub.program  # It makes a version 3 space.
         ada.must("push", "d", "--tag", "v1")
+        ada.within = ()
         sharer, ticket = ada.serve("d", "--write")
         checks.equal(hub.run("space", "join", ticket).code, 0, "the release joins")
         hub.start()

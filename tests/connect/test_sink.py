@@ -78,7 +78,7 @@ def values(checks, place):
                   "del s c gone", "incr s counter k 5", "incr s counter k 2", "add s set k b",
                   "remove s set k b", "mset s map k a.b x", "mset s map k c y", "mdel s map k c",
                   "collection s rows --key zone:str,id:i8 --columns n:i4,note:str",
-                  "collection s columns --key id:i8 --columns n:i4,note:str --by-column",
+                  "collection s columns --key id:i8 --columns n:i4,note:str --type map",
                   'put s rows eu/7 {"n":1}', 'put s columns 7 {"n":1}',
                   "collection s nested --key at:local_time --columns x:map[i1,struct[b:bytes]]",
                   'put s nested 2026-07-01T01:30 {"x":{"7":{"b":"_w"},"1":{}}}',

@@ -171,7 +171,7 @@ def usual(mesh, founder):
     eve.run("space", "join", "-", data=founder.run("space", "invite", "usual").out)
     checks.that(converged((founder, eve), "usual", 30), "a member is in")
     info = eve.json("space", "info", "usual").one()
-    checks.equal((info["space_version"], info["members"]), (3, 2), "version 3, and two devices")
+    checks.equal((info["space_version"], info["members"]), (4, 2), "version 4, and two devices")
     for value in ("one", "two", "three"):
         eve.run("put", "usual", "notes", "k", value)
     checks.equal(eve.run("collection", "usual", "notes", "--ttl", "1y").code, 0, "a policy")

@@ -116,7 +116,7 @@ def erased_tag_after_install(checks, place):
     """One erased value is in the tag. A change that a snapshot omits had deleted the other."""
     a, b, c = three_members(place, "installed")
     run(a, "access", "grant", "s", run(b, "id").split()[0], "signer")
-    run(a, "collection", "s", "m", "--columns", "a:str", "--by-column")
+    run(a, "collection", "s", "m", "--columns", "a:str", "--type", "map")
     run(a, "put", "s", "m", "k", '{"a": "deleted"}')
     send(a, b)
     run(b, "del", "s", "m", "k")

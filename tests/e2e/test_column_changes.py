@@ -14,7 +14,7 @@ from support import Place, main, until
 def fields(checks, place):
     node = place.node("fields")
     do(node, "space", "create", "s")
-    do(node, "collection", "s", "t", "--columns", "a:i8,b:i8,c:i8", "--by-column")
+    do(node, "collection", "s", "t", "--columns", "a:i8,b:i8,c:i8", "--type", "map")
     do(node, "put", "s", "t", "k", '{"a":1,"b":2,"c":3}')
     events = Path(place.write("events", ""))
     config = place.write("conf", "[sink out]\ndriver = exec\nspace = s\ncollections = t\n"
@@ -75,11 +75,10 @@ def shares(checks, place):
         edit(b, key, **cells)
         edit(a, key, label="hen")
     clone()
-    checks.that("--conflicts" in a.must("export", "t", "t").err, "an export warns of conflicts")
+    checks.equal(clone()[1], "1,hen,5.0", "edits of different cells merge")
     answer = a.run("merge", "t", "t", "--conflicts", "--json")
     checks.equal((answer.code, answer.lines()[0], answer.lines()[1]["changes"]),
-                 (1, {"conflict": ["3"]}, 1), "the true conflict remains")
-    checks.equal(clone()[1], "1,hen,5.0", "the other row has both edits")
+                 (1, {"conflict": ["3"]}, 0), "the true conflict remains")
     for rows in ("id,label,old\n1,a,b\n", "id,label,old\n1,a,2024-01-01\n"):
         a.write("t.csv", rows)
         a.share(*share, "--overwrite")

@@ -58,7 +58,7 @@ def values(checks, api):
     api.put(C + "/t/keys/oslo/7", '{"x":1.5,"label":"a"}', JSON)
     api.put(C + "/t/keys/oslo/7?update=true", '{"x":2}', JSON)
     checks.equal(api.get(C + "/t/keys/oslo/7").json()["value"], {"x": 2.0, "label": "a"}, "a row")
-    api.put(C + "/wide?key=id:i8&columns=x:i8,y:i8&by-column")
+    api.put(C + "/wide?key=id:i8&columns=x:i8,y:i8&type=map")
     api.put(C + "/wide/keys/1", '{"x":1,"y":2}', JSON)
     tag = api.get(C + "/wide/keys/1").headers.get("ETag", '""')
     api.put(C + "/wide/keys/1?field=y", "3", JSON)

@@ -59,9 +59,9 @@ def repair_with_bad_store(checks, place):
 
 def upgrade_of_a_default_space(checks, node):
     checks.equal(node.json("space", "upgrade", "s").one(),
-                 {"too_old": [], "away": [], "space_version": 3}, "the recovery key is not away")
+                 {"too_old": [], "away": [], "space_version": 4}, "the recovery key is not away")
     checks.equal(node.run("space", "upgrade", "s").out,
-                 "'s' has version 3 already; there is nothing to upgrade\n", "no warning")
+                 "'s' has version 4 already; there is nothing to upgrade\n", "no warning")
 
 
 def flags_and_commands(checks, node):

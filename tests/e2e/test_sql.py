@@ -388,8 +388,7 @@ def hidden_rows(sql):
     assert converged([sql.node, other.node], "s")
     winner = sql.get(C + "/p/keys/0").json()
     assert winner["conflict"]
-    sql.warns("SELECT * FROM p", "have conflicts")
-    sql.warns("SELECT * FROM p WHERE id = 4", None)
+    sql.warns("SELECT * FROM p", None)
     for site in (sql, other):
         for where in ("", "WHERE id IN (0, 1, 2, 3, 4)"):
             site.gives(f"SELECT * FROM p {where}", [0, winner["value"]["n"]], [4, 4])

@@ -31,7 +31,7 @@ PAGE = " LIMIT 9 OFFSET 1"
 SCALARS = [value for values in VALUES.values() for value in values]
 # The types of the key, and further options. The first columns of a, b, c and d form the key.
 TABLES = {"t0": (["i8"], []), "t1": (["str", "i8"], []), "t2": (["u1", "str", "f8"], []),
-          "t3": (["decimal(9,2)", "f4"], ["--by-column"]), "t4": (["f4", "u1"], [])}
+          "t3": (["decimal(9,2)", "f4"], ["--type", "map"]), "t4": (["f4", "u1"], [])}
 OTHERS = {"docs": ("register", "put", ["key", "a", "b"]), "counts": ("counter", "incr", []),
           "sets": ("set", "add", []), "maps": ("map", "mset", ["key", "field", "value"])}
 

@@ -131,7 +131,7 @@ def other_origins(site, place):
     site.run("put", "s", "old", "a", '{"extra":true,"n":"5"}', "--json-value")
     site.run("collection", "s", "old", "--columns", "n:i4")
     site.fails("i4", "collection", "s", "old", "--columns", "n:str")
-    site.fails("--by-column", "collection", "s", "old", "--by-column")
+    site.run("collection", "s", "old", "--by-column")  # Every table merges by cell.
     site.run("put", "s", "old", "b", '{"n":6}', "--ttl", "1d")
     got = site.lines("get", "get", "s", "old", "a")[0]
     equal((got["value"], got["row"]), ({"extra": True, "n": "5"}, {"n": 5, "extra": True}), "JSON")
@@ -156,7 +156,7 @@ def clash(site, place):
     for one, kind, value in ((site, "i4", 1), (other, "str", "one")):
         one.run("collection", "s", "both", "--columns", f"x:{kind}", "--key", "id:i4")
         one.run("put", "s", "both", "7", json.dumps({"x": value}))
-        one.run("collection", "s", "split", "--columns", "i4:str,str:str", "--by-column")
+        one.run("collection", "s", "split", "--columns", "i4:str,str:str", "--type", "map")
         for key, column in (("same", "str"), ("apart", kind)):
             one.run("put", "s", "split", key, json.dumps({column: kind}), "--update")
     site.node.start()
@@ -178,7 +178,7 @@ def test(checks):
     with Place("typed-rows") as place:
         site = Site(checks, place.node("node"))
         site.run("space", "create", "s")
-        for table, *storage in (("rows",), ("cells", "--by-column")):
+        for table, *storage in (("rows",), ("cells", "--type", "map")):
             round_trips(site, place, table, *storage)
             changes(site, table)
         past(site)

@@ -275,7 +275,7 @@ def collection_kinds(scene):
     scene.go("data?collection=people")
     scene.press("ada")
     scene.shows('"home": { "city": "London" }', "home.city")
-    for name, *layout in (("cells", "--by-column"), ("images",)):
+    for name, *layout in (("cells", "--type", "map"), ("images",)):
         do(amber, "collection", "lab", name, "--key", "site:str,id:i8", "--columns",
            "label:str,hash:u8,embedding:f4[2]", *layout)
         do(amber, "put", "lab", name, "oslo/10", '{"label":"dog"}')

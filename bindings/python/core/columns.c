@@ -169,9 +169,6 @@ static int columns_fill(struct columns_read *read, struct core_batch *batch,
     if (handle == NULL) {
         return -1;
     }
-    meshsync_table_info before = {.size = sizeof before};
-    (void)!meshsync_table_get_info(handle, read->source->handle, &before,
-                                   NULL); /* The read fails too. */
     read->options.range = gather ? NULL : &read->range.options;
     read->options.merge = table->merge == NULL ? NULL : columns_merge;
     if (!gather || read->options.keys_count >= COLUMNS_BRIEF_KEYS) {
@@ -188,9 +185,6 @@ static int columns_fill(struct columns_read *read, struct core_batch *batch,
     if (read->state != NULL) {
         PyEval_RestoreThread(read->state);
     }
-    meshsync_table_info after = before;
-    (void)!meshsync_table_get_info(handle, read->source->handle, &after, NULL);
-    table->read_conflicts |= read->batch_rows < 0 && after.conflicts_read > before.conflicts_read;
     core_table_return(table, handle);
     if (status != MESHSYNC_OK && !PyErr_Occurred()) {
         (void)core_raise(status, &error);

@@ -92,9 +92,8 @@ struct core_table {
     /* The table's columns and key, as of the last core_table_refresh(). */
     PyObject *described; /* A _cells.Described. */
     bool has_columns, by_column;
-    bool exact;          /* True if the table keeps the Arrow schema of its source. */
-    bool read_conflicts; /* True once a columnar read has hidden a concurrent value. */
-    bool altered;        /* True if a column was renamed or dropped. */
+    bool exact;   /* True if the table keeps the Arrow schema of its source. */
+    bool altered; /* True if a column was renamed or dropped. */
     size_t key_count;
     meshsync_type key_types[MESHSYNC_KEY_COLUMNS_MAX];
     uint64_t revision; /* The revision that `handle` reported, if revision_known. */

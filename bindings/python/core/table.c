@@ -321,12 +321,6 @@ static PyObject *table_inspect(PyObject *object, PyObject *args)
     return found;
 }
 
-static PyObject *table_read_conflicts(PyObject *object, PyObject *unused)
-{
-    (void)unused;
-    return PyBool_FromLong(((struct core_table *)object)->read_conflicts);
-}
-
 static PyMethodDef table_methods[] = {
     {"_inspect", table_inspect, METH_NOARGS, NULL},
     {"get", (PyCFunction)(void (*)(void))table_get, METH_FASTCALL, NULL},
@@ -334,7 +328,6 @@ static PyMethodDef table_methods[] = {
     {"_put", core_table_put, METH_VARARGS, NULL},
     {"_fill", core_table_fill, METH_VARARGS, NULL},
     {"_write", core_table_write, METH_VARARGS, NULL},
-    {"_read_conflicts", table_read_conflicts, METH_NOARGS, NULL},
     {"_alter", core_table_alter, METH_VARARGS, NULL},
     {"_redeclare", core_table_redeclare, METH_O, NULL},
     {"_drop", core_table_drop, METH_VARARGS, NULL},

@@ -12,7 +12,7 @@ Each node reads and writes its own copy of the data, and the copies converge wit
 from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._archives import BackupReport, BundleReport
-from ._arguments import ArgumentWarning, ConflictWarning, ConversionWarning
+from ._arguments import ArgumentWarning, ConversionWarning
 from ._batches import ColumnBatches
 from ._branch import Branch, Merged
 from ._columns import Columns
@@ -102,7 +102,7 @@ __version__ = _core.version
 __all__ = [
     "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
     "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed", "ColdStatus", "ColumnDrift",
-    "ColumnProfile", "ConflictWarning", "ConversionWarning", "Contains",
+    "ColumnProfile", "ConversionWarning", "Contains",
     "ColumnBatches", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
     "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Dependent",
     "Difference", "DiskFull", "DriftReport", "Elements", "Entry", "Erased", "ErasurePending",

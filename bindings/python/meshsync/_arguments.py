@@ -40,10 +40,6 @@ class ConversionWarning(UserWarning):
     """load() gave a new column or key another type than its source has. See create_table()."""
 
 
-class ConflictWarning(UserWarning):
-    """A read returned the last writer's rows, which hide concurrent edits."""
-
-
 class _Default:
     def __repr__(self) -> str:
         return "..."

@@ -141,24 +141,24 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         Args:
             name: The name of the space.
             create: Pass False to raise NotFound instead of creating the space.
-            version: 2 to create a strict space that can be compacted, instead of one of version 3.
+            version: 2 to create a strict space that can be compacted, or 3 for one that release 0.5
+                can join. The default is 4, in which rows merge by cell.
             require_label: A label such as "eu". The space then sends data only to devices that were
                 granted it. Raises Invalid if the space exists and does not require this label.
         """
-        is_strict = version is not DEFAULT
-        if is_strict and integer("version", version, 1, 3) != 2:
-            raise ValueError("version can only be 2, for a strict space: omit it otherwise")
+        asked = 0 if version is DEFAULT else integer("version", version, 1, 4)
+        if asked == 1:
+            raise ValueError("version can only be 2, for a strict space, 3 or 4")
         creates = flag("create", create) and not self.read_only
-        if creates and (is_strict or require_label is not None):
+        if creates and (asked or require_label is not None):
             with contextlib.suppress(Exists):
-                _core.access_create(self, name, 2 if is_strict else 0, is_strict, require_label,
-                                    False)
+                _core.access_create(self, name, asked, asked == 2, require_label, False)
         space = self._space_of(name, 1 if creates else 0, None)
         if require_label is not None and space.info()["label"] != require_label:
             raise Invalid(f"space {name!r} exists and does not require the label "
                           f"{require_label!r}: create a space with another name")
-        if is_strict and (found := space.info()["space_version"]) != 2:
-            warn(f"version=2 has no effect: space {name!r} exists and has version {found}")
+        if asked and (found := space.info()["space_version"]) != asked:
+            warn(f"version={asked} has no effect: space {name!r} exists and has version {found}")
         return space
 
     def create_administered(self, name: str, *, compactable: bool = DEFAULT, strict: bool = True,
@@ -367,9 +367,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             merge: How reads combine concurrent values: "last", "max", "min", "all", or the name of
                 a function registered with Node.merge(). None keeps the table's rule, which is
                 "last" for a new table.
-            by_column: Store each column separately, so that nodes can change different columns of a
-                row concurrently. The last writer of each column wins. Reads and writes cost several
-                times as much, and the choice cannot be changed later.
+            by_column: Before space version 4, store each column separately, so that nodes can
+                change different columns of a row concurrently. Later spaces always allow that.
             widen: Let `schema` give existing columns wider types, such as "f8" for "i8". All
                 stored values must fit exactly.
 

@@ -402,7 +402,6 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
                  layouts: int = BOTH) -> Columns:
         with self._noting_schema():
             found, exact = _core.columns(self, part, _names("names", names), layouts)
-        self._warn_of_conflicts()
         return Columns(found, self.name, self._describe()[0].key, exact)
 
     def _stream(self, part: _Range, names: Iterable[str] | None, rows: int,

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from . import _core
-from ._arguments import ConflictWarning, flag, text, warn
+from ._arguments import flag, text, warn
 from ._branch import Merged
 from ._errors import ReadOnly, WrongState
 from ._escape import escaped
@@ -99,13 +99,3 @@ class ChangesMixin(_core.Table):
         changes, skipped, version, _ = _core.branch_merge(self, 0, flag("dry_run", dry_run), False,
                                                           why, conflicts, True)
         return Merged(changes, skipped, conflicts, version)
-
-    def _warn_of_conflicts(self) -> None:
-        if not self._read_conflicts():
-            return
-        warned = vars(self.space.node).setdefault("_conflicts_warned", set())
-        if (table := (self.space.id, self.name)) not in warned:
-            warned.add(table)
-            warn(f"table {self.name} has rows with conflicts, of which this read shows only the "
-                 "last write: table.merge_conflicts() combines edits of different cells, and "
-                 "space.conflicts() lists the rest", ConflictWarning)

@@ -2,6 +2,7 @@
 """Fixtures that open nodes in temporary folders and run programs in subprocesses."""
 
 import functools
+import inspect
 import os
 import signal
 import subprocess
@@ -23,6 +24,7 @@ collect_ignore_glob = ["test_oracle_*.py", "test_cluster_*.py", "test_spark.py"]
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "optional: also runs with the packages beyond NumPy")
+    config.addinivalue_line("markers", "version3: new spaces get version 3")
 
 
 def pytest_sessionfinish(session):
@@ -78,6 +80,23 @@ def encrypt_new_nodes(request, tmp_path_factory):
             for module in (ms._checkout, ms._freeze):  # The tests use the default folders.
                 patch.setattr(module, "check_destination", lambda *_: None)
         yield
+
+
+@pytest.fixture(autouse=True)
+def create_version3(request, monkeypatch):
+    """Only spaces before version 4 create tables that are stored by column. A test of those, or
+    one with the mark `version3`, gets such spaces unless it asks for a version."""
+    params = getattr(getattr(request.node, "callspec", None), "params", {})
+    by_column = params.get("by_column", "by_column" in repr(params) + inspect.getsource(
+        request.function))
+    open_space = ms.Node.space
+
+    def space(node, name, **options):
+        is_new = not options and not node.read_only and name not in node.spaces()
+        return open_space(node, name, **({"version": 3} if is_new else options))
+
+    if by_column or request.node.get_closest_marker("version3"):
+        monkeypatch.setattr(ms.Node, "space", space)
 
 
 @pytest.fixture

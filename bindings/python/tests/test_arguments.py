@@ -123,9 +123,9 @@ def test_a_space_of_version_2(node, space):
     strict.table("t")["k"] = 1
     strict.table("t")["k"] = 2
     strict.compact()
-    with warns("has version 3"):
+    with warns("has version 4"):
         assert node.space("lab", version=2) is space
-    with pytest.raises(ValueError, match="omit it"):
+    with pytest.raises(ValueError, match="can only be"):
         node.space("old", version=1)
 
 

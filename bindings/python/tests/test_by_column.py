@@ -8,6 +8,7 @@ import pytest
 
 import meshsync as ms
 
+pytestmark = pytest.mark.version3
 SCHEMA = {"delay": "f4", "count": int, "carrier": str, "late": bool, "at": datetime, "raw": bytes}
 AT = datetime(2013, 1, 1, 10, 5, tzinfo=UTC)
 FULL = {"delay": 1.5, "count": 2, "carrier": "ü", "late": False, "at": AT, "raw": b"\0"}

@@ -19,8 +19,7 @@ YEAR = 365 * 86400
 def sites(tmp_path, exchange):
     with contextlib.ExitStack() as stack:
         nodes = [stack.enter_context(ms.open(tmp_path / name, network=False)) for name in "abc"]
-        first = nodes[0].space("lab")
-        first.upgrade(version=4)
+        first = nodes[0].space("lab", version=4)
         spaces = [first, *(node.join(first.invite()) for node in nodes[1:])]
         exchange(*spaces)
         yield spaces
@@ -70,6 +69,7 @@ def test_a_conflict_stays_listed_until_its_cell_is_written(sites, tables, exchan
     exchange(*sites)
     assert tables[0]["k"] == {**shown, "c": "z"}
     assert listed(sites[0]) == {"k": {"a": [1, None]}}
+    assert tables[0].load([{"key": "k", **shown, "c": "z"}]).unchanged == 1
     tables[0].patch("k", {"a": shown["a"]})
     assert listed(sites[0]) == {}
 

@@ -218,6 +218,7 @@ def test_branches_follow(space, by_column):
     assert table[1] == {"class": "hen", "m": 7}
 
 
+@pytest.mark.version3
 def test_fields_are_addressed_by_their_current_names(sites, exchange):
     a, b = sites
     table = fill(a, True)

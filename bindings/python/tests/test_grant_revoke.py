@@ -225,7 +225,7 @@ def test_the_usual_space_has_an_administrator(mesh):
     ben = mesh("ben")
     for home in (founder.space("home"), keyed):
         there = ben.join(home.invite(), wait=20)
-        assert there.info()["space_version"] == 3 and there.info()["members"] == 2
+        assert there.info()["space_version"] == 4 and there.info()["members"] == 2
         there.table("notes")["k"] = 1
         there.set_policy("notes", guard_keys=5)
         there.compact()

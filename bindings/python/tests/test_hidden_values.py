@@ -11,8 +11,7 @@ from meshsync import _log
 
 pa = pytest.importorskip("pyarrow")
 Sites = pytest.importorskip("test_sites").Sites
-pytestmark = [pytest.mark.filterwarnings("error::meshsync.ArgumentWarning"),
-              pytest.mark.filterwarnings("ignore::meshsync.ConflictWarning")]
+pytestmark = pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
 ZONED = pa.timestamp("us", "Asia/Tokyo")
 CATEGORY = pa.dictionary(pa.int8(), pa.string())
 
@@ -40,7 +39,7 @@ def priced(sites, exchange, by_column=False):
     return [space.table("t") for space in sites.spaces]
 
 
-@pytest.mark.parametrize("by_column", [False, True])
+@pytest.mark.parametrize("by_column", [False, pytest.param(0, marks=pytest.mark.version3), True])
 def test_values_written_to_a_replaced_column_are_reported(sites, exchange, caplog, by_column):
     a, b, _ = priced(sites, exchange, by_column)
     a.add_column("p2", float)
@@ -55,7 +54,8 @@ def test_values_written_to_a_replaced_column_are_reported(sites, exchange, caplo
         table.to_arrow()
     assert late_drops(sites, caplog) == [version] * 2
     table = sites.spaces[2].table("t")
-    list(table.items()) if by_column else table.merge_conflicts()
+    has_siblings = not by_column and table.space.info()["space_version"] < 4
+    table.merge_conflicts() if has_siblings else list(table.items())
     assert late_drops(sites, caplog) == [version]
 
     sites.spaces[2].undo(version)

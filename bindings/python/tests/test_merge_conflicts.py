@@ -1,16 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Frames report rows that hide concurrent edits, and one call merges those cell by cell."""
+"""In a space before version 4, one call merges concurrent edits cell by cell."""
 
 import contextlib
 import random
 
 import pytest
 
-import meshsync as ms
-
 pytest.importorskip("numpy")
 Sites = pytest.importorskip("test_sites").Sites
-pytestmark = pytest.mark.filterwarnings("error::meshsync.ConflictWarning")
+pytestmark = pytest.mark.version3
 SCHEMA = dict.fromkeys("abcd", int)
 ZEROS = dict.fromkeys("abcd", 0)
 
@@ -97,28 +95,6 @@ def test_a_compacted_base_leaves_the_conflict(sites, exchange):
         sites[0].revoke(space.node.id)
     assert sites[0].compact(keep=0).changes
     assert a.merge_conflicts().conflicts == ["k"]
-
-
-def test_a_frame_warns_once(sites, exchange, caplog):
-    sites[0].set_rules("preferred", {"x-prefer": {"column": "a"}})
-    for name, options in (("t", {}), ("max", {"merge": "max"}), ("preferred", {}),
-                          ("fields", {"by_column": True})):
-        a, b, _ = start(sites, exchange, ["j", "k"], name=name, **options)
-        a.patch("k", {"a": 1})
-        b.patch("k", {"a": 2})
-    exchange(*sites)
-    for name in ("max", "preferred"):
-        sites[0].table(name).columns()
-    for name in ("t", "fields"):
-        table = sites[0].table(name)
-        assert table["k"] and list(table.columns(stop="k")["key"]) == ["j"]
-        with pytest.warns(ms.ConflictWarning, match="merge_conflicts"):
-            table.columns()
-        sites[0].table(name).columns()
-    for _ in range(2):
-        list(sites[1].table("t").batches())
-    sites[1].node.close()
-    assert caplog.text.count("table.merge_conflicts()") == 1
 
 
 def test_a_nested_value_is_one_cell(sites, exchange):

@@ -97,7 +97,6 @@ def test_added_columns_keep_their_features(space):
             assert found["label"].names == ["cat", "dog", "fox"]
 
 
-@pytest.mark.filterwarnings("ignore::meshsync.ConflictWarning")
 def test_concurrent_class_names_are_an_error_until_they_agree(tmp_path, exchange):
     with contextlib.closing(pytest.importorskip("test_sites").Sites(tmp_path, 2)) as sites:
         here, there = sites.spaces

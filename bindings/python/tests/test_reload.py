@@ -47,15 +47,15 @@ def test_concurrent_edits_survive(space, table, other, exchange):
     assert not list(space.conflicts())
 
 
-def test_a_load_resolves_a_conflict(space, table, other, exchange, by_column):
+def test_a_load_resolves_only_conflicts_of_fields(space, table, other, exchange, by_column):
     table.patch("a", {"label": "dog"})
     other.table("t").patch("a", {"label": "fox"})
     exchange(space, other)
     assert list(space.conflicts())
     other.table("t").patch("a", {"n": 2})
-    assert table.load(table.columns()).unchanged == 2
-    assert not list(space.conflicts())
+    assert table.load(table.columns()).unchanged == (2 if by_column else 3)
     exchange(space, other)
+    assert table["a"]["n"] == 2
     assert bool(list(space.conflicts())) != by_column
 
 

@@ -25,7 +25,8 @@ VALUES = {
     "list[date]": [date(2020, 2, 29)]}
 
 
-@pytest.fixture(params=[False, True], ids=["packed", "by column"])
+@pytest.fixture(params=[False, pytest.param(True, marks=pytest.mark.version3)],
+                ids=["packed", "by column"])
 def make(request, space):
     return lambda name, schema, **more: space.table(name, schema, by_column=request.param, **more)
 

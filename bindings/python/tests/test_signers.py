@@ -16,7 +16,7 @@ def test_a_signer_needs_version_3_and_keeps_its_rights(tmp_path):
         with pytest.raises(ms.Refused, match=r"space.upgrade\(version=3\)"):
             space.grant(hub.id, "signer")
         with pytest.raises(ValueError, match="version"):
-            space.upgrade(version=4)
+            space.upgrade(version=5)
         space.upgrade(version=3)
         assert space.info()["space_version"] == 3
         space.grant(hub.id, "signer")

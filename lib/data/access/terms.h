@@ -12,7 +12,7 @@
 
 /* Version 2 adds administrators. Version 3 adds named signers and folded counters. Version 4
  * merges rows by cell. */
-enum { MSY_SPACE_VERSION_CELLS = 4, MSY_SPACE_VERSION_DEFAULT = 3, MSY_SPACE_VERSION_MAX = 4 };
+enum { MSY_SPACE_VERSION_CELLS = 4, MSY_SPACE_VERSION_DEFAULT = 4, MSY_SPACE_VERSION_MAX = 4 };
 
 enum { MSY_TERMS_NONCE_BYTES = 16, MSY_TERMS_RANDOM_BYTES = 16 };
 

@@ -95,7 +95,7 @@ meshsync_status meshsync_space_create_with(meshsync_node *node, const char *name
     if (status == MESHSYNC_OK && !msy_plan_version_valid(full.version)) {
         status = msy_fail(error, MESHSYNC_E_INVALID,
                           "a space of version %llu cannot be created: omit the version, or choose "
-                          "2 for a strict space",
+                          "2 for a strict space or 3 for members of release 0.5",
                           (unsigned long long)full.version);
     }
     if (status == MESHSYNC_OK) {

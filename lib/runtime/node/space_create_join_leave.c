@@ -74,7 +74,8 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
     }
     /* If the caller does not choose a space version, create a space with administrators whose
      * members have the same rights as in version 1. */
-    const bool is_default = plan == NULL || plan->version == 0 || plan->version == 4;
+    const bool is_default =
+        plan == NULL || plan->version == 0 || plan->version == 3 || plan->version == 4;
     const bool version2 = is_default || plan->version == 2;
     const bool keyed = version2 && key != NULL;
     struct msy_terms terms = {.has_recovery = keyed,
@@ -82,7 +83,7 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
                               .totals = true,
                               .lenient = is_default};
     struct msy_replica_event event = {.type = MSY_REPLICA_CREATE,
-                                      .version = plan != NULL && plan->version == 4 ? 4
+                                      .version = plan != NULL && plan->version == 3 ? 3
                                                  : is_default ? MSY_SPACE_VERSION_DEFAULT
                                                  : version2   ? 2
                                                               : 1,

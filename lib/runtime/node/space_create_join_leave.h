@@ -16,7 +16,8 @@ enum { MSY_PLAN_VERSION_1_FOR_TESTS = 101 };
 
 static inline bool msy_plan_version_valid(uint64_t version)
 {
-    return version == 0 || version == 2 || version == 4 || version == MSY_PLAN_VERSION_1_FOR_TESTS;
+    return version == 0 || (version >= 2 && version <= 4) ||
+           version == MSY_PLAN_VERSION_1_FOR_TESTS;
 }
 
 /*

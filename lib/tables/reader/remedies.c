@@ -34,8 +34,6 @@ static const struct remedy {
     {NULL, "commit with the option mass", "pass --mass",
      "pass mass=True to space.txn() or space.undo()"},
     {NULL, "with add_column", "with 'meshnode collection --add-column'", "with table.add_column()"},
-    {NULL, "merge the conflicts to", "run 'meshnode merge SPACE TABLE --conflicts' to",
-     "call table.merge_conflicts() to"},
     {NULL, "grant the label too", "pass --label with that label", "pass label= with that label"},
     {NULL, "run 'meshnode folder approve --publish'", REMEDY_KEEP, "call approve(publish=True)"},
     {NULL, "or proceed anyway", "or pass --anyway", "or pass anyway=True"},

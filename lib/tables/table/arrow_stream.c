@@ -124,9 +124,6 @@ static meshsync_status stream_read(struct table_stream *own, struct ArrowArray *
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (own->table != NULL) { /* The caller cannot ask the stream's own handle. */
-        msy_survey_warn_of_conflicts(at->table);
-    }
     memcpy(own->from, at->next, at->next_len);
     own->range.from = msy_bytes(own->from, at->next_len);
     own->range.limit -= own->range.limit > 0 ? (uint64_t)array->length : 0;

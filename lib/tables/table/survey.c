@@ -278,12 +278,3 @@ void msy_survey_warn(const meshsync_table *table, const char *column, const char
                       table->name, problem);
     }
 }
-
-void msy_survey_warn_of_conflicts(const meshsync_table *table)
-{
-    if (table->conflicts_read > 0) {
-        msy_survey_warn(table, NULL,
-                        "has rows with conflicts, of which reads show only the last "
-                        "write; merge the conflicts to combine edits of different cells");
-    }
-}

@@ -28,7 +28,5 @@ struct msy_survey_progress msy_survey_progress(const meshsync_table *table, mesh
                                                const struct msy_survey_progress *now);
 /* Logs a problem of an acquired table, unless the node recently did so. column may be NULL. */
 void msy_survey_warn(const meshsync_table *table, const char *column, const char *problem);
-/* Does that if the table has read conflicts. */
-void msy_survey_warn_of_conflicts(const meshsync_table *table);
 
 #endif

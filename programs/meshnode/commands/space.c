@@ -139,7 +139,7 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
                                 .compactable = cli_given(&ctx->args, CLI_OPT_COMPACTABLE) ? 1 : 0};
     char key[MESHSYNC_RECOVERY_KEY_BYTES] = "";
     if (version != NULL && (!parse_u64(version, UINT8_MAX, &plan.version) || plan.version == 0)) {
-        return cli_usage(ctx, "--version takes 2, not '%.80s'", version);
+        return cli_usage(ctx, "--version takes 2, 3 or 4, not '%.80s'", version);
     }
     meshsync_status status =
         meshsync_space_create_with(ctx->node, argv[0], &plan, key, &space, &error);

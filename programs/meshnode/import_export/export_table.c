@@ -246,13 +246,6 @@ int export_table(struct export_run *run, struct open_table *table, bool csv)
     code = code == CLI_EXIT_DONE && csv ? export_columns(&export) : code;
     code = code == CLI_EXIT_DONE && csv ? export_each(&export, export_row_csv) : code;
     json_decref(export.names);
-    meshsync_table_info info;
-    if (code == CLI_EXIT_DONE && tables_info(export.tables, table, &info) == MESHSYNC_OK &&
-        info.conflicts_read > 0) {
-        cli_warn(run->reading.ctx,
-                 "some rows have conflicts, and only their last write was exported; "
-                 "'meshnode merge SPACE TABLE --conflicts' combines edits of different cells");
-    }
     if (code == CLI_EXIT_DONE && export.other_keys > 0) {
         cli_warn(
             run->reading.ctx,

@@ -29,7 +29,7 @@ bool sql_row_begin(struct sql_query *query)
     return ++query->steps % ROWS_PER_CHECK != 0 || sql_alive(query);
 }
 
-static bool rows_finish(struct sql_table *table, meshsync_bytes path)
+bool sql_row_finish(struct sql_table *table, meshsync_bytes path)
 {
     struct sql_query *query = table->query;
     struct sql_row *row = &query->row;
@@ -77,23 +77,7 @@ static bool rows_of_entry(struct sql_table *table, const meshsync_entry *entry)
         row->stored.cells = &row->field;
         row->stored.cells_count = 1;
     }
-    return rows_finish(table, entry->key);
-}
-
-bool sql_row_finish(struct sql_table *table, meshsync_bytes key)
-{
-    struct sql_query *query = table->query;
-    meshsync_table_info info = {.size = sizeof info};
-    if (table->declared && query->row.stored.siblings_count > 1 &&
-        meshsync_table_get_info(table->handle, query->reading.snapshot, &info, NULL) ==
-            MESHSYNC_OK &&
-        info.conflicts_read > 0) {
-        sql_warn(query,
-                 "some rows of '%s' have conflicts, and the query read only their last write; "
-                 "'meshnode merge SPACE TABLE --conflicts' combines edits of different cells",
-                 table->name);
-    }
-    return rows_finish(table, key);
+    return sql_row_finish(table, entry->key);
 }
 
 bool sql_row_next(struct sql_table *table, meshsync_scan *scan)

@@ -270,7 +270,7 @@ bool sql_row_next(struct sql_table *table, meshsync_scan *scan);
 bool sql_row_get(struct sql_table *table, meshsync_bytes path);
 /* These two come before and after any other read of a table into query->row.stored. */
 bool sql_row_begin(struct sql_query *query);
-bool sql_row_finish(struct sql_table *table, meshsync_bytes key);
+bool sql_row_finish(struct sql_table *table, meshsync_bytes path);
 /* Gets a column's value from the cell of its source. */
 bool sql_cell_value(struct sql_table *table, int column, const meshsync_cell *cell,
                     struct sql_buffer *room, struct sql_value *out);

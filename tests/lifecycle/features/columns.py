@@ -12,7 +12,7 @@ class Columns(Registers):
     keys = ("r1.a", "r1.b", "r2.a", "r2.b")
 
     def set_up(self, founder: Device) -> None:
-        founder.cli("collection lab columns --columns a:str,b:str --by-column")
+        founder.cli("collection lab columns --columns a:str,b:str --type map")
         for key in self.keys[:3]:
             self.put(founder, key, self.world.word())
 

@@ -323,7 +323,7 @@ static void test_a_space_of_version_1(void **state)
 static void test_arguments_without_sense(void **state)
 {
     meshsync_error error = {0};
-    meshsync_space_plan plan = {.size = sizeof plan, .version = 3};
+    meshsync_space_plan plan = {.size = sizeof plan, .version = 5};
     meshsync_space *space = NULL;
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
     meshsync_invite wish = {.size = sizeof wish, .rights = MESHSYNC_ACTION_WRITE};

@@ -139,6 +139,9 @@ static void put_cell(const char *name, const char *key, meshsync_cell cell)
         .size = sizeof row, .key = meshsync_bytes_of(key), .cells = &cell, .cells_count = 1};
     meshsync_table *table = NULL;
     meshsync_txn *txn = NULL;
+    /* As in a space that was upgraded to version 4. */
+    API_OK(
+        meshsync_collection_ensure(space, name, MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL, 0, &error));
     API_OK(meshsync_table_open(space, name, &options, &table, &error));
     API_OK(meshsync_txn_begin(space, &txn, &error));
     API_OK(meshsync_table_put(table, txn, &row, &error));

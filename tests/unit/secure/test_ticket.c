@@ -420,7 +420,7 @@ static void what_could_not_be_read_is_not_written(void **state)
     ticket.addresses_count = MSY_TICKET_ADDRESSES_MAX + 1;
     assert_not_encoded(&ticket, MESHSYNC_E_LIMIT);
     ticket_make(&ticket);
-    ticket.version = 4;
+    ticket.version = 5;
     assert_not_encoded(&ticket, MESHSYNC_E_INVALID);
     ticket_make(&ticket);
     ticket.space[0] ^= 1u;

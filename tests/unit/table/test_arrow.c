@@ -23,6 +23,10 @@ static void reopen(const char *name, const meshsync_column *columns, size_t coun
                                             .columns_count = count,
                                             .create = 1,
                                             .by_column = by_column};
+    if (by_column != 0) { /* As in a space that was upgraded to version 4. */
+        API_OK(meshsync_collection_ensure(space, name, MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL, 0,
+                                          &error));
+    }
     meshsync_table_close(table);
     API_OK(meshsync_table_open(space, name, &options, &table, &error));
 }

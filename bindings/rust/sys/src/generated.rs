@@ -814,7 +814,7 @@ pub struct meshsync_space_info {
     pub clashes: u64,
     /// Earliest time at which this node can read past versions, in Unix milliseconds, or 0 if all are readable. See compact.h.
     pub readable_ms: u64,
-    /// The space version: 1, or 2 or 3 for a space with administrators. See access.h.
+    /// The space version: 1, or 2 to 4 for a space with administrators. See access.h.
     pub space_version: u64,
     /// enum meshsync_install_state. Since 0.3.
     pub install_state: u64,
@@ -1163,7 +1163,7 @@ layout!(meshsync_access_question 40: size 0, device 8, collection 16, path 24, a
 pub struct meshsync_space_plan {
     /// Set this to the sizeof of the struct.
     pub size: usize,
-    /// The kind of space. 0 creates the default, a version 3 space. 2 creates a strict version 2 space, in which only administrators may change policies and erase values.
+    /// The kind of space. 0 creates the default, a version 4 space. 3 creates one that release 0.5 can join, whose rows do not merge by cell. 2 creates a strict version 2 space, in which only administrators may change policies and erase values.
     pub version: u64,
     /// Applies only to a strict space. 0 retains all history forever. 1 allows compaction, as in all other spaces. Compaction requires some trust: nodes accept the list of compacted changes from any member that has the delete right (see docs/guides/compaction.md).
     pub compactable: u64,
@@ -2617,7 +2617,7 @@ pub struct meshsync_table_options {
     pub key_count: usize,
     /// 1 to create a missing table and record new columns. With 0, the call writes nothing. Columns are then recorded together with the first row that uses them.
     pub create: i32,
-    /// 1 to store each cell of a new table as a map field, so that concurrent writes to different columns do not conflict.
+    /// 1 to store each cell of a new table as a map field, unless the space has version 4, in which all rows merge by cell.
     pub by_column: i32,
     /// 1 to open a table that does not exist at present, for example to read a dropped table at a tag.
     pub missing_ok: i32,
@@ -4182,7 +4182,7 @@ unsafe extern "C" {
     pub fn meshsync_space_create_with(node: *mut meshsync_node, name: *const c_char, plan: *const meshsync_space_plan, key: *mut c_char, space: *mut *mut meshsync_space, error: *mut meshsync_error) -> meshsync_status;
     /// Upgrade a version 1 space to version 2. The upgrade replicates to every node and cannot be reversed. Only the founder can upgrade a space, and the founder becomes its administrator.
     pub fn meshsync_space_upgrade(space: *mut meshsync_space, when: meshsync_upgrade, error: *mut meshsync_error) -> meshsync_status;
-    /// Upgrade a space to which is 2 or 3, under the rules of meshsync_space_upgrade().
+    /// Upgrade a space to which is 2 to 4, under the rules of meshsync_space_upgrade().
     pub fn meshsync_space_upgrade_to(space: *mut meshsync_space, version: u64, when: meshsync_upgrade, error: *mut meshsync_error) -> meshsync_status;
     /// Set the rights of a device from now on. The grant replaces all earlier decisions about the device. The device's earlier writes are kept. A grant that takes rights away first syncs, as meshsync_access_revoke() does.
     pub fn meshsync_access_grant(space: *mut meshsync_space, grant: *const meshsync_grant, error: *mut meshsync_error) -> meshsync_status;
