@@ -34,7 +34,10 @@ static meshsync_status settings_branches(struct settings *at)
             char reason[MSY_REASON_BYTES];
             (void)snprintf(reason, sizeof reason, "\"%s\" is still a branch of \"%s\"", branch.name,
                            branch.source);
-            msy_command_verb(&at->command, "branch --delete");
+            /* A branch whose source is gone counts as unmerged. */
+            msy_command_verb(&at->command, strcmp(branch.name, at->name) == 0
+                                               ? "branch --delete"
+                                               : "branch --delete --mass");
             msy_command_arguments(&at->command, at->space_name, branch.name, NULL);
             status = settings_report(at, "branch", reason);
         }
