@@ -113,6 +113,26 @@ static void check_notes(meshsync_txn *txn, const meshsync_bytes halves[2])
     check_write(txn, key, meshsync_bytes_of("a c\nnew\n\nb"));
 }
 
+/* Each part of a well-formed list is that part of the whole. */
+static void check_windows(meshsync_txn *txn, meshsync_bytes key)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_list *all = NULL;
+    must(meshsync_txn_snapshot(txn, &snapshot, NULL) == MESHSYNC_OK);
+    const meshsync_status whole = meshsync_list_read(
+        snapshot, "texts", key, (meshsync_list_range){0, MESHSYNC_LIST_ALL}, &all, NULL);
+    for (int64_t index = -3; index < 3; index++) {
+        meshsync_list *one = NULL;
+        const meshsync_status status =
+            meshsync_list_read(snapshot, "texts", key, (meshsync_list_range){index, 1}, &one, NULL);
+        must(status == MESHSYNC_OK || (status == MESHSYNC_E_TYPE && whole == status));
+        must(whole != MESHSYNC_OK ||
+             (one->count == 1 && one->values->integer == all->values[(index + 3) % 3].integer));
+        meshsync_list_free(one);
+    }
+    meshsync_list_free(all);
+}
+
 /* Reverses a list to which a peer has added this record and mark. */
 static void check_order(meshsync_txn *txn, const meshsync_bytes halves[2])
 {
@@ -134,6 +154,7 @@ static void check_order(meshsync_txn *txn, const meshsync_bytes halves[2])
         must(meshsync_txn_put(txn, "texts", &(meshsync_path){parts, 2}, &values[i], NULL, NULL) ==
              MESHSYNC_OK);
     }
+    check_windows(txn, key);
     meshsync_status status =
         meshsync_txn_list_splice(txn, "texts", key, end, (meshsync_list){wanted + 3, 1}, NULL);
     must(status == MESHSYNC_OK || status == MESHSYNC_E_TYPE);

@@ -264,6 +264,47 @@ def test_an_order_with_undo_tags_branches_and_rules(space):
     assert list(space.maps("l")["k"].values()) == [4]
 
 
+@pytest.mark.parametrize("batch", [1, 7])
+def test_windows_of_a_long_moved_list(space, join, exchange, batch):
+    """Long enough for partial reads and remembered bounds, which other writes must widen."""
+    (other,) = join(1)
+    rng, stored = random.Random(batch), space.lists("l")["k"]
+    stored.extend(model := rng.sample(range(400), 400))
+    stored.sort(), model.sort()
+    exchange(space, other)
+    for step in range(150 // batch):
+        with space.txn() as txn:
+            for end in rng.choices([0, -1], k=batch):
+                assert stored.pop(end) == model.pop(end)
+        at, to = rng.randrange(-5, 5), rng.randrange(-5, 5)
+        if step % 5 == 0:
+            stored.insert(at, -step - 1), model.insert(at, -step - 1)
+        elif step % 5 == 1:
+            stored.move(at, to)
+            model.insert(to % len(model), model.pop(at))
+        elif step % 10 == 2:
+            space.undo(txn.version)
+            model = stored[:]
+        elif step % 50 == 3:
+            other.lists("l")["k"].insert(at, 1000 + step)
+            exchange(space, other)
+            model = stored[:]
+        assert (stored[:6], stored[-6:], stored[40:42]) == (model[:6], model[-6:], model[40:42])
+    assert stored[:] == model
+    with space.txn():
+        assert [stored.pop(0) for _ in model] == model
+    assert not space.maps("l").get("k")
+
+
+def test_the_ends_of_a_moved_list_read_no_other_fields(space):
+    (stored := space.lists("l")["k"]).extend(range(200))
+    stored.reverse()
+    space.maps("l")["k"][sorted(space.maps("l")["k"])[100] + "?"] = "no item"
+    assert (stored.pop(0), stored.pop(), stored[1]) == (199, 0, 197)
+    with pytest.raises(ms.WrongType):
+        stored[:]
+
+
 def test_a_stored_order(space):
     """A sample of the format. The later record decides the place of the first item."""
     fields, name = space.maps("l")["k"], "order-needs-0.6:00000000000{}abcdef01"

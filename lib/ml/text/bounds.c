@@ -50,15 +50,33 @@ void msy_bounds_include(struct msy_bounds *bounds, meshsync_bytes position)
     }
 }
 
-static void bounds_include_path(const struct msy_sequence *sequence, struct msy_bounds *bounds,
-                                meshsync_bytes path)
+/* Gets the field that a path names, which is empty for the key. Returns false for another key. */
+static bool bounds_field(const struct msy_sequence *sequence, meshsync_bytes path, uint8_t *part,
+                         meshsync_bytes *field)
 {
-    uint8_t part[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
-    if (path.len > 0 && meshsync_entry_part(path, 0, part, &len) == MESHSYNC_OK &&
-        msy_bytes_equal(msy_bytes(part, len), sequence->key)) {
-        const bool field = meshsync_entry_part(path, 1, part, &len) == MESHSYNC_OK;
-        msy_bounds_include(bounds, msy_bytes(part, field ? len : 0));
+    if (path.len == 0 || meshsync_entry_part(path, 0, part, &len) != MESHSYNC_OK ||
+        !msy_bytes_equal(msy_bytes(part, len), sequence->key)) {
+        return false;
+    }
+    const bool found = meshsync_entry_part(path, 1, part, &len) == MESHSYNC_OK;
+    *field = msy_bytes(part, found ? len : 0);
+    return true;
+}
+
+static void bounds_include_paths(const struct msy_sequence *sequence, struct msy_bounds *bounds,
+                                 meshsync_bytes first, meshsync_bytes last)
+{
+    uint8_t parts[2][MESHSYNC_PATH_BYTES_MAX];
+    if (!bounds_field(sequence, first, parts[0], &first) ||
+        !bounds_field(sequence, last, parts[1], &last)) {
+        return;
+    }
+    if (sequence->widen != NULL) {
+        sequence->widen(sequence->moves, bounds, first, last);
+    } else {
+        msy_bounds_include(bounds, first);
+        msy_bounds_include(bounds, last);
     }
 }
 
@@ -66,8 +84,8 @@ static void bounds_include_path(const struct msy_sequence *sequence, struct msy_
 static void bounds_include_uncommitted(const struct msy_sequence *sequence,
                                        const meshsync_basis *basis, struct msy_bounds *bounds)
 {
-    bounds_include_path(sequence, bounds, msy_bytes(basis->first, basis->first_len));
-    bounds_include_path(sequence, bounds, msy_bytes(basis->last, basis->last_len));
+    bounds_include_paths(sequence, bounds, msy_bytes(basis->first, basis->first_len),
+                         msy_bytes(basis->last, basis->last_len));
 }
 
 static bool bounds_follow_txn(const struct msy_sequence *sequence, struct msy_bounds *bounds)
@@ -98,7 +116,7 @@ static bool bounds_catch_up(const struct msy_sequence *sequence, struct msy_boun
             break;
         }
         if (strcmp(event.collection, sequence->collection) == 0) {
-            bounds_include_path(sequence, bounds, event.key);
+            bounds_include_paths(sequence, bounds, event.key, event.key);
         }
     }
     meshsync_feed_close(feed);
@@ -122,7 +140,7 @@ static bool bounds_apply_to(const struct msy_sequence *sequence)
 
 static bool bounds_recall(const struct msy_sequence *sequence, struct msy_bounds *bounds)
 {
-    const uintptr_t space = (uintptr_t)sequence->basis.space;
+    const uintptr_t space = (uintptr_t)sequence->basis.space + (sequence->widen != NULL);
     crypto_generichash_state hash;
     (void)crypto_generichash_init(&hash, NULL, 0, sizeof bounds->id);
     (void)crypto_generichash_update(&hash, (const uint8_t *)&space, sizeof space);

@@ -128,6 +128,10 @@ static meshsync_status items_visit_order(struct items_scan *scan, const meshsync
     if (orders == NULL) {
         return MESHSYNC_OK;
     }
+    if (scan->window->halts) {
+        scan->window->end = scan->window->seen;
+        field.value.bytes.len = 0;
+    }
     meshsync_status status = msy_items_copy(orders, &field.position, error);
     status = status == MESHSYNC_OK ? msy_items_copy(orders, &field.value.bytes, error) : status;
     return status == MESHSYNC_OK ? msy_items_add(orders, &field, error) : status;
@@ -198,11 +202,12 @@ static meshsync_status items_scan(struct items_scan *scan, const meshsync_scan_o
     return status;
 }
 
-static meshsync_status items_scan_within(struct items_scan *scan, struct msy_bounds *bounds)
+static meshsync_status items_scan_within(struct items_scan *scan, const struct msy_bounds *bounds)
 {
+    struct msy_position until = bounds->high;
     const struct msy_window *window = scan->window;
     meshsync_bytes low = msy_position_bytes(&bounds->low);
-    meshsync_bytes high = msy_position_bytes(&bounds->high);
+    meshsync_bytes high = msy_position_bytes(&until);
     low = msy_bytes_compare(window->floor, low) > 0 ? window->floor : low;
     if (msy_bytes_compare(low, high) > 0) {
         return MESHSYNC_E_END;
@@ -214,9 +219,29 @@ static meshsync_status items_scan_within(struct items_scan *scan, struct msy_bou
         options.from = high;
         options.until = msy_bytes(low.data, low.len > 0 ? low.len - 1 : 0);
     } else {
-        bounds->high.bytes[options.until.len++] = 1;
+        until.bytes[options.until.len++] = 1;
     }
     return items_scan(scan, &options);
+}
+
+meshsync_status msy_sequence_scan(const struct msy_sequence *sequence, struct msy_window *window,
+                                  const struct msy_bounds *bounds, struct msy_items *items)
+{
+    struct items_scan scan = {.sequence = sequence, .window = window, .items = items};
+    const meshsync_status status = items_scan_within(&scan, bounds);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_sequence_read_orders(const struct msy_sequence *sequence,
+                                         struct msy_items *orders)
+{
+    static const uint8_t record = MSY_LIST_ORDER_RECORD;
+    const meshsync_scan_options options = {
+        .size = sizeof options, .below = {&sequence->key, 1}, .prefix = {&record, 1}};
+    struct msy_window window = {.end = UINT64_MAX, .orders = orders};
+    struct items_scan scan = {.sequence = sequence, .window = &window};
+    const meshsync_status status = items_scan(&scan, &options);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct msy_window *window,

@@ -8,6 +8,8 @@
 
 #include "ml/text/position.h"
 
+struct msy_bounds;
+
 /* A list or text as one snapshot shows it. */
 struct msy_sequence {
     meshsync_snapshot *snapshot;
@@ -18,6 +20,11 @@ struct msy_sequence {
     /* Set by msy_sequence_open(). */
     meshsync_basis basis;
     size_t position_bytes_max;
+    /* Unless NULL, the bounds are those of the positions to which items have moved. This includes
+     * in them the items of a range of fields. */
+    void (*widen)(const void *moves, struct msy_bounds *bounds, meshsync_bytes first,
+                  meshsync_bytes last);
+    const void *moves;
 };
 
 /* The planned change to an item. One that is both removed and added moves. */
@@ -54,9 +61,12 @@ struct msy_window {
     bool descending;
     meshsync_bytes floor;     /* Unless empty, a descending scan stops at about this position. */
     struct msy_items *orders; /* Unless NULL, receives the records of moves that the scan meets. */
+    bool halts;               /* True to stop at the first of them. */
+    bool edits;               /* True if `has_all_moved` must be set whenever it holds. */
     /* Results. */
-    uint64_t seen; /* The lesser of `end` and the number of items. */
-    bool siblings; /* True if an item that was read shares its field. */
+    uint64_t seen;      /* The lesser of `end` and the number of items. */
+    bool siblings;      /* True if an item that was read shares its field. */
+    bool has_all_moved; /* True if records exist, and place no item outside the window. */
 };
 
 meshsync_status msy_sequence_open(struct msy_sequence *sequence);
@@ -64,6 +74,12 @@ meshsync_status msy_sequence_open(struct msy_sequence *sequence);
  * meets one of their records first, from either end. */
 meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct msy_window *window,
                                   struct msy_items *items);
+/* Copies a window of the fields within the bounds, in the order of the scan. */
+meshsync_status msy_sequence_scan(const struct msy_sequence *sequence, struct msy_window *window,
+                                  const struct msy_bounds *bounds, struct msy_items *items);
+/* Copies the records of a list's moves, without their marks. */
+meshsync_status msy_sequence_read_orders(const struct msy_sequence *sequence,
+                                         struct msy_items *orders);
 
 void msy_items_fini(struct msy_items *items);
 meshsync_status msy_items_add(struct msy_items *items, const struct msy_item *item,

@@ -7,6 +7,7 @@
 
 #include "ml/text/order.h"
 #include "ml/text/splice.h"
+#include "ml/text/window.h"
 
 /* An append looks for the last item only among the slots of the last minute and above. Without one,
  * it starts a run at the current time. It therefore never scans the older part of a queue. */
@@ -14,6 +15,9 @@ enum { LIST_RUN_SECONDS = 60, LIST_SLOTS_PER_SECOND = 1 << 16 };
 
 /* Items that only move need no ops, but no record holds more than this many. */
 enum { LIST_SPLICE_ITEMS_MAX = 1 << 20 };
+
+/* One in this many moves reads the whole list, and so finds the records that place no item. */
+enum { LIST_PRUNE_RECORDS = 16 };
 
 struct list_copy {
     meshsync_list list; /* Must be the first member. */
@@ -102,11 +106,12 @@ static meshsync_status list_plan(struct list_edit *list, meshsync_list_range rem
     struct msy_window window = {.start = list_subtract(range.start, margin),
                                 .end = list_add(range.end, margin),
                                 .descending = range.descending,
-                                .orders = &list->orders};
-    const meshsync_status status =
-        edit->partial ? msy_sequence_read(&edit->sequence, &window, &edit->items)
-                      : list_read_all(&edit->sequence, &list->orders, &edit->items);
-    if (status != MESHSYNC_OK || (edit->partial && (window.siblings || list->orders.count > 0))) {
+                                .orders = &list->orders,
+                                .edits = true};
+    meshsync_status status = edit->partial
+                                 ? msy_window_read(&edit->sequence, &window, &edit->items)
+                                 : list_read_all(&edit->sequence, &list->orders, &edit->items);
+    if (status != MESHSYNC_OK || (edit->partial && (window.siblings || window.has_all_moved))) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
     window.seen = edit->partial ? window.seen : edit->items.count;
@@ -124,7 +129,9 @@ static meshsync_status list_plan(struct list_edit *list, meshsync_list_range rem
     }
     const size_t first = range.descending ? window.seen - end : range.start - window.start;
     struct msy_splice splice = {first, first + (end - range.start), &list->added, false, 0};
-    return list_place(list, &splice);
+    status = list_place(list, &splice);
+    const bool prunes = list->record.len > 0 && (list->orders.count + 1) % LIST_PRUNE_RECORDS == 0;
+    return status == MESHSYNC_OK && edit->partial && prunes ? MESHSYNC_E_END : status;
 }
 
 /* Keeps the items whose values remain. If there are none, or too many others, it deletes the key.
@@ -219,15 +226,14 @@ meshsync_status meshsync_txn_list_splice(meshsync_txn *txn, const char *collecti
     return status;
 }
 
-/* Reads a window of a list. If items have moved, that takes the whole list. */
 static meshsync_status list_read_window(const struct msy_sequence *sequence,
                                         struct msy_window window, struct msy_items *items)
 {
     struct msy_items orders = {0};
     const bool all = window.start == 0 && window.end == UINT64_MAX;
     window.orders = &orders;
-    meshsync_status status = all ? MESHSYNC_OK : msy_sequence_read(sequence, &window, items);
-    if (status == MESHSYNC_OK && (all || orders.count > 0)) {
+    meshsync_status status = all ? MESHSYNC_E_END : msy_window_read(sequence, &window, items);
+    if (status == MESHSYNC_E_END) {
         status = list_read_all(sequence, &orders, items);
         const size_t end = window.end < items->count ? window.end : items->count;
         const size_t count = list_subtract(end, window.start);

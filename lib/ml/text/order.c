@@ -89,6 +89,22 @@ static int order_by_position(const void *left, const void *right)
     return order != 0 ? order : (a->index > b->index) - (a->index < b->index);
 }
 
+bool msy_order_sort(struct msy_items *items)
+{
+    bool ties = false;
+    if (items->count > 0) {
+        qsort(items->at, items->count, sizeof *items->at, order_by_position);
+    }
+    /* Concurrent moves can give items one position. An edit between them then moves them all. */
+    for (size_t i = 1; i < items->count; i++) {
+        if (msy_bytes_equal(items->at[i - 1].position, items->at[i].position)) {
+            items->at[i].position = items->at[i - 1].position;
+            ties = true;
+        }
+    }
+    return ties;
+}
+
 meshsync_status msy_order_apply(const struct msy_items *orders, struct msy_items *items,
                                 meshsync_error *error)
 {
@@ -98,17 +114,10 @@ meshsync_status msy_order_apply(const struct msy_items *orders, struct msy_items
             status = order_apply_one(&orders->at[i], items, error);
         }
     }
-    if (status != MESHSYNC_OK || orders->count == 0 || items->count == 0) {
-        return status;
+    if (status == MESHSYNC_OK && orders->count > 0) {
+        (void)msy_order_sort(items);
     }
-    qsort(items->at, items->count, sizeof *items->at, order_by_position);
-    /* Concurrent moves can give items one position. An edit between them then moves them all. */
-    for (size_t i = 1; i < items->count; i++) {
-        if (msy_bytes_equal(items->at[i - 1].position, items->at[i].position)) {
-            items->at[i].position = items->at[i - 1].position;
-        }
-    }
-    return MESHSYNC_OK;
+    return status;
 }
 
 meshsync_status msy_order_highest(const struct msy_items *orders, meshsync_bytes *position,

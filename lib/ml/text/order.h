@@ -9,6 +9,8 @@
 /* Gives all items of a list the positions that its `orders` assign, and sorts them. */
 meshsync_status msy_order_apply(const struct msy_items *orders, struct msy_items *items,
                                 meshsync_error *error);
+/* Sorts items by their positions. Returns true if some have the same. */
+bool msy_order_sort(struct msy_items *items);
 /* Gets the highest position that the marks among `orders` name, which is empty without marks. */
 meshsync_status msy_order_highest(const struct msy_items *orders, meshsync_bytes *position,
                                   meshsync_error *error);
