@@ -29,6 +29,8 @@ typedef struct meshsync_basis {
     uint8_t first[MESHSYNC_PATH_BYTES_MAX]; /**< The lowest encoded path with an uncommitted write,
                                                  at or below the requested path. */
     uint8_t last[MESHSYNC_PATH_BYTES_MAX];  /**< The highest such path. */
+    uint64_t textless; /**< 1 if the collection has certainly never held an edit of a text. It is 0
+                            in a transaction. Since 0.6. */
 } meshsync_basis;
 
 /**

@@ -121,7 +121,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_list_length(meshsync_sn
  * @retval MESHSYNC_E_INVALID    The text is not UTF-8, or @p base is malformed.
  * @retval MESHSYNC_E_LIMIT      The text or key is too long, or the transaction is too full.
  * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded @p base.
- * @retval MESHSYNC_E_CONFLICT   The edit would discard a conflict that arose after @p base.
+ * @retval MESHSYNC_E_CONFLICT   The edit would discard a conflict that arose after @p base, or
+ *                               decide one and keep a "[...]" that stands for lost words.
  * @threads One at a time per transaction. Reads the whole text.
  * @since 0.3
  */
@@ -136,8 +137,6 @@ meshsync_txn_text_write(meshsync_txn *txn, const char *collection, meshsync_byte
  * @param[out] text  Receives the text. Free it with meshsync_text_free().
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_CONFLICT  The text has a conflict, and the history lacks words of the side to
- *                              show. meshsync_text_next_conflict() still returns it.
  * @threads One at a time per snapshot. Reads the store.
  * @since 0.3
  */

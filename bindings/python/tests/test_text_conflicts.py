@@ -295,19 +295,32 @@ def test_a_tag_recalls_the_words_of_its_own_time(space, other, exchange):
     assert space.at("v1").texts("t")["k"] == read
 
 
-def test_a_read_fails_if_every_side_lacks_words(space, other, exchange):
-    space.texts("t")["k"] = ADJACENT[0]
-    fields = list(space.maps("t")["k"])
+@pytest.mark.parametrize("loss", ["erasure", "compaction", "branch"])
+def test_a_read_marks_the_words_that_the_history_lacks(space, other, exchange, loss):
+    name, lacking = "t", {"pay 20 [...] now", "pay [...] yen now"}
+    space.texts(name)["k"] = ADJACENT[0]
+    fields = list(space.maps(name)["k"])
     diverge(space, other, exchange, {"k": ADJACENT, "whole": OVERLAPS[1]})
-    for field in fields[1:3]:
-        space.erase("t", ("k", field))
-    assert space.texts("t")["whole"] == OVERLAPS[1][1]  # The other side needs the history.
-    with pytest.raises(ms.Conflict, match="list the conflicts"):
-        space.texts("t").read("k")
-    conflict, _ = space.conflicts()
-    assert conflict.partial and set(conflict.values) == {"pay 20 [...] now", "pay [...] yen now"}
+    space.tag("v1")
+    if loss == "erasure":
+        for field in fields[1:3]:
+            space.erase(name, ("k", field))
+    elif loss == "compaction":
+        exchange(space, other)
+        space.compact(keep=0)
+    else:
+        space.branch(name, name := "draft")
+    texts = space.texts(name)
+    assert texts["whole"] == OVERLAPS[1][1]  # The other side needs the history.
+    assert (read := texts["k"]) in lacking
+    assert loss == "branch" or space.at("v1").texts(name)["k"] == read
+    texts["k"] = f"Top\n{read}"
+    conflict, _ = texts.conflicts()
+    assert conflict.partial and set(conflict.values) == {f"Top\n{one}" for one in lacking}
+    with pytest.raises(ms.Conflict, match="replace each"):
+        conflict.resolve(conflict.text)
     conflict.resolve("pay 20 yen now")
-    assert (space.texts("t")["k"], list(listed(space))) == ("pay 20 yen now", ["whole"])
+    assert (texts["k"], [one.key for one in texts.conflicts()]) == ("pay 20 yen now", ["whole"])
 
 
 def test_a_resolution_decides_only_what_it_has_seen(space):

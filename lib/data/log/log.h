@@ -18,6 +18,7 @@
 #include "log/store_version.h"
 #include "log/tag_archive.h"
 #include "log/tag_hints.h"
+#include "log/text_mark.h"
 #include "log/ttl_queue.h"
 #include "log/unreconciled.h"
 

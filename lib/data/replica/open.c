@@ -259,11 +259,13 @@ static meshsync_status open_memory(struct msy_replica *replica)
 
 /* Closes the store to releases before 0.6, and ends the transaction. The row bypasses the journal,
  * so that they find it whatever becomes of that file. */
-static meshsync_status open_upgrade(struct msy_store_txn *txn, meshsync_error *error)
+static meshsync_status open_upgrade(const struct msy_replica *replica, meshsync_error *error)
 {
+    struct msy_store_txn *txn = replica->txn;
     msy_store_use_reserve(txn);
     msy_store_expect_many(txn);
     msy_store_fail(txn, msy_log_need(txn, MSY_NEED_RELEASE_0_6));
+    msy_store_fail(txn, msy_text_mark_begin(txn, replica->collection_next));
     const meshsync_status status = msy_store_commit_alone(txn);
     if (status == MESHSYNC_E_STORE_VERSION) {
         return msy_fail(error, status,
@@ -301,7 +303,7 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
         }
     }
     if (status == MESHSYNC_OK && (needs & MSY_NEED_RELEASE_0_6) == 0) {
-        status = open_upgrade(replica->txn, error);
+        status = open_upgrade(replica, error);
     } else {
         msy_store_abort(replica->txn);
     }

@@ -326,7 +326,7 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     }
     repair->repaired += 1;
     return order < 0 ? msy_store_del(replica->txn, MSY_TABLE_STATE, key)
-                     : msy_store_put(replica->txn, MSY_TABLE_STATE, key, should_value, MSY_PUT_ANY);
+                     : msy_text_mark_put(replica->txn, key, should_value);
 }
 
 static meshsync_status repair_compare(struct msy_replica *replica, struct msy_repair *repair,

@@ -504,8 +504,7 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
     meshsync_status status = msy_leaf_write(leaf, key, &set->scratch);
     status = status == MESHSYNC_OK ? msy_preserve(&set->preserver, set->txn, key, leaf) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_store_put(set->txn, MSY_TABLE_STATE, key, msy_buf_bytes(&set->scratch),
-                               MSY_PUT_ANY);
+        status = msy_text_mark_put(set->txn, key, msy_buf_bytes(&set->scratch));
     }
     return status;
 }

@@ -393,9 +393,7 @@ static meshsync_status replay_compare_leaf(struct msy_model *at, meshsync_bytes 
     }
     if (got != MESHSYNC_OK || !same) {
         at->report->damaged_leaves += 1;
-        got = at->mode == MSY_VERIFY_REPAIR
-                  ? msy_store_put(at->txn, MSY_TABLE_STATE, key, value, MSY_PUT_ANY)
-                  : got;
+        got = at->mode == MSY_VERIFY_REPAIR ? msy_text_mark_put(at->txn, key, value) : got;
     }
     return got == MESHSYNC_OK || got == MESHSYNC_E_STORE_CORRUPT ? replay_count_leaf(at, key, value)
                                                                  : got;

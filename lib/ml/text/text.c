@@ -376,21 +376,13 @@ static meshsync_status text_join(const struct msy_sequence *sequence,
     return MESHSYNC_OK;
 }
 
-/* A listing accepts an incomplete reading, because the conflict could not be resolved otherwise. */
-static meshsync_status text_copy_out(struct msy_sequence *sequence, bool lists,
-                                     meshsync_text **text)
+static meshsync_status text_copy_out(struct msy_sequence *sequence, meshsync_text **text)
 {
     struct text_state state = {.merged.count = 0};
     struct msy_versions versions;
     meshsync_status status = msy_sequence_open(sequence);
     if (status == MESHSYNC_OK) {
         status = text_load(&state, sequence, false, sequence->basis.lsn == 0);
-    }
-    if (status == MESHSYNC_OK && state.reading.incomplete && !lists) {
-        status = msy_fail(sequence->error, MESHSYNC_E_CONFLICT,
-                          "concurrent edits of this text in \"%s\" conflict, and this node no "
-                          "longer has the words of one side: list the conflicts, and resolve it",
-                          sequence->collection);
     }
     if (status == MESHSYNC_OK) {
         status = msy_versions_find(&state.merged, sequence, &versions);
@@ -414,7 +406,7 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
         return msy_fail(error, MESHSYNC_E_INVALID, "text is NULL");
     }
     *text = NULL;
-    return text_copy_out(&sequence, false, text);
+    return text_copy_out(&sequence, text);
 }
 
 /* Leaves *text NULL unless the key holds a text with conflicts. */
@@ -427,13 +419,23 @@ static meshsync_status text_read_conflict(meshsync_snapshot *snapshot, const cha
                                     .key = key,
                                     .kind = MSY_POSITION_TEXT,
                                     .error = error};
-    const meshsync_status status = text_copy_out(&sequence, true, text);
+    const meshsync_status status = text_copy_out(&sequence, text);
     if (*text != NULL && (*text)->conflicts_count == 0) {
         meshsync_text_free(*text);
         *text = NULL;
     }
     /* Other maps and lists may share the collection, and may have longer keys. */
     return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
+/* Returns E_END if the collection has no notes, which a conflict needs. */
+static meshsync_status text_check_collection(meshsync_snapshot *snapshot, const char *collection)
+{
+    const meshsync_bytes any = meshsync_bytes_of("k");
+    meshsync_basis basis = {.size = sizeof basis};
+    const meshsync_status status =
+        meshsync_snapshot_basis(snapshot, collection, &(meshsync_path){&any, 1}, &basis, NULL);
+    return status == MESHSYNC_OK && basis.textless != 0 ? MESHSYNC_E_END : MESHSYNC_OK;
 }
 
 meshsync_status meshsync_text_next_conflict(meshsync_snapshot *snapshot, const char *collection,
@@ -447,6 +449,9 @@ meshsync_status meshsync_text_next_conflict(meshsync_snapshot *snapshot, const c
         .size = sizeof options, .from = previous != NULL ? previous->key : msy_bytes(NULL, 0)};
     meshsync_scan *scan = NULL;
     meshsync_status status = meshsync_scan_open(snapshot, collection, &options, &scan, error);
+    if (status == MESHSYNC_OK && previous == NULL) {
+        status = text_check_collection(snapshot, collection);
+    }
     for (*text = NULL; status == MESHSYNC_OK && *text == NULL;) {
         meshsync_entry entry;
         size_t count = 0;

@@ -441,7 +441,7 @@ static meshsync_status versions_recall(struct versions_search *search, struct ms
     meshsync_history_close(history);
     if (status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND) {
         token->body = meshsync_bytes_of(" [...]");
-        search->gaps = true;
+        token->gap = search->gaps = true;
         return MESHSYNC_OK;
     }
     return status;
@@ -602,7 +602,6 @@ meshsync_status msy_reading_find(struct msy_stored_text *text, const struct msy_
     for (struct msy_passage passage = {0}; msy_passage_next(text, &passage);) {
         struct versions_sides later;
         const struct versions_sides sides = versions_first_sides(text, passage, &later);
-        reading->incomplete |= sides.count == 0;
         if (sides.count > 1) {
             versions_pick(&search, passage, &sides);
             continue;
@@ -618,6 +617,5 @@ meshsync_status msy_reading_find(struct msy_stored_text *text, const struct msy_
     }
     const meshsync_status status = versions_join(&search, &(meshsync_bytes){NULL, 0});
     reading->text = *copy;
-    reading->incomplete |= search.gaps;
     return status;
 }

@@ -25,7 +25,6 @@ struct msy_versions {
 struct msy_reading {
     struct msy_stored_text text; /* Has the merged text's tokens in other states, unless that has no
                                     conflict. Borrows from it. */
-    bool incomplete;             /* True if this node cannot tell the words of the side. */
 };
 
 bool msy_passage_next(const struct msy_stored_text *text, struct msy_passage *passage);

@@ -65,6 +65,8 @@ static meshsync_status basis_read(meshsync_snapshot *snapshot, meshsync_bytes pa
     if (status == MESHSYNC_OK) {
         status = msy_version_name(&state, &basis->version, &heads);
     }
+    basis->textless = !snapshot->of_txn &&
+                      msy_text_mark_is_absent(snapshot->txn, snapshot->view.schema.collection);
     if (status != MESHSYNC_OK || !snapshot->of_txn) {
         return status;
     }

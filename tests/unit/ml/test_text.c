@@ -272,6 +272,28 @@ static void test_bad_arguments(void **state)
     expect_list((const int64_t[]){7}, 1);
 }
 
+static uint64_t is_textless(void)
+{
+    const meshsync_bytes key = KEY;
+    meshsync_basis basis = {.size = sizeof basis};
+    meshsync_snapshot *committed = NULL;
+    API_OK(meshsync_snapshot_open(space, &committed, &error));
+    API_OK(meshsync_snapshot_basis(committed, "m", &(meshsync_path){&key, 1}, &basis, &error));
+    meshsync_snapshot_close(committed);
+    return basis.textless;
+}
+
+static void test_a_collection_is_textless_until_it_holds_a_text(void **state)
+{
+    (void)state;
+    put_field("a", "an ordinary field with a long name", meshsync_value_int(1));
+    commit();
+    assert_int_equal(is_textless(), 1);
+    API_OK(meshsync_txn_text_write(txn, "m", KEY, meshsync_bytes_of("word"), NULL, &error));
+    commit();
+    assert_int_equal(is_textless(), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -282,6 +304,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_a_stored_text, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_stored_list_with_extreme_positions, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_a_collection_is_textless_until_it_holds_a_text, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_malformed_fields, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_bad_arguments, set_up, tear_down)};

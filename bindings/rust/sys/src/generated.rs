@@ -3264,9 +3264,11 @@ pub struct meshsync_basis {
     pub first: [u8; 480],
     /// The highest such path.
     pub last: [u8; 480],
+    /// 1 if the collection has certainly never held an edit of a text. It is 0 in a transaction. Since 0.6.
+    pub textless: u64,
 }
 default!(meshsync_basis, size);
-layout!(meshsync_basis 1272: size 0, since 8, space 16, lsn 24, writes 32, writes_bytes 40, version 48, first_len 304, last_len 308, first 312, last 792);
+layout!(meshsync_basis 1280: size 0, since 8, space 16, lsn 24, writes 32, writes_bytes 40, version 48, first_len 304, last_len 308, first 312, last 792, textless 1272);
 /// The secret of one field of a map. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
