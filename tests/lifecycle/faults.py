@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from events import add_newcomer, lose_store, notify
+from features.cells import Row
 from features.transactions import Series, operations
 from sequence import go_offline, search_log
 from shell import Mismatch, Shell
@@ -31,6 +32,49 @@ def lost_sibling(world: World, feature: Any) -> Proof:
     feature.write(office, key, None)
     feature.write(office, key, winner)
     return on_founder(world, "the siblings|the directory")
+
+
+def edit_apart(world: World, feature: Any, first: Row, second: Row) -> None:
+    office, laptop = world.devices[:2]
+    go_offline(laptop)
+    feature.edit(laptop, "r1", first)
+    feature.edit(office, "r1", second)
+
+
+def hidden_edit(world: World, feature: Any) -> Proof:
+    """The last writer's row wins."""
+    old = feature.view(world.founder)["r1"]
+    edit_apart(world, feature, feature.words("a"), new := feature.words("b"))
+    world.sync(world.devices)
+    feature.assign(world.founder, "r1", old | new)
+    return on_founder(world, "^the values")
+
+
+def unlisted_value(world: World, feature: Any) -> Proof:
+    edit_apart(world, feature, feature.words("a"), winner := feature.words("a"))
+    world.sync(world.devices)
+    feature.patch(world.founder, "r1", winner)
+    return on_founder(world, "the listed values of r1.a")
+
+
+def needless_conflict(world: World, feature: Any) -> Proof:
+    """An edit also writes a cell that it has not changed."""
+    office, laptop = world.devices[:2]
+    go_offline(laptop)
+    feature.patch(laptop, "r1", {"a": feature.view(laptop)["r1"]["a"]})
+    feature.edit(office, "r1", feature.words("a"))
+    feature.check_siblings, check = lambda _: None, feature.check_siblings
+    world.sync(world.devices)
+    return lambda: check(office), "the listed values of r1.a"
+
+
+def undo_of_whole_row(world: World, feature: Any) -> Proof:
+    old = feature.view(world.founder)["r1"]
+    feature.try_undo = lambda device, _: feature.assign(device, "r1", old)
+    for column in "ab":
+        feature.edit(world.founder, "r1", feature.words(column))
+    feature.revert_edit(world.founder, world.model.facts[-2])
+    return on_founder(world, "^the values")
 
 
 def removal_wins(world: World, feature: Any) -> Proof:
@@ -140,11 +184,13 @@ def wrong_version(world: World, feature: Any) -> Proof:
 
 
 FAULTS = {f"{fault.__name__.replace('_', ' ')} in {name}": (fault, name) for fault, names in (
-    (lost_sibling, "tables columns files folders"), (removal_wins, "sets"),
+    (lost_sibling, "tables files folders"), (removal_wins, "sets"),
+    (hidden_edit, "cells"), (unlisted_value, "cells"), (needless_conflict, "cells"),
+    (undo_of_whole_row, "cells"),
     (rename_copies, "files"), (lost_correction, "text"), (partial_transaction, "transactions"),
     (lost_transaction, "transactions"), (late_transaction, "transactions"),
     (lost_unsent_file, "folders"), (needless_hold, "folders"),
-    (readable_history, "tables columns files"), (readable_reference, "files"),
+    (readable_history, "tables cells files"), (readable_reference, "files"),
     (wrong_version, "versions"), (value_in_encrypted_log, "tables")) for name in names.split()}
 
 

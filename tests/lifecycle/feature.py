@@ -92,8 +92,8 @@ class Feature:
     def record(self, device: Device, key: str, value: Any, version: str = "") -> Fact:
         return self.world.record(device, self.name, key, value, version)
 
-    def view(self, device: Device) -> dict[str, Any]:
-        return self.model.view(self.name, device.knows)
+    def view(self, device: Device, at: set[Fact] | None = None) -> dict[str, Any]:
+        return self.model.view(self.name, device.knows, at)
 
     def is_current(self, device: Device, key: str | None = None) -> bool:
         return self.world.is_current(device, self.name, key)

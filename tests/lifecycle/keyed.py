@@ -22,7 +22,7 @@ class Keyed(Feature):
         """Writes or deletes a key. Returns the version of the commit, or "" if it is unknown."""
         raise NotImplementedError
 
-    def read(self, device: Device, at: str = "") -> dict[str, str]:
+    def read(self, device: Device, at: str = "") -> dict[str, Any]:
         """Reads the winners of all keys, now or at a tag."""
         raise NotImplementedError
 
@@ -47,9 +47,12 @@ class Keyed(Feature):
     def can_act(self, device: Device) -> bool:
         return device.writes and bool(self.certain_keys(device))
 
-    def put(self, device: Device, key: str, word: str | None) -> None:
+    def let_time_pass(self, device: Device, key: str) -> None:
         if not self.is_current(device, key):
-            time.sleep(0.002)  # Timestamps count milliseconds, and this write must be the latest.
+            time.sleep(0.002)  # Timestamps count milliseconds, and the next write must be latest.
+
+    def put(self, device: Device, key: str, word: str | None) -> None:
+        self.let_time_pass(device, key)
         self.record(device, key, word, self.write(device, key, word))
 
     def act(self, device: Device) -> None:
@@ -103,8 +106,7 @@ class Registers(Keyed):
         raise NotImplementedError
 
     def read_conflicts(self, device: Device) -> dict[str, list[str]]:
-        return {".".join([row["key"], *row.get("field", ())]):
-                sorted(self.word_in(sibling["value"]) for sibling in row["siblings"])
+        return {row["key"]: sorted(self.word_in(sibling["value"]) for sibling in row["siblings"])
                 for row in device.http("conflicts").rows if row["collection"] == self.name}
 
     def check(self, device: Device) -> None:
@@ -128,14 +130,13 @@ class Registers(Keyed):
                   if fact.value and fact.erased_by & device.knows]
         for fact in erased:
             self.world.cover("erased history")
-            row = fact.key.partition(".")[0]
-            reply = device.http(f"collections/{self.name}/history/{row}", check=False)
+            reply = device.http(f"collections/{self.name}/history/{fact.key}", check=False)
             if reply.code == 404:  # Compaction has discarded the history.
                 continue
             found = [self.word_in(op["value"]) for change in reply.rows
                      if not change.get("excluded") for op in change["ops"] if "value" in op]
             if fact.value in found:
-                raise Mismatch(f"the history of {row} shows the erased {fact.value}")
+                raise Mismatch(f"the history of {fact.key} shows the erased {fact.value}")
             if fact.version and fact.value == self.read_past(device, fact.version).get(fact.key):
                 raise Mismatch(f"version {fact.version} shows the erased {fact.value}")
 
@@ -167,7 +168,7 @@ class Registers(Keyed):
             self.erase_keys(device, self.related(self.random.choice(keys)))
 
     def erase_keys(self, device: Device, keys: list[str]) -> None:
-        rows = " ".join(sorted({key.partition(".")[0] for key in keys}))
+        rows = " ".join(sorted(keys))
         if not device.process:
             self.world.try_killed(device, f"erase lab {self.name} {rows}")
         self.erase_key(device, self.name, rows)

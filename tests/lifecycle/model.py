@@ -18,6 +18,7 @@ class Fact:
     version: str = ""  # The commit, if the test may undo it.
     synced: bool = False  # Its author has been through a sync since.
     erased_by: set["Fact"] = dataclasses.field(default_factory=set)
+    holds: set[str] = dataclasses.field(default_factory=set)  # All words of an edited row.
 
 
 class Model:
@@ -37,8 +38,10 @@ class Model:
     def destroyed(self) -> list[str]:
         """The erased values. A copy that had not reached the erasing node survives an erasure."""
         copies = [fact.value for fact in self.excluded]
-        return sorted({fact.value for fact in self.facts
-                       if fact.erased_by and fact.value and fact.value not in copies})
+        copies += [word for fact in self.facts + self.excluded for word in fact.holds
+                   if not fact.erased_by or fact in self.excluded]
+        return sorted({word for fact in self.facts if fact.erased_by and fact.value
+                       for word in fact.holds or [fact.value] if word not in copies})
 
     def about(self, topic: str, key: str | None = None) -> list[Fact]:
         return [fact for fact in self.facts if fact.topic == topic and key in (None, fact.key)]

@@ -8,7 +8,8 @@ from feature import select
 from links import CONDITIONS, GOOD
 
 # The hard cases, which must occur on every route.
-CASES = [*(f"siblings in {name}" for name in ("tables", "columns", "files", "folders")),
+CASES = [*(f"siblings in {name}" for name in ("tables", "cells", "files", "folders")),
+         "merged cells", "equal cells", "undone cell",
          "rename in files", "rename in folders", "lost changes", "erased history", "old reference"]
 LINKS = [condition.name for condition in CONDITIONS if condition is not GOOD]
 

@@ -36,13 +36,13 @@ class Tags(Feature):
         expect("the tags", names, set(self.view(device)))
         for name, tag in self.view(device).items():
             for feature in self.world.features:
-                if isinstance(feature, Keyed) and feature.name in ("tables", "columns", "files"):
+                if isinstance(feature, Keyed) and feature.name in ("tables", "cells", "files"):
                     self.compare(device, feature, name, tag)
 
     def compare(self, device: Device, feature: Keyed, name: str, tag: Tag) -> None:
         # A node may still be fetching the tag. Its first answer must be right.
         found = self.world.eventually(lambda: feature.read(device, name))
-        expected = self.model.view(feature.name, device.knows, tag.facts)
+        expected = feature.view(device, tag.facts)
         for key in sorted({*found, *expected}):
             if (feature.name, key) not in tag.uncertain:
                 expect(f"{key} of {feature.name} at {name}", found.get(key), expected.get(key))
