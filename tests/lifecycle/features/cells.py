@@ -107,7 +107,8 @@ class Cells(Registers):
         first, second = self.random.sample(COLUMNS, 2)
         cells = self.words([first])
         if self.world.chance(0.6):  # Another cell is changed, cleared or confirmed.
-            cells[second] = self.random.choice((self.world.word(), None, row and row[second]))
+            same = row[second] if row else None
+            cells[second] = self.random.choice((self.world.word(), None, same))
         self.edit(device, key, cells, self.any_way())
 
     def contend(self) -> None:
