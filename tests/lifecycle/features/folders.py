@@ -64,6 +64,16 @@ class Folders(FileRegisters):
             fact.synced if fact in device.knows else fact not in self.exclusive
             for fact in self.model.about(self.name, key))
 
+    def can_erase(self, device: Device, key: str) -> bool:
+        """A concurrent edit is held. Who has it depends on when its node has committed it."""
+        return super().can_erase(device, key) and all(
+            fact in device.knows for one in self.related(key)
+            for fact in self.model.about(self.name, one) if fact.value)
+
+    def record_erasure(self, device: Device, key: str) -> None:
+        super().record_erasure(device, key)
+        self.exclusive.add(self.model.facts[-1])
+
     def path_of(self, device: Device, fact: Fact) -> str:
         """The node decides when it commits a file, and hence which sibling wins."""
         names = [name for name, word in self.read(device).items()
