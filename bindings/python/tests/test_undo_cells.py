@@ -231,6 +231,19 @@ def test_an_erasure_removes_what_an_undo_restores(table, sites, exchange, tmp_pa
         assert space.undo(bad).restored == 0 and "k" not in space.table("t")
 
 
+def test_an_edit_that_outlived_an_erasure_is_undone(table, sites, exchange, tmp_path):
+    there = other(table, sites, exchange)
+    patch(there, price=4)
+    bad = patch(there, note=300)
+    sites[0].erase("t", "k", allow_pending=True)
+    sites[0].create_bundle(tmp_path / "erased", encrypt=False)
+    sites[1].node.apply_bundle(tmp_path / "erased", trust=True)
+    later = patch(there, stock=5)
+    patch(there, price=6)
+    assert sites[1].undo(later).changed == sites[1].undo(bad).changed == 1
+    assert there["k"] == FIRST | {"price": 6}
+
+
 def listed(space):
     return [{name: sorted(values) for name, values in one.cells.items()}
             for one in space.conflicts()]

@@ -92,8 +92,8 @@ meshsync_status msy_undo_header(struct msy_undo_path *at, uint64_t lsn);
 /* Gets the key by which a value is sorted among its siblings. */
 meshsync_status msy_undo_order(struct msy_undo_path *at, struct msy_undo_dot dot,
                                struct msy_sibling_order *order);
-/* Sets *follows if the change at `earlier` happened before the change at `later`. Only `earlier`
- * may precede undo->from, which is slow. */
+/* Sets *follows if the change at `earlier` happened before the change at `later`. It is slow if
+ * `earlier` precedes undo->from. */
 meshsync_status msy_undo_follows(struct msy_undo_path *at, uint64_t later, uint64_t earlier,
                                  bool *follows);
 /* Sets *wrote to true if the change at an LSN was written by an undo. */

@@ -17,6 +17,7 @@ struct history_item {
     struct history_link *links;
     uint32_t links_count;
     bool omitted;
+    bool erases;
 };
 
 struct history {
@@ -65,7 +66,8 @@ static meshsync_status history_visit(void *user, struct msy_undo_op *op, bool *s
                               .payload = {copy, payload.len},
                               .links = links,
                               .links_count = count,
-                              .omitted = op->omitted};
+                              .omitted = op->omitted,
+                              .erases = op->decoded.kind == MSY_OP_CLEAR};
     return MESHSYNC_OK;
 }
 
@@ -220,14 +222,34 @@ static meshsync_status history_prune(struct history *history, struct msy_undo_ve
     return MESHSYNC_OK;
 }
 
+/* A value that came before an erasure outlives it if the eraser lacked it, unless it is an undo's
+ * copy of an erased one. */
+static meshsync_status history_is_erased(struct history *history, uint64_t lsn, bool *erased)
+{
+    *erased = lsn == history->erasure;
+    if (lsn >= history->erasure) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_undo_wrote(history->at, lsn, erased);
+    for (uint32_t i = 0; i < history->count && status == MESHSYNC_OK && !*erased; i++) {
+        const struct history_item *item = &history->items[i];
+        *erased = item->erases && item->dot.lsn == lsn;
+        if (item->erases && item->dot.lsn > lsn) {
+            status = msy_undo_follows(history->at, item->dot.lsn, lsn, erased);
+        }
+    }
+    return status;
+}
+
 /* Sets *replaces unless the write refers to a value that it could not have copied: one that was
  * erased, or whose delete its author had seen. An undo does copy deleted values. */
 static meshsync_status history_replaces(struct history *history, const struct history_item *item,
                                         struct msy_undo_dot dot, bool *replaces)
 {
     struct msy_undo_path *at = history->at;
-    meshsync_status status = MESHSYNC_OK;
-    *replaces = dot.lsn > history->erasure;
+    bool erased = false;
+    meshsync_status status = history_is_erased(history, dot.lsn, &erased);
+    *replaces = !erased;
     for (const struct history_item *other = item; *replaces && item->dot.lsn >= at->undo->from &&
                                                   status == MESHSYNC_OK && other > history->items &&
                                                   (--other)->dot.lsn > dot.lsn;) {
