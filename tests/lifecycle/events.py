@@ -263,7 +263,8 @@ def revocation(world: World) -> None:
     world.begin("revocation", admin)
     reply = admin.cli(f"access revoke lab {device.id}", check=False)
     if reply.code != 0:
-        is_alone = not any(other.process for other in world.devices if other is not admin)
+        peers = [world.route.hub] if world.route.hub else world.devices
+        is_alone = not any(other.process for other in peers if other is not admin)
         if lacking or not is_alone or "no peer answered" not in reply.text:
             raise Mismatch(f"the revocation failed: {reply.text}")
         admin.cli(f"access revoke lab {device.id} --offline")
