@@ -25,7 +25,7 @@ from ._branch import BranchMixin
 from ._bundles import BundlesMixin
 from ._cluster import ClusterMixin
 from ._compaction import CompactionMixin
-from ._conflicts import Contested, Written, is_dropped
+from ._conflicts import Contested, Written, is_dropped, read_siblings
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._create_table import CreateTableMixin
@@ -737,9 +737,7 @@ class Snapshot(SnapshotRulesMixin, SnapshotProfileMixin):
             if isinstance(stored, tuple) and is_dropped(tables(name), stored[1]):
                 continue
             key = tables(name)._unpack(stored)
-            _, (seen, siblings) = tables(name)._entry(key, False, True)
-            if len(siblings) == 1:  # The cells merge, but the result breaks the rules.
-                _, (seen, siblings) = tables(name)._entry(key, False)
+            seen, siblings = read_siblings(tables(name), key)
             yield Contested(self.space, name, key,
                             [Written(value, device, from_us((hlc >> 16) * 1000))
                              for value, device, hlc in siblings], seen)

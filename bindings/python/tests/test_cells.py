@@ -93,8 +93,38 @@ def test_a_write_with_an_old_context_hides_nothing(sites, tables, exchange):
     conflict, = sites[0].conflicts()
     tables[0].patch("k", {"b": 7})
     tables[0].patch("k", {"c": "x"})
+    conflict.resolve({**FIRST, "a": 3, "b": 5})
+    assert listed(sites[0])["k"]["b"] == [5, 7]
+
+
+@pytest.mark.parametrize(("later", "conflicts"), [
+    ([{"b": 7}, {"c": "x"}], set()),
+    ([{"b": 7}, {"a": 9}], {"a"}),
+    ([{"b": 7}, {"b": 8}], {"a", "b"}),
+])
+def test_resolving_keeps_later_edits_of_other_cells(sites, tables, exchange, later, conflicts):
+    tables[0].patch("k", {"a": 1})
+    tables[1].patch("k", {"a": 2})
+    exchange(*sites)
+    conflict, = sites[0].conflicts()
+    for table, cells in zip(tables[1:], later):
+        table.patch("k", cells)
+    exchange(*sites)
+    shown = tables[0]["k"]
     conflict.resolve({**FIRST, "a": 3})
-    assert listed(sites[0])["k"]["b"] == [0, 7]
+    exchange(*sites)
+    assert tables[1]["k"] == {**shown, "a": 3}
+    assert set(listed(sites[1]).get("k", ())) == conflicts
+
+
+def test_resolving_restores_a_row_that_was_deleted_since(sites, tables, exchange):
+    tables[0].patch("k", {"a": 1})
+    tables[1].patch("k", {"a": 2})
+    exchange(*sites)
+    conflict, = sites[0].conflicts()
+    del tables[0]["k"]
+    conflict.resolve({**FIRST, "a": 3})
+    assert tables[0]["k"] == {**FIRST, "a": 3}
 
 
 @pytest.mark.parametrize("options", [{}, {"by_column": True}])
