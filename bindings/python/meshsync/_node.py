@@ -337,7 +337,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         if self._must_write(name, self._collection(name), kind):
             self._create(name, kind, *self._view_of(None), True)
 
-    def _merged_value(self, snapshot: _core.Snapshot | None, name: str, key: Any,
+    def _merged_value(self, snapshot: Any, name: str, key: Any,
                       default: Any = None) -> Any:
         """Read a key with its table's merge function, for a diff or a watch."""
         merge = self._merge_of(name, self._collection(name))
