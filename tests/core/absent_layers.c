@@ -10,6 +10,7 @@
 #include "node/sharer_hooks.h"
 #include "node/storage_hooks.h"
 #include "node/table_hooks.h"
+#include "state/merge_rules.h"
 
 static enum msy_health healthy(meshsync_node *node)
 {
@@ -88,6 +89,13 @@ static void connected(meshsync_node *node)
     (void)node;
 }
 
+static meshsync_status merge_rows(struct msy_view *view, meshsync_value *value, uint64_t *expiry_ms,
+                                  uint32_t *count)
+{
+    (void)view, (void)value, (void)expiry_ms, (void)count;
+    return MESHSYNC_E_TYPE;
+}
+
 const struct msy_service msy_files_service, msy_courier_service, msy_storage_service,
     msy_relay_service, msy_sharer_service;
 
@@ -105,4 +113,5 @@ const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks;
+const struct msy_row_hooks msy_row_hooks = {.merge = merge_rows};
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};

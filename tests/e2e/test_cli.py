@@ -318,8 +318,10 @@ def lists_and_texts(case, space):
     case.checks.equal(case.node.run(*text).raw, "\u20ac b\r\nc\r\n".encode(), "a merged text")
     case.one("write", *edit, data="x b\r\n")
     found = case.node.json(*text).one()
-    case.checks.equal(found.get("conflicts"), ["\u20ac x"], "the passages of a conflict")
-    case.checks.equal("conflict" in case.node.run(*text).err, True, "the warning")
+    case.checks.equal(found.get("conflicts"), ["\u20ac"], "the passages of a conflict")
+    case.checks.equal(sorted(found.get("alternatives")), ["x b\r\nc\r\n", "\u20ac b\r\nc\r\n"],
+                      "its sides")
+    case.checks.equal(case.node.run(*text).out, "\u20ac b\r\nc\r\n", "the side that is read")
     case.one("write", *edit[:-1], found["version"], data=found["text"])
     case.checks.equal(case.one("text", *text).get("conflicts"), None, "an accepted conflict")
     with open(os.path.join(ROOT, "docs", "guides", "text.md")) as page:

@@ -13,13 +13,13 @@ from meshsync import _log
 pytestmark = pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
 
 
-@pytest.mark.parametrize("limit", [0, -2, -2**70])
-def test_a_limit_below_one_warns(space, limit):
+@pytest.mark.parametrize("limit", [-2, -2**70])
+def test_a_negative_limit_is_refused(space, limit):
     table = space.table("t")
     table.update(a=1, b=2)
     for scan in (table.keys, table.values, table.items):
-        with pytest.warns(ms.ArgumentWarning, match="no limit"):
-            assert len(scan(limit=limit)) == 2
+        with pytest.raises(ms.Invalid, match="0 or more"):
+            scan(limit=limit)
         assert len(scan()) == len(scan(limit=None)) == 2
 
 
