@@ -20,7 +20,7 @@ import meshsync as ms
 SCHEMA = {"name": str, "city": str, "note": str, "price": float, "stock": int, "sold": int}
 BATCH = 1000
 PATCHES = 200
-SCANS = 5  # For each round. A scan is short, so it is repeated.
+SCANS = 9  # For each round. A scan is short, so it is repeated.
 SAME = 1.05  # The limit for "no larger" and "no slower", which allows for noise.
 # The title, the figure, its baseline, and the limit of their ratio.
 RATIOS = [
@@ -32,6 +32,8 @@ RATIOS = [
     ("Patch, in batches", "4 batch", "3 batch", 1.3),
     ("Scan of edited rows, against unedited", "4 edited rows", "4 rows", 1.2),
     ("`to_arrow()` of edited rows, against unedited", "4 edited arrow", "4 arrow", 1.2),
+    ("Scan of edited rows", "4 edited rows", "3 edited rows", 1.2),
+    ("`to_arrow()` of edited rows", "4 edited arrow", "3 edited arrow", 1.2),
 ]
 
 
@@ -92,9 +94,9 @@ def measure(root: Path, data: pa.Table, versions: list[int]) -> dict[str, float]
             figures[f"{version} patch"] = cpu(patch, table, keys[:PATCHES], "sold")
 
     with open_node(3) as old, open_node(4) as new:  # No writes are left to flush.
-        tables = {"3": old.space("lab").table("plain"), "4": new.space("lab").table("plain"),
-                  "3 edited": old.space("lab").table("edited"),
-                  "4 edited": new.space("lab").table("edited")}
+        spaces = {3: old.space("lab"), 4: new.space("lab")}
+        tables = {f"{version}{label}": spaces[version].table(name) for version in versions
+                  for label, name in (("", "plain"), (" edited", "edited"))}
         for route, read in ("rows", scan), ("arrow", ms.Table.to_arrow):
             turns = [[cpu(read, table) for table in tables.values()] for _ in range(SCANS)]
             figures.update({f"{name} {route}": min(times)
@@ -104,8 +106,8 @@ def measure(root: Path, data: pa.Table, versions: list[int]) -> dict[str, float]
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rows", type=int, default=50000)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rows", type=int, default=20000)
+    parser.add_argument("--rounds", type=int, default=11)
     options = parser.parse_args()
     data = source(options.rows)
     rounds = []
