@@ -115,6 +115,43 @@ def test_a_running_node_finishes_what_concurrent_erasures_left(sites, pa, tmp_pa
             time.sleep(0.1)
 
 
+def hide_a_cell(sites, pa):
+    """Give row 0 two concurrent categories, then replace both siblings. Return the hidden one."""
+    names = ["first name", "other name", "left name", "right name"]
+    source = frame(pa, [0, 1], names).append_column("n", pa.array([0, 0]))
+    sites.spaces[0].create_table("t", source, key="id")
+    sites.sync()
+    for space, name in zip(sites.spaces, names[2:]):
+        space.table("t").patch(0, {"x": name})
+    sites.sync()
+    sites.spaces[0].table("t").patch(0, {"n": 1})
+    sites.sync()
+    conflict, = sites.spaces[0].conflicts()
+    hidden, = set(conflict.cells["x"]) - {sites.spaces[0].table("t")[0]["x"]}
+    return hidden
+
+
+def test_a_hidden_value_keeps_its_category(sites, pa):
+    hide_a_cell(sites, pa)
+    sites.spaces[0].erase("t", 1, allow_pending=True)
+    sites.sync()
+    for space in sites.spaces:
+        kept = set(categories(space.table("t")))
+        assert {"left name", "right name"} <= kept and "other name" not in kept
+
+
+def test_no_file_keeps_the_hidden_values_of_an_erased_row(sites, pa):
+    hidden = hide_a_cell(sites, pa)
+    sites.spaces[0].tag("before")
+    sites.sync()
+    sites.spaces[0].erase("t", 0, allow_pending=True)
+    sites.sync()
+    assert [list(space.conflicts()) for space in sites.spaces] == [[], []]
+    sites.close()
+    for path in sites.paths:
+        assert stored(path, [hidden, "left name", "right name", "other name"]) == {"other name"}
+
+
 def test_ordered_categories_keep_their_places(space, pa):
     table = space.create_table("t", frame(pa, [0, 1, 3], RISKS, ordered=True), key="id")
     space.tag("before")
