@@ -76,6 +76,30 @@ def quoting(scene, checks):
         checks.that("key" in paste(line).stdout, "the printed command lists the conflict", line)
 
 
+def stored_by_column(scene, checks):
+    a = scene.founder("--version", "3")
+    row = {"it's": 1, "b": "", "f": 0.1, "l": ["x"], "y": "AP8"}
+    do(a, "collection", "s", "t", "--by-column", "--key", "id:i8,site:str",
+       "--columns", "it's:i8,b:str,f:f4,l:list[str],y:bytes")
+    do(a, "import", "s", "t", "-", data=json.dumps({"key": [1, "x"], "value": row}) + "\n" +
+       json.dumps({"key": [2, "y"], "value": {**dict.fromkeys(row), "b": "only"}}))
+    do(a, "collection", "s", "t-2", "--columns", "other:i8")
+    do(a, "collection", "s", "plain", "--type", "map", "--fields", "a:i8")
+
+    def remedies():
+        return re.findall(r"stored by column.* run: (.*)", a.run("doctor").out)
+    checks.equal(remedies(), [], "before version 4, only such a table merges by cell")
+    do(a, "space", "upgrade", "s", "--version", "4")
+    remedy, = remedies()
+    pasted = paste(remedy)
+    checks.equal(pasted.returncode, 0, f"the printed command works: {remedy} {pasted.stderr}")
+    rows = a.run("export", "s", "t-3").out
+    checks.equal(json.loads(rows.splitlines()[0])["value"], row, "the copy has the cells")
+    checks.equal(rows, a.run("export", "s", "t").out, "the copy has all rows")
+    do(a, "collection", "s", "t", "--drop")
+    checks.equal(remedies(), [], "the copy is an ordinary table")
+
+
 def addresses(scene, checks):
     a = scene.founder()
     b = scene.join(a, "b")
@@ -212,8 +236,8 @@ def documented(checks):
 
 
 def test(checks):
-    run_scenes(checks, offline, lost_journal, quoting, addresses, admission, hidden_records,
-               bad_answers)
+    run_scenes(checks, offline, lost_journal, quoting, stored_by_column, addresses, admission,
+               hidden_records, bad_answers)
     documented(checks)
 
 

@@ -4,11 +4,14 @@
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "doctor/checks.h"
 #include "lookup.h"
 #include "ml/text.h"
+#include "reader/type_name.h"
+#include "tables/tables.h"
 
 enum {
     CONFLICTS_SCAN_MS_MAX = 2000,         /* Enough for several million keys. */
@@ -189,9 +192,103 @@ static void conflicts_name_upgrade(struct probe *probe)
     }
 }
 
+/* ---- Tables stored by column ---- */
+
+static void conflicts_write_columns(struct probe *probe, FILE *out, const char *option,
+                                    const meshsync_column *columns, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        char *type = type_name_copy(&columns[i].type);
+        if (type == NULL) {
+            report_fail(probe->report, MESHSYNC_E_NO_MEMORY, NULL);
+            return;
+        }
+        (void)fputs(i == 0 ? option : ",", out);
+        finding_quote(out, columns[i].name);
+        (void)fputc(':', out);
+        finding_quote(out, type);
+        free(type);
+    }
+}
+
+static void conflicts_write_verb(const struct probe *probe, FILE *out, const char *verb)
+{
+    (void)fputs("meshnode -d ", out);
+    finding_quote(out, probe->origin.dir);
+    (void)fprintf(out, " %s", verb);
+}
+
+static void conflicts_write_table(const struct probe *probe, FILE *out, const char *table)
+{
+    (void)fputs(probe->info.name[0] == '-' || table[0] == '-' ? " -- " : " ", out);
+    finding_quote(out, probe->info.name);
+    (void)fputc(' ', out);
+    finding_quote(out, table);
+}
+
+/* The command copies to an unused name, so that it destroys nothing even if it fails. */
+static void conflicts_note_copy(struct probe *probe, const char *name,
+                                const meshsync_table_info *info)
+{
+    meshsync_collection_info taken = {.size = sizeof taken};
+    char copy[MESHSYNC_NAME_BYTES_MAX + 1];
+    const char *stem = strlen(name) + sizeof "-4294967295" <= sizeof copy ? name : "table";
+    uint32_t number = 2;
+    do {
+        (void)snprintf(copy, sizeof copy, "%.*s-%" PRIu32,
+                       (int)(sizeof copy - sizeof "-4294967295"), stem, number++);
+    } while (meshsync_collection_find(probe->space, copy, &taken, NULL) == MESHSYNC_OK);
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+    if (out == NULL) {
+        report_fail(probe->report, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
+    (void)fprintf(out,
+                  "space '%s': table '%s' is stored by column, which is slower, and loses cells "
+                  "if a delete meets an edit; to copy its rows to an ordinary table, run: ",
+                  probe->info.name, name);
+    conflicts_write_verb(probe, out, "collection");
+    conflicts_write_columns(probe, out, " --key=", info->key, info->key_count);
+    conflicts_write_columns(probe, out, " --columns=", info->columns, info->columns_count);
+    conflicts_write_table(probe, out, copy);
+    (void)fputs(" && ", out);
+    conflicts_write_verb(probe, out, "export");
+    conflicts_write_table(probe, out, name);
+    (void)fputs(" | ", out);
+    conflicts_write_verb(probe, out, "import");
+    conflicts_write_table(probe, out, copy);
+    (void)fputs(" -", out);
+    const bool good = ferror(out) == 0;
+    report_append(probe->report, probe->report->notes,
+                  fclose(out) == 0 && good ? json_of_text(text) : NULL);
+    free(text);
+}
+
+static void conflicts_name_conversions(struct probe *probe)
+{
+    meshsync_collection_info found = {.size = sizeof found};
+    for (uint32_t i = 0; probe->info.space_version >= 4 &&
+                         meshsync_collection_at(probe->space, i, &found, NULL) == MESHSYNC_OK;
+         i++) {
+        meshsync_table_info info = {.size = sizeof info};
+        struct tables tables = {.space = probe->space};
+        const struct open_table *table =
+            found.type == MESHSYNC_MAP ? tables_find(&tables, found.name) : NULL;
+        /* A map that only has --fields is not exported as rows. */
+        if (table != NULL && table->typed && tables_info(&tables, table, &info) == MESHSYNC_OK &&
+            info.columns_count > 0) {
+            conflicts_note_copy(probe, found.name, &info);
+        }
+        tables_close(&tables);
+    }
+}
+
 void check_conflicts(struct probe *probe)
 {
     conflicts_name_upgrade(probe);
+    conflicts_name_conversions(probe);
     struct report *report = probe->report;
     const struct tally tally = conflicts_tally(probe);
     if (tally.count > 0) {
