@@ -17,7 +17,7 @@ from ._arguments import flag, warn
 from ._batches import ColumnBatches
 from ._buffers import split_kind
 from ._columns import BOTH, EXACT, PLAIN, Columns
-from ._errors import Conflict, Error, Invalid, NotFound, Unsupported, WrongState, WrongType
+from ._errors import Conflict, Error, Invalid, NotFound, Reason, Unsupported, WrongState, WrongType
 from ._history import HistoryMixin, converter, stored_prefix
 from ._lazy import LazySource
 from ._node_base import VIEWS
@@ -314,17 +314,21 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
 
         Concurrent calls on this node do not lose each other's columns. The arguments and the result
         are those of put().
+
+        Raises:
+            Conflict: 1,000 attempts lost to other commits, as in Space.transact().
         """
         if not isinstance(columns, Mapping):
             raise TypeError(f"columns must be a dict from column names to values, not {columns!r}")
-        may_merge = not self.space._in_txn()
+        may_merge, attempt = not self.space._in_txn(), 1
         while True:
             try:
                 with self.space.txn(ttl=ttl) as txn:
                     self._patch(key, dict(columns))
                 return txn.version
-            except Conflict:
-                if self.space._in_txn():
+            except Conflict:  # A patch has no condition, so the row changed after it was read.
+                if self.space._in_txn() or not (
+                        attempt := _core.Txn._retry(attempt, Reason.STALE_READ)):
                     raise
             except _HiddenEdit as hidden:
                 if not may_merge:

@@ -241,6 +241,49 @@ def test_a_watch_delivers_merged_rows(sites, tables, exchange):
         assert [next(watch).value, next(watch).value] == [{**FIRST, "a": 1, "b": 2}] * 2
 
 
+@pytest.mark.parametrize("route", ["items", "batches", "keys"])
+def test_a_scan_does_not_keep_its_merged_rows(sites, exchange, route):
+    size = 10000
+    rows = {f"{n:03}": {**FIRST, "c": str(n).ljust(size)} for n in range(200)}
+    sites[0].table("t", SCHEMA).update(rows)
+    exchange(*sites[:2])
+    for space, cells in zip(sites, ({"a": 1}, {"b": 2})):
+        with space.txn():
+            for key in rows:
+                space.table("t").patch(key, cells)
+    exchange(*sites[:2])
+    path = sites[0].node.path
+    sites[0].node.close()
+    # A reader has no background work that could take memory.
+    with ms.open(path, read_only=True) as node, node.space("lab").snapshot() as snapshot:
+        table = snapshot["t"]
+        used = [node.stats()["memory_bytes"]]
+        if route == "items":
+            assert dict(table.items()) == {key: {**row, "a": 1, "b": 2}
+                                           for key, row in rows.items()}
+        elif route == "keys":
+            assert len(table) == len(rows) and list(table) == list(rows)
+        else:
+            for batch in table.batches(10, names=["a", "b"]):
+                assert [list(batch[name]) for name in "ab"] == [[1] * 10, [2] * 10]
+                used.append(node.stats()["memory_bytes"])
+        assert max(*used, node.stats()["memory_bytes"]) - used[0] < len(rows) * size / 2
+
+
+def test_a_patch_that_always_loses_gives_up(tables, monkeypatch):
+    attempts = []
+
+    def lose(*arguments):
+        attempts.append(arguments)
+        assert len(attempts) <= 1000
+        raise ms.Conflict("the row has changed")
+
+    monkeypatch.setattr(type(tables[0]), "_patch", lose)
+    with pytest.raises(ms.Conflict):
+        tables[0].patch("k", {"a": 1})
+    assert len(attempts) == 1000
+
+
 def test_an_upgrade_merges_the_existing_conflicts(tmp_path, exchange):
     with (ms.open(tmp_path / "a", network=False) as a, ms.open(tmp_path / "b", network=False) as b):
         here = a.space("lab", version=2)

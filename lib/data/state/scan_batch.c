@@ -83,7 +83,8 @@ static meshsync_status batch_value(struct msy_scanner *walk, meshsync_bytes *byt
 {
     const struct msy_buf *scratch = &walk->view->scratch;
     uintptr_t at = (uintptr_t)bytes->data - (uintptr_t)scratch->data;
-    if (bytes->len == 0 || (walk->view->over == NULL && at >= scratch->cap)) {
+    if (bytes->len == 0 ||
+        (walk->view->over == NULL && !walk->view->merged && at >= scratch->cap)) {
         return MESHSYNC_OK;
     }
     uint8_t *copy = batch_reserve(walk, bytes->len);
@@ -107,6 +108,7 @@ meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry 
             "deep scans and conflict scans return multi-part keys; read them one by one");
     }
     batch_begin(walk);
+    walk->view->fleeting = true; /* batch_value() copies merged rows. */
     while (status == MESHSYNC_OK && *count < count_max && copied < BATCH_BYTES_MAX) {
         meshsync_entry *entry = &entries[*count];
         uint8_t *chunk =
@@ -125,6 +127,6 @@ meshsync_status msy_scanner_next_batch(struct msy_scanner *walk, meshsync_entry 
             *count += 1;
         }
     }
-    walk->view->brief = false;
+    walk->view->brief = walk->view->fleeting = false;
     return status == MESHSYNC_E_END && *count > 0 ? MESHSYNC_OK : status;
 }

@@ -323,10 +323,12 @@ static meshsync_status snapshot_count(meshsync_snapshot *snapshot, const char *c
     status = msy_scanner_open(&walk, &snapshot->view, name, NULL, msy_check_inner(&inner));
     if (status == MESHSYNC_OK) {
         const uint32_t mark = msy_store_mark(snapshot->txn);
+        snapshot->view.fleeting = true;
         for (; status == MESHSYNC_OK; *keys += status == MESHSYNC_OK ? 1 : 0) {
             msy_store_release(snapshot->txn, mark);
             status = msy_scanner_next(&walk, &entry, &inner);
         }
+        snapshot->view.fleeting = false;
         msy_scanner_close(&walk);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK

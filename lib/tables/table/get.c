@@ -199,12 +199,28 @@ static meshsync_status get_check_key_order(const meshsync_table *table, bool loo
                         error);
 }
 
+/* A scan's merged row lasts only until the snapshot's next read, but the caller may use its cells
+ * until the next call on the table. */
+static meshsync_status get_copy_merged(meshsync_table *table, meshsync_bytes *bytes,
+                                       meshsync_error *error)
+{
+    const char *copy = msy_arena_text(&table->reader.arena, *bytes);
+    if (copy == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    *bytes = msy_bytes(copy, bytes->len);
+    return MESHSYNC_OK;
+}
+
 static meshsync_status get_entry(meshsync_table *table, struct msy_table_view at,
                                  meshsync_entry *entry, bool lookup, meshsync_table_row *row,
                                  meshsync_error *error)
 {
     meshsync_status status = msy_table_check_type(table, at.view->schema.type, error);
     status = status == MESHSYNC_OK ? msy_row_begin(&table->reader, row->key, error) : status;
+    if (status == MESHSYNC_OK && !lookup && at.view->merged && entry->kind == 0) {
+        status = get_copy_merged(table, &entry->value.bytes, error);
+    }
     status = status == MESHSYNC_OK ? msy_row_from_entry(&table->reader, at, entry, error) : status;
     status = status == MESHSYNC_OK ? get_check_key_order(table, lookup, error) : status;
     table->conflicts_read += status == MESHSYNC_OK && table->reader.hides;
@@ -245,7 +261,9 @@ meshsync_status msy_table_step(meshsync_table *table, meshsync_scan *scan,
     step->entered = status == MESHSYNC_OK && table->catalog.type != MESHSYNC_REGISTER &&
                     msy_scanner_enter(&scan->walk, &step->entry);
     if (status == MESHSYNC_OK && !step->entered) {
+        scan->snapshot->view.fleeting = true; /* Otherwise, the snapshot keeps each merged row. */
         status = msy_scanner_next(&scan->walk, &step->entry, error);
+        scan->snapshot->view.fleeting = false;
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? msy_fail(error, status, "there are no more rows")
@@ -298,7 +316,7 @@ static meshsync_status get_next_selected(meshsync_table *table, meshsync_scan *s
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (view->schema.type == MESHSYNC_REGISTER && step.entry.siblings_count == 1 &&
+    if (view->schema.type == MESHSYNC_REGISTER && step.entry.siblings_count == 1 && !view->merged &&
         msy_selection_read(&table->selection, &table->reader, &step.entry.value)) {
         row->cells = table->selection.cells;
         row->cells_count = table->selection.count;

@@ -154,7 +154,7 @@ static meshsync_status survey_scan(const meshsync_table *table, struct msy_view 
     const bool unfiltered = view->unfiltered;
     const uint64_t now_ms = view->now_ms;
     const uint32_t mark = msy_store_mark(view->txn);
-    view->unfiltered = view->brief = true;
+    view->unfiltered = view->brief = view->fleeting = true;
     view->now_ms = 0;
     while (status == MESHSYNC_OK &&
            (status = msy_scanner_next(&walk, &entry, error)) == MESHSYNC_OK) {
@@ -166,6 +166,7 @@ static meshsync_status survey_scan(const meshsync_table *table, struct msy_view 
         }
     }
     view->unfiltered = unfiltered;
+    view->fleeting = false;
     view->brief = false;
     view->now_ms = now_ms;
     msy_scanner_close(&walk);
