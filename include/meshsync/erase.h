@@ -170,9 +170,10 @@ meshsync_erasable_next(meshsync_space *space, meshsync_erasable *collection, mes
 typedef int32_t (*meshsync_survivor_fn)(void *user, const char *collection, meshsync_bytes key);
 
 /**
- * List the edits, copies and renames of erased files that the erasing node had not received. A
- * path may be listed more than once. First call meshsync_erase() without an erasure, to finish
- * earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
+ * List the edits of erased rows, and the edits, copies and renames of erased files, that the
+ * erasing node had not received. A path may be listed more than once. First call meshsync_erase()
+ * without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each
+ * node can recognize.
  *
  * @threads Any, but not in a callback. Reads the history of every erased key.
  * @since 0.4

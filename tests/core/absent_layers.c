@@ -96,6 +96,12 @@ static meshsync_status merge_rows(struct msy_view *view, meshsync_value *value, 
     return MESHSYNC_E_TYPE;
 }
 
+static bool is_row(const meshsync_value *value)
+{
+    (void)value;
+    return false;
+}
+
 const struct msy_service msy_files_service, msy_courier_service, msy_storage_service,
     msy_relay_service, msy_sharer_service;
 
@@ -113,5 +119,5 @@ const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks;
-const struct msy_row_hooks msy_row_hooks = {.merge = merge_rows};
+const struct msy_row_hooks msy_row_hooks = {.merge = merge_rows, .is_row = is_row};
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};

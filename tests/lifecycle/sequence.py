@@ -105,17 +105,18 @@ def finish_erasures(world: World) -> None:
         if SPARED in reply.text:
             release_spared_files(world, device)
         elif reply.body and reply["held_by"] == "copy":
-            dismiss_concurrent_files(world, device, [copy["command"] for copy in reply["copies"]])
+            dismiss_concurrent_edits(world, device, [copy["command"] for copy in reply["copies"]])
         raise Mismatch(f"the erasures on {device} are unfinished: {reply.text}")
 
 
-def dismiss_concurrent_files(world: World, device: Device, commands: list[str]) -> None:
-    """A file that was written to a key during its erasure is listed. Any other copy stays so."""
-    facts = world.model.about("files")
-    keys = {fact.key for old in facts for erasure in old.erased_by for fact in facts
-            if fact.value and fact.key == erasure.key
-            and fact not in erasure.replaces and erasure not in fact.replaces}
-    if all(command.partition(" erase lab files ")[2] in keys for command in commands):
+def dismiss_concurrent_edits(world: World, device: Device, commands: list[str]) -> None:
+    """A file or row that was edited during its erasure is listed. Any other copy stays so."""
+    places = {f"{name} {fact.key}" for name in ("files", "tables", "cells")
+              for facts in [world.model.about(name)]
+              for old in facts for erasure in old.erased_by for fact in facts
+              if fact.value and fact.key == erasure.key
+              and fact not in erasure.replaces and erasure not in fact.replaces}
+    if all(command.partition(" erase lab ")[2] in places for command in commands):
         device.cli("erase lab --dismiss", check=False)
 
 

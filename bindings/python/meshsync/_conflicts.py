@@ -6,13 +6,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from . import _core
 from ._escape import escaped
 from ._history import converter
 from ._space_base import SpaceBase
-from ._table import _REPLACING_SEEN, _UPDATE, Key
+from ._table import _REPLACING_SEEN, _UPDATE, Key, keeping_expiry
+from ._txn import TxnMixin
 
 
 class Written(NamedTuple):
@@ -77,7 +78,7 @@ class Contested:
         return {name: list(values.values()) for name, values in found.items() if len(values) > 1}
 
     def resolve(self, value: Any) -> None:
-        """Replace the listed values with `value`.
+        """Replace the listed values with `value`, which keeps the key's expiry time.
 
         A value that arrived after this object was created is kept, and conflicts with `value`.
         In a row, later edits of the cells that `value` leaves as they were listed are merged.
@@ -87,7 +88,10 @@ class Contested:
             table._put(self.key[0], {self.key[1]: value}, _REPLACING_SEEN, self._seen, _UPDATE)
         else:
             value, seen = self._with_later_edits(value)
-            table._put(self.key, value, _REPLACING_SEEN, seen)
+            with closing(_core.Snapshot(self._space)) as snapshot:
+                due_ms = snapshot._due(self.table, table._pack(self.key, True))
+            with cast(TxnMixin, self._space).txn(), keeping_expiry(self._space, due_ms or None):
+                table._put(self.key, value, _REPLACING_SEEN, seen)
 
     def _with_later_edits(self, value: Any) -> tuple[Any, bytes]:
         """Return the value to write and its context.

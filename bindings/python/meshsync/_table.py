@@ -23,7 +23,7 @@ from ._lazy import LazySource
 from ._node_base import VIEWS
 from ._policy import Span, ttl_ms
 from ._schema import Schema
-from ._space_base import SnapshotBase
+from ._space_base import SnapshotBase, SpaceBase
 from ._table_changes import ChangesMixin
 from ._table_load import LoadMixin
 from ._txn import TxnMixin
@@ -129,6 +129,21 @@ def _due(table: _core.Table, key: Key) -> datetime | None:
     if due_ms is None:
         raise NotFound(repr(key))
     return from_us(min(due_ms, _LAST_MS) * 1000) if due_ms else None
+
+
+@contextmanager
+def keeping_expiry(space: SpaceBase, due_ms: int | None) -> Iterator[None]:
+    """Give writes this expiry time, where 0 is never, unless the open transaction has a TTL."""
+    txn = cast(_core.Txn, space._txn())
+    given_ms = txn._ttl(0)
+    try:
+        if given_ms or due_ms is None:
+            txn._ttl(given_ms)
+        else:
+            txn._ttl(0 if due_ms else ttl_ms(math.inf), due_ms)
+        yield
+    finally:
+        txn._ttl(given_ms)
 
 
 class _HiddenEdit(Exception):
@@ -350,16 +365,8 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         row = {**(row or {}), **columns}
         if len(siblings) > 1 and self._reads_last_writer():
             _check_hidden_edits(key, row, [other[0] for other in siblings], columns)
-        txn = cast(_core.Txn, self.space._txn())
-        given_ms = txn._ttl(0)
-        try:
-            if given_ms or due_ms is None:
-                txn._ttl(given_ms)
-            else:
-                txn._ttl(0 if due_ms else ttl_ms(math.inf), due_ms)
+        with keeping_expiry(self.space, due_ms):
             self._put(key, row, _IF_SEEN, seen, _UPDATE)
-        finally:
-            txn._ttl(given_ms)
 
     def _reads_last_writer(self) -> bool:
         """Tell whether nothing but their order decides between concurrent values."""

@@ -315,3 +315,39 @@ def test_kept_stamps_are_read(tmp_path, name):
                 "merged": (1, "x", None, None), "hidden": (2, "y", None, None),
                 "wider": (0, "", 3, 4)}
         assert listed(space) == {"hidden": {"a": [1, 2]}}
+
+
+def test_equal_inserts_are_no_conflict(sites, tables, exchange):
+    for table, last in zip(tables, (0, 0, 1)):
+        table.load([{"key": "same", **FIRST}, {"key": "differs", **FIRST, "a": last}])
+    exchange(*sites)
+    assert [listed(space) for space in sites] == [{"differs": {"a": [0, 1]}}] * 3
+
+
+def test_resolving_keeps_the_expiry_time(sites, tables, exchange):
+    tables[0].put("k", FIRST, ttl=YEAR)
+    due = tables[0].due("k")
+    exchange(*sites)
+    for value, table in enumerate(tables[:2], 1):
+        table.patch("k", {"a": value})
+    exchange(*sites)
+    (conflict,) = sites[2].conflicts()
+    conflict.resolve(conflict.values[0])
+    assert (listed(sites[2]), tables[2].due("k")) == ({}, due)
+
+
+def test_an_edit_with_erased_cells_is_a_copy(sites, tables, exchange, tmp_path, caplog):
+    tables[0].update({"k": {**FIRST, "c": "private"}, "new": FIRST})
+    exchange(*sites)
+    tables[1].patch("k", {"a": 1})
+    del tables[1]["new"]
+    tables[1]["new"] = FIRST  # An insert copies nothing.
+    sites[0].erase("t", "k", "new")
+    sites[1].create_bundle(tmp_path / "late", encrypt=False)
+    sites[0].node.apply_bundle(tmp_path / "late")
+    with pytest.raises(ms.ErasurePending):
+        sites[0].erase()
+    assert "erase lab t k" in caplog.text and "erase lab t new" not in caplog.text
+    sites[0].erase("t", "k")
+    sites[0].erase()
+    assert "k" not in tables[0]

@@ -305,6 +305,27 @@ meshsync_status msy_merge_find_stamps(const struct msy_view *view, uint32_t *fou
     return status;
 }
 
+meshsync_status msy_merge_rows_are_equal(const struct msy_view *view, bool *equal)
+{
+    meshsync_bytes first = {NULL, 0};
+    meshsync_value value;
+    meshsync_status status = MESHSYNC_OK;
+    *equal = view->merge.rows != NULL;
+    for (uint32_t i = 0; i < view->leaf.entries_count && *equal; i++) {
+        meshsync_bytes payload = {NULL, 0};
+        *equal = view->leaf.entries[i].kind == MSY_OP_VALUE &&
+                 (status = msy_control_payload(view->txn, &view->leaf.entries[i], &payload)) ==
+                     MESHSYNC_OK &&
+                 (i == 0 || msy_bytes_equal(payload, first));
+        first = payload;
+    }
+    if (*equal) {
+        (void)msy_value_decode_timed(first, &value);
+        *equal = !msy_value_hides_cells(first, &value) && view->merge.rows->is_row(&value);
+    }
+    return *equal ? msy_space_has_stamps(view->txn, view->space, equal) : status;
+}
+
 meshsync_status msy_merge_cell_sibling(struct msy_view *view, uint32_t index,
                                        meshsync_sibling *sibling)
 {

@@ -467,7 +467,9 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     }
     uint32_t stamps = 0;
     status = status == MESHSYNC_OK && values == 1 ? msy_merge_find_stamps(view, &stamps) : status;
-    if (status != MESHSYNC_OK || (values < 2 && (stamps & MSY_LEAF_HIDES_CELLS) == 0) ||
+    bool equal = false;
+    status = status == MESHSYNC_OK && values > 1 ? msy_merge_rows_are_equal(view, &equal) : status;
+    if (status != MESHSYNC_OK || equal || (values < 2 && (stamps & MSY_LEAF_HIDES_CELLS) == 0) ||
         msy_is_text_note_path(
             msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES)) ||
         walk->collection_name[0] == '\0' ||

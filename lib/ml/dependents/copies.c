@@ -152,7 +152,8 @@ static const char *copies_explain(const struct copies *search, const struct copi
     const char *kind = NULL, *text = "";
     if (erased == NULL) {
         (void)snprintf(reason, MSY_REASON_BYTES,
-                       "\"%s\" seems to have a copy or rename of an erased file", one->info.name);
+                       "\"%s\" seems to have an edit, copy or rename of erased data",
+                       one->info.name);
         return "copy";
     }
     const enum msy_relation relation =

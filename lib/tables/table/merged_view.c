@@ -4,6 +4,7 @@
 #include "base/path_encoding.h"
 #include "state/merge_rules.h"
 #include "table/merged_row.h"
+#include "table/row_encoding.h"
 
 struct msy_row_merger {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
@@ -172,4 +173,12 @@ static meshsync_status merger_sibling(struct msy_view *view, uint32_t index,
     return status == MESHSYNC_OK ? merger_keep(merger, &sibling->value.bytes) : status;
 }
 
-const struct msy_row_hooks msy_row_hooks = {merger_merge, merger_sibling, merger_free};
+static bool merger_is_row(const meshsync_value *value)
+{
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    meshsync_bytes body;
+    return msy_row_open(value, id, &body);
+}
+
+const struct msy_row_hooks msy_row_hooks = {merger_merge, merger_sibling, merger_is_row,
+                                            merger_free};
