@@ -96,6 +96,12 @@ static meshsync_status merge_rows(struct msy_view *view, meshsync_value *value, 
     return MESHSYNC_E_TYPE;
 }
 
+static meshsync_status extreme(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)
+{
+    (void)view, (void)entry, (void)error;
+    return MESHSYNC_OK;
+}
+
 static bool is_row(const meshsync_value *value)
 {
     (void)value;
@@ -118,6 +124,6 @@ const struct msy_courier_hooks msy_courier_hooks = {
 const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
-const struct msy_table_hooks msy_table_hooks;
+const struct msy_table_hooks msy_table_hooks = {.extreme = extreme};
 const struct msy_row_hooks msy_row_hooks = {.merge = merge_rows, .is_row = is_row};
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};
