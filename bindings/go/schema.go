@@ -17,7 +17,7 @@ import (
 
 // TableOptions are the settings of [EnsureTable].
 type TableOptions struct {
-	ByColumn bool // In a new table, concurrent writes to different columns do not conflict.
+	ByColumn bool // Before space version 4, only such a table merges rows by cell.
 	// Widen lets fields give their columns wider types, such as int64 for int32 or float64 for int.
 	// The call then reads all rows, and changes nothing unless every value fits exactly.
 	Widen bool

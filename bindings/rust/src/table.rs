@@ -73,7 +73,7 @@ impl<'a, K, R> TableDefinition<'a, K, R> {
         self
     }
 
-    /// Stores a new table by column, so that writes to different columns never conflict.
+    /// Stores a new table by column in a space before version 4, whose rows do not merge by cell.
     pub const fn by_column(self) -> Self {
         Self(Schema { by_column: true, ..self.0 }, PhantomData)
     }
