@@ -189,7 +189,7 @@ func TestRemediesExist(t *testing.T) {
 	check(store(space, "t", "c", &row[string]{"x"}))
 	equal(t, must(reading[string, object](space, "t").Count()), 1)
 
-	check(space.EnsureCollection("cells", Map)) // How older spaces store a table by column.
+	check(space.EnsureCollection("cells", Maps)) // How older spaces store a table by column.
 	check(EnsureTable[string, *Model](space, "cells", &TableOptions{ByColumn: true}))
 	tx := must(space.Begin(ctx, true))
 	defer tx.Rollback()

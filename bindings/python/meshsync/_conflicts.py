@@ -99,7 +99,7 @@ class Contested:
         A row with an old context sets every cell, and would thus hide the edits made since.
         """
         listed = self.values
-        if not all(isinstance(row, Mapping) for row in (value, *listed)):
+        if not listed or not all(isinstance(row, Mapping) for row in (value, *listed)):
             return value, self._seen
         with closing(_core.Snapshot(self._space)) as snapshot:
             table = converter(self._space, self.table, snapshot)

@@ -392,6 +392,7 @@ CALLS = {
     "Table.gather": lambda w: dict(keys=["k"], out=rows(1), names=["n", "s"]),
     "Counters.add": lambda w: dict(key="k", number=2),
     "Sets.get": lambda w: dict(key="k", default=None),
+    "Maps.update": lambda w: dict(other={}, more={"b": {"n": 2}}),
     "Maps.get": lambda w: dict(key="k", default=None),
     "Space.lists": lambda w: dict(name="new"),
     "Space.texts": lambda w: dict(name="new"),
@@ -416,6 +417,7 @@ CALLS = {
     "Texts.write": lambda w: dict(key="k", text="t", base="v1"),
     "Elements.add": lambda w: dict(value="e"),
     "Elements.discard": lambda w: dict(value="e"),
+    "Fields.update": lambda w: dict(other={}, more={"b": 2}),
     "Fields.due": lambda w: dict(field="f"),
     "Columns.kind": lambda w: dict(name="n"),
     "Columns.present": lambda w: dict(name="n"),
@@ -625,9 +627,7 @@ def test_each_parameter_refuses_nonsense(name, tmp_path):
                 except ms.Timeout:
                     pytest.fail(f"{case} was accepted, and timed out")
                 except ms.ArgumentWarning:
-                    # A negative limit has meant no limit since 0.1.
-                    assert (parameter.kind is parameter.VAR_KEYWORD or
-                            (parameter.name, value) == ("limit", -2)), f"{case} only gave a warning"
+                    assert parameter.kind is parameter.VAR_KEYWORD, f"{case} only gave a warning"
                 except (ms.Error, TypeError, ValueError, LookupError, AttributeError, OSError):
                     assert world.state() == before, f"{case} left something behind"
                 else:

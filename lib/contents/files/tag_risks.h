@@ -3,6 +3,8 @@
 #ifndef MSY_FILES_TAG_RISKS_H
 #define MSY_FILES_TAG_RISKS_H
 
+#include <stdbool.h>
+
 #include <meshsync/version.h>
 
 enum { MSY_TAG_RISKS_BATCH = 256 }; /* Contents in one question to the peers. */
