@@ -182,6 +182,9 @@ typedef enum meshsync_duplicates {
     MESHSYNC_DUPLICATES_LAST = 2    /**< Keep the last row. */
 } meshsync_duplicates;
 
+/** Receives the fingerprints of a load's input, and copies them. Returns 0, or else fails the call. */
+typedef int32_t (*meshsync_base_fn)(void *user, meshsync_bytes base);
+
 /** Options for meshsync_table_load(). */
 typedef struct meshsync_load_options {
     size_t size;                     /**< Set this to the sizeof of the struct. */
@@ -206,7 +209,9 @@ typedef struct meshsync_load_options {
     int32_t add_columns;             /**< 1 to add the input's new columns to a table that already
                                           has columns instead of failing. */
     int32_t check_only;              /**< 1 to read and check the whole input but write nothing. The
-                                          report then predicts `rows` and `skipped`. */
+                                          report then predicts `rows`, `skipped`, `removed` and
+                                          `kept`. 2 does that only if the input is larger than one
+                                          group, and otherwise loads it. */
     int32_t ack;                     /**< As in meshsync_commit_options, for the last commit. */
     uint64_t mass;                   /**< 1 to override the delete guard. */
     uint32_t rewrite;                /**< 1 to also write the rows that equal the stored ones. */
@@ -224,6 +229,21 @@ typedef struct meshsync_load_options {
                                           a new table, `key` then becomes a typed key. */
     uint64_t lines_are_rows;         /**< 1 if errors should call the numbers of `line_column` rows,
                                           as for a spreadsheet. */
+    const char *absent_column;       /**< The input's last column, or NULL. It is binary, and is not
+                                          stored. Bit i % 8 of its byte i / 8 is set if the row lacks
+                                          column i, which is then null. Omitted bytes count as 0. */
+    uint32_t mirror;            /**< 1 to make the table equal the input, whatever `mode` is. */
+    uint32_t checked;           /**< 1 if `check_only` has accepted the same input, so that the
+                                          load need not hold all of it in memory. */
+    meshsync_bytes base;        /**< What `save_base` received from an earlier load, or empty. A
+                                          mirror then applies only the difference from that input. */
+    const char *base_version;   /**< A version at which the table equalled the earlier input, as
+                                          for meshsync_snapshot_open_at(), or NULL. It is used if
+                                          `base` is empty, or is from another or a dropped table. */
+    meshsync_base_fn save_base; /**< Called once a mirror has written everything, or NULL. */
+    void *save_user;            /**< Passed to `save_base`. */
+    uint64_t overwrite;         /**< 1 to let the input win if the table has changed the same
+                                          cell or row since the base. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */
@@ -240,6 +260,12 @@ typedef struct meshsync_load_report {
     uint8_t replaced_values;         /**< 1 if a row replaced a plain value, such as a number. */
     uint8_t reserved[5];             /**< Always 0. */
     uint64_t unchanged;              /**< Number of loaded rows that needed no write. */
+    uint64_t added;                  /**< Number of loaded rows that the table lacked. */
+    uint64_t changed;      /**< Number of loaded rows that were written over stored ones. */
+    uint64_t removed;      /**< Number of rows that a mirror deleted. */
+    uint64_t kept;         /**< Number of rows that the input has lost since the base, but
+                                          that stay because they were edited in the table. */
+    uint64_t checked_only; /**< 1 if `check_only` kept the load from writing. */
 } meshsync_load_report;
 
 /**
@@ -261,6 +287,17 @@ typedef struct meshsync_load_report {
  * if there are no rows. It refuses a column that it could not return unchanged. Later loads into
  * the table are exact too, and all writes must fit the Arrow types.
  *
+ * A null clears its cell. A cell that `absent_column` marks is treated like a column that the input
+ * lacks, so that an update changes only what each row names.
+ *
+ * A mirror clears absent cells, adds the input's new columns, and deletes the rows that the input
+ * lacks. If the input has rows, it also drops the columns that the input lacks. It changes no type.
+ * Before it writes, it asks the delete guard about all deletions, and so holds its whole input in
+ * memory unless `checked` is set. Without `mass`, an input without rows may delete nothing.
+ *
+ * With a base, a mirror changes only the cells, rows and columns in which the input differs from the
+ * base, so the edits of others survive. A row that one side deleted and the other edited survives.
+ *
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.
  *
@@ -272,7 +309,10 @@ typedef struct meshsync_load_report {
  * @retval MESHSYNC_E_INVALID    A key is missing or repeated, a column is unknown, or the stream
  *                               failed. @p error says where, and how many rows were written.
  * @retval MESHSYNC_E_TYPE       A value does not fit its column. @p error says the same.
- * @retval MESHSYNC_E_REFUSED    The table is an internal collection, or a write was refused.
+ * @retval MESHSYNC_E_REFUSED    The table is an internal collection, or a write was refused, for
+ *                               example with MESHSYNC_REASON_DELETE_GUARD.
+ * @retval MESHSYNC_E_CONFLICT   Since the base, the input and the table have changed one cell in
+ *                               different ways. @p error names it.
  * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
  * @threads One at a time per table. Blocks on the disk.
  * @since 0.3

@@ -30,6 +30,7 @@ enum {
     LOAD_GROUP_CELL_BYTES_MAX = 48 << 20,
     LOAD_PROGRESS_ROWS = 16384
 };
+enum { LOAD_CHECK_IF_LARGE = 2 }; /* See check_only in meshsync_load_options. */
 
 /* ---- Errors ---- */
 
@@ -295,47 +296,6 @@ static size_t load_cell_bytes(const meshsync_cell *cell)
     return bytes;
 }
 
-static void load_close_snapshot(struct msy_load *load)
-{
-    meshsync_snapshot_close(load->snapshot); /* This ignores the snapshot of a transaction. */
-    load->snapshot = NULL;
-}
-
-/* Fails if the stored row has a value that replacing the row would remove. */
-static meshsync_status load_guard(struct msy_load *load, struct msy_load_place at)
-{
-    const meshsync_bytes key = msy_buf_bytes(&load->key);
-    meshsync_table_row row = {.size = sizeof row};
-    meshsync_status status = MESHSYNC_OK;
-    if (load->snapshot == NULL) {
-        status = load->options.txn != NULL
-                     ? meshsync_txn_snapshot(load->options.txn, &load->snapshot, &load->error)
-                     : meshsync_snapshot_open((meshsync_space *)load->space->handle,
-                                              &load->snapshot, &load->error);
-    }
-    if (status == MESHSYNC_OK) {
-        /* Quarantined values count too. The snapshot may belong to the caller's transaction. */
-        meshsync_snapshot *own = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
-        const bool unfiltered = own->view.unfiltered;
-        own->view.unfiltered = true;
-        struct msy_read_set *reads = msy_reads_pause(&own->view);
-        status = meshsync_table_get(load->table, load->snapshot, key, &row, &load->error);
-        own->view.reads = reads;
-        own->view.unfiltered = unfiltered;
-    }
-    for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
-        if (!msy_cell_is_null(&row.cells[i]) &&
-            msy_name_index_find(&load->input_names, msy_key_name(row.cells[i].name)) ==
-                MSY_NAME_ABSENT) {
-            status = msy_fail(&load->error, MESHSYNC_E_INVALID,
-                              "the input lacks this column, so replacing the row would empty it: "
-                              "add the column, or set mode to update");
-            return msy_load_fail(load, status, at, key, row.cells[i].name);
-        }
-    }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
 /* Columns outlive their rows, for example if all rows were deleted. */
 static void load_suggest_drop(struct msy_load *load)
 {
@@ -400,15 +360,22 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
 }
 
 /* Checks load->cells before any row of the group is written. */
-static meshsync_status load_check_rules(struct msy_load *load, struct msy_load_place at)
+static meshsync_status load_check_rules(struct msy_load *load, struct msy_load_place at,
+                                        const bool *absent)
 {
     meshsync_error reason;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < load->columns_count; i++) {
+        if (absent == NULL || !absent[i]) {
+            load->cells[count++] = load->cells[i];
+        }
+    }
     const struct msy_checked_row row = {
         .key = msy_buf_bytes(&load->key),
         .key_layout = msy_table_known(msy_handle_object(load->table, MSY_HANDLE_TABLE)),
         .writer = &((meshsync_table *)msy_handle_object(load->table, MSY_HANDLE_TABLE))->catalog,
         .cells = load->cells,
-        .count = load->columns_count,
+        .count = count,
         .partial = load->options.mode == MESHSYNC_ROW_UPDATE,
         .by_column = load->by_column};
     const meshsync_status status = msy_checker_check_row(load->checker, &row, &reason);
@@ -422,12 +389,15 @@ static meshsync_status load_check_rules(struct msy_load *load, struct msy_load_p
 static meshsync_status load_check_row(struct msy_load *load, struct msy_load_place at)
 {
     size_t bytes = 0;
-    for (uint32_t i = 0; i < load->columns_count; i++) {
+    const bool *absent = NULL;
+    meshsync_status status =
+        load->absent_field != NULL ? msy_load_absent(load, at, &absent) : MESHSYNC_OK;
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         struct msy_form_column *form = load->sources[i].form;
         if (load->sources[i].safe && load->checker == NULL && form == NULL) {
             continue;
         }
-        meshsync_status status = msy_load_cell(load, at, i, false);
+        status = msy_load_cell(load, at, i, false);
         const size_t cell_bytes = status == MESHSYNC_OK ? load_cell_bytes(&load->cells[i]) : 0;
         bytes = cell_bytes + (load->by_column ? 0 : bytes);
         load->cell_bytes += cell_bytes;
@@ -439,7 +409,7 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
         if (status == MESHSYNC_E_TYPE && !load_suggest_widen(load, at, i)) {
             load_suggest_drop(load);
         }
-        if (status == MESHSYNC_OK && form != NULL) {
+        if (status == MESHSYNC_OK && form != NULL && (absent == NULL || !absent[i])) {
             status = msy_form_check(load->form, form, &load->cells[i], &load->error);
         }
         if (status != MESHSYNC_OK) {
@@ -448,8 +418,11 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
         }
     }
     load->cell_bytes += (load->input.children_count + load->reader.items) * sizeof(int64_t);
-    const meshsync_status status = load->guards ? load_guard(load, at) : MESHSYNC_OK;
-    return status == MESHSYNC_OK && load->checker != NULL ? load_check_rules(load, at) : status;
+    if (status == MESHSYNC_OK && (load->guards || absent != NULL)) {
+        status = msy_load_check_lacking(load, at, absent);
+    }
+    return status == MESHSYNC_OK && load->checker != NULL ? load_check_rules(load, at, absent)
+                                                          : status;
 }
 
 static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place at)
@@ -489,7 +462,7 @@ static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place
     load->key_bytes += load->key.len;
     load->rows[load->rows_count++] =
         (struct msy_load_row){.key = key,
-                              .key_len = (uint16_t)load->key.len,
+                              .key_len = load->key.len & 0x3FFFu,
                               .row = row,
                               .batch = (load->batches_count - 1) & 0x1FFFu};
     return MESHSYNC_OK;
@@ -513,7 +486,7 @@ static void load_carry(struct msy_load *load)
     for (uint32_t i = 0; i < load->carried.count; i++) {
         const meshsync_bytes key = load->carried.items[i].key;
         load->rows[i] =
-            (struct msy_load_row){.key = key.data, .key_len = (uint16_t)key.len, .row = i};
+            (struct msy_load_row){.key = key.data, .key_len = key.len & 0x3FFFu, .row = i};
     }
     load->batches[0].row = load->rows_count = load->rows_read = load->carried.count;
 }
@@ -521,7 +494,8 @@ static void load_carry(struct msy_load *load)
 /* Writes the group, and starts the next one at this index of the newest batch. */
 static meshsync_status load_next_group(struct msy_load *load, int64_t index)
 {
-    load_close_snapshot(load);
+    msy_load_close_snapshot(load);
+    load->options.check_only = load->options.check_only != 0;
     const meshsync_status status = msy_load_write(load, false);
     for (uint32_t i = 0; i + 1 < load->batches_count; i++) {
         msy_arrow_release(NULL, &load->batches[i].array);
@@ -542,7 +516,7 @@ static meshsync_status load_batch(struct msy_load *load)
     const struct ArrowArray *array = &load->batches[load->batches_count - 1].array;
     const int64_t length = array->length;
     meshsync_status status = MESHSYNC_OK;
-    if (!msy_arrow_check(&load->input, array)) {
+    if (!msy_load_check_batch(load, array)) {
         return msy_fail(&load->error, MESHSYNC_E_INVALID,
                         "an Arrow batch of the input does not match its schema");
     }
@@ -560,11 +534,11 @@ static meshsync_status load_batch(struct msy_load *load)
                 load, (struct msy_load_place){&load->batches[load->batches_count - 1], i});
         }
         if (status == MESHSYNC_OK && (i + 1) % LOAD_PROGRESS_ROWS == 0) {
-            load_close_snapshot(load);
+            msy_load_close_snapshot(load);
             status = msy_load_progress(load);
         }
     }
-    load_close_snapshot(load);
+    msy_load_close_snapshot(load);
     return status;
 }
 
@@ -588,11 +562,13 @@ static meshsync_status load_batches(struct msy_load *load, struct ArrowArrayStre
             return load_stream_failed(load, stream);
         }
         if (batch.array.release == NULL) {
+            load->options.check_only %= LOAD_CHECK_IF_LARGE; /* It has stayed one group. */
+            load->report.checked_only = load->options.check_only != 0;
             return msy_load_write(load, true);
         }
         meshsync_status status = MESHSYNC_OK;
         if (batch.array.length == 0) {
-            if (msy_arrow_check(&load->input, &batch.array)) {
+            if (msy_load_check_batch(load, &batch.array)) {
                 status = msy_load_define(load, &batch.array);
             }
             msy_arrow_release(NULL, &batch.array);
@@ -627,7 +603,8 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
         load->schema.release = NULL;
         return load_stream_failed(load, stream);
     }
-    meshsync_status status = msy_table_acquire(handle, &table, &load->error);
+    meshsync_status status = msy_load_hide_absent(load);
+    status = status == MESHSYNC_OK ? msy_table_acquire(handle, &table, &load->error) : status;
     if (status == MESHSYNC_OK) {
         const meshsync_txn *txn =
             load->options.txn != NULL ? msy_load_txn(load->options.txn, NULL) : NULL;
@@ -640,7 +617,7 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
         }
         status = msy_table_release(table, status);
     }
-    load_close_snapshot(load);
+    msy_load_close_snapshot(load);
     status = status == MESHSYNC_OK ? load_batches(load, stream) : status;
     if ((load->report.rows | load->options.exact) > 0 && load->options.check_only == 0 &&
         msy_table_acquire(handle, &table, NULL) == MESHSYNC_OK) {
@@ -677,6 +654,7 @@ static void load_fini(struct msy_load *load)
     msy_txn_free_rules_view(&load->rules_view);
     meshsync_table_close(load->table);
     msy_form_free(load->form);
+    load->schema.n_children += load->absent_field != NULL ? 1 : 0;
     msy_arrow_release(&load->schema, NULL);
     msy_free(load->alloc, load->batches, load->batches_cap * sizeof *load->batches);
     msy_free(load->alloc, load->rows, load->rows_cap * sizeof *load->rows);
@@ -709,9 +687,10 @@ static meshsync_status load_options(const meshsync_load_options *given,
     }
     if ((uint32_t)options->mode > MESHSYNC_ROW_UPDATE ||
         (uint32_t)options->duplicates > MESHSYNC_DUPLICATES_LAST ||
-        (uint32_t)(options->skip_missing_keys | options->add_columns | options->check_only) > 1 ||
+        (uint32_t)(options->skip_missing_keys | options->add_columns) > 1 ||
+        (uint32_t)options->check_only > LOAD_CHECK_IF_LARGE ||
         (options->mass | options->rewrite | options->keep_nan | options->generate_keys |
-         options->exact) > 1 ||
+         options->exact | options->mirror | options->checked | options->overwrite) > 1 ||
         options->ack < MESHSYNC_ACK_QUEUED) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: mode, duplicates, ack or a flag is outside its range");

@@ -13,7 +13,7 @@
 #include "table/layout.h"
 #include "table/load_commit.h"
 
-enum { MSY_LOAD_STEM_BYTES = 24 };
+enum { MSY_LOAD_STEM_BYTES = 24, MSY_LOAD_BATCH_NUMBERS = 1 << 13 };
 
 /* A column that the load stores. */
 struct msy_load_column {
@@ -34,8 +34,10 @@ struct msy_load_row {
     uint64_t order; /* The first bytes of the key that are not common to the whole group. */
     const uint8_t *key;
     uint32_t row; /* Number within the group. */
-    uint16_t key_len;
-    unsigned batch : 13;
+    unsigned key_len : 14;
+    unsigned batch : 13;    /* Modulo MSY_LOAD_BATCH_NUMBERS. */
+    unsigned added : 1;     /* 1 if the table lacked the row. */
+    unsigned removes : 1;   /* 1 if this is a stored row to delete, and no row of the input. */
     unsigned deferred : 1;  /* 1 if the row has moved to the next group. */
     unsigned unchanged : 1; /* 1 if the row needed no write. */
     unsigned rewrites : 1;  /* 1 if an earlier group wrote this key. */
@@ -51,6 +53,7 @@ static inline meshsync_bytes msy_load_key(const struct msy_load_row *row)
 struct msy_load_copy {
     meshsync_bytes key;
     const meshsync_cell *cells;
+    const bool *absent; /* NULL if no cell is. */
     uint64_t position;
 };
 
@@ -66,7 +69,9 @@ struct msy_load {
     meshsync_load_report report;
     meshsync_space *space;
     struct msy_alloc *alloc;
-    struct ArrowSchema schema;
+    struct ArrowSchema schema;            /* Without the absent column, until it is released. */
+    struct msy_arrow_field *absent_field; /* NULL if there is no absent column. */
+    bool *absent;                         /* For each stored column. See msy_load_absent(). */
 
     /* The plan. */
     struct msy_arena plan;
@@ -141,6 +146,23 @@ meshsync_status msy_load_write(struct msy_load *load, bool last);
  * true if an earlier call has validated the cell. */
 meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i,
                               bool again);
+/* Sets *absent to a flag for each stored column, or to NULL if the row lacks none of them. The flags
+ * last until the next call (load_absent.c). */
+meshsync_status msy_load_absent(struct msy_load *load, struct msy_load_place at,
+                                const bool **absent);
+/* Takes the absent column out of load->schema, so that the plan does not see it. */
+meshsync_status msy_load_hide_absent(struct msy_load *load);
+/* Like msy_arrow_check(), for a batch of the input. */
+bool msy_load_check_batch(const struct msy_load *load, const struct ArrowArray *batch);
+/* Both do nothing if load->snapshot is already so (load_stored.c). */
+meshsync_status msy_load_open_snapshot(struct msy_load *load);
+void msy_load_close_snapshot(struct msy_load *load);
+/* Reads a stored row through load->table, which the caller has not acquired. */
+meshsync_status msy_load_stored(struct msy_load *load, meshsync_bytes key, meshsync_table_row *row);
+/* Checks a row that lacks cells or columns. Fails if replacing the stored row of load->key would
+ * remove a value, or if the row is new and needs the cell. */
+meshsync_status msy_load_check_lacking(struct msy_load *load, struct msy_load_place at,
+                                       const bool *absent);
 /* Returns a row's line, or else its position in the input. */
 uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at);
 /* Returns "line" or "row", whichever msy_load_position() counts. */

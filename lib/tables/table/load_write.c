@@ -122,11 +122,17 @@ static meshsync_status write_defer(struct msy_load *load, struct msy_load_row *r
 {
     struct msy_load_copies *copies = &load->deferred;
     const struct msy_load_place at = load_place(load, row);
-    struct msy_load_copy copy = {msy_load_key(row), NULL, msy_load_position(load, at)};
-    const meshsync_status status = write_read_cells(load, at); /* The put may have altered them. */
+    struct msy_load_copy copy = {msy_load_key(row), NULL, NULL, msy_load_position(load, at)};
+    meshsync_status status = write_read_cells(load, at); /* The put may have altered them. */
+    status = status == MESHSYNC_OK ? msy_load_absent(load, at, &copy.absent) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
+    meshsync_bytes absent = msy_bytes(copy.absent, load->columns_count * sizeof *copy.absent);
+    if (!write_copy_bytes(copies, &absent)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    copy.absent = (const bool *)absent.data;
     copy.cells = msy_cells_copy(&copies->arena, &copies->bytes, load->cells, load->columns_count);
     if (copy.cells == NULL || !write_copy_bytes(copies, &copy.key) ||
         !msy_array_grow(load->alloc, &copies->items, &copies->cap, copies->count + 1,
@@ -233,14 +239,10 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
     struct msy_load *load = run->load;
     struct msy_load_row *row = &load->rows[run->next];
     const struct msy_load_place at = load_place(load, row);
-    /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
-     * knows all the table's columns instead. */
-    const meshsync_table_write write = {.size = sizeof write,
-                                        .key = msy_load_key(row),
-                                        .cells = load->cells,
-                                        .cells_count = load->columns_count,
-                                        .mode = load->columns_count > 0 ? MESHSYNC_ROW_REPLACE
-                                                                        : MESHSYNC_ROW_UPDATE};
+    meshsync_table_write write = {.size = sizeof write,
+                                  .key = msy_load_key(row),
+                                  .cells = load->cells,
+                                  .cells_count = load->columns_count};
     /* The row was deferred before a conflict made the load repeat this transaction. */
     if (row->deferred) {
         run->next += 1;
@@ -249,14 +251,22 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
     if (run->next % WRITE_PREFETCH_ROWS == 0) {
         write_prefetch(load, run->next);
     }
-    run->typed.unchanged = run->typed.deferred = false;
+    run->typed.unchanged = run->typed.deferred = run->typed.existed = false;
     run->typed.may_defer = run->defers && load->deferred.bytes < WRITE_DEFERRED_BYTES_MAX;
     meshsync_status status = write_read_cells(load, at);
+    if (status == MESHSYNC_OK && load->absent_field != NULL) {
+        status = msy_load_absent(load, at, &run->typed.absent);
+    }
+    /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
+     * knows all the table's columns instead. */
+    write.mode = load->columns_count > 0 && run->typed.absent == NULL ? MESHSYNC_ROW_REPLACE
+                                                                      : MESHSYNC_ROW_UPDATE;
     status = status == MESHSYNC_OK
                  ? msy_table_put(run->table, txn, &write, &run->typed, &load->error)
                  : status;
     status = status == MESHSYNC_OK && run->typed.deferred ? write_defer(load, row) : status;
     row->unchanged = run->typed.unchanged;
+    row->added = !run->typed.existed;
     run->next += status == MESHSYNC_OK ? 1 : 0;
     if (status == MESHSYNC_OK && run->table->untyped != NULL) {
         status = msy_table_record_untyped(run->table, msy_load_txn(txn, NULL), &load->error);
@@ -312,9 +322,13 @@ static void write_count(struct write_run *run, uint32_t to)
         if (!row->rewrites) {
             report->rows += 1;
             report->unchanged += row->unchanged;
+            report->added += row->added;
         } else if (first_write) {
             report->unchanged -= 1; /* An earlier group counted the key. */
         }
+    }
+    if (run->load->options.check_only == 0) {
+        report->changed = report->rows - report->unchanged - report->added;
     }
 }
 

@@ -288,6 +288,9 @@ static meshsync_status put_cells(struct msy_row_write *write, const meshsync_tab
     table->stored.key = write->key;
     for (uint32_t i = 0; i < row->cells_count && status == MESHSYNC_OK; i++) {
         const char *name = row->cells[i].name;
+        if (write->typed != NULL && write->typed->absent != NULL && write->typed->absent[i]) {
+            continue;
+        }
         if (name == NULL) {
             status =
                 msy_row_fail(&table->stored, NULL, MESHSYNC_E_INVALID, "a cell has no name", error);
@@ -352,6 +355,13 @@ static bool put_typed_cells(struct msy_row_write *write)
     write->layout = layout;
     write->count = layout->columns_count;
     write->fits = write->complete = true;
+    for (uint32_t i = 0; typed->absent != NULL && i < layout->columns_count; i++) {
+        if (typed->absent[i]) {
+            write->cells[i] = (meshsync_cell){.name = layout->columns[i].name};
+            write->roles[i] = MSY_CELL_KEPT;
+            write->complete = false;
+        }
+    }
     table->stored.key = write->key;
     return true;
 }

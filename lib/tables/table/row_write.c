@@ -487,6 +487,9 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
         status =
             base.exists ? msy_row_edit_begin(write, &base, error) : write_check_new(write, error);
     }
+    if (write->typed != NULL) {
+        write->typed->existed = base.exists;
+    }
     if (status == MESHSYNC_OK) {
         status = value_combine(write, &base, &result, error);
     }
@@ -746,6 +749,7 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
     status = status == MESHSYNC_OK && !same ? fields_collect(&batch, exists, error) : status;
     if (write->typed != NULL) {
         write->typed->unchanged = batch.request.intents_count == 0;
+        write->typed->existed = exists;
     }
     status = status == MESHSYNC_OK ? fields_commit(&batch, error) : status;
     msy_request_fini(&batch.request);

@@ -100,6 +100,8 @@ struct msy_typed_cells {
     meshsync_cell *cells;            /* The cells of the row, one for each column. */
     uint8_t id[MSY_LAYOUT_ID_BYTES]; /* The last layout that was found to have these columns. */
     const bool *quoted;     /* For each column, true if it is "json" but the input is text. */
+    const bool *absent;     /* NULL, or true for each cell that an update leaves out. */
+    bool existed;           /* Output: true if the table had the last row. */
     bool rewrite, keep_nan; /* As in meshsync_load_options. */
     bool may_defer;         /* True to leave a stored row alone even if it differs. */
     bool deferred;          /* Output: true if the last row is `unchanged` only for that reason. */
