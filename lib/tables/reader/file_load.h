@@ -40,6 +40,12 @@ struct file_load {
     meshsync_table_info table;     /* The table's columns and key, which must outlive the load. */
     const meshsync_column *chosen; /* The handle's own columns, which decide in a clash. */
     size_t chosen_count;
+    bool creates; /* True if the table has no recorded columns, no recorded key and no rows. */
+    /* Replaces `input` by one of `files_count` files, or is NULL if `input` is the only file. Each
+     * pass opens the files in order, and is done with one when it opens the next. The function
+     * receives input.user, and returns false to cancel the load. */
+    bool (*open_fn)(void *user, size_t index, struct file_input *input);
+    size_t files_count;
     file_key_fn key_fn; /* Used instead of key columns, or NULL. It receives input.user. */
     bool exported;      /* True to recognize the rows of 'meshnode export'. */
     bool check_only;    /* True to omit the pass that writes. */

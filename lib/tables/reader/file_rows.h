@@ -23,6 +23,8 @@ struct file_input {
     const char *encoding; /* See source_init(). */
     const char *list;     /* See item_reader_init(). */
     struct csv_options csv;
+    const char *name;          /* Precedes messages about one of several files, or is NULL. */
+    const char *partition;     /* A path whose folders, such as year=2024/, add columns, or NULL. */
     bool sheet;                /* True for a worksheet that was written as CSV, with only its text
                                   cells in quotes. Messages then count rows, not lines. */
     bool (*alive)(void *user); /* Called now and then. It returns false to cancel. May be NULL. */
