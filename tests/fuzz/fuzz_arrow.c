@@ -20,14 +20,6 @@ static struct node {
     const void *buffers[4];
 } nodes[NODES];
 static size_t nodes_count;
-static bool exact;
-
-static bool is_exact(const void *user, const char *column)
-{
-    (void)user;
-    (void)column;
-    return exact;
-}
 
 /* Reads up to the next line break. */
 static size_t take_line(struct kit_input *input, char *out)
@@ -126,7 +118,7 @@ static void round_trip(struct msy_arrow_reader *reader, const meshsync_cell *cel
              msy_arrow_export_struct(alloc, 2, 1, NULL, &schema, &array) == MESHSYNC_OK &&
              msy_arrow_export_column(builder, "x", false, schema.children[0], array.children[0]) ==
                  MESHSYNC_OK);
-    kit_must(msy_arrow_parse(&schema, &reader->arena, is_exact, NULL, &root, NULL) == MESHSYNC_OK &&
+    kit_must(msy_arrow_parse(&schema, &reader->arena, &root, NULL) == MESHSYNC_OK &&
              msy_arrow_check(&root, &array) && msy_type_equal(&root.children->type, &cell->type));
     kit_must(msy_arrow_read(reader, root.children, array.children[0], 1, &back) == MESHSYNC_OK &&
              msy_cell_convert(&back, &cell->type, &reader->arena, &back, NULL) == MESHSYNC_OK &&
@@ -158,7 +150,7 @@ static void read_all(const struct msy_arrow_field *root, const struct ArrowArray
     msy_arrow_reader_fini(&reader);
 }
 
-static void take_input(const uint8_t *data, size_t size)
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct kit_input input = {data, size > 0 ? data + size : data};
     meshsync_error error = {0};
@@ -169,7 +161,7 @@ static void take_input(const uint8_t *data, size_t size)
     msy_arena_init(&arena, &alloc);
     nodes_count = 0;
     struct node *top = take_node(&input);
-    if (msy_arrow_parse(&top->schema, &arena, is_exact, NULL, &root, &error) != MESHSYNC_OK) {
+    if (msy_arrow_parse(&top->schema, &arena, &root, &error) != MESHSYNC_OK) {
         kit_must(error.message[0] != '\0');
     } else if (take_buffers(&input, &root, &top->array) && msy_arrow_check(&root, &top->array)) {
         read_all(&root, &top->array, &alloc);
@@ -178,13 +170,5 @@ static void take_input(const uint8_t *data, size_t size)
         free((void *)(uintptr_t)nodes[i / 4].buffers[i % 4]);
     }
     msy_arena_fini(&arena);
-}
-
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
-{
-    for (int i = 0; i < 2; i++) {
-        exact = i == 1;
-        take_input(data, size);
-    }
     return 0;
 }

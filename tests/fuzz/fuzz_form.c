@@ -29,8 +29,7 @@ static void round_trip(struct msy_form *form, struct msy_form_column *column, me
              msy_arrow_export_column(builder, "x", false, schema.children[0], array.children[0]) ==
                  MESHSYNC_OK);
     kit_must(!fits || builder->field != NULL);
-    const meshsync_status status =
-        msy_arrow_parse(&schema, &reader->arena, NULL, NULL, &root, NULL);
+    const meshsync_status status = msy_arrow_parse(&schema, &reader->arena, &root, NULL);
     kit_must(status == MESHSYNC_E_NO_MEMORY || /* A long run fills the process's set of types. */
              (status == MESHSYNC_OK && msy_arrow_check(&root, &array) &&
               msy_arrow_read(reader, root.children, array.children[0], 1, &back) == MESHSYNC_OK &&

@@ -2,11 +2,7 @@
 /* Checks the structure of foreign Arrow arrays, and reads their values as cells. */
 #include "table/arrow_input.h"
 
-#include <math.h>
-
 #include "base/error.h"
-#include "table/cell_text.h"
-#include "table/name_index.h"
 #include "table/number.h"
 #include "table/row_encoding.h"
 #include "table/type_members.h"
@@ -387,7 +383,7 @@ static meshsync_status input_list(struct msy_arrow_reader *reader, const struct 
     }
     /* Each item is converted by its own type, so the list's kind does not matter. */
     *cell = (meshsync_cell){.type = {.lists = 1}, .items = items, .items_count = (size_t)count};
-    if (at->field->exact && at->field->own.lists > 0) {
+    if (at->field->own.lists > 0) {
         cell->type = at->field->own;
     }
     return status;
@@ -426,132 +422,6 @@ static meshsync_status input_members(struct msy_arrow_reader *reader, const stru
     return status;
 }
 
-/* ---- JSON ---- */
-
-static meshsync_status input_json(struct msy_arrow_reader *reader, struct input_place at);
-
-static meshsync_status input_json_status(struct msy_arrow_reader *reader, meshsync_status status)
-{
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(reader->error, status, "%s",
-                          status == MESHSYNC_E_LIMIT       ? "the value is too large as JSON"
-                          : status == MESHSYNC_E_NO_MEMORY ? "out of memory"
-                                                           : "a nested text is malformed");
-}
-
-static meshsync_status input_json_mark(struct msy_arrow_reader *reader, const char *mark)
-{
-    return input_json_status(reader, msy_buf_append(&reader->json, mark, strlen(mark)));
-}
-
-static meshsync_status input_json_member(struct msy_arrow_reader *reader, bool first,
-                                         meshsync_bytes name, struct input_place value)
-{
-    const meshsync_cell cell = {.type = {.kind = MESHSYNC_KIND_STR}, .bytes = name};
-    meshsync_status status = input_json_mark(reader, first ? "" : ",");
-    if (status == MESHSYNC_OK) {
-        status = input_json_status(reader, msy_cell_json(&cell, &reader->json));
-    }
-    status = status == MESHSYNC_OK ? input_json_mark(reader, ":") : status;
-    return status == MESHSYNC_OK ? input_json(reader, value) : status;
-}
-
-static meshsync_status input_json_map(struct msy_arrow_reader *reader, const struct input_place *at)
-{
-    struct msy_name_index names = {.count = 0};
-    const struct input_place entries = input_child(at, 0, 0);
-    int64_t first = 0;
-    int64_t count = 0;
-    meshsync_status status = input_items(reader, at, &first, &count);
-    for (int64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        const int64_t index = entries.array->offset + first + i;
-        meshsync_cell name;
-        status = msy_arrow_read(reader, entries.field->children, entries.array->children[0], index,
-                                &name);
-        if (status != MESHSYNC_OK) {
-            break;
-        }
-        status = name.type.kind == MESHSYNC_KIND_STR
-                     ? msy_name_index_add(&names, reader->arena.alloc, name.bytes, 0)
-                     : MESHSYNC_E_EXISTS;
-        if (status == MESHSYNC_OK) {
-            status = input_json_member(reader, i == 0, name.bytes, input_child(&entries, 1, index));
-        } else if (status == MESHSYNC_E_EXISTS) {
-            status = msy_fail(reader->error, MESHSYNC_E_TYPE,
-                              "the map has a missing or repeated key, which JSON cannot hold");
-        } else {
-            status = input_no_memory(reader);
-        }
-    }
-    msy_name_index_fini(&names, reader->arena.alloc);
-    return status;
-}
-
-static meshsync_status input_json_nested(struct msy_arrow_reader *reader,
-                                         const struct input_place *at)
-{
-    const struct msy_arrow_field *field = at->field;
-    const bool object = field->form == MSY_ARROW_MAP || field->form == MSY_ARROW_STRUCT;
-    int64_t first = 0;
-    int64_t count = 0;
-    meshsync_status status = input_json_mark(reader, object ? "{" : "[");
-    if (status == MESHSYNC_OK && field->form == MSY_ARROW_MAP) {
-        status = input_json_map(reader, at);
-    } else if (status == MESHSYNC_OK && !object) {
-        status = input_items(reader, at, &first, &count);
-    }
-    for (int64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = input_json_mark(reader, i > 0 ? "," : "");
-        status = status == MESHSYNC_OK ? input_json(reader, input_child(at, 0, first + i)) : status;
-    }
-    for (uint32_t i = 0;
-         field->form == MSY_ARROW_STRUCT && i < field->children_count && status == MESHSYNC_OK;
-         i++) {
-        status = input_json_member(reader, i == 0, msy_key_name(field->children[i].name),
-                                   input_child(at, i, at->array->offset + at->index));
-    }
-    return status == MESHSYNC_OK ? input_json_mark(reader, object ? "}" : "]") : status;
-}
-
-static meshsync_status input_json(struct msy_arrow_reader *reader, struct input_place at)
-{
-    meshsync_cell cell;
-    if (!input_resolve(&at)) {
-        return input_malformed(reader);
-    }
-    if (at.field == NULL) {
-        return input_json_mark(reader, "null");
-    }
-    if (at.field->form >= MSY_ARROW_LIST) {
-        return input_json_nested(reader, &at);
-    }
-    const meshsync_status status = msy_arrow_read(reader, at.field, at.array, at.index, &cell);
-    if (status == MESHSYNC_OK && msy_kind_is_float(cell.type.kind)) {
-        cell.type.kind = MESHSYNC_KIND_F8; /* Readers of JSON parse numbers as doubles. */
-        if (!isfinite(cell.real)) {
-            return msy_fail(reader->error, MESHSYNC_E_TYPE,
-                            "a nested value is NaN or infinite, which JSON cannot hold");
-        }
-    }
-    return status == MESHSYNC_OK ? input_json_status(reader, msy_cell_json(&cell, &reader->json))
-                                 : status;
-}
-
-static meshsync_status input_as_json(struct msy_arrow_reader *reader, const struct input_place *at,
-                                     meshsync_cell *cell)
-{
-    msy_buf_reset(&reader->json);
-    const meshsync_status status = input_json_nested(reader, at);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    cell->type = msy_type_of(MESHSYNC_KIND_JSON);
-    cell->bytes =
-        msy_bytes(msy_arena_text(&reader->arena, msy_buf_bytes(&reader->json)), reader->json.len);
-    return cell->bytes.data != NULL ? MESHSYNC_OK : input_no_memory(reader);
-}
-
 /* ---- Cells ---- */
 
 void msy_arrow_reader_init(struct msy_arrow_reader *reader, struct msy_alloc *alloc,
@@ -559,13 +429,11 @@ void msy_arrow_reader_init(struct msy_arrow_reader *reader, struct msy_alloc *al
 {
     *reader = (struct msy_arrow_reader){.error = error};
     msy_arena_init(&reader->arena, alloc);
-    msy_buf_init(&reader->json, alloc, MESHSYNC_VALUE_BYTES_MAX);
 }
 
 void msy_arrow_reader_fini(struct msy_arrow_reader *reader)
 {
     msy_arena_fini(&reader->arena);
-    msy_buf_fini(&reader->json);
 }
 
 void msy_arrow_reader_reset(struct msy_arrow_reader *reader)
@@ -588,9 +456,8 @@ __attribute__((noinline)) static meshsync_status input_read(struct msy_arrow_rea
         return MESHSYNC_OK;
     }
     if (at.field->form >= MSY_ARROW_LIST) {
-        return at.field->json                    ? input_as_json(reader, &at, cell)
-               : at.field->form >= MSY_ARROW_MAP ? input_members(reader, &at, cell)
-                                                 : input_list(reader, &at, cell);
+        return at.field->form >= MSY_ARROW_MAP ? input_members(reader, &at, cell)
+                                               : input_list(reader, &at, cell);
     }
     cell->type.kind = at.field->kind;
     if (at.field->form == MSY_ARROW_BITS) {

@@ -9,8 +9,7 @@
 #include "table/arrow_builder.h"
 
 enum {
-    /* These bound the recursion. A map takes two levels, and a vector one for each dimension. */
-    MSY_ARROW_DEPTH_MAX = 24,
+    /* This bounds the recursion. A map takes two levels, and a vector one for each dimension. */
     MSY_ARROW_EXACT_DEPTH_MAX = 40,
     MSY_ARROW_FIELDS_MAX = 1 << 16 /* Counts nested fields too. */
 };
@@ -45,15 +44,13 @@ struct msy_arrow_field {
     int64_t factor;     /* TICKS: multiply by this, or divide by -factor. DECIMAL: the scale. */
     meshsync_type type; /* The type of a new column. Its kind is NULL for the null type. */
     meshsync_type flat; /* The vector type of a fixed-size list of numbers, or all zeros. */
-    bool json;          /* True if the values are read as JSON text. */
     bool valueless;     /* True if it can hold only missing values and lists of them. */
-    /* The next members matter only if the field is read exactly. */
-    bool exact;
     bool required;       /* True if it is not nullable. */
     bool converts;       /* True if a value may need a conversion to have the type `own`. */
     bool narrow;         /* True if it cannot hold all values of that type, or has a dictionary. */
     meshsync_type own;   /* The type that holds its values, whatever its metadata declares. */
-    const char *inexact; /* Why a column cannot return the field unchanged, or NULL. */
+    bool inexact;        /* True if a read returns its values with the default field of `own`. */
+    bool opaque;         /* True if only its extension type gives its values their meaning. */
     int64_t least_items; /* Number of scalars or fixed bytes that each value has. */
     const struct ArrowSchema *schema;
     struct msy_categories *categories; /* Of a dictionary that belongs to a form. */
@@ -61,14 +58,9 @@ struct msy_arrow_field {
     struct msy_arrow_field *children; /* For a dictionary, its values. */
 };
 
-/* Returns true if a column keeps its structs, maps, nanoseconds and times without a zone. */
-typedef bool (*msy_arrow_exact_fn)(const void *user, const char *column);
-
 /* Parses the schema of a stream, which must be a struct, into memory from the arena. Returns
- * E_INVALID, E_TYPE or E_LIMIT with a message that names the column, or E_NO_MEMORY. If `exact`
- * is NULL, all columns are exact. */
+ * E_INVALID, E_TYPE or E_LIMIT with a message that names the column, or E_NO_MEMORY. */
 meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_arena *arena,
-                                msy_arrow_exact_fn exact, const void *user,
                                 struct msy_arrow_field *root, meshsync_error *error);
 /* Returns the size of Arrow metadata, or 0 if it is NULL, malformed or longer than `max`. */
 size_t msy_arrow_metadata_bytes(const char *metadata, size_t max);
@@ -87,7 +79,6 @@ static inline bool msy_arrow_is_null(const struct ArrowArray *array, int64_t ind
 /* Memory for the cells of one row. */
 struct msy_arrow_reader {
     struct msy_arena arena;
-    struct msy_buf json;
     size_t items; /* Number of list items read for this row. */
     meshsync_error *error;
 };

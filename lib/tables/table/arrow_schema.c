@@ -8,13 +8,12 @@
 struct schema_parser {
     struct msy_arena *arena;
     uint32_t fields;
-    bool exact; /* For the current column. */
     meshsync_error *error;
 };
 
 /* A format that ends in a colon is followed by parameters. */
 static const struct schema_format {
-    char text[5];
+    char text[8];
     uint8_t form, kind, width;
     int32_t factor;
 } schema_formats[] = {{"n", MSY_ARROW_NULL, MESHSYNC_KIND_NULL, 0, 0},
@@ -38,6 +37,7 @@ static const struct schema_format {
                       {"vz", MSY_ARROW_BINARY_VIEW, MESHSYNC_KIND_BYTES, 16, 0},
                       {"w:", MSY_ARROW_FIXED_BINARY, MESHSYNC_KIND_BYTES, 0, 0},
                       {"d:", MSY_ARROW_DECIMAL, MESHSYNC_KIND_DECIMAL, 16, 0},
+                      {"_pli128", MSY_ARROW_DECIMAL, MESHSYNC_KIND_DECIMAL, 16, 0},
                       {"tdD", MSY_ARROW_TICKS, MESHSYNC_KIND_DATE, 4, 1},
                       {"tdm", MSY_ARROW_TICKS, MESHSYNC_KIND_DATE, 8, -86400000},
                       {"tts", MSY_ARROW_TICKS, MESHSYNC_KIND_TIME_OF_DAY, 4, 1000000},
@@ -103,19 +103,13 @@ static bool schema_decimal(struct msy_cursor *text, struct msy_arrow_field *fiel
         field->factor > MSY_DECIMAL_DIGITS_MAX || field->factor < -MSY_DECIMAL_DIGITS_MAX) {
         return false;
     }
-    /* Writers often derive the precision from the values, so later rows may need more digits. */
-    field->type.precision = MSY_DECIMAL_DIGITS_MAX;
     field->type.scale = (uint8_t)(field->factor > 0 ? field->factor : 0);
     field->width = bits / 8;
-    if (field->factor < 0 || field->factor > digits ||
-        digits > (bits == 32   ? 9
-                  : bits == 64 ? 18
-                               : MSY_DECIMAL_DIGITS_MAX)) {
-        field->inexact =
-            "a decimal has at most 38 digits, and a scale from 0 to its digits: cast it";
-    } else if (field->exact) {
-        field->type.precision = (uint8_t)digits;
-    }
+    field->inexact = field->factor < 0 || field->factor > digits ||
+                     digits > (bits == 32   ? 9
+                               : bits == 64 ? 18
+                                            : MSY_DECIMAL_DIGITS_MAX);
+    field->type.precision = field->inexact ? MSY_DECIMAL_DIGITS_MAX : (uint8_t)digits;
     return bits == 32 || bits == 64 || bits == 128 || bits == 256;
 }
 
@@ -132,16 +126,15 @@ static bool schema_format(const char *format, struct msy_arrow_field *field)
         field->kind = known->kind;
         field->width = known->width;
         field->factor = known->factor;
-        field->type.kind = field->exact                               ? known->kind
-                           : known->kind == MESHSYNC_KIND_TIME_NS     ? MESHSYNC_KIND_TIME
-                           : known->kind == MESHSYNC_KIND_DURATION_NS ? MESHSYNC_KIND_DURATION
-                                                                      : known->kind;
+        field->type.kind = known->kind;
         msy_cursor_init(&rest, msy_key_name(format + len));
         if (known->text[len - 1] != ':') {
+            field->inexact = field->form == MSY_ARROW_DECIMAL; /* The 128-bit integers of polars. */
+            field->type.precision = field->inexact ? MSY_DECIMAL_DIGITS_MAX : 0;
             return format[len] == '\0';
         }
         if (field->form == MSY_ARROW_TICKS) {
-            if (field->exact && format[len] == '\0') {
+            if (format[len] == '\0') {
                 field->kind = field->type.kind = known->kind == MESHSYNC_KIND_TIME
                                                      ? MESHSYNC_KIND_LOCAL_TIME
                                                      : MESHSYNC_KIND_LOCAL_TIME_NS;
@@ -270,8 +263,7 @@ static void schema_mark_json(struct msy_arrow_field *field)
 }
 
 /* Applies an extension type. An unknown one is read as its storage type, as Arrow prescribes. */
-static meshsync_status schema_extension(const char *metadata, struct msy_arrow_field *field,
-                                        meshsync_error *error)
+static void schema_extension(const char *metadata, struct msy_arrow_field *field)
 {
     const meshsync_bytes name = msy_arrow_metadata_value(metadata, MSY_ARROW_EXTENSION_KEY);
     if (msy_bytes_equal(name, msy_key_name("arrow.json"))) {
@@ -283,18 +275,12 @@ static meshsync_status schema_extension(const char *metadata, struct msy_arrow_f
     } else if (msy_bytes_equal(name, msy_key_name("arrow.bool8")) &&
                field->form == MSY_ARROW_NUMBER && field->width == 1) {
         field->own.kind = field->kind = field->type.kind = MESHSYNC_KIND_BOOL;
-    } else if (msy_bytes_equal(name, msy_key_name("pandas.period")) && !field->exact) {
-        return msy_fail(error, MESHSYNC_E_TYPE,
-                        "periods would become plain numbers: convert them to times or text");
-    } else if (msy_bytes_equal(name, msy_key_name("arrow.fixed_shape_tensor")) &&
-               !schema_tensor(msy_arrow_metadata_value(metadata, "ARROW:extension:metadata"),
-                              field) &&
-               !field->exact) {
-        return msy_fail(error, MESHSYNC_E_TYPE,
-                        "a tensor must hold numbers in row-major order, in 1 to %d dimensions",
-                        MESHSYNC_VECTOR_DIMS_MAX);
+    } else if (msy_bytes_equal(name, msy_key_name("arrow.fixed_shape_tensor"))) {
+        field->opaque =
+            !schema_tensor(msy_arrow_metadata_value(metadata, "ARROW:extension:metadata"), field);
+    } else {
+        field->opaque = msy_bytes_equal(name, msy_key_name("pandas.period"));
     }
-    return MESHSYNC_OK;
 }
 
 /* Gets the type in a column's metadata. It is all zeros if there is none. */
@@ -333,31 +319,9 @@ static void schema_list_type(struct msy_arrow_field *field)
             return;
         }
     }
-    if (field->exact) {
-        field->type = schema_child_type(item);
-        field->type.lists += 1;
-        return;
-    }
-    field->json = item->type.lists == MESHSYNC_LISTS_MAX;
-    field->type = item->type;
-    field->valueless = item->valueless;
+    field->type = schema_child_type(item);
     field->type.lists += 1;
-    if (item->form == MSY_ARROW_TICKS) {
-        field->type.kind = item->kind; /* Lists keep nanoseconds. */
-    }
-    if (field->type.kind == MESHSYNC_KIND_NULL) { /* Later items may have any type. */
-        field->type.kind = MESHSYNC_KIND_JSON;
-    }
-}
-
-/* Returns true if JSON keeps both the values of a field and their kind. */
-static bool schema_fits_json(const struct msy_arrow_field *field)
-{
-    bool fits = field->kind <= MESHSYNC_KIND_STR || field->kind == MESHSYNC_KIND_JSON;
-    for (uint32_t i = 0; i < field->children_count && fits; i++) {
-        fits = field->children[i].json || schema_fits_json(&field->children[i]);
-    }
-    return fits;
+    field->valueless = item->valueless;
 }
 
 static meshsync_status schema_names(struct schema_parser *parser,
@@ -409,11 +373,7 @@ static void schema_compare(struct msy_arrow_field *field)
                     form == MSY_ARROW_UUID || form == MSY_ARROW_DICTIONARY ||
                     (form == MSY_ARROW_TICKS && field->factor > 1) ||
                     (form == MSY_ARROW_FIXED_LIST && field->flat.dims_count == 0);
-    if (form == MSY_ARROW_INTERVAL || form == MSY_ARROW_RUNS) {
-        field->inexact = form == MSY_ARROW_RUNS
-                             ? "no column keeps a run-end encoding: decode it"
-                             : "no column keeps an interval: cast it to a duration";
-    }
+    field->inexact |= form == MSY_ARROW_INTERVAL || form == MSY_ARROW_RUNS;
     /* A missing value takes as much memory as a present one. */
     const bool fixed = form == MSY_ARROW_FIXED_LIST || form == MSY_ARROW_FIXED_BINARY;
     int64_t each = form != MSY_ARROW_FIXED_LIST && form != MSY_ARROW_STRUCT;
@@ -423,13 +383,14 @@ static void schema_compare(struct msy_arrow_field *field)
     field->least_items = (each > 0 ? each : 1) * (fixed ? field->width : 1);
     if (field->least_items > MESHSYNC_VALUE_BYTES_MAX) {
         field->least_items = MESHSYNC_VALUE_BYTES_MAX;
-        field->inexact = "its fixed size exceeds the size of a row: split it";
+        field->inexact = true;
     }
     for (uint32_t i = 0; i < field->children_count && field->flat.dims_count == 0; i++) {
         const struct msy_arrow_field *child = &field->children[i];
         field->converts |= child->converts;
         field->narrow |= child->narrow || child->required;
-        field->inexact = field->inexact != NULL ? field->inexact : child->inexact;
+        field->inexact |= child->inexact;
+        field->opaque |= child->opaque;
     }
 }
 
@@ -444,50 +405,31 @@ static meshsync_status schema_combine(struct schema_parser *parser, struct msy_a
     }
     if (encoded) {
         const bool runs = field->form == MSY_ARROW_RUNS;
-        field->type = field->exact ? schema_child_type(&first[runs]) : first[runs].type;
+        field->type = schema_child_type(&first[runs]);
         return !runs || (first->form == MSY_ARROW_NUMBER && msy_kind_is_integer(first->kind))
                    ? MESHSYNC_OK
                    : msy_fail(parser->error, MESHSYNC_E_INVALID, "its run ends are not integers");
     }
-    if (field->exact && field->form == MSY_ARROW_MAP) {
+    if (field->form == MSY_ARROW_MAP) {
         return schema_members(parser, first, MESHSYNC_KIND_MAP, &field->type);
     }
-    if (field->exact && field->form == MSY_ARROW_STRUCT) {
+    if (field->form == MSY_ARROW_STRUCT) {
         status = schema_names(parser, field);
         return status == MESHSYNC_OK
                    ? schema_members(parser, field, MESHSYNC_KIND_STRUCT, &field->type)
                    : status;
     }
-    if (field->form == MSY_ARROW_MAP) {
-        const meshsync_type text = msy_type_of(MESHSYNC_KIND_STR);
-        if (first->form != MSY_ARROW_STRUCT || first->children_count != 2 ||
-            !msy_type_equal(&first->children[0].type, &text)) {
-            return msy_fail(parser->error, MESHSYNC_E_TYPE,
-                            "a map is stored as JSON, so its keys must be strings: convert them");
-        }
-        field->json = true;
-    } else if (field->form == MSY_ARROW_STRUCT) {
-        status = schema_names(parser, field);
-        field->json = true;
-    } else if (field->children_count == 1) {
+    if (field->children_count == 1) {
         schema_list_type(field);
     }
-    if (field->json) {
-        field->type = msy_type_of(MESHSYNC_KIND_JSON);
-    }
-    return status != MESHSYNC_OK || !field->json || schema_fits_json(field)
-               ? status
-               : msy_fail(parser->error, MESHSYNC_E_TYPE,
-                          "nested values are stored as JSON, which has no bytes, times or "
-                          "decimals: use create_table() or an exact load, or give these their "
-                          "own columns, as flatten() and unnest() do");
+    return MESHSYNC_OK;
 }
 
 /* Parses a field's own format, and allocates its children. */
 static meshsync_status schema_enter(struct schema_parser *parser, const struct ArrowSchema *schema,
                                     struct msy_arrow_field *field)
 {
-    *field = (struct msy_arrow_field){.name = "", .exact = parser->exact, .schema = schema};
+    *field = (struct msy_arrow_field){.name = "", .schema = schema};
     if (schema == NULL || schema->format == NULL) {
         return msy_fail(parser->error, MESHSYNC_E_INVALID, "its Arrow schema is malformed");
     }
@@ -528,7 +470,7 @@ static meshsync_status schema_enter(struct schema_parser *parser, const struct A
 static meshsync_status schema_too_deep(struct schema_parser *parser)
 {
     return msy_fail(parser->error, MESHSYNC_E_LIMIT, "it is nested more than %d levels deep",
-                    parser->exact ? MESHSYNC_DEPTH_MAX : MSY_ARROW_DEPTH_MAX);
+                    MESHSYNC_DEPTH_MAX);
 }
 
 static meshsync_status schema_field(struct schema_parser *parser, const struct ArrowSchema *schema,
@@ -538,8 +480,7 @@ static meshsync_status schema_field(struct schema_parser *parser, const struct A
     if (schema == NULL) {
         return MESHSYNC_E_INVALID;
     }
-    if (status == MESHSYNC_OK &&
-        depth == (parser->exact ? MSY_ARROW_EXACT_DEPTH_MAX : MSY_ARROW_DEPTH_MAX)) {
+    if (status == MESHSYNC_OK && depth == MSY_ARROW_EXACT_DEPTH_MAX) {
         return schema_too_deep(parser);
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < field->children_count; i++) {
@@ -552,9 +493,10 @@ static meshsync_status schema_field(struct schema_parser *parser, const struct A
         return status;
     }
     field->own = field->type;
-    status = msy_type_depth(&field->own) > MESHSYNC_DEPTH_MAX
-                 ? schema_too_deep(parser)
-                 : schema_extension(schema->metadata, field, parser->error);
+    if (msy_type_depth(&field->own) > MESHSYNC_DEPTH_MAX) {
+        return schema_too_deep(parser);
+    }
+    schema_extension(schema->metadata, field);
     schema_compare(field);
     return status;
 }
@@ -565,7 +507,6 @@ static meshsync_status schema_column(struct schema_parser *parser, const struct 
     meshsync_type declared;
     meshsync_status status =
         schema_declared(parser, schema != NULL ? schema->metadata : NULL, &declared);
-    parser->exact = parser->exact || msy_type_is_extended(&declared);
     status = status == MESHSYNC_OK ? schema_field(parser, schema, 0, field) : status;
     if (status != MESHSYNC_OK) {
         return status;
@@ -582,7 +523,6 @@ static meshsync_status schema_column(struct schema_parser *parser, const struct 
 }
 
 meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_arena *arena,
-                                msy_arrow_exact_fn exact, const void *user,
                                 struct msy_arrow_field *root, meshsync_error *error)
 {
     meshsync_error inner = {.message = "out of memory"};
@@ -595,7 +535,6 @@ meshsync_status msy_arrow_parse(const struct ArrowSchema *schema, struct msy_are
     for (uint32_t i = 0; status == MESHSYNC_OK && i < root->children_count; i++) {
         const struct ArrowSchema *child = schema->children[i];
         const char *name = child != NULL && child->name != NULL ? child->name : "";
-        parser.exact = exact == NULL || exact(user, name);
         status = schema_column(&parser, child, &root->children[i]);
         if (status != MESHSYNC_OK) {
             char shown[48];

@@ -188,6 +188,11 @@ static const char *convert_to_json(const meshsync_cell *cell, struct msy_arena *
                                    meshsync_cell *out)
 {
     struct msy_buf text;
+    meshsync_cell checked;
+    if (msy_kind_has_members(cell->type.kind) && msy_type_valid(&cell->type) &&
+        msy_cell_convert(cell, &cell->type, arena, &checked, NULL) == MESHSYNC_E_TYPE) {
+        return "a map has a missing or repeated key, or a member has another type";
+    }
     msy_buf_init(&text, arena->alloc, 8 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
     meshsync_status status = msy_cell_json_exact(cell, &text);
     if (status == MESHSYNC_OK) {

@@ -258,9 +258,9 @@ static meshsync_status form_merge_field(struct msy_form *form, const struct msy_
     if (msy_form_widen(form, field, &type) != MESHSYNC_OK) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    const bool applies = field->inexact == NULL &&
-                         (msy_type_has_items(&field->own) ? msy_form_is_within(field, &type)
-                                                          : msy_type_equal(&field->own, &type));
+    const bool applies =
+        !field->inexact && (msy_type_has_items(&field->own) ? msy_form_is_within(field, &type)
+                                                            : msy_type_equal(&field->own, &type));
     const uint32_t at = msy_name_index_find(&form->index, msy_key_name(name));
     struct msy_form_column *column = at != MSY_NAME_ABSENT ? &form->columns[at] : NULL;
     if (column == NULL || !column->applies) {
@@ -296,8 +296,7 @@ static meshsync_status form_merge(struct msy_form *form, const struct msy_catalo
     msy_cursor_init(&decoder.cursor, layout->form);
     (void)msy_cursor_be32(&decoder.cursor, &number);
     meshsync_status status = form_decode(&decoder, 0, &schema);
-    status = status == MESHSYNC_OK ? msy_arrow_parse(schema, &form->arena, NULL, NULL, &root, NULL)
-                                   : status;
+    status = status == MESHSYNC_OK ? msy_arrow_parse(schema, &form->arena, &root, NULL) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < root.children_count; i++) {
         const uint32_t grafts = form->grafts;
         status = form_merge_field(form, catalog, root.children[i].name, &root.children[i]);

@@ -85,8 +85,7 @@ static meshsync_status growth_reset(struct msy_form *form, struct msy_arrow_fiel
     if (plain->format[0] == '\0' || !msy_type_is_scalar(type)) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status =
-        msy_arrow_parse(&plain->root, &form->arena, NULL, NULL, &root, NULL);
+    const meshsync_status status = msy_arrow_parse(&plain->root, &form->arena, &root, NULL);
     if (status == MESHSYNC_OK) {
         *field = root.children[0];
     }

@@ -332,7 +332,7 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
     const struct msy_arrow_field *field = NULL;
     meshsync_type grown = *type;
     if (msy_kind_has_members(type->kind) && load->options.add_columns == 0 &&
-        msy_load_example(load, i, &field) == MESHSYNC_OK && field->exact &&
+        msy_load_example(load, i, &field) == MESHSYNC_OK &&
         msy_form_grow_type(&grown, NULL, field, true) == MESHSYNC_OK &&
         !msy_type_equal(&grown, type)) {
         (void)msy_fail_from(&load->error, cause.status, &cause, "%s, or set add_columns",

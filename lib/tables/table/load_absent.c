@@ -15,7 +15,7 @@ meshsync_status msy_load_hide_absent(struct msy_load *load)
         last.n_children = 1;
     }
     const meshsync_status status =
-        msy_arrow_parse(&last, &load->plan, NULL, NULL, &root, &load->error);
+        msy_arrow_parse(&last, &load->plan, &root, &load->error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -106,9 +106,9 @@ meshsync_status msy_load_example(struct msy_load *load, uint32_t i,
     if (schema != NULL) {
         schema->children[0] = example_schema(&parser, (*field)->name, json, load->columns[i].type);
     }
-    const meshsync_status status =
-        parser.status == MESHSYNC_OK ? msy_arrow_parse(schema, &load->plan, NULL, NULL, &root, NULL)
-                                     : parser.status;
+    const meshsync_status status = parser.status == MESHSYNC_OK
+                                       ? msy_arrow_parse(schema, &load->plan, &root, NULL)
+                                       : parser.status;
     *field = status == MESHSYNC_OK ? root.children : *field;
     /* Without an example, the conversion refuses the new members. */
     return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;

@@ -51,13 +51,11 @@ static meshsync_status load_keep_field(struct msy_load *load, struct msy_arrow_f
         load->form->input_metadata = load->schema.metadata;
     }
     field->required = field->required && creates; /* Earlier rows lack the new column. */
-    column->applies = field->exact && at != MSY_NAME_ABSENT &&
+    column->applies = !field->inexact && at != MSY_NAME_ABSENT &&
                       msy_type_equal(&field->own, &known->columns[at].type);
     column->changed = load->form->changed = true;
     load->form->has_narrow_key |= in_key && field->narrow;
-    return column->applies && field->inexact != NULL
-               ? load_field_failed(load, MESHSYNC_E_TYPE, field, field->inexact)
-               : MESHSYNC_OK;
+    return MESHSYNC_OK;
 }
 
 /* Labels are stored as positions in a column's list of class names. An input may extend that list,

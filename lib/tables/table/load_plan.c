@@ -107,6 +107,9 @@ static meshsync_status plan_new_key(struct msy_load *load, meshsync_table_info *
     for (uint32_t i = 0; i < load->key_count; i++) {
         const struct msy_arrow_field *field = &load->input.children[load->key_inputs[i]];
         load->typed_key[i] = (meshsync_column){field->name, field->type};
+        if (field->type.kind == MESHSYNC_KIND_NULL) { /* Each row will lack its key. */
+            load->typed_key[i].type.kind = MESHSYNC_KIND_STR;
+        }
     }
     info->key = load->typed_key;
     info->key_count = load->key_count;
@@ -128,7 +131,7 @@ static void plan_store(struct msy_load *load, struct plan_input *inputs, uint32_
     load->sources[at] = (struct msy_load_column){
         .input = input,
         .safe = field->form <= MSY_ARROW_NUMBER && msy_type_equal(&read, type),
-        .verbatim = field->exact && !field->converts && msy_type_equal(&field->own, type)};
+        .verbatim = !field->converts && msy_type_equal(&field->own, type)};
 }
 
 /* Stores the input columns that are among these columns of the table. They keep the table's order,
@@ -224,8 +227,12 @@ static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input
                             table, shown);
         }
         if (is_new && field->type.kind != MESHSYNC_KIND_NULL) {
-            plan_store(load, inputs, i, &field->type);
-            inputs[i].tentative = field->valueless;
+            /* Only a form can note that the items have the null type. */
+            meshsync_type type = field->type;
+            inputs[i].tentative =
+                field->valueless && (load->form == NULL || !msy_type_equal(&type, &field->own));
+            type.kind = inputs[i].tentative ? MESHSYNC_KIND_JSON : type.kind;
+            plan_store(load, inputs, i, &type);
         }
     }
     return MESHSYNC_OK;
@@ -278,8 +285,7 @@ static meshsync_status plan_grow(struct msy_load *load, const struct msy_catalog
     const bool adds = load->options.add_columns != 0;
     meshsync_type type = load->columns[i].type;
     meshsync_status status = msy_load_example(load, i, &field);
-    if (status != MESHSYNC_OK || !field->exact || field->inexact != NULL ||
-        !msy_type_has_items(&type)) {
+    if (status != MESHSYNC_OK || field->inexact || !msy_type_has_items(&type)) {
         return status;
     }
     const char *name = msy_names_stored(catalog, field->name);
@@ -310,6 +316,52 @@ static meshsync_status plan_grow(struct msy_load *load, const struct msy_catalog
     return MESHSYNC_OK;
 }
 
+/* Reads the times without a zone as UTC. */
+static void plan_assume_utc(struct msy_arrow_field *field)
+{
+    field->kind = field->kind == MESHSYNC_KIND_LOCAL_TIME      ? MESHSYNC_KIND_TIME
+                  : field->kind == MESHSYNC_KIND_LOCAL_TIME_NS ? MESHSYNC_KIND_TIME_NS
+                                                               : field->kind;
+    for (uint32_t i = 0; i < field->children_count; i++) {
+        plan_assume_utc(&field->children[i]);
+    }
+}
+
+/* Fits an input column to a column for which the table may keep no Arrow field, and so no zone. */
+static meshsync_status plan_fit(struct msy_load *load, const struct msy_catalog *catalog,
+                                uint32_t input, const meshsync_column *column)
+{
+    struct msy_arrow_field *field = &load->input.children[input];
+    const int32_t kind = column->type.kind;
+    char shown[PLAN_NAME_BYTES];
+    if ((kind == MESHSYNC_KIND_TIME || kind == MESHSYNC_KIND_TIME_NS) &&
+        msy_form_find(load->form, msy_names_stored(catalog, column->name), &column->type) == NULL) {
+        plan_assume_utc(field);
+    }
+    if (!field->opaque || load->form != NULL) {
+        return MESHSYNC_OK;
+    }
+    msy_text_escape(field->name, shown, sizeof shown);
+    return msy_fail(&load->error, MESHSYNC_E_TYPE,
+                    "column \"%s\": its periods or tensors would become plain numbers in this "
+                    "table: convert them, or load them into a new table",
+                    shown);
+}
+
+static meshsync_status plan_fit_all(struct msy_load *load, const struct msy_catalog *catalog)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < load->key_count && status == MESHSYNC_OK; i++) {
+        const meshsync_column text = {"key", {.kind = MESHSYNC_KIND_STR}};
+        status = plan_fit(load, catalog, load->key_inputs[i],
+                          load->typed_key->name != NULL ? &load->typed_key[i] : &text);
+    }
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        status = plan_fit(load, catalog, load->sources[i].input, &load->columns[i]);
+    }
+    return status;
+}
+
 static bool plan_has_rows(struct msy_load *load, const char *table)
 {
     meshsync_scan *scan = NULL;
@@ -325,7 +377,8 @@ static bool plan_has_rows(struct msy_load *load, const char *table)
 }
 
 static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table,
-                                    meshsync_table_info *info, struct plan_input *inputs)
+                                    meshsync_table_info *info, struct plan_input *inputs,
+                                    bool creates)
 {
     const struct msy_layout *declared = msy_table_declared(table);
     const struct msy_columns given = {declared != NULL ? declared->columns : NULL,
@@ -337,9 +390,6 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     meshsync_status status = load->options.generate_keys != 0
                                  ? plan_generated_key(load, info, msy_table_name(table))
                                  : plan_key(load, info, inputs);
-    const bool creates = load->form != NULL && table->catalog.recorded_count == 0 &&
-                         table->catalog.keys_count == 0 &&
-                         !plan_has_rows(load, msy_table_name(table));
     if (status == MESHSYNC_OK && creates && info->key_count == 0) {
         status = plan_new_key(load, info);
     }
@@ -383,6 +433,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     if (status == MESHSYNC_OK && load->form != NULL) {
         status = msy_load_plan_form(load, &table->catalog, creates);
     }
+    status = status == MESHSYNC_OK ? plan_fit_all(load, &table->catalog) : status;
     return status == MESHSYNC_OK ? plan_new_untyped(load, inputs) : status;
 }
 
@@ -406,34 +457,13 @@ static meshsync_status plan_info(struct msy_load *load, meshsync_table *table,
     return status;
 }
 
-struct plan_target {
-    const struct msy_load *load;
-    const struct msy_catalog *catalog;
-};
-
-/* An input column is read exactly if the load is exact, or if its column's type requires it. */
-static bool plan_is_exact(const void *user, const char *name)
-{
-    const struct plan_target *target = user;
-    const meshsync_load_options *options = &target->load->options;
-    const struct msy_layout *key = msy_catalog_key(target->catalog);
-    const uint32_t slot = msy_name_index_find(
-        &target->catalog->index, msy_key_name(msy_names_stored(target->catalog, name)));
-    bool exact = target->load->form != NULL;
-    for (uint32_t i = 0; key != NULL && i < key->key_count; i++) {
-        const char *part = i < options->key_count ? options->key[i] : key->key[i].name;
-        exact |= part != NULL && strcmp(part, name) == 0 && msy_type_is_extended(&key->key[i].type);
-    }
-    return exact || (slot != MSY_NAME_ABSENT && !msy_catalog_is_untyped(target->catalog, slot) &&
-                     msy_type_is_extended(&target->catalog->slots[slot].type));
-}
-
 meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
 {
     meshsync_table_info info = {.size = sizeof info};
-    const struct plan_target target = {load, &table->catalog};
     meshsync_status status = plan_info(load, table, &info);
-    if (status == MESHSYNC_OK && (load->options.exact | info.exact) != 0) {
+    const bool creates = status == MESHSYNC_OK && table->catalog.recorded_count == 0 &&
+                         !plan_has_rows(load, msy_table_name(table));
+    if (creates || (status == MESHSYNC_OK && (load->options.exact | info.exact) != 0)) {
         status = msy_form_read(&table->catalog, load->alloc, &load->form);
     }
     if (status == MESHSYNC_OK && load->form != NULL) {
@@ -443,8 +473,7 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
         status = msy_form_fill(load->form, table, snapshot->txn, txn, &load->error);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_arrow_parse(&load->schema, &load->plan, plan_is_exact, &target, &load->input,
-                                 &load->error);
+        status = msy_arrow_parse(&load->schema, &load->plan, &load->input, &load->error);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -477,5 +506,5 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
             return msy_fail(&load->error, MESHSYNC_E_INVALID, "line_column must hold integers");
         }
     }
-    return status == MESHSYNC_OK ? plan_columns(load, table, &info, inputs) : status;
+    return status == MESHSYNC_OK ? plan_columns(load, table, &info, inputs, creates) : status;
 }
