@@ -51,12 +51,12 @@ PYTHON_GOALS := python-check python-campaign
 BARE_GOALS := help deps% check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint \
     tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) \
     $(O)/venv-% aarch64 aarch64-guest wheels images extended docs
-# The core library needs no Jansson, PCRE2, inih or SQLite, and only tests need cmocka.
+# The core library needs no Jansson, PCRE2, inih, SQLite or zlib, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 ML_GOALS := $(LIB_GOALS) ml install-ml
 GOALS := $(filter-out $(BARE_GOALS),$(or $(MAKECMDGOALS),all))
 NEEDED := $(if $(filter-out $(LIB_GOALS),$(GOALS)),jansson libpcre2-8) \
-    $(if $(filter-out $(ML_GOALS),$(GOALS)),inih sqlite3 \
+    $(if $(filter-out $(ML_GOALS),$(GOALS)),inih sqlite3 zlib \
         $(if $(filter 0,$(HTTP)),,libmicrohttpd)) \
     $(if $(filter tests $(O)/tests/%,$(GOALS)),cmocka)
 ifneq ($(GOALS),)

@@ -30,7 +30,7 @@ ML_OBJECTS := $(call objects,$(ML_SOURCES) $(ML_UTILITIES))
 ML_LIBS = $(JANSSON_LIBS) $(LIBPCRE2_8_LIBS) $(DEP_LIBS) $(ICONV_LIBS) -lm
 MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) \
     $(addprefix $(O)/obj/programs/meshnode/,ui_assets.o shapes.o)
-MESHNODE_LIBS = $(INIH_LIBS) $(SQLITE3_LIBS) $(ML_LIBS)
+MESHNODE_LIBS = $(INIH_LIBS) $(SQLITE3_LIBS) $(ZLIB_LIBS) $(ML_LIBS)
 EXAMPLES := $(patsubst examples/%.c,$(O)/examples/%,$(EXAMPLE_SOURCES))
 BENCHES := $(patsubst bench/%.c,$(O)/bench/%,$(BENCH_SOURCES))
 TEST_PROGRAMS := $(patsubst %.c,$(O)/%,$(TESTS))

@@ -88,7 +88,7 @@ $(O)/obj/lib/ml/%.o $(O)/obj/lib/tables/reader/%.o: private OWN_FLAGS = $(LIBPCR
 $(O)/obj/lib/foundation/base/callback_wrappers.o: private OWN_FLAGS = $(LIB_STACK) $(CALL_CFLAGS)
 $(O)/obj/examples/%.o: private INCLUDES :=
 $(O)/obj/programs/%.o: private OWN_FLAGS = -Iprograms -Iprograms/meshnode $(INIH_CFLAGS) \
-    $(LIBMICROHTTPD_CFLAGS) $(SQLITE3_CFLAGS) $(PROGRAM_LEVEL)
+    $(LIBMICROHTTPD_CFLAGS) $(SQLITE3_CFLAGS) $(ZLIB_CFLAGS) $(PROGRAM_LEVEL)
 $(O)/obj/bench/%.o: private OWN_FLAGS = -Ibench
 $(O)/obj/tests/%.o: private OWN_FLAGS = -Itests -Iprograms -Iprograms/meshnode $(CMOCKA_CFLAGS) \
     $(TEST_LEVEL)

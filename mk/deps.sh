@@ -9,7 +9,7 @@ purpose=${2:-${1:-build}}
 
 build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev
-    libpcre2-dev libsqlite3-dev"
+    libpcre2-dev libsqlite3-dev zlib1g-dev"
 drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev libavro-dev
     libexpat1-dev libssl-dev ca-certificates"
 servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl

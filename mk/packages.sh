@@ -30,6 +30,7 @@ for package in "$@"; do
     liblmdb-dev | libjansson-dev | libpcre2-dev | libinih-dev | libminiupnpc-dev | libmosquitto-dev)
         add "${package#lib}el" "${package#lib}" ;;
     libsqlite3-dev) add sqlite-devel sqlite-dev ;;
+    zlib1g-dev) add zlib-devel zlib-dev ;;
     libcmocka-dev) add libcmocka-devel cmocka-dev ;;
     *) others="$others $package" ;;
     esac

@@ -4,7 +4,7 @@
 # and the flags of the libraries. Fails, naming all that is missing, when there is too little to
 # build the library, or one of the libraries that are named is not there.
 # usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [libpcre2-8] [inih] [cmocka] [libmicrohttpd]
-#                    [sqlite3]
+#                    [sqlite3] [zlib]
 set -u
 cc=$1
 pkg_config=$2
@@ -56,6 +56,7 @@ for name in libuv $lmdb libsodium libzstd "$@"; do
     libpcre2-8) package=libpcre2-dev ;;
     inih) package=libinih-dev ;;
     sqlite3) package=libsqlite3-dev ;;
+    zlib) package=zlib1g-dev ;;
     cmocka) package=libcmocka-dev ;;
     *) package=$name-dev ;;
     esac
@@ -141,7 +142,7 @@ UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
 DEP_LIBS := $(libs_of $core)$lmdb_libs -ldl
 END
-for name in jansson libpcre2-8 inih cmocka libmicrohttpd sqlite3; do
+for name in jansson libpcre2-8 inih cmocka libmicrohttpd sqlite3 zlib; do
     upper=$(echo "$name" | tr '[:lower:]-' '[:upper:]_')
     if exists "$name"; then
         echo "FOUND += $name"

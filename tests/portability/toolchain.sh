@@ -40,7 +40,7 @@ borrow() {
 prepare_conda() {
     micromamba create -qy -p "$prefix" --override-channels -c conda-forge gcc_impl_linux-64 "$@" \
         sysroot_linux-64=2.28 libuv 'lmdb<1' msgpack-c libsodium zstd jansson pcre2 \
-        libmicrohttpd libsqlite cmocka
+        libmicrohttpd libsqlite zlib cmocka
     # Only static linking needs these, and conda omits some of their .pc files.
     sed -i '/^Requires.private/d' "$prefix"/lib/pkgconfig/*.pc
     borrow inih inih ini.h
@@ -77,6 +77,7 @@ END
     borrow jansson jansson jansson
     borrow libpcre2-8 pcre2-8 pcre2.h
     borrow inih inih ini.h
+    borrow zlib z zlib.h zconf.h
     [ ! -e $debian/libsqlite3.a ] || borrow sqlite3 sqlite3 sqlite3
     $cc -w -shared -fPIC lmdb-*/libraries/liblmdb/mdb.c lmdb-*/libraries/liblmdb/midl.c \
         -o ../lib/liblmdb.so
@@ -122,8 +123,8 @@ musl)
     exit 2
     ;;
 esac
-# The folder is renewed after a week, so that "current" stays true.
-if [ -z "$(find "$work/prepared" -mtime -7 2>/dev/null)" ]; then
+# The folder is renewed after a week, so that "current" stays true, and if this script is newer.
+if [ -z "$(find "$work/prepared" -mtime -7 -newer "$0" 2>/dev/null)" ]; then
     rm -rf "$work"
     $prepare
     touch "$work/prepared"
