@@ -358,13 +358,38 @@ static meshsync_status input_vector(struct msy_arrow_reader *reader, struct inpu
     return MESHSYNC_OK;
 }
 
+/* Groups the items of a list into nested lists, if they are as many as the tensor has elements. */
+static meshsync_status input_reshape(struct msy_arrow_reader *reader, const meshsync_type *tensor,
+                                     meshsync_cell *cell)
+{
+    if (cell->items_count != msy_type_elements(tensor)) {
+        return MESHSYNC_OK; /* The conversion refuses it. */
+    }
+    cell->type = (meshsync_type){.lists = 1};
+    for (uint8_t dim = tensor->dims_count; dim-- > 1;) {
+        const size_t each = tensor->shape[dim], count = cell->items_count / each;
+        meshsync_cell *groups = msy_arena_take(&reader->arena, count * sizeof *groups);
+        if (groups == NULL) {
+            return input_no_memory(reader);
+        }
+        for (size_t i = 0; i < count; i++) {
+            groups[i] = (meshsync_cell){
+                .type = cell->type, .items = cell->items + i * each, .items_count = each};
+        }
+        cell->items = groups;
+        cell->items_count = count;
+    }
+    return MESHSYNC_OK;
+}
+
 static meshsync_status input_list(struct msy_arrow_reader *reader, const struct input_place *at,
                                   meshsync_cell *cell)
 {
     int64_t first = 0;
     int64_t count = 0;
-    meshsync_status status =
-        at->field->flat.dims_count > 0 ? input_vector(reader, *at, cell) : MESHSYNC_E_END;
+    meshsync_status status = at->field->flat.dims_count > 0 && at->field->tensor == NULL
+                                 ? input_vector(reader, *at, cell)
+                                 : MESHSYNC_E_END;
     if (status != MESHSYNC_E_END) {
         return status;
     }
@@ -386,7 +411,9 @@ static meshsync_status input_list(struct msy_arrow_reader *reader, const struct 
     if (at->field->own.lists > 0) {
         cell->type = at->field->own;
     }
-    return status;
+    return status == MESHSYNC_OK && at->field->tensor != NULL
+               ? input_reshape(reader, at->field->tensor, cell)
+               : status;
 }
 
 /* Reads a struct, or the entries of a map. */
@@ -468,6 +495,7 @@ __attribute__((noinline)) static meshsync_status input_read(struct msy_arrow_rea
         return MESHSYNC_OK; /* Fixed-size binary values of no bytes may have no buffer. */
     }
     const uint8_t *in = input_value(at.field, at.array, at.index);
+    meshsync_status status = MESHSYNC_OK;
     switch ((int)at.field->form) {
     case MSY_ARROW_NUMBER:
         if (at.field->kind == MESHSYNC_KIND_BOOL) {
@@ -480,11 +508,17 @@ __attribute__((noinline)) static meshsync_status input_read(struct msy_arrow_rea
     case MSY_ARROW_INTERVAL: return input_interval(reader, at.field, in, cell);
     case MSY_ARROW_DECIMAL: return input_decimal(reader, at.field, in, cell);
     case MSY_ARROW_UUID: return input_uuid(reader, in, cell);
-    case MSY_ARROW_FIXED_BINARY:
-        cell->bytes = msy_bytes(in, (size_t)at.field->width);
-        return MESHSYNC_OK;
-    default: return input_binary(reader, at.field, at.array, at.index, cell);
+    case MSY_ARROW_FIXED_BINARY: cell->bytes = msy_bytes(in, (size_t)at.field->width); break;
+    default: status = input_binary(reader, at.field, at.array, at.index, cell); break;
     }
+    if (status != MESHSYNC_OK || !at.field->is_uuid) {
+        return status;
+    }
+    cell->type.kind = MESHSYNC_KIND_STR;
+    return cell->bytes.len == 16
+               ? input_uuid(reader, cell->bytes.data, cell)
+               : msy_fail(reader->error, MESHSYNC_E_TYPE,
+                          "%zu bytes do not fit a UUID: correct the length", cell->bytes.len);
 }
 
 /* Reads the most common values directly, and leaves the others to input_read(). */
@@ -493,7 +527,8 @@ meshsync_status msy_arrow_read(struct msy_arrow_reader *reader, const struct msy
 {
     const bool wide = field->form == MSY_ARROW_NUMBER &&
                       (field->kind == MESHSYNC_KIND_I8 || field->kind == MESHSYNC_KIND_F8);
-    if ((!wide && field->form != MSY_ARROW_BINARY) || msy_arrow_is_null(array, index)) {
+    if ((!wide && (field->form != MSY_ARROW_BINARY || field->is_uuid)) ||
+        msy_arrow_is_null(array, index)) {
         return input_read(reader, field, array, index, cell);
     }
     *cell = (meshsync_cell){.type.kind = field->kind};

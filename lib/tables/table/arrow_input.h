@@ -45,9 +45,13 @@ struct msy_arrow_field {
     meshsync_type type; /* The type of a new column. Its kind is NULL for the null type. */
     meshsync_type flat; /* The vector type of a fixed-size list of numbers, or all zeros. */
     bool valueless;     /* True if it can hold only missing values and lists of them. */
-    bool required;       /* True if it is not nullable. */
-    bool converts;       /* True if a value may need a conversion to have the type `own`. */
-    bool narrow;         /* True if it cannot hold all values of that type, or has a dictionary. */
+    bool required;      /* True if it is not nullable. */
+    bool converts;      /* True if a value may need a conversion to have the type `own`. */
+    bool narrow;        /* True if it cannot hold all values of that type, or has a dictionary. */
+    bool zoned;         /* True for a timestamp whose zone is not UTC. */
+    bool has_text;      /* True if it or a part of it holds strings. */
+    bool is_uuid;       /* True to read its bytes as the text of a UUID. */
+    const meshsync_type *tensor; /* The shape in which to read its items, or NULL. */
     meshsync_type own;   /* The type that holds its values, whatever its metadata declares. */
     bool inexact;        /* True if a read returns its values with the default field of `own`. */
     bool opaque;         /* True if only its extension type gives its values their meaning. */

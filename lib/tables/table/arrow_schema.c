@@ -113,6 +113,16 @@ static bool schema_decimal(struct msy_cursor *text, struct msy_arrow_field *fiel
     return bits == 32 || bits == 64 || bits == 128 || bits == 256;
 }
 
+static bool schema_is_utc(const char *zone)
+{
+    static const char *const names[] = {"", "UTC", "utc", "Etc/UTC", "GMT", "Z", "+00:00"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof names / sizeof *names && !found; i++) {
+        found = strcmp(zone, names[i]) == 0;
+    }
+    return found;
+}
+
 static bool schema_format(const char *format, struct msy_arrow_field *field)
 {
     for (size_t i = 0; i < sizeof schema_formats / sizeof schema_formats[0]; i++) {
@@ -139,6 +149,7 @@ static bool schema_format(const char *format, struct msy_arrow_field *field)
                                                      ? MESHSYNC_KIND_LOCAL_TIME
                                                      : MESHSYNC_KIND_LOCAL_TIME_NS;
             }
+            field->zoned = !schema_is_utc(format + len);
             return true; /* The time zone does not affect the values, which are in UTC. */
         }
         return (field->form == MSY_ARROW_DECIMAL
@@ -369,7 +380,8 @@ static void schema_compare(struct msy_arrow_field *field)
 {
     const enum msy_arrow_form form = field->form;
     field->converts |= form == MSY_ARROW_DECIMAL || form == MSY_ARROW_INTERVAL;
-    field->narrow = form == MSY_ARROW_NULL || form == MSY_ARROW_FIXED_BINARY ||
+    field->has_text = field->kind == MESHSYNC_KIND_STR;
+    field->narrow = field->zoned || form == MSY_ARROW_NULL || form == MSY_ARROW_FIXED_BINARY ||
                     form == MSY_ARROW_UUID || form == MSY_ARROW_DICTIONARY ||
                     (form == MSY_ARROW_TICKS && field->factor > 1) ||
                     (form == MSY_ARROW_FIXED_LIST && field->flat.dims_count == 0);
@@ -391,6 +403,7 @@ static void schema_compare(struct msy_arrow_field *field)
         field->narrow |= child->narrow || child->required;
         field->inexact |= child->inexact;
         field->opaque |= child->opaque;
+        field->has_text |= child->has_text;
     }
 }
 

@@ -216,6 +216,7 @@ static const char *convert_scalar(const meshsync_cell *cell, struct msy_arena *a
         (to != MESHSYNC_KIND_DECIMAL || msy_type_equal(&cell->type, &out->type))) {
         if (to <= MESHSYNC_KIND_U8 || msy_kind_is_temporal(to)) {
             out->integer = cell->integer;
+            out->real = msy_time_lacks_offset(cell) ? cell->real : 0;
         } else {
             out->bytes = cell->bytes;
         }
@@ -236,6 +237,7 @@ static const char *convert_scalar(const meshsync_cell *cell, struct msy_arena *a
     if (from == MESHSYNC_KIND_JSON) {
         return convert_from_json(cell->bytes, arena, out);
     }
+    out->real = msy_time_lacks_offset(cell) ? cell->real : 0;
     return msy_kind_is_temporal(to) ? msy_time_convert(from, cell->integer, out) : other_type;
 }
 

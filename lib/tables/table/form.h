@@ -180,10 +180,11 @@ bool msy_form_uuid(meshsync_bytes text, uint8_t out[16]);
  * names neither row nor column. */
 meshsync_status msy_form_check(struct msy_form *form, struct msy_form_column *column,
                                const meshsync_cell *cell, meshsync_error *error);
-/* Does the same for the parts of an encoded key. */
+/* Does the same for the parts of an encoded key. `given` has the cells that it was made of, or is
+ * NULL. */
 meshsync_status msy_form_check_key(struct msy_form *form, struct msy_columns columns,
-                                   meshsync_bytes key, struct msy_arena *arena,
-                                   meshsync_error *error);
+                                   meshsync_bytes key, const meshsync_cell *given,
+                                   struct msy_arena *arena, meshsync_error *error);
 /* Adds the values of the dictionaries in a checked array to the column's categories, if this load
  * began that list or extends its order. `input` has the type of the column. */
 meshsync_status msy_form_define(struct msy_form *form, struct msy_form_column *column,

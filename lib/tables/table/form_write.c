@@ -8,6 +8,7 @@
 #include "table/key_encoding.h"
 #include "table/records_write.h"
 #include "table/row_write.h"
+#include "table/time_text.h"
 
 enum {
     FORM_CATEGORY_BYTES_MAX = 3 << 20, /* Each batch of a read has all of them. */
@@ -51,6 +52,20 @@ static meshsync_status form_misfit(const struct form_checker *checker,
     return msy_fail_because(checker->error, MESHSYNC_E_TYPE, MESHSYNC_REASON_MISFIT,
                             "%s does not fit%s%s: %s", msy_cell_describe(cell, value),
                             name[0] != '\0' ? " " : "", name, reason);
+}
+
+static meshsync_status form_lacks_offset(const struct form_checker *checker,
+                                         const struct msy_arrow_field *field,
+                                         const meshsync_cell *cell)
+{
+    meshsync_cell written = *cell;
+    char zone[40], reason[112];
+    written.type.kind = cell->type.kind == MESHSYNC_KIND_TIME ? MESHSYNC_KIND_LOCAL_TIME
+                                                              : MESHSYNC_KIND_LOCAL_TIME_NS;
+    msy_text_escape(field->schema->format + strlen("tsu:"), zone, sizeof zone);
+    (void)snprintf(reason, sizeof reason,
+                   "the column has the time zone %s; give the time an offset", zone);
+    return form_misfit(checker, field, &written, reason);
 }
 
 /* A stream announces the type of its indices before it reads a row, so the categories of a narrow
@@ -115,6 +130,9 @@ static meshsync_status form_check(const struct form_checker *checker,
         return form_misfit(checker, field, cell,
                            "it has the null type; first give it a value with a load");
     }
+    if (field->zoned && msy_time_lacks_offset(cell)) {
+        return form_lacks_offset(checker, field, cell);
+    }
     if (form == MSY_ARROW_TICKS && cell->integer % field->factor != 0) {
         return form_misfit(checker, field, cell,
                            field->factor == 1000 ? "round it to milliseconds"
@@ -144,8 +162,8 @@ meshsync_status msy_form_check(struct msy_form *form, struct msy_form_column *co
 }
 
 meshsync_status msy_form_check_key(struct msy_form *form, struct msy_columns columns,
-                                   meshsync_bytes key, struct msy_arena *arena,
-                                   meshsync_error *error)
+                                   meshsync_bytes key, const meshsync_cell *given,
+                                   struct msy_arena *arena, meshsync_error *error)
 {
     meshsync_cell cells[MESHSYNC_KEY_COLUMNS_MAX];
     size_t count = 0;
@@ -158,7 +176,8 @@ meshsync_status msy_form_check_key(struct msy_form *form, struct msy_columns col
         const meshsync_column *part = &columns.items[i];
         struct msy_form_column *column = msy_form_find(form, part->name, &part->type);
         if (column != NULL) {
-            status = msy_cell_convert(&cells[i], &part->type, arena, &cells[i], error);
+            status = msy_cell_convert(given != NULL ? &given[i] : &cells[i], &part->type, arena,
+                                      &cells[i], error);
             status =
                 status == MESHSYNC_OK ? msy_form_check(form, column, &cells[i], error) : status;
         }
@@ -417,7 +436,7 @@ meshsync_status msy_form_put(const struct msy_row_write *write, meshsync_error *
     const struct msy_columns key = {write->layout->key, write->layout->key_count};
     const char *name = NULL;
     meshsync_error inner;
-    status = msy_form_check_key(form, key, write->key, &table->write_arena, &inner);
+    status = msy_form_check_key(form, key, write->key, NULL, &table->write_arena, &inner);
     for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
         const meshsync_cell *cell = &write->cells[i];
         struct msy_form_column *column =

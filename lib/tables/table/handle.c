@@ -136,8 +136,8 @@ static bool known_includes(const meshsync_table *table, const struct msy_field *
     const struct msy_layout *key = msy_catalog_key(&table->catalog);
     const meshsync_bytes name = msy_key_name(slot->name);
     const uint32_t at = key == NULL ? MSY_NAME_ABSENT : msy_name_index_find(&key->index, name);
-    if ((at != MSY_NAME_ABSENT && at >= key->columns_count) || strcmp(slot->name, "key") == 0 ||
-        slot->shown == NULL) {
+    if ((at != MSY_NAME_ABSENT && at >= key->columns_count) ||
+        (key == NULL && strcmp(slot->name, "key") == 0) || slot->shown == NULL) {
         return false;
     }
     if (table->declared != NULL && table->declared->columns_count > 0) {
@@ -290,6 +290,12 @@ static meshsync_status open_declare(meshsync_table *table, const meshsync_table_
         table->declared = NULL;
         status = msy_layout_new(catalog->alloc, (struct msy_columns){columns, count}, key,
                                 &table->declared, error);
+    }
+    /* Without `create`, a load may still give a blank table its key. */
+    if (status == MESHSYNC_OK && key.count == 0 && catalog->keys_count == 0 &&
+        (options->create != 0 || catalog->recorded_count > 0) &&
+        msy_layout_find(table->declared, msy_key_name("key")) != MSY_NAME_ABSENT) {
+        status = msy_fail(error, MESHSYNC_E_INVALID, "%s", msy_key_name_reserved);
     }
     msy_catalog_declare(catalog, table->declared);
     return status;

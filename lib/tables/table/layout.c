@@ -13,6 +13,8 @@ enum {
     LAYOUT_BYTES_MAX = MESHSYNC_VALUE_BYTES_MAX - 1024
 };
 
+const char msy_key_name_reserved[] = "column 'key': the name is reserved for the row's key, unless "
+                                     "the table has a typed key; rename the column";
 static const char layout_domain[] = "meshsync table layout";
 
 /* Returns NULL, or the reason why a column is not valid. */
@@ -20,9 +22,6 @@ static const char *layout_check(meshsync_bytes name, const meshsync_type *type, 
 {
     if (!msy_utf8_valid(name) || (name.len > 0 && memchr(name.data, 0, name.len) != NULL)) {
         return "the name is not UTF-8";
-    }
-    if (!key && msy_bytes_equal(name, msy_key_name("key"))) {
-        return "the name is reserved for the row's key; rename the column";
     }
     if (!msy_type_valid(type)) {
         return "the type is not valid";

@@ -53,4 +53,7 @@ static inline uint32_t msy_layout_find(const struct msy_layout *layout, meshsync
     return position < layout->columns_count ? position : MSY_NAME_ABSENT;
 }
 
+/* The message for a column "key" in a table whose keys are text. */
+extern const char msy_key_name_reserved[];
+
 #endif

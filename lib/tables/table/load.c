@@ -173,19 +173,17 @@ static meshsync_status load_key_text(struct msy_load *load, meshsync_cell *cell,
 static meshsync_status load_check_part(struct msy_load *load, const meshsync_cell *cell,
                                        size_t start, bool *separated)
 {
-    if (!load_is_text(cell->type.kind) && cell->type.kind != MESHSYNC_KIND_JSON) {
+    if (!load_is_text(cell->type.kind) &&
+        (cell->type.kind != MESHSYNC_KIND_JSON || cell->bytes.data[0] != '"')) {
         return MESHSYNC_OK;
     }
-    for (size_t i = start; *separated && i < load->key.len; i++) {
-        if (strchr("0123456789-.: ", load->key.data[i]) == NULL) {
-            return msy_fail(
-                &load->error, MESHSYNC_E_INVALID,
-                "an earlier part of the key contains \"/\", which also joins the parts, "
-                "so other rows could get this key: use a typed key, or join the parts yourself");
-        }
-        load->report.ambiguous_keys = 1; /* A file gives numbers and dates as text. */
+    if (*separated) {
+        return msy_fail(
+            &load->error, MESHSYNC_E_INVALID,
+            "an earlier part of the key contains \"/\", which also joins the parts, "
+            "so other rows could get this key: use a typed key, or join the parts yourself");
     }
-    *separated = *separated || memchr(load->key.data + start, '/', load->key.len - start) != NULL;
+    *separated = memchr(load->key.data + start, '/', load->key.len - start) != NULL;
     return MESHSYNC_OK;
 }
 
@@ -250,7 +248,7 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
         if (status == MESHSYNC_OK && load->form != NULL) {
             status = msy_form_check_key(
                 load->form, (struct msy_columns){load->typed_key, load->key_count},
-                msy_buf_bytes(&load->key), &load->reader.arena, &load->error);
+                msy_buf_bytes(&load->key), cells, &load->reader.arena, &load->error);
         }
     } else if (load->key.len > sizeof path / 2 - 2 && /* Encoding at most doubles the length. */
                !msy_path_append(path, &path_len, sizeof path, msy_buf_bytes(&load->key))) {
@@ -418,6 +416,9 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
         }
     }
     load->cell_bytes += (load->input.children_count + load->reader.items) * sizeof(int64_t);
+    if (status == MESHSYNC_OK && load->doubts.any) {
+        status = msy_load_check_doubts(load, at);
+    }
     if (status == MESHSYNC_OK && (load->guards || absent != NULL)) {
         status = msy_load_check_lacking(load, at, absent);
     }
@@ -640,6 +641,7 @@ static void load_init(struct msy_load *load, meshsync_space *space)
     msy_arena_init(&load->carried.arena, load->alloc);
     msy_arena_init(&load->deferred.arena, load->alloc);
     msy_arrow_reader_init(&load->reader, load->alloc, &load->error);
+    msy_buf_init(&load->doubts.key, load->alloc, MESHSYNC_PATH_BYTES_MAX / 2);
     msy_buf_init(&load->key, load->alloc, (size_t)2 * MESHSYNC_PATH_BYTES_MAX);
     if (load->options.txn == NULL || !msy_load_id_of(load->options.txn, load->report.id)) {
         msy_load_new_id(space->node, load->report.id);
@@ -661,6 +663,7 @@ static void load_fini(struct msy_load *load)
     msy_name_index_fini(&load->input_names, load->alloc);
     msy_key_set_fini(&load->earlier);
     msy_buf_fini(&load->key);
+    msy_buf_fini(&load->doubts.key);
     msy_arrow_reader_fini(&load->reader);
     load_free_copies(load, &load->carried);
     load_free_copies(load, &load->deferred);

@@ -20,6 +20,7 @@ struct msy_load_column {
     uint32_t input;               /* Its position in the input. */
     bool safe;                    /* True if every value fits without a conversion. */
     bool verbatim;                /* True if every valid value does. */
+    bool doubtful;                /* True if load_doubts.c checks the values. */
     struct msy_form_column *form; /* NULL unless the values must be checked against the form. */
 };
 
@@ -64,6 +65,16 @@ struct msy_load_copies {
     size_t bytes;
 };
 
+/* What load_doubts.c checks. */
+struct msy_load_doubts {
+    bool any;
+    bool values;              /* True if a key may hold a plain value. */
+    meshsync_bytes first_key; /* Of the table. Its data is NULL if there are no rows. */
+    struct msy_form_column
+        *required;      /* A column that new rows need and the input lacks, or NULL. */
+    struct msy_buf key; /* Another spelling of the row's key. */
+};
+
 struct msy_load {
     meshsync_load_options options;
     meshsync_load_report report;
@@ -90,6 +101,7 @@ struct msy_load {
     char key_stem[MSY_LOAD_STEM_BYTES];      /* How generated keys begin. */
     uint32_t line_input;                     /* MSY_NAME_ABSENT if there is none. */
     struct msy_form *form;                   /* Owned. NULL unless the load is exact. */
+    struct msy_load_doubts doubts;
     bool by_column;
     bool guards; /* True if stored rows must be checked for values that the load would remove. */
     struct msy_view *rules_view; /* Owned, or NULL. */
@@ -124,6 +136,12 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
  * table has no columns or rows yet (load_form.c). */
 meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catalog *catalog,
                                    bool creates);
+/* Completes the plan, once it has the types and the form (load_fit.c). */
+meshsync_status msy_load_fit(struct msy_load *load, const struct msy_catalog *catalog);
+/* Returns true if values of a type need msy_load_check_doubts(). Pass false for `nested`. */
+bool msy_load_is_doubtful(const meshsync_type *type, bool nested);
+/* Checks the row in load->key and load->cells against the stored rows (load_doubts.c). */
+meshsync_status msy_load_check_doubts(struct msy_load *load, struct msy_load_place at);
 /* Gets the field that describes the values of stored column i: that of its example, or else the
  * input's own (load_example.c). */
 meshsync_status msy_load_example(struct msy_load *load, uint32_t i,

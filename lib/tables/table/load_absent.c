@@ -14,8 +14,7 @@ meshsync_status msy_load_hide_absent(struct msy_load *load)
         last.children += last.n_children - 1;
         last.n_children = 1;
     }
-    const meshsync_status status =
-        msy_arrow_parse(&last, &load->plan, &root, &load->error);
+    const meshsync_status status = msy_arrow_parse(&last, &load->plan, &root, &load->error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -316,64 +316,23 @@ static meshsync_status plan_grow(struct msy_load *load, const struct msy_catalog
     return MESHSYNC_OK;
 }
 
-/* Reads the times without a zone as UTC. */
-static void plan_assume_utc(struct msy_arrow_field *field)
-{
-    field->kind = field->kind == MESHSYNC_KIND_LOCAL_TIME      ? MESHSYNC_KIND_TIME
-                  : field->kind == MESHSYNC_KIND_LOCAL_TIME_NS ? MESHSYNC_KIND_TIME_NS
-                                                               : field->kind;
-    for (uint32_t i = 0; i < field->children_count; i++) {
-        plan_assume_utc(&field->children[i]);
-    }
-}
-
-/* Fits an input column to a column for which the table may keep no Arrow field, and so no zone. */
-static meshsync_status plan_fit(struct msy_load *load, const struct msy_catalog *catalog,
-                                uint32_t input, const meshsync_column *column)
-{
-    struct msy_arrow_field *field = &load->input.children[input];
-    const int32_t kind = column->type.kind;
-    char shown[PLAN_NAME_BYTES];
-    if ((kind == MESHSYNC_KIND_TIME || kind == MESHSYNC_KIND_TIME_NS) &&
-        msy_form_find(load->form, msy_names_stored(catalog, column->name), &column->type) == NULL) {
-        plan_assume_utc(field);
-    }
-    if (!field->opaque || load->form != NULL) {
-        return MESHSYNC_OK;
-    }
-    msy_text_escape(field->name, shown, sizeof shown);
-    return msy_fail(&load->error, MESHSYNC_E_TYPE,
-                    "column \"%s\": its periods or tensors would become plain numbers in this "
-                    "table: convert them, or load them into a new table",
-                    shown);
-}
-
-static meshsync_status plan_fit_all(struct msy_load *load, const struct msy_catalog *catalog)
-{
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < load->key_count && status == MESHSYNC_OK; i++) {
-        const meshsync_column text = {"key", {.kind = MESHSYNC_KIND_STR}};
-        status = plan_fit(load, catalog, load->key_inputs[i],
-                          load->typed_key->name != NULL ? &load->typed_key[i] : &text);
-    }
-    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
-        status = plan_fit(load, catalog, load->sources[i].input, &load->columns[i]);
-    }
-    return status;
-}
-
-static bool plan_has_rows(struct msy_load *load, const char *table)
+/* Sets load->doubts.first_key if the table has rows. */
+static meshsync_status plan_first_key(struct msy_load *load, const char *table)
 {
     meshsync_scan *scan = NULL;
     meshsync_entry entry = {.kind = 0};
+    meshsync_bytes *key = &load->doubts.first_key;
     struct msy_read_set *reads = msy_load_pause_reads(load);
     const bool found =
         meshsync_scan_open(load->snapshot, table, NULL, &scan, NULL) == MESHSYNC_OK &&
         (meshsync_scan_next(scan, &entry, NULL) == MESHSYNC_OK ||
          entry.value.reserved == MESHSYNC_MERGE_MISSING);
+    if (found) {
+        *key = msy_bytes(msy_arena_text(&load->plan, entry.key), entry.key.len);
+    }
     meshsync_scan_close(scan);
     msy_load_resume_reads(load, reads);
-    return found;
+    return found && key->data == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
 }
 
 static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table,
@@ -406,7 +365,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     plan_dropped(load, &table->catalog, inputs);
     /* The rows of a table without columns may hold anything. */
     if (info->columns_count == 0 && load->options.mode == MESHSYNC_ROW_REPLACE &&
-        plan_has_rows(load, msy_table_name(table))) {
+        load->doubts.first_key.data != NULL) {
         load->guards = true;
     }
     status =
@@ -433,7 +392,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     if (status == MESHSYNC_OK && load->form != NULL) {
         status = msy_load_plan_form(load, &table->catalog, creates);
     }
-    status = status == MESHSYNC_OK ? plan_fit_all(load, &table->catalog) : status;
+    status = status == MESHSYNC_OK ? msy_load_fit(load, &table->catalog) : status;
     return status == MESHSYNC_OK ? plan_new_untyped(load, inputs) : status;
 }
 
@@ -461,8 +420,9 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
 {
     meshsync_table_info info = {.size = sizeof info};
     meshsync_status status = plan_info(load, table, &info);
+    status = status == MESHSYNC_OK ? plan_first_key(load, msy_table_name(table)) : status;
     const bool creates = status == MESHSYNC_OK && table->catalog.recorded_count == 0 &&
-                         !plan_has_rows(load, msy_table_name(table));
+                         load->doubts.first_key.data == NULL;
     if (creates || (status == MESHSYNC_OK && (load->options.exact | info.exact) != 0)) {
         status = msy_form_read(&table->catalog, load->alloc, &load->form);
     }

@@ -4,22 +4,28 @@
 
 /* Python shows these names if it gets another number of values. The digits give the layout so low
  * an id that its key precedes the table's own. */
-static const meshsync_column notice_key[] = {
-    {"(upgrade to meshsync 0.5)", {.kind = MESHSYNC_KIND_DURATION_NS}},
-    {"to use", {.kind = MESHSYNC_KIND_DECIMAL, .precision = 33, .scale = 29}},
-    {"this table", {.kind = MESHSYNC_KIND_DECIMAL, .precision = 37, .scale = 12}}};
+static const meshsync_column notice_keys[][3] = {
+    {{"(upgrade to meshsync 0.5)", {.kind = MESHSYNC_KIND_DURATION_NS}},
+     {"to use", {.kind = MESHSYNC_KIND_DECIMAL, .precision = 33, .scale = 29}},
+     {"this table", {.kind = MESHSYNC_KIND_DECIMAL, .precision = 37, .scale = 12}}},
+    {{"(upgrade to meshsync 0.6)", {.kind = MESHSYNC_KIND_DURATION_NS}},
+     {"to use", {.kind = MESHSYNC_KIND_DECIMAL, .precision = 33, .scale = 2}},
+     {"this table", {.kind = MESHSYNC_KIND_DECIMAL, .precision = 11, .scale = 2}}}};
 
 bool msy_notice_is(const struct msy_layout *layout)
 {
-    return layout->key_count > 0 && layout->key[0].type.kind == notice_key[0].type.kind &&
-           strcmp(layout->key[0].name, notice_key[0].name) == 0;
+    return layout->key_count > 0 && layout->key[0].type.kind == MESHSYNC_KIND_DURATION_NS &&
+           (strcmp(layout->key[0].name, notice_keys[0][0].name) == 0 ||
+            strcmp(layout->key[0].name, notice_keys[1][0].name) == 0);
 }
 
 meshsync_status msy_notice_add(meshsync_txn *txn, const char *table,
                                const struct msy_layout *layout, struct msy_listing listing,
                                meshsync_error *error)
 {
-    bool needed = false;
+    const bool names_key = msy_layout_find(layout, msy_key_name("key")) != MSY_NAME_ABSENT;
+    const meshsync_column *notice_key = notice_keys[names_key];
+    bool needed = names_key;
     for (uint32_t i = 0; i < layout->columns_count + layout->key_count; i++) {
         needed = needed || msy_type_is_extended(&layout->columns[i].type);
     }

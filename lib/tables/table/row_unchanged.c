@@ -8,7 +8,7 @@
 #include "table/cell_convert.h"
 #include "table/cell_same.h"
 #include "table/row_write.h"
-#include "table/survey.h"
+#include "table/time_text.h"
 
 bool msy_row_write_expires(const struct msy_row_write *write)
 {
@@ -45,12 +45,12 @@ static meshsync_status unchanged_cell(const struct msy_row_write *write, uint32_
     return msy_cell_same(stored, cell, &table->write_arena, same);
 }
 
-static bool unchanged_bytes(const meshsync_cell *a, const meshsync_cell *b)
+bool msy_cell_has_bytes_of(const meshsync_cell *a, const meshsync_cell *b)
 {
     bool same = msy_cell_is_null(a) == msy_cell_is_null(b) && a->items_count == b->items_count &&
                 msy_bytes_equal(a->bytes, b->bytes);
     for (size_t i = 0; same && i < a->items_count; i++) {
-        same = unchanged_bytes(&a->items[i], &b->items[i]);
+        same = msy_cell_has_bytes_of(&a->items[i], &b->items[i]);
     }
     return same;
 }
@@ -62,6 +62,23 @@ static double unchanged_digits(meshsync_bytes decimal)
         value = value * 256 + decimal.data[i];
     }
     return value;
+}
+
+/* Returns true if a decimal has no more significant digits than the text of a float. */
+static bool unchanged_is_short(meshsync_bytes decimal)
+{
+    const meshsync_cell cell = {
+        .type = {.kind = MESHSYNC_KIND_DECIMAL, .precision = MSY_DECIMAL_DIGITS_MAX},
+        .bytes = decimal};
+    char text[MSY_DECIMAL_DIGITS_MAX + 8];
+    size_t len = sizeof text;
+    if (meshsync_cell_text(&cell, text, &len, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    while (len > 1 && text[len - 1] == '0') {
+        len--;
+    }
+    return len - (text[0] == '-') <= DBL_DECIMAL_DIG;
 }
 
 static bool unchanged_is_nan(const meshsync_cell *cell)
@@ -103,15 +120,36 @@ static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cel
         }
     } else if (kind == MESHSYNC_KIND_DECIMAL && !msy_bytes_equal(stored->bytes, given->bytes)) {
         const double digits = unchanged_digits(stored->bytes);
-        rounded = fabs(digits - unchanged_digits(given->bytes)) <= 4 * DBL_EPSILON * fabs(digits);
-    } else if (kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_LOCAL_TIME_NS ||
-               kind == MESHSYNC_KIND_DURATION_NS) {
+        rounded = fabs(digits - unchanged_digits(given->bytes)) <= 4 * DBL_EPSILON * fabs(digits) &&
+                  unchanged_is_short(given->bytes);
+    } else if (msy_kind_has_nanoseconds(kind)) {
         const int64_t rest = stored->integer % 1000;
         const int64_t step = given->integer / 1000 - stored->integer / 1000;
         rounded =
             rest != 0 && given->integer % 1000 == 0 && (step == 0 || step == (rest < 0 ? -1 : 1));
     }
     return rounded;
+}
+
+bool msy_cell_may_be_less_exact(const meshsync_cell *given)
+{
+    const int32_t kind = given->type.kind;
+    bool may = false;
+    if (msy_type_is_scalar(&given->type)) {
+        return kind == MESHSYNC_KIND_DECIMAL
+                   ? 4 * DBL_EPSILON * fabs(unchanged_digits(given->bytes)) >= 1
+                   : msy_kind_has_nanoseconds(kind) && given->integer % 1000 == 0;
+    }
+    for (size_t i = 0; i < given->items_count && !may; i++) {
+        may = unchanged_is_nan(&given->items[i]) || msy_cell_may_be_less_exact(&given->items[i]);
+    }
+    return may;
+}
+
+bool msy_cell_is_less_exact(const meshsync_cell *stored, const meshsync_cell *given, bool restores)
+{
+    return unchanged_is_rounded(stored, given) &&
+           !(restores && unchanged_but_for_gaps(stored, given));
 }
 
 /* Some sources cannot express every value. If cell i is their version of the stored cell,
@@ -134,7 +172,7 @@ static meshsync_status unchanged_restore(const struct msy_row_write *write, uint
         const meshsync_type text = {.kind = MESHSYNC_KIND_STR, .lists = type->lists};
         meshsync_cell given;
         status = msy_cell_convert(cell, &text, &write->table->write_arena, &given, NULL);
-        same = status == MESHSYNC_OK && unchanged_bytes(stored, &given);
+        same = status == MESHSYNC_OK && msy_cell_has_bytes_of(stored, &given);
     } else if (typed->keep_nan && !typed->rewrite && write->table->form != NULL) {
         same = stored->items_count > 0 && unchanged_but_for_gaps(stored, cell);
     }
@@ -143,11 +181,6 @@ static meshsync_status unchanged_restore(const struct msy_row_write *write, uint
         *cell = *stored;
         cell->name = name;
         cell->type = *type;
-    } else if (unchanged_is_rounded(stored, cell)) {
-        msy_survey_warn(write->table, msy_names_current(&write->table->catalog, cell->name),
-                        "is loaded with less exact copies of its values, as DuckDB and pandas make "
-                        "of nanoseconds, long decimals and missing items; if that is not intended, "
-                        "undo the load and leave the column out");
     }
     return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
 }

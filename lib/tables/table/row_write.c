@@ -225,7 +225,6 @@ static meshsync_status write_check_stored(const struct msy_row_write *write, mes
     struct msy_row_reader *stored = &write->table->stored;
     if ((status == MESHSYNC_E_TYPE && msy_row_write_is_whole(write)) ||
         (status == MESHSYNC_OK && !stored->is_row && write->complete)) {
-        write->table->replaced_value = write->table->replaced_value || status == MESHSYNC_OK;
         return msy_row_begin(stored, write->key, error);
     }
     return status == MESHSYNC_OK && !stored->is_row
@@ -323,10 +322,12 @@ static meshsync_status value_merged_type(meshsync_table *table, uint32_t place, 
     const struct msy_catalog *catalog = &table->catalog;
     meshsync_cell *cell = &table->stored.cells[place];
     *type = cell->type;
-    if (strcmp(cell->name, "key") == 0 &&
-        (msy_cell_is_null(cell) || (cell->type.kind == MESHSYNC_KIND_STR &&
-                                    msy_bytes_equal(cell->bytes, table->stored.key)))) {
-        return MESHSYNC_E_END; /* An imported object may repeat its key. */
+    if (strcmp(cell->name, "key") == 0 && msy_catalog_key(catalog) == NULL) {
+        /* An imported object may repeat its key. */
+        return msy_cell_is_null(cell) || (cell->type.kind == MESHSYNC_KIND_STR &&
+                                          msy_bytes_equal(cell->bytes, table->stored.key))
+                   ? MESHSYNC_E_END
+                   : msy_fail(error, MESHSYNC_E_INVALID, "%s", msy_key_name_reserved);
     }
     if (!msy_cell_is_null(cell)) {
         if (cell->type.kind != MESHSYNC_KIND_NULL) {

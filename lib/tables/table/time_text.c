@@ -23,10 +23,7 @@ static bool time_is_duration(int32_t kind)
 
 static int64_t time_unit_ns(int32_t kind)
 {
-    return kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_LOCAL_TIME_NS ||
-                   kind == MESHSYNC_KIND_DURATION_NS
-               ? 1
-               : 1000;
+    return msy_kind_has_nanoseconds(kind) ? 1 : 1000;
 }
 
 static struct msy_time_value time_split(int32_t kind, int64_t integer)
@@ -36,12 +33,17 @@ static struct msy_time_value time_split(int32_t kind, int64_t integer)
     }
     int64_t units = MSY_SECOND_NS / time_unit_ns(kind);
     return (struct msy_time_value){.seconds = msy_floor_div(integer, units),
-                                   .ns = time_modulo(integer, units) * time_unit_ns(kind)};
+                                   .ns = time_modulo(integer, units) * time_unit_ns(kind),
+                                   .zoned = true};
 }
 
 static const char *time_join(struct msy_time_value value, meshsync_cell *cell)
 {
     int64_t unit_ns = time_unit_ns(cell->type.kind);
+    if (!value.zoned &&
+        (cell->type.kind == MESHSYNC_KIND_TIME || cell->type.kind == MESHSYNC_KIND_TIME_NS)) {
+        cell->real = MSY_TIME_WITHOUT_OFFSET;
+    }
     if (cell->type.kind == MESHSYNC_KIND_DATE) {
         if (value.finer || value.ns != 0 || value.seconds % MSY_DAY_SECONDS != 0) {
             return "it has a time of day";

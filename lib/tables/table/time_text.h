@@ -13,6 +13,21 @@ static inline bool msy_kind_is_temporal(int32_t kind)
            msy_kind_is_local(kind);
 }
 
+static inline bool msy_kind_has_nanoseconds(int32_t kind)
+{
+    return kind == MESHSYNC_KIND_TIME_NS || kind == MESHSYNC_KIND_LOCAL_TIME_NS ||
+           kind == MESHSYNC_KIND_DURATION_NS;
+}
+
+/* A time that was made of a date, or of a text without an offset, is in UTC. Only the table's form
+ * knows whether its column has another zone, so the cell notes this in its unused member `real`. */
+#define MSY_TIME_WITHOUT_OFFSET 0x1.5a5p-900
+
+static inline bool msy_time_lacks_offset(const meshsync_cell *cell)
+{
+    return cell->real == MSY_TIME_WITHOUT_OFFSET;
+}
+
 /* These two set the value of a cell that has a temporal kind. They return NULL, or the reason why
  * the value does not fit. */
 const char *msy_time_convert(int32_t kind, int64_t integer, meshsync_cell *cell);
