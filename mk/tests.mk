@@ -290,6 +290,7 @@ TESTS := \
     tests/unit/sync/test_snapshots.c \
     tests/unit/sync/test_trimmed.c \
     tests/unit/table/test_arrow.c \
+    tests/unit/table/test_mirror.c \
     tests/unit/table/test_cells.c \
     tests/unit/table/test_stamps.c \
     tests/unit/table/test_handles.c \

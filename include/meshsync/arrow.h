@@ -182,7 +182,7 @@ typedef enum meshsync_duplicates {
     MESHSYNC_DUPLICATES_LAST = 2    /**< Keep the last row. */
 } meshsync_duplicates;
 
-/** Receives the fingerprints of a load's input, and copies them. Returns 0, or else fails the call. */
+/** Receives the fingerprints of a load's input, and copies them. Returns 0 if it succeeds. */
 typedef int32_t (*meshsync_base_fn)(void *user, meshsync_bytes base);
 
 /** Options for meshsync_table_load(). */
@@ -230,20 +230,27 @@ typedef struct meshsync_load_options {
     uint64_t lines_are_rows;         /**< 1 if errors should call the numbers of `line_column` rows,
                                           as for a spreadsheet. */
     const char *absent_column;       /**< The input's last column, or NULL. It is binary, and is not
-                                          stored. Bit i % 8 of its byte i / 8 is set if the row lacks
-                                          column i, which is then null. Omitted bytes count as 0. */
-    uint32_t mirror;            /**< 1 to make the table equal the input, whatever `mode` is. */
-    uint32_t checked;           /**< 1 if `check_only` has accepted the same input, so that the
+                                          stored. Bit i % 8 of its byte i / 8 is set if the row
+                                          lacks column i, which is then null. Omitted bytes count as
+                                          0. */
+    const char *due_column;          /**< The last of the other columns, or NULL. It is int64, is
+                                          not stored, and has a row's expiry time in Unix ms, or
+                                          null. */
+    uint32_t mirror;                 /**< 1 to make the table equal the input. `mode` and
+                                          `add_columns` then have no effect. */
+    uint32_t checked;                /**< 1 if `check_only` has accepted the same input, so that the
                                           load need not hold all of it in memory. */
-    meshsync_bytes base;        /**< What `save_base` received from an earlier load, or empty. A
-                                          mirror then applies only the difference from that input. */
-    const char *base_version;   /**< A version at which the table equalled the earlier input, as
-                                          for meshsync_snapshot_open_at(), or NULL. It is used if
+    meshsync_bytes base;             /**< What `save_base` received from an earlier mirror, or
+                                          empty. A mirror then applies only the difference from that
+                                          input. */
+    const char *base_version;        /**< A version at which the table equalled the earlier input,
+                                          as for meshsync_snapshot_open_at(), or NULL. It is used if
                                           `base` is empty, or is from another or a dropped table. */
-    meshsync_base_fn save_base; /**< Called once a mirror has written everything, or NULL. */
-    void *save_user;            /**< Passed to `save_base`. */
-    uint64_t overwrite;         /**< 1 to let the input win if the table has changed the same
-                                          cell or row since the base. */
+    meshsync_base_fn save_base;      /**< Called once after a mirror has written everything, or
+                                          NULL. A check does not call it. */
+    void *save_user;                 /**< Passed to `save_base`. */
+    uint64_t overwrite;              /**< 1 to let the input win if the table has changed the same
+                                          cell since the base, or a row that the input has lost. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */
@@ -260,12 +267,17 @@ typedef struct meshsync_load_report {
     uint8_t replaced_values;         /**< 1 if a row replaced a plain value, such as a number. */
     uint8_t reserved[5];             /**< Always 0. */
     uint64_t unchanged;              /**< Number of loaded rows that needed no write. */
-    uint64_t added;                  /**< Number of loaded rows that the table lacked. */
-    uint64_t changed;      /**< Number of loaded rows that were written over stored ones. */
-    uint64_t removed;      /**< Number of rows that a mirror deleted. */
-    uint64_t kept;         /**< Number of rows that the input has lost since the base, but
+    uint64_t added;                  /**< Number of loaded rows that the table lacked. The three
+                                          counts of loaded rows add up to `rows`, except in a
+                                          check. */
+    uint64_t changed;                /**< Number of loaded rows that were written over a row that
+                                          the table had. */
+    uint64_t removed;                /**< Number of rows that a mirror deleted because the input
+                                          lacks them. */
+    uint64_t kept;                   /**< Number of rows that the input has lost since the base, but
                                           that stay because they were edited in the table. */
-    uint64_t checked_only; /**< 1 if `check_only` kept the load from writing. */
+    uint64_t checked_only;           /**< 1 if the load has read its whole input, but `check_only`
+                                          kept it from writing. */
 } meshsync_load_report;
 
 /**
@@ -292,11 +304,13 @@ typedef struct meshsync_load_report {
  *
  * A mirror clears absent cells, adds the input's new columns, and deletes the rows that the input
  * lacks. If the input has rows, it also drops the columns that the input lacks. It changes no type.
- * Before it writes, it asks the delete guard about all deletions, and so holds its whole input in
- * memory unless `checked` is set. Without `mass`, an input without rows may delete nothing.
+ * Without `mass`, an input without rows may delete nothing.
  *
- * With a base, a mirror changes only the cells, rows and columns in which the input differs from the
- * base, so the edits of others survive. A row that one side deleted and the other edited survives.
+ * With a base, a mirror changes only the cells, rows and columns in which the input differs from
+ * it, so the edits of others survive. A row that one side deleted and the other edited survives.
+ *
+ * All deletions are checked against the delete guard, and all cells against the base, before the
+ * first write. A load that either could stop holds its input in memory, unless `checked` is set.
  *
  * Rows are checked and sorted in groups of up to two million, before any row of the group is
  * written. Errors identify a row by its line, or else by its position, counted from 0.

@@ -55,6 +55,11 @@ int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows)
     return fn(user, rows);
 }
 
+int32_t msy_call_base(meshsync_base_fn fn, void *user, meshsync_bytes base)
+{
+    return fn(user, base);
+}
+
 meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row *row)
 {
     return fn(user, row);

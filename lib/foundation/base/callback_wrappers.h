@@ -35,6 +35,7 @@ int32_t msy_call_content_progress(meshsync_content_progress_fn fn, void *user,
 int32_t msy_call_folder_item(meshsync_folder_item_fn fn, void *user,
                              const meshsync_folder_item *item);
 int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows);
+int32_t msy_call_base(meshsync_base_fn fn, void *user, meshsync_bytes base);
 meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row *row);
 meshsync_status msy_call_cache_key(meshsync_cache_key_fn fn, void *user, meshsync_bytes key,
                                    uint64_t due_ms);

@@ -115,18 +115,18 @@ static meshsync_status drop_report(struct drop *drop, uint32_t permille, meshsyn
                : MESHSYNC_OK;
 }
 
-/* Asks the delete guard about all values at once, so that it cannot stop the drop halfway. */
-static meshsync_status drop_check_guard(const struct drop *drop, meshsync_error *error)
+meshsync_status msy_table_check_guard(const meshsync_table *table, uint64_t count,
+                                      meshsync_error *error)
 {
-    meshsync_space *space = drop->table->space;
-    struct msy_removal removal = {.count = drop->dots};
+    meshsync_space *space = table->space;
+    struct msy_removal removal = {.count = count};
     struct msy_answer answer;
     meshsync_txn *txn = NULL;
     meshsync_status status = msy_txn_begin(space, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    memcpy(removal.collection, drop->table->name, sizeof removal.collection);
+    memcpy(removal.collection, table->name, sizeof removal.collection);
     txn->work.ack = MESHSYNC_ACK_DURABLE;
     txn->work.request.dry_run = true;
     txn->work.request.removals = msy_bytes(&removal, sizeof removal);
@@ -159,8 +159,9 @@ static meshsync_status drop_fill(struct drop *drop, meshsync_txn *txn, struct ms
     if (!drop->started) {
         drop->dots = dots;
         drop->first_generation = catalog->first_generation;
-        status =
-            drop->finished || drop->options->mass != 0 ? status : drop_check_guard(drop, error);
+        status = drop->finished || drop->options->mass != 0
+                     ? status
+                     : msy_table_check_guard(drop->table, dots, error);
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -30,7 +30,6 @@ struct meshsync_table {
     struct msy_layout
         *retired; /* Owned. The previous `known`, whose names a caller may still use. */
     struct msy_layout *untyped; /* Owned, or NULL. A load's new columns that have no values. */
-    bool replaced_value;        /* True once a row has replaced a plain value. */
 
     struct msy_row_reader reader; /* The row that was returned last. */
     uint8_t key[MESHSYNC_PATH_BYTES_MAX];

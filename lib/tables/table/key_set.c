@@ -59,6 +59,21 @@ static struct msy_key_entry set_entry(meshsync_bytes key)
     return entry;
 }
 
+static uint64_t set_position(const struct msy_key_entry *entry)
+{
+    uint8_t number[sizeof(uint64_t)] = {0};
+    memcpy(number + 2, entry->position, SET_POSITION_BYTES);
+    return msy_get_be64(number);
+}
+
+bool msy_key_set_find(const struct msy_key_set *set, meshsync_bytes key, uint64_t *position)
+{
+    const struct msy_key_entry entry = set_entry(key);
+    const uint32_t slot = set->count > 0 ? *set_slot(set, &entry) : 0;
+    *position = slot != 0 ? set_position(&set->entries[slot - 1]) : 0;
+    return slot != 0;
+}
+
 bool msy_key_set_mark(struct msy_key_set *set, meshsync_bytes key)
 {
     const struct msy_key_entry entry = set_entry(key);
@@ -83,8 +98,7 @@ meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uin
     msy_put_be64(number, *position);
     memcpy(entry.position, number + 2, SET_POSITION_BYTES);
     if (*slot != 0) {
-        memcpy(number + 2, set->entries[*slot - 1].position, SET_POSITION_BYTES);
-        *position = msy_get_be64(number) & UINT64_MAX >> 16;
+        *position = set_position(&set->entries[*slot - 1]);
         if (replace) {
             memcpy(set->entries[*slot - 1].position, entry.position, SET_POSITION_BYTES);
         }

@@ -21,6 +21,8 @@ void msy_key_set_fini(struct msy_key_set *set);
  * E_EXISTS and sets *position to the stored one, even with `replace`. May return E_NO_MEMORY. */
 meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position,
                                 bool replace);
+/* Gets the position of a key. Returns false if the set lacks it. */
+bool msy_key_set_find(const struct msy_key_set *set, meshsync_bytes key, uint64_t *position);
 /* Marks a key. Returns false if the set lacks it, or it was marked before. */
 bool msy_key_set_mark(struct msy_key_set *set, meshsync_bytes key);
 

@@ -17,6 +17,7 @@
 #include "table/checker.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
+#include "table/load_mirror.h"
 #include "table/retype.h"
 #include "table/row_encoding.h"
 #include "table/table.h"
@@ -87,7 +88,9 @@ static meshsync_status load_report_failure(const struct msy_load *load, meshsync
     const bool explained = load->error.status == status && status != MESHSYNC_E_NO_MEMORY;
     const char *cause = explained ? load->error.message : meshsync_strerror(status);
     const unsigned long long rows =
-        load->options.check_only != 0 ? 0 : load->report.rows - load->report.unchanged;
+        load->options.check_only != 0
+            ? 0
+            : load->report.rows - load->report.unchanged + load->report.removed;
     if (rows > 0) {
         (void)snprintf(written, sizeof written, "; %llu %s written: %s%s", rows,
                        rows == 1 ? "row was" : "rows were",
@@ -388,9 +391,13 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
 {
     size_t bytes = 0;
     const bool *absent = NULL;
-    meshsync_status status =
-        load->absent_field != NULL ? msy_load_absent(load, at, &absent) : MESHSYNC_OK;
-    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+    uint64_t due_ms = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (load->hidden_count > 0 && ((status = msy_load_absent(load, at, &absent)) != MESHSYNC_OK ||
+                                   (status = msy_load_due(load, at, &due_ms)) != MESHSYNC_OK)) {
+        return msy_load_fail(load, status, at, msy_buf_bytes(&load->key), NULL);
+    }
+    for (uint32_t i = 0; i < load->columns_count; i++) {
         struct msy_form_column *form = load->sources[i].form;
         if (load->sources[i].safe && load->checker == NULL && form == NULL) {
             continue;
@@ -419,7 +426,7 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
     if (status == MESHSYNC_OK && load->doubts.any) {
         status = msy_load_check_doubts(load, at);
     }
-    if (status == MESHSYNC_OK && (load->guards || absent != NULL)) {
+    if (load->guards || absent != NULL) {
         status = msy_load_check_lacking(load, at, absent);
     }
     return status == MESHSYNC_OK && load->checker != NULL ? load_check_rules(load, at, absent)
@@ -521,13 +528,19 @@ static meshsync_status load_batch(struct msy_load *load)
         return msy_fail(&load->error, MESHSYNC_E_INVALID,
                         "an Arrow batch of the input does not match its schema");
     }
+    if (load->key_count == 0 && load->options.generate_keys == 0) {
+        return msy_fail(&load->error, MESHSYNC_E_INVALID, "the input's rows have no columns");
+    }
     status = msy_load_define(load, array);
-    if (status == MESHSYNC_OK && (load->cell_bytes >= LOAD_GROUP_CELL_BYTES_MAX ||
-                                  load->batches_count > LOAD_GROUP_BATCHES_MAX)) {
+    if (status == MESHSYNC_OK && !load->holds &&
+        (load->cell_bytes >= LOAD_GROUP_CELL_BYTES_MAX ||
+         load->batches_count > LOAD_GROUP_BATCHES_MAX)) {
         status = load_next_group(load, 0);
     }
     for (int64_t i = 0; i < length && status == MESHSYNC_OK; i++) {
-        if (load->rows_read == LOAD_GROUP_ROWS_MAX || load->key_bytes >= LOAD_GROUP_KEY_BYTES_MAX) {
+        if ((load->rows_read == LOAD_GROUP_ROWS_MAX ||
+             load->key_bytes >= LOAD_GROUP_KEY_BYTES_MAX) &&
+            !load->holds) {
             status = load_next_group(load, i);
         }
         if (status == MESHSYNC_OK) {
@@ -604,13 +617,13 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
         load->schema.release = NULL;
         return load_stream_failed(load, stream);
     }
-    meshsync_status status = msy_load_hide_absent(load);
+    meshsync_status status = msy_load_hide_columns(load);
     status = status == MESHSYNC_OK ? msy_table_acquire(handle, &table, &load->error) : status;
     if (status == MESHSYNC_OK) {
         const meshsync_txn *txn =
             load->options.txn != NULL ? msy_load_txn(load->options.txn, NULL) : NULL;
         status = load_check_target(msy_table_name(table), &load->error);
-        status = status == MESHSYNC_OK ? msy_load_plan(load, table) : status;
+        status = status == MESHSYNC_OK ? msy_mirror_plan(load, table) : status;
         if (status == MESHSYNC_OK && (txn == NULL || !txn->unchecked)) {
             status = msy_checker_current(load->space, &load->rules_view,
                                          msy_key_name(msy_table_name(table)), &load->checker,
@@ -620,6 +633,10 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
     }
     msy_load_close_snapshot(load);
     status = status == MESHSYNC_OK ? load_batches(load, stream) : status;
+    msy_load_close_snapshot(load);
+    if (status == MESHSYNC_OK && load->options.check_only == 0) {
+        status = msy_mirror_save(load);
+    }
     if ((load->report.rows | load->options.exact) > 0 && load->options.check_only == 0 &&
         msy_table_acquire(handle, &table, NULL) == MESHSYNC_OK) {
         const meshsync_status learned = msy_table_release(
@@ -653,10 +670,11 @@ static void load_fini(struct msy_load *load)
     for (uint32_t i = 0; i < load->batches_count; i++) {
         msy_arrow_release(NULL, &load->batches[i].array);
     }
+    msy_mirror_free(load);
     msy_txn_free_rules_view(&load->rules_view);
     meshsync_table_close(load->table);
     msy_form_free(load->form);
-    load->schema.n_children += load->absent_field != NULL ? 1 : 0;
+    load->schema.n_children += load->hidden_count;
     msy_arrow_release(&load->schema, NULL);
     msy_free(load->alloc, load->batches, load->batches_cap * sizeof *load->batches);
     msy_free(load->alloc, load->rows, load->rows_cap * sizeof *load->rows);
@@ -698,7 +716,12 @@ static meshsync_status load_options(const meshsync_load_options *given,
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: mode, duplicates, ack or a flag is outside its range");
     }
-    return options->txn != NULL && (options->ack != 0 || options->mass != 0)
+    if (options->mirror == 0
+            ? options->base.len > 0 || options->base_version != NULL || options->save_base != NULL
+            : options->base.len > 0 && options->base.data == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "options: a base needs mirror, and its data");
+    }
+    return options->txn != NULL && (options->ack != 0 || options->mass > options->mirror)
                ? msy_fail(error, MESHSYNC_E_INVALID,
                           "options: with txn, pass ack and mass to meshsync_txn_commit()")
                : MESHSYNC_OK;

@@ -55,7 +55,7 @@ struct msy_load_copy {
     meshsync_bytes key;
     const meshsync_cell *cells;
     const bool *absent; /* NULL if no cell is. */
-    uint64_t position;
+    uint64_t position, due_ms;
 };
 
 struct msy_load_copies {
@@ -80,9 +80,14 @@ struct msy_load {
     meshsync_load_report report;
     meshsync_space *space;
     struct msy_alloc *alloc;
-    struct ArrowSchema schema;            /* Without the absent column, until it is released. */
-    struct msy_arrow_field *absent_field; /* NULL if there is no absent column. */
-    bool *absent;                         /* For each stored column. See msy_load_absent(). */
+    struct ArrowSchema schema; /* Without the hidden columns, until it is released. */
+    struct msy_arrow_field *absent_field, *due_field; /* The hidden columns, or NULL. */
+    uint32_t hidden_count;
+    bool *absent; /* For each stored column. See msy_load_absent(). */
+    bool guarded; /* True if the load may delete, and a delete guard could then refuse it. */
+    bool holds;   /* True if the whole input must be one group. */
+    struct msy_load_mirror *mirror; /* Owned. NULL unless the load is a mirror. */
+    uint64_t deletions; /* Those that are found but not yet written, as the guard counts them. */
 
     /* The plan. */
     struct msy_arena plan;
@@ -112,7 +117,8 @@ struct msy_load {
     uint32_t batches_count, batches_cap;
     struct msy_load_row *rows;
     uint32_t rows_count, rows_cap;
-    uint32_t rows_read; /* Includes the rows that have no key. */
+    uint32_t removals_count; /* The last rows, which `removes` marks. */
+    uint32_t rows_read;      /* Includes the rows that have no key. */
     struct msy_arena keys;
     size_t key_bytes, cell_bytes;
     struct msy_load_copies carried, deferred; /* From the last group, and for the next. */
@@ -129,6 +135,21 @@ struct msy_load_place {
     const struct msy_load_batch *batch; /* NULL for a carried row. */
     int64_t index;
 };
+
+static inline struct msy_load_place msy_load_place_of(const struct msy_load *load,
+                                                      const struct msy_load_row *row)
+{
+    uint32_t at = row->batch;
+    if (row->row < load->carried.count) {
+        return (struct msy_load_place){NULL, row->row};
+    }
+    while (at + MSY_LOAD_BATCH_NUMBERS < load->batches_count &&
+           load->batches[at + MSY_LOAD_BATCH_NUMBERS].row <= row->row) {
+        at += MSY_LOAD_BATCH_NUMBERS;
+    }
+    const struct msy_load_batch *batch = &load->batches[at];
+    return (struct msy_load_place){batch, batch->first + (row->row - batch->row)};
+}
 
 /* Makes the plan from load->schema. The caller has acquired the table (load_plan.c). */
 meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
@@ -164,12 +185,16 @@ meshsync_status msy_load_write(struct msy_load *load, bool last);
  * true if an earlier call has validated the cell. */
 meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i,
                               bool again);
+/* Reads all cells of a row that was checked. */
+meshsync_status msy_load_cells(struct msy_load *load, struct msy_load_place at);
 /* Sets *absent to a flag for each stored column, or to NULL if the row lacks none of them. The flags
  * last until the next call (load_absent.c). */
 meshsync_status msy_load_absent(struct msy_load *load, struct msy_load_place at,
                                 const bool **absent);
-/* Takes the absent column out of load->schema, so that the plan does not see it. */
-meshsync_status msy_load_hide_absent(struct msy_load *load);
+/* Gets the row's own expiry time, or 0. */
+meshsync_status msy_load_due(struct msy_load *load, struct msy_load_place at, uint64_t *due_ms);
+/* Takes those two columns out of load->schema, so that the plan does not see them. */
+meshsync_status msy_load_hide_columns(struct msy_load *load);
 /* Like msy_arrow_check(), for a batch of the input. */
 bool msy_load_check_batch(const struct msy_load *load, const struct ArrowArray *batch);
 /* Both do nothing if load->snapshot is already so (load_stored.c). */

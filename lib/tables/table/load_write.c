@@ -7,6 +7,7 @@
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/load.h"
+#include "table/load_mirror.h"
 #include "table/records_write.h"
 
 /* A transaction is committed when it reaches either size. Smaller ones need more disk syncs. Larger
@@ -14,6 +15,10 @@
 enum { WRITE_TXN_OPS = 16384, WRITE_TXN_BYTES = 512 << 10 };
 /* The first transaction may be larger, so that a load of up to this size is atomic. */
 enum { WRITE_FIRST_TXN_BYTES = 4 << 20 };
+/* Deleting a row that is stored by column writes a version vector, so it counts as this many. */
+enum { WRITE_MAP_DELETE_OPS = 2 };
+/* A transaction is repeated this often if others keep changing the rows that it compares. */
+enum { WRITE_TRIES_MAX = 100 };
 /* A group writes more new categories than this ahead of its rows, in commits of this size. */
 enum { WRITE_CATEGORIES_MAX = 8192 };
 /* From this size on, writing the rows twice costs more than the syncs that the journal saves. */
@@ -22,15 +27,6 @@ enum { WRITE_BULK_BYTES = 256 << 10 };
 enum { WRITE_PREFETCH_ROWS = 64 };
 /* Rows beyond this much memory are written at once. It holds far fewer rows than a group. */
 enum { WRITE_DEFERRED_BYTES_MAX = 48 << 20 };
-
-static struct msy_load_place load_place(const struct msy_load *load, const struct msy_load_row *row)
-{
-    const struct msy_load_batch *batch = &load->batches[row->batch];
-    if (row->row < load->carried.count) {
-        return (struct msy_load_place){NULL, row->row};
-    }
-    return (struct msy_load_place){batch, batch->first + (row->row - batch->row)};
-}
 
 /* ---- Repeated keys ---- */
 
@@ -42,8 +38,8 @@ struct write_repeat {
 
 static uint64_t write_number(const struct msy_load *load, const struct msy_load_row *row)
 {
-    const struct msy_load_batch *batch = &load->batches[row->batch];
-    return batch->position + (uint64_t)batch->first + (row->row - batch->row);
+    const struct msy_load_place at = msy_load_place_of(load, row);
+    return at.batch != NULL ? at.batch->position + (uint64_t)at.index : UINT64_MAX;
 }
 
 static void write_supersede(const struct msy_load *load, uint64_t number)
@@ -57,7 +53,7 @@ static void write_supersede(const struct msy_load *load, uint64_t number)
 static meshsync_status write_unique(struct msy_load *load, bool last, struct write_repeat *repeat)
 {
     const struct msy_load_row *rows = load->rows;
-    const bool remember = !last || load->earlier.count > 0;
+    const bool remember = !last || load->earlier.count > 0 || load->mirror != NULL;
     const bool keep_last = load->options.duplicates == MESHSYNC_DUPLICATES_LAST;
     /* A check can mark the rows that a later one supersedes, so that the real load skips them. For
      * that, `earlier` holds the number of each key's latest row, and not of its first. */
@@ -72,7 +68,7 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
         MSY_ASSERT(to == load->rows_count || rows[from].order <= rows[to].order);
         uint64_t first = marks ? write_number(load, &rows[to - 1])
                          : remember || to - from > 1
-                             ? msy_load_position(load, load_place(load, &rows[from]))
+                             ? msy_load_position(load, msy_load_place_of(load, &rows[from]))
                              : 0;
         const meshsync_status status =
             remember ? msy_key_set_add(&load->earlier, msy_load_key(&rows[from]), &first, marks)
@@ -108,7 +104,7 @@ static bool write_copy_bytes(struct msy_load_copies *copies, meshsync_bytes *byt
            (bytes->data = (const uint8_t *)msy_arena_text(&copies->arena, *bytes)) != NULL;
 }
 
-static meshsync_status write_read_cells(struct msy_load *load, struct msy_load_place at)
+meshsync_status msy_load_cells(struct msy_load *load, struct msy_load_place at)
 {
     meshsync_status status = MESHSYNC_OK;
     msy_arrow_reader_reset(&load->reader);
@@ -121,10 +117,11 @@ static meshsync_status write_read_cells(struct msy_load *load, struct msy_load_p
 static meshsync_status write_defer(struct msy_load *load, struct msy_load_row *row)
 {
     struct msy_load_copies *copies = &load->deferred;
-    const struct msy_load_place at = load_place(load, row);
-    struct msy_load_copy copy = {msy_load_key(row), NULL, NULL, msy_load_position(load, at)};
-    meshsync_status status = write_read_cells(load, at); /* The put may have altered them. */
+    const struct msy_load_place at = msy_load_place_of(load, row);
+    struct msy_load_copy copy = {msy_load_key(row), NULL, NULL, msy_load_position(load, at), 0};
+    meshsync_status status = msy_load_cells(load, at); /* The put may have altered them. */
     status = status == MESHSYNC_OK ? msy_load_absent(load, at, &copy.absent) : status;
+    status = status == MESHSYNC_OK ? msy_load_due(load, at, &copy.due_ms) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -153,7 +150,9 @@ struct write_run {
     uint32_t next;    /* The next row to put in a transaction. */
     uint32_t started; /* The rows before this one are committed or in the running commit. */
     uint32_t done;    /* The rows before this one are committed. */
+    uint64_t due_ms;  /* The expiry time of the caller's transaction, or 0. */
     bool direct;      /* True if the next transaction must not be committed in the background. */
+    bool last;        /* True for the last group. */
     bool defers;      /* True if a later group may replace a row of this one. */
     struct msy_load_commit commit;
     struct msy_typed_cells typed;
@@ -176,7 +175,7 @@ static const uint8_t *write_address(const struct msy_load *load, const struct ms
                                     uint32_t input, bool text)
 {
     const int64_t width = load->input.children[input].width;
-    const struct msy_load_place at = load_place(load, row);
+    const struct msy_load_place at = msy_load_place_of(load, row);
     if (at.batch == NULL) {
         return NULL;
     }
@@ -213,7 +212,7 @@ static void write_prefetch(const struct msy_load *load, uint32_t first)
 {
     const uint8_t *addresses[WRITE_PREFETCH_ROWS];
     const struct msy_load_row *rows = &load->rows[first];
-    const uint32_t left = load->rows_count - first;
+    const uint32_t left = load->rows_count - load->removals_count - first;
     const uint32_t count = left < WRITE_PREFETCH_ROWS ? left : WRITE_PREFETCH_ROWS;
     for (uint32_t k = 0; k < count; k++) {
         addresses[k] = rows[k].key;
@@ -234,11 +233,33 @@ static void write_prefetch(const struct msy_load *load, uint32_t first)
     }
 }
 
+/* Chooses the cells and the expiry time to write, or marks the row as unchanged. */
+static meshsync_status write_select(struct write_run *run, meshsync_txn *txn,
+                                    const struct msy_load_row *row)
+{
+    struct msy_load *load = run->load;
+    struct msy_typed_cells *typed = &run->typed;
+    const struct msy_load_place at = msy_load_place_of(load, row);
+    meshsync_txn *object = msy_load_txn(txn, NULL);
+    uint64_t due_ms = 0;
+    meshsync_status status = msy_load_absent(load, at, &typed->absent);
+    status = status == MESHSYNC_OK ? msy_load_due(load, at, &due_ms) : status;
+    object->due_ms = due_ms != 0 ? due_ms : run->due_ms;
+    if (status == MESHSYNC_OK && msy_mirror_has_base(load)) {
+        status = msy_mirror_select(load, txn, row, typed);
+        typed->existed = typed->unchanged;
+    }
+    /* A skipped row must still bring the load's new columns. */
+    return status == MESHSYNC_OK && typed->unchanged && run->next == 0
+               ? msy_table_add_known(run->table, object, &load->error)
+               : status;
+}
+
 static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 {
     struct msy_load *load = run->load;
     struct msy_load_row *row = &load->rows[run->next];
-    const struct msy_load_place at = load_place(load, row);
+    const struct msy_load_place at = msy_load_place_of(load, row);
     meshsync_table_write write = {.size = sizeof write,
                                   .key = msy_load_key(row),
                                   .cells = load->cells,
@@ -253,15 +274,15 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
     }
     run->typed.unchanged = run->typed.deferred = run->typed.existed = false;
     run->typed.may_defer = run->defers && load->deferred.bytes < WRITE_DEFERRED_BYTES_MAX;
-    meshsync_status status = write_read_cells(load, at);
-    if (status == MESHSYNC_OK && load->absent_field != NULL) {
-        status = msy_load_absent(load, at, &run->typed.absent);
+    meshsync_status status = msy_load_cells(load, at);
+    if (status == MESHSYNC_OK && (load->hidden_count > 0 || load->mirror != NULL)) {
+        status = write_select(run, txn, row);
     }
     /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
      * knows all the table's columns instead. */
     write.mode = load->columns_count > 0 && run->typed.absent == NULL ? MESHSYNC_ROW_REPLACE
                                                                       : MESHSYNC_ROW_UPDATE;
-    status = status == MESHSYNC_OK
+    status = status == MESHSYNC_OK && !run->typed.unchanged
                  ? msy_table_put(run->table, txn, &write, &run->typed, &load->error)
                  : status;
     status = status == MESHSYNC_OK && run->typed.deferred ? write_defer(load, row) : status;
@@ -271,7 +292,6 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
     if (status == MESHSYNC_OK && run->table->untyped != NULL) {
         status = msy_table_record_untyped(run->table, msy_load_txn(txn, NULL), &load->error);
     }
-    load->report.replaced_values = run->table->replaced_value ? 1 : 0;
     return status == MESHSYNC_OK ? status : msy_load_fail(load, status, at, write.key, NULL);
 }
 
@@ -279,6 +299,11 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 static meshsync_status write_next(struct write_run *run, meshsync_txn *txn)
 {
     struct msy_load *load = run->load;
+    if (load->rows[run->next].removes) {
+        const meshsync_status removed = msy_mirror_remove(load, txn, &load->rows[run->next]);
+        run->next += removed == MESHSYNC_OK ? 1 : 0;
+        return removed;
+    }
     meshsync_status status = write_row(run, txn);
     if (status == MESHSYNC_OK && run->next == 1 && load->form != NULL) {
         status = msy_form_record(load->form, run->table, msy_load_txn(txn, NULL), &load->error);
@@ -317,6 +342,10 @@ static void write_count(struct write_run *run, uint32_t to)
     meshsync_load_report *report = &run->load->report;
     for (; run->done < to; run->done++) {
         const struct msy_load_row *row = &run->load->rows[run->done];
+        if (row->removes) {
+            *(row->unchanged ? &report->kept : &report->removed) += 1;
+            continue;
+        }
         const bool first_write = !row->unchanged && (run->defers || row->rewrites) &&
                                  msy_key_set_mark(&run->load->earlier, msy_load_key(row));
         if (!row->rewrites) {
@@ -337,10 +366,14 @@ static void write_count(struct write_run *run, uint32_t to)
 static meshsync_status write_record(struct write_run *run, meshsync_txn *txn, uint32_t first)
 {
     struct msy_load *load = run->load;
+    const meshsync_status status = run->last && run->next == load->rows_count
+                                       ? msy_mirror_drop_columns(load, msy_load_txn(txn, NULL))
+                                       : MESHSYNC_OK;
     while (first < run->next && load->rows[first].unchanged) {
         first++;
     }
-    return first == load->rows_count && first > 0
+    return status != MESHSYNC_OK ? status
+           : first == load->rows_count && first > 0
                ? msy_records_add_load(msy_load_txn(txn, NULL), run->table->name, &load->error)
                : MESHSYNC_OK;
 }
@@ -369,8 +402,10 @@ static meshsync_status write_fill(struct write_run *run, meshsync_txn *txn)
         status = meshsync_txn_set_ttl(txn, load->options.ttl_ms, &load->error);
     }
     while (status == MESHSYNC_OK && run->next < load->rows_count &&
-           run->next - first < WRITE_TXN_OPS && request->intents_count < WRITE_TXN_OPS &&
-           request->bytes.len < bytes_max) {
+           run->next - first <
+               WRITE_TXN_OPS /
+                   (load->by_column && load->rows[run->next].removes ? WRITE_MAP_DELETE_OPS : 1) &&
+           request->intents_count < WRITE_TXN_OPS && request->bytes.len < bytes_max) {
         status = write_next(run, txn);
     }
     status = status == MESHSYNC_OK ? write_record(run, txn, first) : status;
@@ -408,7 +443,7 @@ static meshsync_status write_commit(struct write_run *run, meshsync_txn *txn, bo
     run->started = run->next;
     object->work.request.bulk = object->work.request.bytes.len >= WRITE_BULK_BYTES;
     /* The first commit may create the table and record its columns, which the next one must see. */
-    if (!ends && !run->direct && load->report.commits > 0 &&
+    if (!ends && !run->direct && !msy_mirror_has_base(load) && load->report.commits > 0 &&
         object->work.request.intents_count > 0) {
         msy_load_commit_start(&run->commit, object, options.mass != 0);
         return MESHSYNC_OK;
@@ -425,7 +460,8 @@ static meshsync_status write_transactions(struct write_run *run, bool last)
 {
     struct msy_load *load = run->load;
     meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && run->next < load->rows_count) {
+    uint32_t tries = 0;
+    do {
         meshsync_txn *txn = NULL;
         status = meshsync_txn_begin((meshsync_space *)load->space->handle, &txn, &load->error);
         status = status == MESHSYNC_OK ? write_fill(run, txn) : status;
@@ -433,6 +469,11 @@ static meshsync_status write_transactions(struct write_run *run, bool last)
         status = write_wait(run, status);
         if (status == MESHSYNC_OK) {
             status = write_commit(run, txn, last);
+            tries = status == MESHSYNC_E_CONFLICT ? tries + 1 : 0;
+            if (tries > 0 && tries < WRITE_TRIES_MAX && msy_mirror_has_base(load)) {
+                run->next = run->started = run->done; /* Compare the rows again. */
+                status = MESHSYNC_OK;
+            }
             continue;
         }
         meshsync_txn_abort(txn);
@@ -442,7 +483,7 @@ static meshsync_status write_transactions(struct write_run *run, bool last)
             run->direct = true;
             status = MESHSYNC_OK;
         }
-    }
+    } while (status == MESHSYNC_OK && run->next < load->rows_count);
     /* The writer thread must not answer into a `run` that is gone. */
     MSY_ASSERT(run->commit.node == NULL);
     MSY_ASSERT(status != MESHSYNC_OK || run->done == load->rows_count);
@@ -468,6 +509,7 @@ static meshsync_status write_in_transaction(struct write_run *run)
     if (status == MESHSYNC_OK && load->options.ttl_ms != 0) {
         status = meshsync_txn_set_ttl(txn, load->options.ttl_ms, &load->error);
     }
+    run->due_ms = object->due_ms; /* A TTL replaces it. */
     while (status == MESHSYNC_OK && run->next < load->rows_count) {
         status = write_next(run, txn);
     }
@@ -507,6 +549,7 @@ static meshsync_status write_only_columns(struct write_run *run)
 meshsync_status msy_load_write(struct msy_load *load, bool last)
 {
     struct write_run run = {.load = load,
+                            .last = last,
                             .defers = !last && load->options.duplicates == MESHSYNC_DUPLICATES_LAST,
                             .typed = {.columns = {load->columns, load->columns_count},
                                       .cells = load->cells,
@@ -516,8 +559,6 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
     struct write_repeat repeat = {.first = 0};
     if (load->rows_count > 0) {
         msy_load_sort(load->rows, load->rows_count);
-    } else if (!last || load->options.exact == 0 || !load->form->changed) {
-        return MESHSYNC_OK;
     }
     meshsync_status status = write_unique(load, last, &repeat);
     if (status == MESHSYNC_OK && repeat.second.key != NULL &&
@@ -526,8 +567,14 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
             msy_fail(&load->error, MESHSYNC_E_INVALID,
                      "the key is repeated from %s %llu: choose a unique key, or set duplicates",
                      msy_load_unit(load), (unsigned long long)repeat.first);
-        return msy_load_fail(load, status, load_place(load, &repeat.second),
+        return msy_load_fail(load, status, msy_load_place_of(load, &repeat.second),
                              msy_load_key(&repeat.second), NULL);
+    }
+    status = status == MESHSYNC_OK ? msy_mirror_survey(load, last) : status;
+    const bool only_columns = load->rows_count == 0 && last && load->options.exact != 0 &&
+                              load->form != NULL && load->form->changed;
+    if (load->rows_count == 0 && !only_columns && !(last && msy_mirror_drops(load))) {
+        return status;
     }
     if (status == MESHSYNC_OK && load->options.check_only != 0) {
         write_count(&run, load->rows_count);
@@ -540,9 +587,8 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
     }
     status =
         load->form != NULL && load->options.txn == NULL ? write_categories_ahead(&run) : status;
-    status = status != MESHSYNC_OK ? status
-             : load->rows_count == 0 && last && load->form != NULL && load->form->changed
-                 ? write_only_columns(&run)
+    status = status != MESHSYNC_OK       ? status
+             : only_columns              ? write_only_columns(&run)
              : load->options.txn != NULL ? write_in_transaction(&run)
                                          : write_transactions(&run, last);
     if (load->form != NULL && load->rows_count > 0) {

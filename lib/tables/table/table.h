@@ -35,6 +35,7 @@
  *      them in the order of their keys, and each key once.
  *   8. A load has at most one commit running, and reports a row only once its commit has
  *      succeeded. In the caller's transaction, it reports the rows that it has added.
+ *   9. A mirror deletes rows after it has written all others, and drops columns in its last commit.
  *
  * Rows, layouts and forms from peers, and Arrow data from the caller, are validated as input.
  *
@@ -80,6 +81,10 @@ bool msy_table_has_only_columns(meshsync_table *table);
 /* Makes a handle that was opened without columns know the table's current columns. Call this after
  * a load through another handle has added columns. */
 meshsync_status msy_table_learn(meshsync_table *table, meshsync_error *error);
+
+/* Asks the delete guard about all deletions of a call, so that it cannot stop the call halfway. */
+meshsync_status msy_table_check_guard(const meshsync_table *table, uint64_t count,
+                                      meshsync_error *error);
 
 /* These three functions implement meshsync_table_get_info(), meshsync_table_get() and
  * meshsync_table_next(). Acquire the snapshot with msy_read_acquire(). `scan` is an open scan

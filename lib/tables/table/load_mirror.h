@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The part of a load that deletes, and that compares the input with a base.
+ *
+ * A survey judges each group before it is written, and after the last one it scans the table for
+ * the rows that the input lacks. With a base, each transaction repeats the comparison through its
+ * own snapshot, so that its commit fails if an edit has arrived in between.
+ *
+ * The functions that other loads call do nothing for them, unless they clear guarded fields.
+ */
+#ifndef MSY_TABLE_LOAD_MIRROR_H
+#define MSY_TABLE_LOAD_MIRROR_H
+
+#include "table/load.h"
+#include "table/load_base.h"
+#include "table/table.h"
+
+struct msy_load_mirror {
+    bool has_base;
+    struct msy_base base;
+    struct msy_buf of_version; /* The bytes of `base`, if they were made from a version. */
+    struct msy_buf saved;      /* The next base. */
+    struct msy_buf text;
+    /* These have an item for each stored column of the load. */
+    uint32_t *in_base; /* Its position in base.names. */
+    uint64_t *prints;  /* The fingerprints of the current row. */
+    bool *same;        /* True if the base has that fingerprint too. */
+    /* The stored names of the columns to drop. */
+    const char **drops;
+    uint32_t drops_count;
+};
+
+static inline bool msy_mirror_has_base(const struct msy_load *load)
+{
+    return load->mirror != NULL && load->mirror->has_base;
+}
+
+static inline bool msy_mirror_drops(const struct msy_load *load)
+{
+    return load->mirror != NULL && load->mirror->drops_count > 0;
+}
+
+/* ---- load_mirror_plan.c ---- */
+
+/* Calls msy_load_plan(), and plans the deletions. */
+meshsync_status msy_mirror_plan(struct msy_load *load, meshsync_table *table);
+/* Passes the next base to the caller. */
+meshsync_status msy_mirror_save(struct msy_load *load);
+void msy_mirror_free(struct msy_load *load);
+
+/* ---- load_mirror.c ---- */
+
+/* Judges a group without repeated keys, and appends the rows to delete to the last one. */
+meshsync_status msy_mirror_survey(struct msy_load *load, bool last);
+/* Compares load->cells with the base and the row that `txn` reads. Sets typed->absent and
+ * typed->unchanged, or returns E_CONFLICT. */
+meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
+                                  const struct msy_load_row *row, struct msy_typed_cells *typed);
+/* Deletes a row, or marks it as unchanged if it has been edited since the survey. */
+meshsync_status msy_mirror_remove(struct msy_load *load, meshsync_txn *txn,
+                                  struct msy_load_row *row);
+/* `txn` is the object of the load's last transaction. */
+meshsync_status msy_mirror_drop_columns(struct msy_load *load, meshsync_txn *txn);
+
+#endif
