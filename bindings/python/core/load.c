@@ -11,7 +11,8 @@
 #include "reader/file_load.h"
 #include "reader/remedies.h"
 
-enum { LOAD_TEXT_LISTS = 5 }; /* Key columns, inputs, notes, comments and missing markers. */
+enum { LOAD_TEXT_LISTS = 4 };         /* Key columns, inputs, notes and missing markers. */
+enum { LOAD_CHECK_IF_LARGE = 2 };     /* See check_only in meshsync_load_options. */
 enum { LOAD_WINDOW_BYTES = 1 << 20 }; /* Each read of a user's file opens it again. */
 
 struct load_call {
@@ -20,9 +21,9 @@ struct load_call {
     meshsync_table *handle;
     PyThreadState *state;
     PyObject *progress, *key_function, *warnings;
-    PyObject *columns; /* A list that receives the description of each column of a file. */
-    PyObject *take;    /* Receives the batches that are read instead of being loaded. */
-    PyObject *key;     /* The last result of key_function. */
+    PyObject *open_file; /* Returns the description of the file with an index. */
+    PyObject *opened;    /* Its last result, whose strings the reader borrows. */
+    PyObject *key;       /* The last result of key_function. */
     struct core_cells key_cells;
     meshsync_load_options options;
     meshsync_lineage lineage;
@@ -30,6 +31,7 @@ struct load_call {
     struct file_load file;
     const char **texts[LOAD_TEXT_LISTS];
     size_t texts_count;
+    int fd; /* The file that `window` shows a part of. */
     uint8_t *window;
     uint64_t window_at;
     size_t window_len;
@@ -122,7 +124,7 @@ static ssize_t load_read_at(void *user, void *data, size_t len, uint64_t offset)
     if (offset < call->window_at || offset - call->window_at >= call->window_len) {
         char path[32];
         meshsync_error error;
-        (void)snprintf(path, sizeof path, "/proc/self/fd/%d", call->file.input.fd);
+        (void)snprintf(path, sizeof path, "/proc/self/fd/%d", call->fd);
         call->window_at = offset;
         if (meshsync_local_read(path, offset, call->window, LOAD_WINDOW_BYTES, &call->window_len,
                                 &error) != MESHSYNC_OK) {
@@ -136,69 +138,25 @@ static ssize_t load_read_at(void *user, void *data, size_t len, uint64_t offset)
     return (ssize_t)len;
 }
 
-/* See _load.FileColumn for the members of the tuple. */
-static void load_column(void *user, const struct column *column)
-{
-    struct load_call *call = user;
-    PyEval_RestoreThread(call->state);
-    PyObject *item =
-        PyErr_Occurred()
-            ? NULL
-            : Py_BuildValue("sNiii", column->name,
-                            column->type.kind == MESHSYNC_KIND_NULL
-                                ? PyUnicode_FromString(column->type.lists > 0 ? "list" : "")
-                                : core_type_text(&column->type),
-                            column->has_zoned, column->has_local,
-                            column->forms == 1U << FIELD_NUMBER);
-    if (item != NULL) {
-        (void)PyList_Append(call->columns, item);
-        Py_DECREF(item);
-    }
-    call->state = PyEval_SaveThread();
-}
-
-/* Passes each batch to call->take as a stream of its own. The last stream is empty. */
-static bool load_take(void *user, struct ArrowArrayStream *stream)
-{
-    struct load_call *call = user;
-    bool good = true;
-    for (bool more = true; good && more;) {
-        struct core_batch *batch = calloc(1, sizeof *batch);
-        if (batch == NULL) {
-            return false;
-        }
-        batch->refs = 1;
-        good = stream->get_schema(stream, &batch->schema) == 0 &&
-               stream->get_next(stream, &batch->array) == 0;
-        more = batch->array.release != NULL;
-        PyEval_RestoreThread(call->state);
-        if (good && !PyErr_Occurred()) {
-            Py_XDECREF(PyObject_CallFunction(call->take, "N", core_batch_stream(batch)));
-        }
-        good = good && !PyErr_Occurred();
-        call->state = PyEval_SaveThread();
-        core_batch_release(batch);
-    }
-    return good;
-}
-
 /* See _load_file.TextFile for the members of the tuple. */
-static bool load_parse_file(struct load_call *call, PyObject *source)
+static bool load_parse_input(struct load_call *call, size_t index, struct file_input *input)
 {
-    struct file_input *input = &call->file.input;
     struct csv_options *csv = &input->csv;
-    PyObject *comments = NULL, *missing = NULL;
-    const char *separator = NULL, *decimal = NULL, *quote = NULL;
-    int format = 0, order = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0, exported = 0;
+    PyObject *comments = NULL;
+    const char *separator = NULL, *quote = NULL, *spool_key = NULL;
+    int format = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0;
     long long skip_lines = 0, spool_size = 0;
-    const char *spool_key = NULL;
     Py_ssize_t key_len = 0;
-    size_t count = 0;
-    if (!PyArg_ParseTuple(source, "iz#LippzzssLOsppOiOpO!", &input->fd, &spool_key, &key_len,
-                          &spool_size, &format, &tabs, &sheet, &input->encoding, &input->list,
-                          &separator, &decimal, &skip_lines, &comments, &quote, &short_rows,
-                          &spreadsheet, &missing, &order, &call->key_function, &exported,
-                          &PyList_Type, &call->columns)) {
+    PyObject *file = PyObject_CallFunction(call->open_file, "n", (Py_ssize_t)index);
+    if (file == NULL) {
+        return false;
+    }
+    Py_XDECREF(call->opened);
+    call->opened = file;
+    if (!PyArg_ParseTuple(file, "iz#LippzzsLO!sppzz", &input->fd, &spool_key, &key_len, &spool_size,
+                          &format, &tabs, &sheet, &input->encoding, &input->list, &separator,
+                          &skip_lines, &PyTuple_Type, &comments, &quote, &short_rows, &spreadsheet,
+                          &input->name, &input->partition)) {
         return false;
     }
     input->spool_key = (meshsync_bytes){(const uint8_t *)spool_key, (size_t)key_len};
@@ -216,9 +174,42 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
                                 .spreadsheet = spreadsheet,
                                 .quote_given = quote[0] != '\0',
                                 .literal = strcmp(quote, "none") == 0};
-    const char **prefixes = load_texts(call, comments, &count);
-    for (size_t i = 0; prefixes != NULL && i < count && i < CSV_COMMENTS_MAX; i++) {
-        csv->comments[i] = prefixes[i];
+    for (Py_ssize_t i = 0; i < PyTuple_Size(comments) && i < CSV_COMMENTS_MAX; i++) {
+        if (!PyArg_Parse(PyTuple_GetItem(comments, i), "s", &csv->comments[i])) {
+            return false;
+        }
+    }
+    input->format = (enum file_format)format;
+    input->spelling = SPELLING_KEYWORDS;
+    input->sheet = sheet;
+    input->alive = load_alive;
+    input->user = call;
+    input->read_at = (fcntl(input->fd, F_GETFL) & O_PATH) != 0 ? load_read_at : NULL;
+    call->fd = input->fd;
+    call->window_len = 0;
+    return true;
+}
+
+static bool load_open_file(void *user, size_t index, struct file_input *input)
+{
+    struct load_call *call = user;
+    PyEval_RestoreThread(call->state);
+    const bool good = !PyErr_Occurred() && load_parse_input(call, index, input);
+    call->state = PyEval_SaveThread();
+    return good;
+}
+
+/* See _load_file.TextFiles for the members of the tuple. */
+static bool load_parse_files(struct load_call *call, PyObject *source)
+{
+    PyObject *missing = NULL;
+    const char *decimal = NULL;
+    int order = 0, exported = 0, creates = 0;
+    Py_ssize_t files = 0;
+    size_t count = 0;
+    if (!PyArg_ParseTuple(source, "nOsOiOpp", &files, &call->open_file, &decimal, &missing, &order,
+                          &call->key_function, &exported, &creates)) {
+        return false;
     }
     call->file.notation =
         (struct notation){.decimal = decimal[0],
@@ -226,20 +217,12 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
                           .missing = missing == Py_None ? NULL : load_texts(call, missing, &count)};
     call->file.key_fn = call->key_function == Py_None ? NULL : load_key;
     call->file.exported = exported;
-    call->file.column_fn = load_column;
-    call->file.stream_fn = call->take == NULL ? NULL : load_take;
-    call->file.row_user = call;
-    input->format = (enum file_format)format;
-    input->spelling = SPELLING_KEYWORDS;
-    input->sheet = sheet;
-    input->alive = load_alive;
-    input->user = call;
-    if (!PyErr_Occurred() && (fcntl(input->fd, F_GETFL) & O_PATH) != 0) {
-        input->read_at = load_read_at;
-        call->window = PyMem_Malloc(LOAD_WINDOW_BYTES);
-        return call->window != NULL || PyErr_NoMemory() != NULL;
-    }
-    return !PyErr_Occurred();
+    call->file.creates = creates;
+    call->file.files_count = (size_t)files;
+    call->file.open_fn = files > 1 ? load_open_file : NULL;
+    call->window = PyMem_Malloc(LOAD_WINDOW_BYTES);
+    return (call->window != NULL || PyErr_NoMemory() != NULL) && !PyErr_Occurred() &&
+           load_parse_input(call, 0, &call->file.input);
 }
 
 static PyObject *load_raise(meshsync_status status, const meshsync_error *error, int32_t reason,
@@ -292,10 +275,8 @@ static void load_file(struct load_call *call)
     if (description == NULL) {
         return;
     }
-    if (call->take == NULL) {
-        call->file.chosen = call->table->options.columns;
-        call->file.chosen_count = call->table->options.columns_count;
-    }
+    call->file.chosen = call->table->options.columns;
+    call->file.chosen_count = call->table->options.columns_count;
     call->file.table.size = sizeof call->file.table;
     call->state = core_release_gil(space->node);
     meshsync_status status = call->txn != NULL
@@ -314,7 +295,7 @@ static void load_file(struct load_call *call)
                      described ? call->file.message : error.message);
     csv_notes_warn(&call->file.notes, load_warn, call->warnings);
     for (int i = 0; i < FILE_WARNINGS; i++) {
-        if (call->file.warnings[i][0] != '\0' && (i != FILE_WARNING_GAPS || call->take == NULL)) {
+        if (call->file.warnings[i][0] != '\0') {
             load_warn(call->warnings, call->file.warnings[i]);
         }
     }
@@ -335,19 +316,18 @@ static void load_stream(struct load_call *call, struct ArrowArrayStream *stream)
 
 static void load_source(struct load_call *call, PyObject *source)
 {
-    if (PyCapsule_CheckExact(source)) {
-        struct ArrowArrayStream *stream = PyCapsule_GetPointer(source, "arrow_array_stream");
-        if (stream != NULL) {
-            load_stream(call, stream);
-        }
-    } else if (PyTuple_Size(source) == 2) {
+    if (PyTuple_Size(source) == 2) {
         struct core_load_stream batches = {PyTuple_GetItem(source, 0), PyTuple_GetItem(source, 1),
                                            &call->state};
         struct ArrowArrayStream stream = core_load_stream(&batches);
         load_stream(call, &stream);
-    } else if (!PyErr_Occurred() && load_parse_file(call, source)) {
-        load_file(call);
+    } else if (!PyErr_Occurred()) {
+        call->options.check_only = 0; /* The reader makes its own passes. */
+        if (load_parse_files(call, source)) {
+            load_file(call);
+        }
         PyMem_Free(call->window);
+        Py_XDECREF(call->opened);
     }
 }
 
@@ -365,13 +345,13 @@ static void load_in_txn(struct load_call *call, PyObject *source)
         call->options.lineage = NULL;
         call->options.ttl_ms = txn->ttl_ms;
         load_source(call, source);
-        txn->writes += call->report.rows;
+        txn->writes += call->report.rows + call->report.removed;
         txn->has_read = true;
     }
     core_unlock_object(node, &txn->lock);
 }
 
-/* Appends (rows, skipped, id, version, unchanged) to the list, and keeps any exception. The id is
+/* Appends the arguments of a LoadResult to the list, and keeps any exception. The id is
  * empty if there is nothing to undo. */
 static void load_report(const meshsync_load_report *report, bool in_txn, PyObject *list)
 {
@@ -381,10 +361,12 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
         meshsync_token_format(&report->version, version);
     }
     PyErr_Fetch(&type, &value, &traceback);
-    PyObject *item = Py_BuildValue("KKssK", (unsigned long long)report->rows,
-                                   (unsigned long long)report->skipped,
-                                   (in_txn ? report->rows : report->commits) > 0 ? report->id : "",
-                                   version, (unsigned long long)report->unchanged);
+    const bool wrote = (in_txn ? report->rows + report->removed : report->commits) > 0;
+    PyObject *item =
+        Py_BuildValue("KKssKKKK", (unsigned long long)report->rows,
+                      (unsigned long long)report->skipped, wrote ? report->id : "", version,
+                      (unsigned long long)report->unchanged, (unsigned long long)report->added,
+                      (unsigned long long)report->changed, (unsigned long long)report->removed);
     if (item != NULL) {
         (void)PyList_Append(list, item);
         Py_DECREF(item);
@@ -395,10 +377,10 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
 }
 
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
- *      exact, line_column, check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports,
- *      warnings, superseded)
- * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
- * is appended to `reports` even if the load fails. */
+ *      exact, mirror, mass, ttl_ms, absent_column, checked), (why, job, run, inputs, notes),
+ *      progress, reports, warnings, superseded)
+ * The source is a pair for core_load_stream(), or text files. A large stream is only checked, unless
+ * it has been. Otherwise the report is appended to `reports`, even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)
 {
     struct load_call call = {.lineage.size = sizeof call.lineage,
@@ -407,18 +389,19 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     PyObject *source = NULL, *key = NULL, *inputs = NULL, *notes = NULL, *reports = NULL;
     PyObject *superseded = NULL;
     unsigned long long ttl_ms = 0;
-    int exact = 0;
+    int exact = 0, mass = 0;
     (void)module;
     *options = (meshsync_load_options){.size = sizeof *options,
                                        .lineage = &call.lineage,
                                        .progress = load_progress,
                                        .user = &call};
-    if (!PyArg_ParseTuple(args, "O!OO(iippIIpzpK)(zzzOO)OO!O!Y", core.table, &call.table, &source,
+    if (!PyArg_ParseTuple(args, "O!OO(iippIIpIpKzI)(zzzOO)OO!O!Y", core.table, &call.table, &source,
                           &key, &options->mode, &options->duplicates, &options->skip_missing_keys,
                           &options->add_columns, &options->rewrite, &options->keep_nan, &exact,
-                          &options->line_column, &options->check_only, &ttl_ms, &call.lineage.why,
-                          &call.lineage.job, &call.lineage.run, &inputs, &notes, &call.progress,
-                          &PyList_Type, &reports, &PyList_Type, &call.warnings, &superseded) ||
+                          &options->mirror, &mass, &ttl_ms, &options->absent_column,
+                          &options->checked, &call.lineage.why, &call.lineage.job,
+                          &call.lineage.run, &inputs, &notes, &call.progress, &PyList_Type,
+                          &reports, &PyList_Type, &call.warnings, &superseded) ||
         core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
         return NULL;
     }
@@ -426,6 +409,8 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     options->superseded_len = (size_t)PyByteArray_Size(superseded);
     options->ttl_ms = ttl_ms;
     options->exact = exact != 0;
+    options->mass = mass != 0;
+    options->check_only = options->checked != 0 ? 0 : LOAD_CHECK_IF_LARGE;
     options->key = load_texts(&call, key, &options->key_count);
     options->key = options->key_count > 0 ? options->key : NULL;
     options->generate_keys = options->key_count == 0;
@@ -438,8 +423,9 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     if (call.handle != NULL) {
         (call.txn != NULL ? load_in_txn : load_source)(&call, source);
         core_table_return(call.table, call.handle);
-        load_report(&call.report, call.txn != NULL, reports);
-        load_report_warn(&call.report, load_warn, call.warnings);
+        if (call.report.checked_only == 0) {
+            load_report(&call.report, call.txn != NULL, reports);
+        }
     }
     for (size_t i = 0; i < call.texts_count; i++) {
         PyMem_Free(call.texts[i]);
@@ -450,84 +436,10 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     return PyErr_Occurred() ? NULL : Py_BuildValue("");
 }
 
-/* read_file(table, file, key, types, warnings, take): passes the rows of a text file to `take`.
- * `types` has (name, type) pairs for the columns whose types are not inferred. */
-static PyObject *load_read_file(PyObject *module, PyObject *args)
-{
-    struct load_call call = {.options.size = sizeof call.options};
-    PyObject *file = NULL, *key = NULL, *types = NULL;
-    (void)module;
-    if (!PyArg_ParseTuple(args, "O!O!OO!O!O", core.table, &call.table, &PyTuple_Type, &file, &key,
-                          &PyTuple_Type, &types, &PyList_Type, &call.warnings, &call.take)) {
-        return NULL;
-    }
-    call.file.chosen_count = (size_t)PyTuple_Size(types);
-    meshsync_column *chosen = PyMem_Calloc(call.file.chosen_count + 1, sizeof *chosen);
-    if (chosen == NULL) {
-        return PyErr_NoMemory();
-    }
-    call.file.chosen = chosen;
-    call.options.key = load_texts(&call, key, &call.options.key_count);
-    call.options.generate_keys = call.options.key_count == 0;
-    if (call.options.key != NULL && core_columns_parse(types, chosen) == 0 &&
-        load_parse_file(&call, file)) {
-        load_file(&call);
-    }
-    for (size_t i = 0; i < call.texts_count; i++) {
-        PyMem_Free(call.texts[i]);
-    }
-    PyMem_Free(call.window);
-    PyMem_Free(chosen);
-    return PyErr_Occurred() ? NULL : Py_BuildValue("");
-}
-
-/* export(schema, batches, take): passes the tuples of core_load_stream() on as Arrow streams. */
-static PyObject *load_export(PyObject *module, PyObject *args)
-{
-    struct load_call call = {.take = NULL};
-    struct core_load_stream source = {.state = &call.state};
-    (void)module;
-    if (!PyArg_ParseTuple(args, "O!OO", &PyTuple_Type, &source.schema, &source.batches,
-                          &call.take)) {
-        return NULL;
-    }
-    struct ArrowArrayStream stream = core_load_stream(&source);
-    call.state = PyEval_SaveThread();
-    const bool good = load_take(&call, &stream);
-    PyEval_RestoreThread(call.state);
-    return good ? Py_BuildValue("") : PyErr_Occurred() ? NULL : PyErr_NoMemory();
-}
-
-/* Returns the 64-bit Arrow offsets of a list of strings, bytes objects or sequences. */
-static PyObject *load_offsets(PyObject *module, PyObject *values)
-{
-    const Py_ssize_t count = PyList_Size(values);
-    int64_t end = 0;
-    (void)module;
-    PyObject *offsets =
-        count < 0 ? NULL : PyBytes_FromStringAndSize(NULL, (count + 1) * (Py_ssize_t)sizeof end);
-    if (offsets == NULL) {
-        return NULL;
-    }
-    char *out = PyBytes_AsString(offsets);
-    memcpy(out, &end, sizeof end);
-    for (Py_ssize_t i = 0; i < count; i++) {
-        PyObject *value = Py_XNewRef(PyList_GetItem(values, i));
-        const Py_ssize_t len = value != NULL ? PyObject_Size(value) : -1;
-        Py_XDECREF(value);
-        if (len < 0 || __builtin_add_overflow(end, len, &end)) {
-            Py_DECREF(offsets);
-            return len < 0 ? NULL : PyErr_NoMemory();
-        }
-        memcpy(out += sizeof end, &end, sizeof end);
-    }
-    return offsets;
-}
-
 static PyMethodDef load_methods[] = {
-    {"export", load_export, METH_VARARGS, NULL},
-    {"read_file", load_read_file, METH_VARARGS, NULL},
-    {"offsets", load_offsets, METH_O, NULL},
+    {"build", core_load_build, METH_VARARGS, NULL},
+    {"hold", core_load_hold, METH_O, NULL},
+    {"share", core_load_share, METH_O, NULL},
     {"load", load_run, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define STREAM_HELD "meshsync.batch"
+
 /* Returns a zero-terminated copy of a bytes object, or NULL for None or on failure. */
 static void *stream_copy(PyObject *bytes)
 {
@@ -39,8 +41,7 @@ static void stream_release_schema(struct ArrowSchema *schema)
     schema->release = NULL;
 }
 
-/* Like stream_array(), this leaves a partial result to release if it fails. */
-static bool stream_schema_of(PyObject *tuple, struct ArrowSchema *schema)
+bool core_load_schema(PyObject *tuple, struct ArrowSchema *schema)
 {
     PyObject *format = NULL, *name = NULL, *metadata = NULL, *children = NULL;
     *schema = (struct ArrowSchema){.flags = ARROW_FLAG_NULLABLE, .release = stream_release_schema};
@@ -54,7 +55,7 @@ static bool stream_schema_of(PyObject *tuple, struct ArrowSchema *schema)
     for (Py_ssize_t i = 0; !PyErr_Occurred() && i < PyTuple_Size(children); i++) {
         if ((schema->children[i] = stream_zeros(0, sizeof *schema)) != NULL) {
             schema->n_children++;
-            (void)stream_schema_of(PyTuple_GetItem(children, i), schema->children[i]);
+            (void)core_load_schema(PyTuple_GetItem(children, i), schema->children[i]);
         }
     }
     if (!PyErr_Occurred() && strcmp(schema->format, "+m") == 0 && schema->n_children == 1 &&
@@ -64,45 +65,71 @@ static bool stream_schema_of(PyObject *tuple, struct ArrowSchema *schema)
     return !PyErr_Occurred();
 }
 
-static void stream_release_array(struct ArrowArray *array)
+static void stream_drop_held(PyObject *held)
 {
-    for (int64_t i = 0; i < array->n_children; i++) {
-        if (array->children[i]->release != NULL) {
-            array->children[i]->release(array->children[i]);
-        }
-        free(array->children[i]);
-    }
-    for (int64_t i = 0; i < array->n_buffers; i++) {
-        free((void *)array->buffers[i]);
-    }
-    free(array->children);
-    free(array->buffers);
-    array->release = NULL;
+    core_batch_release(PyCapsule_GetPointer(held, STREAM_HELD));
 }
 
-static bool stream_array(PyObject *tuple, struct ArrowArray *array)
+PyObject *core_load_held(struct core_batch **batch)
 {
-    PyObject *buffers = NULL, *children = NULL;
-    long long length = 0, nulls = 0;
-    *array = (struct ArrowArray){.release = stream_release_array};
-    if (!PyArg_ParseTuple(tuple, "LLO!O!", &length, &nulls, &PyTuple_Type, &buffers, &PyTuple_Type,
-                          &children)) {
-        return false;
+    if ((*batch = stream_zeros(0, sizeof **batch)) == NULL) {
+        return NULL;
     }
-    array->length = length;
-    array->null_count = nulls;
-    array->buffers = stream_zeros(PyTuple_Size(buffers), sizeof(void *));
-    array->children = stream_zeros(PyTuple_Size(children), sizeof(struct ArrowArray *));
-    for (Py_ssize_t i = 0; !PyErr_Occurred() && i < PyTuple_Size(buffers); i++) {
-        array->buffers[array->n_buffers++] = stream_copy(PyTuple_GetItem(buffers, i));
+    (*batch)->refs = 1;
+    PyObject *held = PyCapsule_New(*batch, STREAM_HELD, stream_drop_held);
+    if (held == NULL) {
+        free(*batch);
     }
-    for (Py_ssize_t i = 0; !PyErr_Occurred() && i < PyTuple_Size(children); i++) {
-        if ((array->children[i] = stream_zeros(0, sizeof *array)) != NULL) {
-            array->n_children++;
-            (void)stream_array(PyTuple_GetItem(children, i), array->children[i]);
+    return held;
+}
+
+PyObject *core_load_share(PyObject *module, PyObject *held)
+{
+    struct core_batch *batch = PyCapsule_GetPointer(held, STREAM_HELD);
+    (void)module;
+    return batch != NULL ? core_batch_stream(batch) : NULL;
+}
+
+PyObject *core_load_hold(PyObject *module, PyObject *capsule)
+{
+    struct ArrowArrayStream *stream = PyCapsule_GetPointer(capsule, "arrow_array_stream");
+    PyObject *list = stream != NULL ? PyList_New(0) : NULL;
+    (void)module;
+    for (bool more = list != NULL; more;) {
+        struct core_batch *batch = NULL;
+        PyObject *held = core_load_held(&batch);
+        if (held != NULL) {
+            PyThreadState *state = PyEval_SaveThread();
+            const bool good = stream->release != NULL &&
+                              stream->get_schema(stream, &batch->schema) == 0 &&
+                              stream->get_next(stream, &batch->array) == 0;
+            PyEval_RestoreThread(state);
+            if (!good) {
+                const char *cause = stream->release != NULL ? stream->get_last_error(stream) : NULL;
+                (void)core_raise_message(MESHSYNC_E_INVALID,
+                                         cause != NULL ? cause : "the input stream failed");
+            }
         }
+        if (PyErr_Occurred() || PyErr_CheckSignals() != 0 || PyList_Append(list, held) != 0) {
+            Py_CLEAR(list);
+        }
+        more = list != NULL && batch->array.release != NULL;
+        Py_XDECREF(held);
     }
-    return !PyErr_Occurred();
+    return list;
+}
+
+/* Gets the schema of a held batch or, if `schema` is NULL, its array. */
+static void stream_share(PyObject *held, struct ArrowSchema *schema, struct ArrowArray *array)
+{
+    PyObject *capsule = core_load_share(NULL, held);
+    struct ArrowArrayStream *one =
+        capsule != NULL ? PyCapsule_GetPointer(capsule, "arrow_array_stream") : NULL;
+    if (one != NULL &&
+        (schema != NULL ? one->get_schema(one, schema) : one->get_next(one, array)) != 0) {
+        (void)PyErr_NoMemory();
+    }
+    Py_XDECREF(capsule);
 }
 
 static int stream_get_schema(struct ArrowArrayStream *stream, struct ArrowSchema *schema)
@@ -110,10 +137,8 @@ static int stream_get_schema(struct ArrowArrayStream *stream, struct ArrowSchema
     const struct core_load_stream *source = stream->private_data;
     struct ArrowSchema *given = NULL;
     PyEval_RestoreThread(*source->state);
-    if (PyTuple_Check(source->schema)) {
-        if (!stream_schema_of(source->schema, schema)) {
-            schema->release(schema);
-        }
+    if (PyCapsule_IsValid(source->schema, STREAM_HELD)) {
+        stream_share(source->schema, schema, NULL);
     } else if ((given = PyCapsule_GetPointer(source->schema, "arrow_schema")) != NULL) {
         *schema = *given;
         given->release = NULL;
@@ -130,10 +155,8 @@ static int stream_get_next(struct ArrowArrayStream *stream, struct ArrowArray *a
     PyEval_RestoreThread(*source->state);
     PyObject *batch = PyErr_Occurred() ? NULL : PyIter_Next(source->batches);
     array->release = NULL;
-    if (batch != NULL && PyTuple_Check(batch)) {
-        if (!stream_array(batch, array)) {
-            array->release(array);
-        }
+    if (batch != NULL && PyCapsule_IsValid(batch, STREAM_HELD)) {
+        stream_share(batch, NULL, array);
     } else if (batch != NULL && (given = PyCapsule_GetPointer(batch, "arrow_array")) != NULL) {
         *array = *given;
         given->release = NULL;

@@ -37,7 +37,7 @@ class ArgumentWarning(UserWarning):
 
 
 class ConversionWarning(UserWarning):
-    """load() gave a new column or key another type than its source has. See create_table()."""
+    """Never issued, because a load keeps the types of its input. Filters may still name it."""
 
 
 class _Default:

@@ -186,7 +186,7 @@ def _is_missing(value: Any) -> bool:
 
 def _check_json(value: Any) -> Any:
     """Return a value that json.dumps() writes exactly. It would turn the key 1 into "1"."""
-    if isinstance(value, dict):
+    if isinstance(value, (dict, Mapping)):
         for name in value:
             if not isinstance(name, str):
                 raise TypeError(f"cannot store a dict unless its keys are str: found {name!r}")

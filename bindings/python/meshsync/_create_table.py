@@ -10,7 +10,7 @@ from . import _arguments, _schema
 from ._errors import Exists, NotFound, Reason, WrongState
 from ._policy import Span
 from ._table import ByColumnBase, TableBase
-from ._table_load import LoadArgs, Progress
+from ._table_load import LoadArgs, Progress, own_key
 
 _Table = TypeVar("_Table")
 
@@ -26,13 +26,12 @@ class CreateTableMixin(Generic[_Table]):
                      **options: Unpack[LoadArgs]) -> _Table:
         """Create a table whose to_arrow() returns the names, types and values of `data`.
 
-        The rows come back in key order. All of them are checked before the first is written. Add
-        more with Table.load(), which converts them to the table's types.
+        This is Table.load() into a table that must be new, and it also records the columns of data
+        without rows. The rows come back in key order.
 
         Args:
             name: The name of the new table.
-            data: Anything that Table.load() reads, or a Hugging Face data set. Files and frames
-                need pyarrow.
+            data: Anything that Table.load() reads.
             key: The column or columns that identify a row. The default is the named index of a
                 pandas frame, the key of a published table, or else the column "key".
             schema: Other types for some columns, as in Space.table(), such as {"zip": "str"}.
@@ -52,8 +51,6 @@ class CreateTableMixin(Generic[_Table]):
         if callable(key) or isinstance(key, Mapping):
             raise TypeError("key takes the names of columns: add a computed key to the data, and "
                             "choose its type with schema=")
-        if key is None and generate_keys is False and hasattr(data, "reset_index"):
-            key = list(data.index.names) if all(data.index.names) else None
         by_column = _arguments.flag("by_column", by_column)
         if space._collection(_arguments.text("name", name)) is not None:
             found = space.table(name)
@@ -61,6 +58,7 @@ class CreateTableMixin(Generic[_Table]):
                 raise Exists(f"table {name} already exists: add rows with "
                              f"space.table({name!r}).load(data), or space.drop({name!r}) first")
         kinds = {} if schema is None else dict(_schema.columns_of(schema))
+        key = own_key(data) if key is None and generate_keys is False else key
         names = () if key is None else _arguments.texts("key", key)
         typed = tuple((one, kinds.pop(one)) for one in names if one in kinds)
         if 0 < len(typed) < len(names):
@@ -70,7 +68,7 @@ class CreateTableMixin(Generic[_Table]):
         try:
             table._load(data, key, options, duplicates=duplicates, missing_keys=missing_keys,
                         add_columns=True, progress=progress, ttl=ttl, generate_keys=generate_keys,
-                        creates=True)
+                        records=True)
         except NotFound as error:
             if not space._in_txn() or error.reason != Reason.NO_TABLE:
                 raise

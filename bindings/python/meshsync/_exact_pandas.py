@@ -6,7 +6,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from ._optional import require
+from ._optional import installed, require
 
 
 def _categorical(array: Any) -> Any:
@@ -19,7 +19,8 @@ def _categorical(array: Any) -> Any:
 
 def exact_series(columns: Any) -> dict[str, Any]:
     """Convert the columns that pyarrow converts best. It rounds integers that have gaps."""
-    pyarrow = require("pyarrow", "to_pandas() on a table from create_table()")
+    if not (pyarrow := installed("pyarrow")):
+        return {}  # The caller converts the plain types.
     rows, found = pyarrow.table(columns), {}
     recorded = {one.get("field_name"): one
                 for one in (rows.schema.pandas_metadata or {}).get("columns", ())}

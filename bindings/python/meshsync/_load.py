@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Turns pandas frames, dicts of columns and iterables of dicts into input for the loader."""
+"""Turns dicts of columns and iterables of dicts into input for the loader."""
 
 from __future__ import annotations
 
@@ -7,36 +7,34 @@ import pickle
 import reprlib
 import sys
 import tempfile
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from itertools import chain, islice
 from numbers import Number
 from typing import IO, Any, NamedTuple
 
 from ._errors import Invalid, WrongType
-from ._load_column import Array, ArrowStrings, Column, Strings, is_array, python_values
+from ._load_column import Column, build, is_array, python_values, zone_name
 from ._temporary import is_plain, temporary_file
 
 KeyFunction = Callable[[dict[str, Any]], Any]
-# The number of rows, and the values of each column that these rows have.
-Slice = tuple[int, dict[str, Any]]
 
+ABSENT = "meshsync.absent"  # The column that tells the loader which cells a row does not name.
 _SLICE_ROWS = 16384
 _SLICE_CELLS = 2**19  # Bounds the memory of a slice of a wide frame, or of one with embeddings.
 _SPOOL_BYTES = 2**24  # An iterator that yields more than this is buffered on disk.
 
 
-class FileColumn(NamedTuple):
-    """What the C reader found in a column of a text file."""
+class Slice(NamedTuple):
+    """Some rows of the input."""
 
-    name: str
-    kind: str
-    """The type. It is "" without values, and "list" for lists without items."""
-    has_zoned: bool
-    has_local: bool
-    is_json_number: bool
+    rows: int
+    values: dict[str, Any]
+    """The values of each column that any of these rows has."""
+    names: list[tuple[str, ...]] | None = None
+    """The columns that each row has, if the rows differ in them."""
 
 
 @dataclass
@@ -56,34 +54,15 @@ class Target:
     node: str
     """The node's folder."""
     forbids_nan: Callable[[str], bool]
-    exact: bool
-    """Whether new columns keep the types of the input."""
     creates: bool
-    """Whether the input also gives the table its typed key."""
-    is_blank: bool
-    """Whether the table has neither columns nor rows."""
-    conversions: list[str] = field(default_factory=list)
-    """How the table differs from the input, where create_table() would not."""
-    file_columns: list[tuple[Any, ...]] = field(default_factory=list)
-    """Receives the members of a FileColumn for each column of a text file."""
+    """Whether the table has neither columns nor rows, so that the input gives it its types."""
+    records: bool
+    """Whether that happens even if the input has no rows."""
 
     @property
     def has_text_key(self) -> bool:
         """Whether the key columns are converted to text."""
         return not (self.key_kinds or self.creates)
-
-    def note_type(self, name: str, *, is_text: bool, is_nested: bool, is_local: bool) -> None:
-        """Note what a new column or key loses. Later loads find its type, and say nothing."""
-        if self.exact or name in self.columns:
-            return
-        if name in self.key:
-            if self.has_text_key and self.is_blank and not is_text and self.function is None:
-                self.conversions.append(f"the key {name!r} became text")
-        elif is_nested:
-            self.conversions.append(f"column {name!r} became JSON")
-        elif is_local:
-            self.conversions.append(f"the times of column {name!r} have no zone, and were taken "
-                                    "for UTC")
 
     def shows_nan(self, name: str, series: Any) -> bool:
         """Return whether the rules must see a pandas column's NaN, which is otherwise missing."""
@@ -99,30 +78,15 @@ class Target:
         return self.cleanup.enter_context(temporary_file(self.node))
 
     def check_names(self, names: Iterable[str]) -> None:
-        """Refuse an input that would give the table no columns at all, or lacks declared ones."""
-        if self.creates and (absent := self.columns.keys() - set(names)):
+        """Refuse an input that lacks a column which create_table() was given a type for."""
+        if self.records and (absent := self.columns.keys() - set(names)):
             raise Invalid(f"schema has the column {min(absent)!r}, but the data does not: correct "
                           "the name, or add the column later with space.table()")
-        if self.key and self.has_text_key and not self.columns and set(names) == set(self.key):
-            raise Invalid("the input needs at least one column besides the key")
 
     def check_key(self, name: str, has_type: bool) -> None:
         """Refuse a column that should give a new key its type, but has none."""
-        if self.creates and name in self.key and not (has_type or self.key_kinds):
+        if self.records and name in self.key and not (has_type or self.key_kinds):
             raise Invalid(f"the key {name!r} has no values: add some, or give its type in schema=")
-
-    def note_scale(self, name: str, scale: int) -> None:
-        """Warn about a decimal key. It keeps its trailing zeros, as it did in release 0.2."""
-        if scale > 0 and name in self.key and self.has_text_key:
-            self.warnings.append(
-                f"the keys from column {name!r} keep the trailing zeros of its decimals, so 1.5 "
-                "from another source is not the key 1.50: give the table a typed key, or convert "
-                "the column to text")
-
-    def note_gaps(self, name: str) -> None:
-        """Warn about float lists that would be vectors if they had no missing items."""
-        self.warnings.append(f"column {name!r} became a list, because a vector cannot have missing "
-                             "items: replace them with NaN, or declare the column as a list")
 
     def key_parts(self, row: dict[str, Any]) -> tuple[Any, ...]:
         """Call the key function, and return one value for each part of the key."""
@@ -152,13 +116,11 @@ class Source(NamedTuple):
     """Input for the loader."""
 
     open: Callable[[], Any]
-    """Returns the source argument of _core.load()."""
+    """Returns the source argument of _core.load(). A large input is opened twice."""
     total: int | None = None
-    check: bool = False
-    """Whether to read the input once more, to check all of it before anything is written."""
     rows: Rows | None = None
     """The same input for pyarrow, if it has read it."""
-    line_column: str | None = None
+    absent_column: str | None = None
 
 
 def slice_rows(cells: int) -> int:
@@ -171,16 +133,30 @@ def _cells(row: Iterable[Any]) -> int:
                else len(value) // 16 + 1 if isinstance(value, (str, bytes)) else 1 for value in row)
 
 
-def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
-                 zoned: Container[str] = ()) -> Source:
-    """Infer the types from all slices, and return a source that encodes them.
+def _absent(part: Slice, columns: Sequence[str]) -> list[bytes]:
+    """Return for each row a bit for each column that it does not name."""
+    def bits(names: Iterable[str]) -> bytes:
+        lacking = sum(1 << places[name] for name in places.keys() - names)
+        return lacking.to_bytes(len(columns) // 8 + 1, "little")
 
-    The columns in `zoned` had a time zone before they became numpy arrays.
+    places = {name: at for at, name in enumerate(columns)}
+    if part.names is None:
+        return [bits(part.values)] * part.rows
+    found = {names: bits(names) for names in set(part.names)}
+    return [found[names] for names in part.names]
+
+
+def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
+                 zones: Mapping[str, str] | None = None) -> Source:
+    """Infer the types from all slices, and return a source that converts them.
+
+    `zones` has the time zones that columns had before they became numpy arrays.
     """
     columns: dict[str, Column] = {}
     keys: list[dict[str, list[Any]]] = []
-    total = 0
-    for count, values in slices():
+    total, forms = 0, set()
+    for count, values, names in slices():
+        forms.add(frozenset(values) if names is None else None)
         if target.function is not None:
             rows = zip(*map(python_values, values.values())) if values else [()] * count
             absent = dict.fromkeys([*target.columns, *columns.keys() - set(target.key)])
@@ -189,35 +165,35 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
         for name, part in values.items():
             if name not in columns:
                 columns[name] = _column(name, target)
-                columns[name].gaps, columns[name].in_utc = total > 0, name in zoned
+                columns[name].gaps, columns[name].zone = total > 0, (zones or {}).get(name, "")
             columns[name].observe(part, range(total, total + count))
         for name in columns.keys() - values.keys():
             columns[name].gaps = True
         total += count
     target.check_names(columns)
-    for column in columns.values():
+    # A row names its computed key, so that comes after the columns that it may lack.
+    named = [name for name in columns if target.function is None or name not in target.key]
+    order = [columns[name] for name in dict.fromkeys([*named, *columns])]
+    is_partial = (len(forms) > 1 or None in forms) and not target.creates
+    if is_partial:
+        order.append(Column(ABSENT))
+        order[-1].observe([b""], [0])
+    for column in order:
         column.decide()
         target.check_key(column.name, column.format != "n")
-        target.note_scale(column.name, column.scale)
-        target.note_type(column.name, is_text=column.first.keys() <= {"str", "bytes"},
-                         is_nested=column.kind == "json", is_local="local" in column.leaf().zones)
-        if column.is_vector_with_gaps():
-            target.note_gaps(column.name)
-        if target.exact and column.quotes_json():
-            target.warnings.append(f"column {column.name!r} has the type json, so its JSON texts "
-                                   "were stored as strings: parse them with json.loads()")
 
-    def batches() -> Iterator[Array]:
+    def batches() -> Iterator[object]:
         start = 0
-        for number, (count, values) in enumerate(slices()):
-            values = values | keys[number] if keys else values
-            yield (count, 0, (None,), tuple(
-                column.encode(values[name] if name in values else [None] * count, start)
-                for name, column in columns.items()))
-            start += count
+        for number, part in enumerate(slices()):
+            values = part.values | (keys[number] if keys else {})
+            if is_partial:
+                values[ABSENT] = _absent(part, named)
+            yield build(order, [values.get(one.name) for one in order],
+                        range(start, start + part.rows))
+            start += part.rows
 
-    schema = (b"+s", b"", None, tuple(column.field() for column in columns.values()))
-    return Source(lambda: (schema, batches()), total)
+    schema = build(order, [None] * len(order), range(0))
+    return Source(lambda: (schema, batches()), total, absent_column=ABSENT if is_partial else None)
 
 
 def _column(name: Any, target: Target) -> Column:
@@ -227,8 +203,7 @@ def _column(name: Any, target: Target) -> Column:
         raise Invalid(f"the column name {name!r} contains a zero byte: rename the column")
     key = name in target.key
     declared = dict(zip(target.key, target.key_kinds)).get(name) or target.columns.get(name, "")
-    return Column(name, declared, key=key, text_key=key and not declared and target.has_text_key,
-                  exact=target.exact)
+    return Column(name, declared, key=key, text_key=key and not declared and target.has_text_key)
 
 
 def _holds_strings(series: Any) -> bool:
@@ -265,25 +240,6 @@ def _with_nan(series: Any) -> Any:
     return [one if isinstance(one, Number) else None for one in series]
 
 
-def _pandas_reader(series: Any) -> Callable[[slice], Any]:
-    """Return a function that reads parts of a column, if possible without slicing the Series."""
-    numpy = sys.modules["numpy"]
-    if _holds_strings(series):
-        strings = series.to_numpy()
-        return lambda rows: Strings(strings[rows].tolist())
-    if getattr(series.dtype, "storage", "") == "pyarrow" and series.dtype.type is str:
-        chunks = series.array.__arrow_array__()
-        return lambda rows: ArrowStrings(chunks[rows].cast("large_string"))
-    if isinstance(series.dtype, numpy.dtype) and series.dtype.kind in "biuf":
-        numbers = series.to_numpy()
-        return lambda rows: numpy.ma.array(numbers[rows], mask=numpy.isnan(numbers[rows]))
-    return lambda rows: _pandas_values(series.iloc[rows])
-
-
-def _zoned(columns: Iterable[tuple[str, Any]]) -> set[str]:
-    return {name for name, one in columns if getattr(getattr(one, "dtype", None), "tz", None)}
-
-
 def pandas_columns(frame: Any) -> dict[str, Any]:
     """Return the Series of a DataFrame. Its index counts as columns if it has names."""
     frame = frame.to_frame() if frame.ndim == 1 else frame
@@ -302,20 +258,6 @@ def pandas_columns(frame: Any) -> dict[str, Any]:
                               "or drop one")
         return dict(index.items()) | dict(frame.items())
     return dict(frame.items())
-
-
-def from_pandas(frame: Any, target: Target) -> Source:
-    """Read a DataFrame."""
-    columns = pandas_columns(frame)
-    step = slice_rows(_cells(one.iloc[0] for one in columns.values()) if len(frame) else 1)
-    readers = {name: _with_nan(series).__getitem__ if target.shows_nan(name, series) else
-               _pandas_reader(series) for name, series in columns.items()}
-
-    def slices() -> Iterator[Slice]:
-        for start in range(0, len(frame), step):
-            rows = slice(start, min(start + step, len(frame)))
-            yield rows.stop - start, {name: read(rows) for name, read in readers.items()}
-    return _from_slices(slices, target, _zoned(columns.items()))
 
 
 def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
@@ -339,24 +281,29 @@ def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
     step = slice_rows(_cells(next(iter(column), None) for column in columns.values()))
 
     def slices() -> Iterator[Slice]:
-        for start in range(0, total or target.creates, step):
-            yield min(step, total - start), {
+        for start in range(0, total or 1, step):
+            yield Slice(min(step, total - start), {
                 name: _pandas_values(column.iloc[start:start + step]) if hasattr(column, "iloc")
-                else column[start:start + step] for name, column in columns.items()}
-    return _from_slices(slices, target, _zoned(columns.items()))
+                else column[start:start + step] for name, column in columns.items()})
+    return _from_slices(slices, target, {
+        name: zone_name(zone) for name, column in columns.items()
+        if (zone := getattr(getattr(column, "dtype", None), "tz", None))})
 
 
 def _row_slices(rows: Iterable[Any]) -> Iterator[Slice]:
     def copy(number: int, row: Any) -> dict[str, Any]:
         if not hasattr(row, "keys"):
             raise TypeError(f"row {number} is {reprlib.repr(row)}, not a dict of column values")
-        return dict(row)  # A generator may yield one dict again and again.
+        return dict(row)
 
-    copies = (copy(number, row) for number, row in enumerate(rows))
+    shares = not isinstance(rows, (list, tuple))  # A generator may yield one dict again and again.
+    copies = (copy(number, row) if shares or type(row) is not dict else row
+              for number, row in enumerate(rows))
     for first in copies:
         part = [first, *islice(copies, slice_rows(_cells(first.values())) - 1)]
         names = dict.fromkeys(chain.from_iterable(part))
-        yield len(part), {name: [row.get(name) for row in part] for name in names}
+        yield Slice(len(part), {name: [row.get(name) for row in part] for name in names},
+                    None if min(map(len, part)) == len(names) else list(map(tuple, part)))
 
 
 def from_rows(rows: Any, target: Target) -> Source:

@@ -1,10 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Prepares polars frames, Arrow data and Parquet files for the loader.
-
-The loader maps Arrow types to column types one to one. Two choices depend on the values, and are
-made here for the columns that the table lacks: float lists of equal length become vectors, and
-times keep their nanoseconds if they have any.
-"""
+"""Prepares polars frames, Arrow data and Parquet files for the loader."""
 
 from __future__ import annotations
 
@@ -13,17 +8,20 @@ import os
 import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from itertools import chain
 from typing import IO, Any
 
+from . import _core
 from ._errors import Invalid, Unsupported
 from ._load import Rows, Source, Target, slice_rows
 from ._load_column import is_number, key_text, key_value
-from ._optional import require
+from ._optional import installed, require
 from ._portable import restored_field
 
 # pandas and Dask store an index without a name under these names. A DataFrame's is not loaded.
 _UNNAMED_INDEX = re.compile(r"__index_level_\d+__|__null_dask_index__")
 ARROW_STREAM = b"\xff" * 4  # The start of the .arrow files that `datasets` writes.
+_HELD_BYTES = 1 << 26  # A stream that yields more than this is copied to a temporary file.
 _READ_BYTES = 1 << 20  # Parquet columns are read in pieces, because a row group may be huge.
 
 
@@ -38,70 +36,35 @@ def from_polars(frame: Any, target: Target) -> Source:
     """Read a polars DataFrame or LazyFrame."""
     polars = require("polars", "a polars frame")
     frame = frame.collect() if hasattr(frame, "collect") else frame
-    if target.exact and polars.Object not in frame.dtypes:
-        require("pyarrow", "a polars frame in a table from create_table()")
-        return from_arrow(frame.to_arrow(), target)
-    target.check_names(frame.columns)
-    precise = False
     for name, dtype in frame.schema.items():
-        column = frame[name]
         if dtype == polars.Object:
             raise TypeError(f"column {name!r} holds Python objects: convert it to a polars type")
         if dtype == polars.Boolean and is_number(target.columns.get(name, "")):
-            frame = frame.with_columns(column.cast(polars.UInt8))
-        target.note_scale(name, getattr(dtype, "scale", None) or 0)
-        inner = dtype
-        while hasattr(inner, "inner"):
-            inner = inner.inner
-        target.note_type(name, is_nested=inner == polars.Struct,
-                         is_text=dtype in (polars.String, polars.Binary, polars.Categorical,
-                                           polars.Enum),
-                         is_local=getattr(inner, "time_zone", "") is None)
-        if name in target.columns:
-            continue
-        if isinstance(dtype, polars.List) and dtype.inner.is_float():
-            present = column.drop_nulls()
-            lengths = present.list.len().unique().to_list()
-            if len(lengths) == 1 and lengths[0] > 1:
-                if (present.list.drop_nulls().list.len() < lengths[0]).any():
-                    target.note_gaps(name)
-                else:
-                    frame = frame.with_columns(column.list.to_array(lengths[0]))
-        elif getattr(dtype, "time_unit", "") == "ns":
-            precise = precise or (column.to_physical() % 1000 != 0).any()
-    # Only pyarrow can attach the metadata that asks for nanoseconds.
-    if precise or not hasattr(frame, "__arrow_c_stream__"):
-        require("pyarrow", "this polars frame")
+            frame = frame.with_columns(frame[name].cast(polars.UInt8))
+    if installed("pyarrow") or not hasattr(frame, "__arrow_c_stream__"):
+        require("pyarrow", "this release of polars")
         return from_arrow(frame.to_arrow(), target)
+    target.check_names(frame.columns)
     if target.function is not None:
         keys = _keys(target, frame.iter_rows(named=True))
         frame = frame.with_columns([polars.Series(name, part) for name, part in keys.items()])
-    return Source(frame.__arrow_c_stream__, frame.height)
+    return _from_stream(frame, frame.height)
 
 
-def _open_choices(schema: Any, target: Target) -> list[str]:
-    """Return the columns whose type depends on their values."""
-    types = require("pyarrow", "Arrow data").types
-    return [field.name for field in schema if field.name not in target.columns and
-            not target.exact and b"meshsync.type" not in (field.metadata or {}) and (
-        ((types.is_list(field.type) or types.is_large_list(field.type)) and
-         types.is_floating(field.type.value_type)) or
-        ((types.is_timestamp(field.type) or types.is_duration(field.type)) and
-         field.type.unit == "ns"))]
+def _from_stream(data: Any, total: int | None) -> Source:
+    """Read an Arrow stream without pyarrow. It stays in memory, to be read twice."""
+    held = _core.hold(data.__arrow_c_stream__())
+    return Source(lambda: (held[-1], iter(held)), total)
 
 
 def _lost_nan(schema: Any, target: Target) -> dict[str, Any]:
-    """Return the float lists whose missing items were NaN until pandas wrote them, with their type.
-
-    Only numpy arrays have floats narrower than 64 bits, and a vector cannot have a missing item.
-    """
+    """Return the float lists for vector columns, whose missing items pandas made from NaN."""
     types = require("pyarrow", "Arrow data").types
     objects = {column.get("field_name") for column in (schema.pandas_metadata or {}).get(
         "columns", ()) if column.get("numpy_type") == "object"}
     return {field.name: field.type for field in schema if field.name in objects and
             types.is_list(field.type) and types.is_floating(field.type.value_type) and
-            (field.type.value_type.bit_width < 64 and not target.exact or
-             re.match(r"f\d\[", target.columns.get(field.name, "")))}
+            re.match(r"f\d\[", target.columns.get(field.name, ""))}
 
 
 def _with_nan(batch: Any, lists: dict[str, Any]) -> Any:
@@ -115,44 +78,6 @@ def _with_nan(batch: Any, lists: dict[str, Any]) -> Any:
             arrays[name] = pyarrow.ListArray.from_arrays(
                 array.offsets, items.cast(kind.value_type), type=kind, mask=array.is_null())
     return pyarrow.RecordBatch.from_arrays(list(arrays.values()), schema=batch.schema)
-
-
-def _observe(array: Any) -> int:
-    """Return 1 for times that have nanoseconds, the length of lists that are vectors, or else 0.
-
-    The length is negative if the lists would be vectors but have missing items.
-    """
-    pyarrow, compute = require("pyarrow", "Arrow data"), require("pyarrow.compute", "Arrow data")
-    if pyarrow.types.is_temporal(array.type):
-        counts = array.cast("int64")
-        return int(not compute.multiply(compute.divide(counts, 1000), 1000).equals(counts))
-    lengths = compute.unique(compute.list_value_length(array)).drop_null().to_pylist()
-    length: int = lengths[0] if len(lengths) == 1 and lengths[0] > 1 else 0
-    return -length if array.flatten().null_count else length
-
-
-def _annotated(field: Any, observed: set[int]) -> Any:
-    """Add the type of the new column to the field's metadata, if the values suggest one."""
-    types = require("pyarrow", "Arrow data").types
-    if max(observed, default=0) <= 0:
-        return field
-    if types.is_temporal(field.type):
-        kind = "time_ns" if types.is_timestamp(field.type) else "duration_ns"
-    elif len(observed) == 1:
-        kind = f"f{field.type.value_type.bit_width // 8}[{min(observed)}]"
-    else:
-        return field
-    return field.with_metadata({**(field.metadata or {}), b"meshsync.type": kind})
-
-
-def _only_nan(schema: Any, batches: Callable[[], Iterator[Any]], target: Target) -> set[str]:
-    """Return the new columns that have doubles only because pandas had no values for them."""
-    names = {field.name for field in schema if str(field.type) == "double" and
-             field.name not in target.columns and b"meshsync.type" not in (field.metadata or {})}
-    for batch in batches() if names else ():
-        if not (names := {name for name in names if batch[name].null_count == len(batch)}):
-            break
-    return names
 
 
 def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
@@ -176,17 +101,6 @@ def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: 
             start += len(batch)
             yield pyarrow.RecordBatch.from_arrays([*batch.columns, column], schema=extended)
     return extended, indexed
-
-
-def _note_type(field: Any, target: Target) -> None:
-    types = require("pyarrow", "Arrow data").types
-    kind = field.type
-    while hasattr(kind := getattr(kind, "storage_type", kind), "value_type"):
-        kind = kind.value_type
-    if b"meshsync.type" not in (field.metadata or {}) or field.name in target.key:
-        target.note_type(field.name, is_text=bool(re.search("string|binary", str(kind))),
-                         is_nested=types.is_struct(kind) or "map<" in str(field.type),
-                         is_local=types.is_timestamp(kind) and not kind.tz)
 
 
 def _lasting_metadata(schema: Any) -> dict[bytes, bytes] | None:
@@ -226,7 +140,7 @@ def unspooled(spool: IO[bytes], start: int) -> Iterator[Any]:
 
 def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
                  target: Target) -> Source:
-    """Read record batches. They are read twice if a type depends on the values."""
+    """Read record batches. They may be read several times."""
     pyarrow = require("pyarrow", "Arrow data")
     if len(set(schema.names)) < len(schema.names):
         name = next(name for name in schema.names if schema.names.count(name) > 1)
@@ -234,47 +148,26 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
     schema, batches = _with_range_index(schema, batches, total, target)
     target.check_names(schema.names)
     for field in schema:
-        target.note_scale(field.name, getattr(field.type, "scale", 0))
         target.check_key(field.name, field.type != pyarrow.null())
-        _note_type(field, target)
     if lists := _lost_nan(schema, target):
         batches = partial(lambda read: (_with_nan(batch, lists) for batch in read()), batches)
-    seen: dict[str, set[int]] = {name: set() for name in _open_choices(schema, target)}
     keys: dict[str, list[Any]] = {name: [] for name in target.key if target.function is not None}
-    for batch in batches() if seen or keys else ():
-        for name, observed in seen.items():
-            if batch[name].null_count < len(batch):
-                observed.add(_observe(batch[name]))
-        for name, part in (_keys(target, batch.to_pylist()) if keys else {}).items():
+    for batch in batches() if keys else ():
+        for name, part in _keys(target, batch.to_pylist()).items():
             keys[name] += part
-    for name, observed in seen.items():
-        if len(set(map(abs, observed))) != 1 or min(observed) >= 0:
-            continue
-        if not schema.pandas_metadata:
-            target.note_gaps(name)
-        else:
-            target.warnings.append(
-                f"column {name!r} became a list, because pandas writes NaN as a missing item: to "
-                f"read such items as NaN, declare the column as f8[{-min(observed)}]")
     computed = {name: pyarrow.array(part) for name, part in keys.items()}
-    fields = [restored_field(_annotated(field, seen.get(field.name, set()))) for field in schema
+    fields = [restored_field(field) for field in schema
               if field.name in target.key or not _UNNAMED_INDEX.fullmatch(field.name)
-              or target.creates or target.exact and field.name in target.columns]
+              or target.creates or field.name in target.columns]
     fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
               is_number(target.columns.get(field.name, "")) else field for field in fields]
-    # Without a total, the batches may be readable only once.
-    empty = (_only_nan(schema, batches, target)
-             if total and schema.pandas_metadata and not target.exact else set())
-    fields = [pyarrow.field(field.name, pyarrow.null(), metadata={"meshsync.type": "f8"})
-              if field.name in empty else field for field in fields]
     result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())],
-                            _lasting_metadata(schema) if target.exact else None)
+                            _lasting_metadata(schema))
 
     def converted() -> Iterator[Any]:
         start = 0
         for batch in batches():
             arrays = [array if (array := batch[field.name]).type == field.type else
-                      pyarrow.nulls(len(batch)) if field.name in empty else
                       array.cast(field.type) for field in fields]
             arrays += [part.slice(start, len(batch)) for part in computed.values()]
             start += len(batch)
@@ -291,16 +184,15 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
 def from_arrow(data: Any, target: Target) -> Source:
     """Read any object with Arrow's stream or array interface."""
     streams = hasattr(data, "__arrow_c_stream__")
-    try:
-        pyarrow = require("pyarrow", "create_table() from Arrow data" if target.creates else
-                          "a key function for Arrow data")
-    except Unsupported:
-        if target.function is not None or target.creates:
-            raise
+    if target.function is None and not installed("pyarrow"):
         if streams:
-            return Source(data.__arrow_c_stream__)
-        schema, array = data.__arrow_c_array__()
-        return Source(lambda: (schema, iter([array])))
+            return _from_stream(data, None)
+
+        def one_batch() -> tuple[Any, Iterator[Any]]:
+            schema, array = data.__arrow_c_array__()
+            return schema, iter([array])
+        return Source(one_batch)
+    pyarrow = require("pyarrow", "a key function for Arrow data")
     if not streams and hasattr(data, "__arrow_c_array__"):
         data = pyarrow.record_batch(data)
     if isinstance(data, pyarrow.RecordBatch):
@@ -318,9 +210,13 @@ def from_arrow(data: Any, target: Target) -> Source:
         return from_batches(data.schema, lambda: iter(parts), len(data), target)
     reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
               pyarrow.RecordBatchReader.from_stream(data))
-    if target.function is None and not target.creates and not _open_choices(reader.schema, target):
-        return from_batches(reader.schema, lambda: iter(reader), None, target)
-    return from_batches(*spooled(reader.schema, reader, target.spool()), None, target)
+    held, size = [], 0
+    for batch in reader:
+        held.append(batch)
+        if (size := size + batch.get_total_buffer_size()) > _HELD_BYTES:
+            return from_batches(*spooled(reader.schema, chain(held, reader), target.spool()), None,
+                                target)
+    return from_batches(reader.schema, lambda: iter(held), None, target)
 
 
 def _counts(batch: Any) -> Any:
@@ -380,8 +276,7 @@ def from_parquet(file: Any, target: Target) -> Source:
     """Read a Parquet file in batches."""
     parquet = open_parquet(file)
     total = parquet.metadata.num_rows
-    return from_batches(parquet.schema_arrow, partial(parquet_batches, parquet), total,
-                        target)._replace(check=True)
+    return from_batches(parquet.schema_arrow, partial(parquet_batches, parquet), total, target)
 
 
 def from_feather(file: Any, target: Target) -> Source:
@@ -390,11 +285,10 @@ def from_feather(file: Any, target: Target) -> Source:
     is_stream = file.read(len(ARROW_STREAM)) == ARROW_STREAM
     file.seek(0)
     if is_stream:
-        return from_batches(ipc.open_stream(file).schema, partial(unspooled, file, 0), None,
-                            target)._replace(check=True)
+        return from_batches(ipc.open_stream(file).schema, partial(unspooled, file, 0), None, target)
     reader = ipc.open_file(file)
 
     def batches() -> Iterator[Any]:
         return map(reader.get_batch, range(reader.num_record_batches))
     total = sum(map(len, batches())) if reader.schema.pandas_metadata else None
-    return from_batches(reader.schema, batches, total, target)._replace(check=True)
+    return from_batches(reader.schema, batches, total, target)

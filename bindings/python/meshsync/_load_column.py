@@ -1,80 +1,59 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Encodes a column of Python or numpy values in Arrow's format, without needing pyarrow.
+"""Chooses the Arrow type that holds each value of a column of Python or numpy values exactly.
 
-A column is first shown all of its values, slice by slice, to choose a type that holds each of them
-exactly. It then encodes the slices. core/load_stream.h describes the resulting tuples.
+A column is shown all of its values, slice by slice. The library then converts them to that type,
+and builds the arrays (core/load_values.c), so that none of this needs pyarrow.
 """
 
 from __future__ import annotations
 
-import json
+import math
+import re
 import reprlib
 import struct
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from itertools import chain
-from typing import Any
+from itertools import chain, repeat
+from typing import Any, NoReturn
 from uuid import UUID
 
 from . import _core
 from ._buffers import item_of, members_of
 from ._cells import pairs_of
-from ._errors import Invalid, WrongType
+from ._errors import Error, Invalid, WrongType
 
 Field = tuple[bytes, bytes, bytes | None, tuple[Any, ...]]
-Array = tuple[int, int, tuple[bytes | None, ...], tuple[Any, ...]]
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
+# What core/load_values.c needs to convert the most common objects by itself.
+TYPES = (date, datetime, Decimal, _EPOCH.replace(tzinfo=None), _EPOCH, _MICROSECOND)
 _DECIMAL_DIGITS = 38
-_LISTS_MAX = 3
+_VECTOR_DIMS_MAX, _VECTOR_BYTES_MAX = 4, 2**22  # Larger arrays are lists.
 _DEPTH_MAX = 15  # MESHSYNC_DEPTH_MAX
 _MEMBERS_MAX = 256  # Dicts with more names than this use them as data, and stay JSON.
 _TOO_DEEP = "is nested too deeply: declare the column as json"
 _DATETIME_US = range(-62135596800 * 10**6, 253402300800 * 10**6)  # The years 1 to 9999.
 _FLOAT_DIGITS = {2: 11, 4: 24, 8: 53}  # The binary digits of a float of each size.
-# Arrow's format for each numpy type, and struct's code for each format of a fixed width.
+# Arrow's format for each numpy type.
 _FORMATS = {"b1": "b", "i1": "c", "i2": "s", "i4": "i", "i8": "l", "u1": "C", "u2": "S", "u4": "I",
             "u8": "L", "f2": "e", "f4": "f", "f8": "g"}
-_CODES = {**dict(zip("csilCSILefg", "bhiqBHIQefd")), "tdD": "i"}
+_SURROGATE = re.compile("[\ud800-\udfff]")  # It stands for a byte of a key that is not UTF-8.
+_DTYPES = {format: dtype for dtype, format in _FORMATS.items()}
 _KINDS: tuple[tuple[Any, str], ...] = (
     (type(None), "missing"), (bool, "bool"), (int, "int"), (float, "float"), (str, "str"),
     ((bytes, bytearray, memoryview), "bytes"), (UUID, "uuid"), (Decimal, "decimal"),
     (datetime, "time"), (date, "date"), (time, "time_of_day"), (timedelta, "duration"),
     ((list, tuple), "list"), (Mapping, "json"))
 _NUMPY_KINDS = {"b": "bool", "i": "int", "u": "int", "f": "float", "M": "time", "m": "duration"}
-_PLAIN_FORMATS = {"missing": "n", "bool": "b", "str": "U", "uuid": "U", "json": "U", "text": "U",
-                  "bytes": "Z", "date": "tdD", "time_of_day": "ttu"}
+_PLAIN_FORMATS = {"missing": "n", "bool": "b", "str": "u", "uuid": "u", "json": "u", "text": "z",
+                  "bytes": "z", "date": "tdD", "time_of_day": "ttu"}
 
 
 class Overflow(WrongType, Invalid, OverflowError):
     """A number is outside the range of its column."""
-
-
-class Strings(list[str]):
-    """A slice whose values are known to be strings."""
-
-
-class ArrowStrings:
-    """A slice of a pyarrow array of large strings, which is encoded without Python objects."""
-
-    def __init__(self, chunks: Any) -> None:
-        self.chunks = chunks
-
-    def __len__(self) -> int:
-        return len(self.chunks)
-
-    def __iter__(self) -> Iterator[str | None]:
-        strings: list[str | None] = self.chunks.to_pylist()
-        return iter(strings)
-
-    def encode(self) -> Array:
-        """Return a copy of the slice's part of each buffer."""
-        array = sys.modules["pyarrow"].concat_arrays(self.chunks.chunks)
-        valid, offsets, text = (bytes(buffer or b"") for buffer in array.buffers())
-        return (len(array), array.null_count, (valid or None, offsets, text), ())
 
 
 def is_number(kind: str) -> bool:
@@ -108,13 +87,6 @@ def _classify(cls: type) -> str:
     return "list" if hasattr(cls, "__array__") and hasattr(cls, "tolist") else "other"
 
 
-def _bitmap(flags: Any) -> bytes:
-    if is_array(flags):
-        return bytes(sys.modules["numpy"].packbits(flags, bitorder="little"))
-    digits = bytes(flags).translate(bytes.maketrans(b"\0\1", b"01"))[::-1]
-    return int(digits or b"0", 2).to_bytes((len(digits) + 7) // 8, "little")
-
-
 def _metadata(name: str, text: str) -> bytes:
     return struct.pack(f"=ii{len(name)}si{len(text)}s", 1, len(name), name.encode(), len(text),
                        text.encode())
@@ -122,8 +94,6 @@ def _metadata(name: str, text: str) -> bytes:
 
 def _nanoseconds(value: Any) -> int:
     """Return the exact length of a duration, or the distance of a time from 1970."""
-    if isinstance(value, int):
-        return value * 1000  # A time column takes microseconds.
     if isinstance(value, datetime):
         whole = datetime.combine(value.date(), value.time(), value.tzinfo or UTC)
         return (whole - _EPOCH) // _MICROSECOND * 1000 + int(getattr(value, "nanosecond", 0))
@@ -137,31 +107,9 @@ def _nanoseconds(value: Any) -> int:
     raise ValueError("is outside the range or the precision of a time")
 
 
-def _plain(value: Any) -> Any:
-    """Return the value in JSON's types, without changing it."""
-    kind = _kind(type(value))
-    if kind == "json" and all(isinstance(name, str) for name in value):
-        return {name: _plain(item) for name, item in value.items()}
-    if hasattr(value, "tolist") and kind in ("list", "bool", "int", "float"):
-        return _plain(value.tolist())
-    if kind == "list":
-        return [_plain(item) for item in value]
-    if kind in ("missing", "bool", "int", "float", "str"):
-        return None if kind == "missing" else value
-    raise TypeError(f"cannot be written as JSON, which has no {type(value).__name__}: give such "
-                    "members their own columns, as pandas.json_normalize() does")
-
-
-def _json(value: Any) -> str:
-    return json.dumps(_plain(value), ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-
-
-def _is_json_text(text: str) -> bool:
-    try:
-        json.loads(text)
-    except (ValueError, RecursionError):
-        return False
-    return True
+def zone_name(zone: Any) -> str:
+    """Return the name of a time zone, or "UTC" if it has none."""
+    return getattr(zone, "key", None) or getattr(zone, "zone", None) or "UTC"
 
 
 def _entries(value: Any) -> list[dict[str, Any]]:
@@ -214,25 +162,23 @@ class Column:
         declared: Its type in the table, or "".
         text_key: Whether it is only a part of an untyped key, so that its types may be mixed.
         key: Whether it is a part of the key.
-        exact: Whether dicts become structs or maps, and times may lack a zone.
     """
 
     def __init__(self, name: str, declared: str = "", *, text_key: bool = False, key: bool = False,
-                 depth: int = 0, exact: bool = False) -> None:
+                 depth: int = 0) -> None:
         self.name, self.declared, self.text_key, self.key = name, declared, text_key, key
         self.depth = depth
-        self.exact = exact or any(part in declared for part in ("struct[", "map[", "local_time"))
         self.members: dict[str, Column] = {}
         self.is_map = declared.startswith("map")
         self.zones: dict[str, tuple[int, Any]] = {}  # The first "local" and "zoned" time.
         self.zone_names: set[str] = set()
-        self.in_utc = False  # Whether numpy's times had a zone.
+        self.zone = ""  # The zone that times had before they became numpy's.
         self.dates = "date" in declared
         self.first: dict[str, tuple[int, Any]] = {}  # The first row and value of each kind.
         self.dtypes: set[str] = set()  # numpy's type of each number, or "" for Python's.
         self.low = self.high = 0  # The range of the integers.
         self.inexact: tuple[int, Any] | None = None  # An integer that a float cannot hold.
-        self.nan = self.nanoseconds = False
+        self.nan = self.nanoseconds = self.surrogates = False
         self.whole_digits = self.scale = 0
         self.shapes: set[tuple[int, ...]] = set()
         self.only_arrays = True
@@ -248,8 +194,6 @@ class Column:
         return cls(f"row {row}, column {self.name!r}: {reprlib.repr(value)} {problem}; nothing was "
                    "written")
 
-    # The first pass.
-
     def observe(self, values: Any, rows: Sequence[int]) -> None:
         """Look at a slice. `rows` has the row number of each value."""
         if not len(values):
@@ -258,12 +202,6 @@ class Column:
                            values.ndim == 1 and not sys.modules["numpy"].ma.count(values))
         if self._is_native(values):
             self._observe_array(values, rows)
-            return
-        if isinstance(values, Strings):
-            self._observe_kind("str", values, rows)
-            return
-        if isinstance(values, ArrowStrings) and "str" in self.first:
-            self.gaps = self.gaps or values.chunks.null_count > 0
             return
         values = self._objects(values)
         classes = set(map(type, values))
@@ -275,13 +213,14 @@ class Column:
                 continue
             places: Sequence[int] = (range(len(values)) if len(classes) == 1 else
                                      [at for at, value in enumerate(values) if type(value) is cls])
-            if (kind == "float" or kind == "decimal" and not self.exact
+            if (kind == "float" and (total := sum(values) if cls is float and len(classes) == 1
+                                     else float("nan")) != total
+                    or kind == "decimal" and self.text_key
                     or cls.__name__ in ("datetime64", "timedelta64")):
                 count = len(places)
                 places = [at for at in places if values[at] == values[at]]
                 self.nan = self.nan or (kind == "float" and len(places) < count)
-            if (self.dates or self.exact) and cls.__name__ == "datetime64" and all(
-                    values[at].dtype == "M8[D]" for at in places):
+            if cls.__name__ == "datetime64" and all(self._is_day(values[at]) for at in places):
                 kind, self.gaps = "date", True  # As read from a year that datetime.date lacks.
             if kind in ("int", "float") and (places or kind == "float"):
                 numpy = cls.__module__ == "numpy"
@@ -293,9 +232,11 @@ class Column:
 
     def _is_native(self, values: Any) -> bool:
         return (is_array(values) and self.declared != "json" and self.kind not in ("text", "json")
-                and not (self.exact and values.dtype == "M8[D]") and
-                (values.dtype.str[1:] in _FORMATS or
-                 (values.dtype.kind in "Mm" and values.ndim == 1)))
+                and (values.dtype.str[1:] in _FORMATS or
+                     (values.dtype.kind in "Mm" and values.ndim == 1)))
+
+    def _is_day(self, values: Any) -> bool:
+        return bool(values.dtype == "M8[D]") and "time" not in self.declared
 
     @staticmethod
     def _objects(values: Any) -> Sequence[Any]:
@@ -310,7 +251,7 @@ class Column:
     def _part(self, declared: str, row: int, value: Any) -> Column:
         if self.depth > 2 * _DEPTH_MAX:  # A map takes two levels. The library has the exact limit.
             raise self.error(row, value, _TOO_DEEP)
-        return Column(self.name, declared, depth=self.depth + 1, exact=True)
+        return Column(self.name, declared, depth=self.depth + 1)
 
     def _observe_dicts(self, values: Sequence[Any], rows: Sequence[int]) -> None:
         names = {} if self.is_map else dict.fromkeys(chain.from_iterable(values))
@@ -337,21 +278,16 @@ class Column:
             self.members[name].observe([value.get(name) for value in values], rows)
 
     def _observe_zones(self, values: Sequence[Any], rows: Sequence[int]) -> None:
-        for row, value in zip(rows, values):
-            zone = getattr(value, "tzinfo", UTC if self.in_utc else None)
-            self.zones.setdefault("local" if zone is None else "zoned", (row, value))
-            self.zone_names.add(getattr(zone, "key", None) or getattr(zone, "zone", None) or "UTC")
+        zones = [getattr(value, "tzinfo", self.zone or None) for value in values]
+        # Some libraries' zones cannot be hashed.
+        for zone in dict(zip(map(id, zones), zones)).values():
+            at = zones.index(zone)
+            self.zones.setdefault("local" if zone is None else "zoned", (rows[at], values[at]))
+            self.zone_names.add(zone if isinstance(zone, str) else zone_name(zone))
 
     def _child(self, row: int, value: Any) -> Column:
-        if self.exact:
-            item = item_of(self.declared) if self.declared.startswith(("list", "map")) else ""
-            self.items = self.items or self._part(item, row, value)
-            return self.items
-        if self.depth > _LISTS_MAX:
-            raise self.error(row, value, _TOO_DEEP)
-        self.items = self.items or Column(self.name, "list" if self.declared else "",
-                                          depth=self.depth + 1)
-        self.items.dates = self.dates
+        item = item_of(self.declared) if self.declared.startswith(("list", "map")) else ""
+        self.items = self.items or self._part(item, row, value)
         return self.items
 
     def _observe_array(self, values: Any, rows: Sequence[int]) -> None:
@@ -364,6 +300,12 @@ class Column:
             self._note("list", rows[0], values[0])
             self.shapes.add(values.shape[1:])
             self._child(rows[0], values[0]).observe(numpy.zeros(1, values.dtype), rows)
+            return
+        if self._is_day(values):
+            self._note("date", rows[0], values[0])
+            if (far := ~numpy.isnat(values) & (abs(values.astype("i8")) >= 2**31)).any():
+                raise self.error(rows[far.argmax()], values[far.argmax()],
+                                 "is outside the range of a date", Overflow)
             return
         self._note(_NUMPY_KINDS[values.dtype.kind], rows[0], values[0])
         if values.dtype.kind == "M":
@@ -399,10 +341,13 @@ class Column:
         self._note(kind, rows[0], values[0])
         if kind == "time":
             self._observe_zones(values, rows)
-        if kind == "json" and self.exact and self.declared != "json":
+        if self.declared == "json":
+            return
+        if kind == "json":
             self._observe_dicts(values, rows)
-        elif self.declared == "json" or kind == "json":
-            self._each(_json, values, rows)
+        elif kind == "str" and self.text_key:
+            self.surrogates = self.surrogates or not (text := "".join(values)).isascii() and bool(
+                _SURROGATE.search(text))
         elif kind == "other":
             raise self.error(rows[0], values[0], f"is a {type(values[0]).__name__}, which no "
                              "column type holds: convert the column, or leave it out")
@@ -414,7 +359,8 @@ class Column:
                 self.inexact = next(((row, value) for row, value in zip(rows, values) if
                                      abs(int(value)) >= 2**1023 or float(value) != int(value)),
                                     None)
-        elif kind in ("time", "duration", "time_of_day", "decimal"):
+        elif kind in ("time", "duration", "time_of_day", "decimal") and type(values[0]) not in (
+                datetime, timedelta):  # These two have no nanoseconds.
             self._each(self._observe_value, values, rows)
         elif kind == "list":
             self._observe_lists(values, rows)
@@ -440,19 +386,16 @@ class Column:
         elif isinstance(value, time):
             if value.tzinfo is not None:
                 raise ValueError("has a time zone, which a time of day cannot keep")
-        elif type(value) is datetime and value.tzinfo is None and not (self.key or self.exact):
-            raise ValueError("has no time zone: use value.replace(tzinfo=timezone.utc), or "
-                             "value.astimezone() for local time")
         else:
             self.nanoseconds = _nanoseconds(value) % 1000 != 0 or self.nanoseconds
 
     def _observe_lists(self, values: Sequence[Any], rows: Sequence[int]) -> None:
         child = self._child(rows[0], values[0])
-        if self.exact and isinstance(values[0], (list, tuple)):
+        if isinstance(values[0], (list, tuple)):
             self.only_arrays = False
             self.shapes.update((len(value),) for value in values)
             child.observe(list(chain.from_iterable(values)),
-                          [row for row, value in zip(rows, values) for _ in value])
+                          list(chain.from_iterable(map(repeat, rows, map(len, values)))))
             return
         for row, value in zip(rows, values):
             value = value if isinstance(value, (list, tuple)) or is_array(value) else (
@@ -473,13 +416,12 @@ class Column:
         kinds = set(self.first)
         if not kinds:
             return "float" if self.nan else "missing"
-        if self.declared == "json" or (
-                not self.exact and self.items is not None and "json" in self.items.first):
+        if self.declared == "json":
             return "json"
-        if self.exact and kinds == {"json"}:
+        if kinds == {"json"}:
             is_struct = self.declared.startswith("struct") or 0 < len(self.members) <= _MEMBERS_MAX
             return "map" if self.is_map else "struct" if is_struct else "json"
-        if self.exact and self.nan and not self.declared and (self.depth or kinds == {"int"}):
+        if self.nan and not self.declared and (self.depth or kinds == {"int"}):
             kinds.add("float")  # NaN is a value here, and not pandas' mark for a gap.
         if is_number(self.declared) and "bool" in kinds:
             kinds = kinds - {"bool"} | {"int"}
@@ -492,7 +434,7 @@ class Column:
         fits = -2**63 <= self.low and self.high < (2**63 if self.low < 0 else 2**64)
         if self.declared[:1] == "f" and not fits:
             kinds.add("float")
-        if self.text_key and (len(kinds) > 1 or not fits or kinds in ({"str"}, {"decimal"})):
+        if self.text_key and (len(kinds) > 1 or not fits or self.surrogates or "decimal" in kinds):
             return "text"
         if kinds == {"int", "float"} and self.inexact is not None:
             raise self.error(*self.inexact, "cannot be stored exactly in a column of floats")
@@ -502,7 +444,7 @@ class Column:
                            "written")
         if kinds in ({"int", "float"}, {"int", "decimal"}, {"str", "uuid"}):
             kinds -= {"int", "str"}
-        if len(kinds) > 1 and self.exact and self.depth and not self.declared:
+        if len(kinds) > 1 and self.depth and not self.declared:
             return "json"  # For example, the content of a message is a text or a list of parts.
         if len(kinds) > 1:
             (row, value), other, *_ = sorted(self.first.values(), key=lambda first: first[0])
@@ -520,32 +462,31 @@ class Column:
             self.format = _FORMATS.get(only, usual) if set(self.first) <= {self.kind} else usual
             if self.all_masked and not (self.declared or self.depth):
                 self.format = "n"  # pandas gives any empty column floats, so the type is tentative.
-        elif self.kind == "time" and self.exact:
+        elif self.kind == "time":
             self.format = f"ts{unit}:{self._zone()}"
         elif self.kind == "struct":
             self.format = "+s"
             for member in self.members.values():
                 member.decide()
         elif self.kind == "map" and self.items is not None:
-            self.format = "+m" if self.items.first else "+l"
+            self.format = "+m"
+            if not self.items.first:  # Maps without entries fit any map.
+                self.items = Column(self.name, depth=self.depth + 1)
+                self.items.observe(_entries({"": ""}), [0])
             self.items.decide()
-        elif self.kind in ("time", "duration"):
-            self.format = f"ts{unit}:UTC" if self.kind == "time" else f"tD{unit}"
+        elif self.kind == "duration":
+            self.format = f"tD{unit}"
         elif self.kind == "decimal":
             self.format = f"d:{_DECIMAL_DIGITS},{self.scale}"
         elif self.kind == "list" and self.items is not None:
             self.items.decide()
             shape = next(iter(self.shapes))
-            floats = self.items.kind == "float" and not self.items.gaps and shape[0] > 1
-            fixed = len(self.shapes) == 1 and 0 not in shape and (
-                self.only_arrays and (not self.depth or len(shape) > 1) if self.exact else
-                self.only_arrays or floats)
+            fixed = (len(self.shapes) == 1 and 0 not in shape and self.only_arrays and
+                     (not self.depth or len(shape) > 1))
             self.shape = shape if fixed and not self.declared.startswith("list") else ()
-            self.format = "+w" if self.shape else "+L"
+            self.format = "+w" if self.shape else "+l"
         else:
-            self.format = "Z" if self.kind == "text" else _PLAIN_FORMATS[self.kind]
-        if self.exact and self.format in ("U", "Z", "+L"):
-            self.format = self.format.lower()  # pyarrow would choose 32-bit offsets too.
+            self.format = _PLAIN_FORMATS[self.kind]
 
     def _zone(self) -> str:
         if len(self.zones) > 1:
@@ -556,17 +497,6 @@ class Column:
             from_numpy = not isinstance(self.zones["local"][1], datetime)
             return "UTC" if from_numpy and self.declared.startswith("time") else ""
         return min(self.zone_names) if len(self.zone_names) == 1 else "UTC"
-
-    def is_vector_with_gaps(self) -> bool:
-        """Return whether only missing items kept a new column from being vectors."""
-        return (self.format == "+L" and not self.declared and self.items is not None and
-                self.items.kind == "float" and len(self.shapes) == 1 and min(self.shapes)[0] > 1)
-
-    def quotes_json(self) -> bool:
-        """Return whether a part of the type json got only strings, of which the first is JSON."""
-        if self.declared == "json":
-            return self.first.keys() == {"str"} and _is_json_text(self.first["str"][1])
-        return any(part and part.quotes_json() for part in (self.items, *self.members.values()))
 
     def leaf(self) -> Column:
         """Return the innermost items of a list, or else the column itself."""
@@ -590,141 +520,62 @@ class Column:
             metadata = _metadata("ARROW:extension:name", "arrow.json")
         elif self.kind == "float" and self.format == "n":
             metadata = _metadata("meshsync.type", max(self.dtypes))
-        elif (leaf := self.leaf()).nanoseconds and self.depth == 0 and not self.exact:
-            metadata = _metadata("meshsync.type",
-                                 f"{'list[' * leaf.depth}{leaf.kind}_ns{']' * leaf.depth}")
         return (self.format.encode(), name, metadata, children)
 
-    # The second pass.
-
-    def _nan_is_missing(self) -> bool:
-        if self.exact and self.depth and self.kind == "json":
-            return False
-        return self.kind != "float" or (self.declared[:1] not in ("", "f") and not self.depth)
-
-    def encode(self, values: Any, first_row: int) -> Array:
-        """Return a slice as an Arrow array."""
-        count = len(values)
-        if self.format == "n":
-            return (count, count, (), ())
-        if self._is_native(values) and (values.ndim == 1 or self.shape):
-            return self._encode_array(values)
-        if isinstance(values, ArrowStrings) and self.format in ("U", "Z") and self.kind != "json":
-            return values.encode()
+    def prepared(self, values: Any, first_row: int) -> Any:
+        """Return a slice as a column for _core.build()."""
+        if self.format == "n" or values is None:
+            return None
+        if self._is_native(values) and (values.ndim == 1 or self._is_vector()):
+            return self._memory(values)
         values = self._objects(values)
-        present = None
-        if self.gaps or (self.nan and self._nan_is_missing()) or self.kind in (
-                "time", "duration") or "decimal" in self.first:
-            kept = ("list", "json") if self._nan_is_missing() else ("list", "json", "float")
-            present = [(kind := _kind(type(value))) != "missing" and
-                       (kind in kept or bool(value == value)) for value in values]
-        try:
-            buffers, children = self._encode_objects(values, present, first_row)
-        except (ValueError, TypeError, struct.error):
-            if self.exact and self.depth:  # Only the column itself knows the row.
-                raise
-            for at, value in enumerate(values):
-                try:
-                    self._encode_objects([value], present and present[at:at + 1], first_row)
-                except (ValueError, TypeError, struct.error) as error:
-                    if isinstance(error, Invalid) and not isinstance(error, WrongType):
-                        raise
-                    cls = {UnicodeEncodeError: Invalid, ValueError: Invalid,
-                           TypeError: WrongType}.get(type(error))
-                    raise (cls or Overflow)(f"row {first_row + at}, column {self.name!r}: "
-                                            f"{reprlib.repr(value)}: {error}") from None
-            raise
-        nulls = 0 if present is None else count - sum(present)
-        return (count, nulls, (_bitmap(present) if nulls else None, *buffers), children)
+        if self.kind == "text" or self.nan and (
+                self.kind != "float" or self.declared[:1] not in ("", "f")):
+            values = [None if (kind := _kind(type(value))) == "missing" or
+                      kind in ("float", "decimal") and value != value else value
+                      for value in values]
+        if self.kind == "text":
+            keys: list[bytes | None] = []
+            self._each(lambda key: keys.append(None if key is None else key_text(key)), values,
+                       range(first_row, first_row + len(values)))
+            return keys
+        if self._is_vector() and not (self.gaps or self.nan):
+            numpy = sys.modules["numpy"]
+            return self._memory(numpy.array(list(map(numpy.asarray, values))))
+        return values if isinstance(values, list) else list(values)
 
-    def _offsets(self, values: Sequence[Any]) -> bytes:
-        wide = _core.offsets(values if isinstance(values, list) else list(values))
-        ends = memoryview(wide).cast("q")
-        return struct.pack(f"{len(ends)}i", *ends) if self.exact else wide
+    def _is_vector(self) -> bool:
+        return bool(0 < len(self.shape) <= _VECTOR_DIMS_MAX and math.prod(self.shape) * int(
+            _DTYPES[self.leaf().format][1]) <= _VECTOR_BYTES_MAX)
 
-    def _encode_array(self, values: Any) -> Array:
+    def _memory(self, values: Any) -> tuple[bytes, bytes]:
+        """Return the elements of a numpy array in the column's type, and which rows are missing."""
         numpy = sys.modules["numpy"]
-        count, data = len(values), numpy.ma.getdata(values)
-        absent = numpy.ma.getmaskarray(values)
-        absent = absent if values.ndim == 1 else absent.reshape(count, -1).all(axis=1)
-        if self.shape:
-            children, buffers = self._encode_vectors(data), ()
-            return (count, int(absent.sum()), (_bitmap(~absent), *buffers), children)
+        data, absent = numpy.ma.getdata(values), numpy.ma.getmaskarray(values)
+        if values.ndim > 1:
+            absent = absent.reshape(len(values), math.prod(self.shape)).all(axis=1)
         if data.dtype.kind in "Mm":
             absent = absent | numpy.isnat(data)
-            data = data.astype(f"{data.dtype.kind}8[{'ns' if self.nanoseconds else 'us'}]")
-        elif self.format != "b":
-            absent = absent | numpy.isnan(data) if self._nan_is_missing() else absent
-            data = data.astype(_CODES.get(self.format, "q"), copy=False)
-        return (count, int(numpy.count_nonzero(absent)),
-                (_bitmap(~absent), _bitmap(data) if self.format == "b" else data.tobytes()), ())
-
-    def _encode_vectors(self, data: Any) -> tuple[Array]:
-        """Encode the elements of a numpy array of vectors."""
-        leaf = self.leaf()
-        flat = data.reshape(-1)
-        elements = (_bitmap(flat) if leaf.format == "b" else
-                    flat.astype(_CODES[leaf.format], copy=False).tobytes())
-        array: Array = (len(flat), 0, (None, elements), ())
-        for length in reversed(self.shape[1:]):
-            array = (array[0] // length, 0, (None,), (array,))
-        return (array,)
-
-    def _encode_objects(self, values: Sequence[Any], present: Sequence[bool] | None,
-                        first_row: int) -> tuple[tuple[bytes, ...], tuple[Array, ...]]:
-        def converted(convert: Callable[[Any], Any] | None, empty: Any) -> Sequence[Any]:
-            if present is None:
-                return values if convert is None else list(map(convert, values))
-            return [empty if not there else value if convert is None else convert(value)
-                    for value, there in zip(values, present)]
-
-        if self.shape and self.only_arrays:
-            numpy = sys.modules["numpy"]
-            zeros = numpy.zeros(self.shape, _CODES.get(self.leaf().format, "?"))
-            return (), self._encode_vectors(numpy.array(converted(numpy.asarray, zeros)))
-        if self.kind == "struct":
-            dicts = converted(None, {})
-            return (), tuple(member.encode([one.get(name) for one in dicts], first_row)
-                             for name, member in self.members.items())
-        if self.kind in ("list", "map") and self.items is not None:
-            lists = converted(_entries if self.kind == "map" else
-                              lambda value: value if isinstance(value, (list, tuple)) else
-                              self._objects(value.__array__() if not is_array(value) else value),
-                              [0.0] * self.shape[0] if self.shape else ())
-            items = self.items.encode(list(chain.from_iterable(lists)), first_row)
-            return () if self.shape else (self._offsets(lists),), (items,)
-        if self.kind in ("str", "text") and set(self.first) == {"str"}:
-            strings = converted(None, "")
-            if (joined := "".join(strings)).isascii():  # Each character is then one byte.
-                return (self._offsets(strings), joined.encode()), ()
-        if self.format in ("U", "Z", "u", "z"):
-            encoders: dict[str, Callable[[Any], bytes]] = {
-                "str": str.encode, "bytes": bytes, "uuid": lambda value: str(value).encode(),
-                "text": key_text if set(self.first) != {"str"} else _key_bytes,
-                "json": lambda value: _json(value).encode()}
-            texts = converted(encoders[self.kind], b"")
-            return (self._offsets(texts), b"".join(texts)), ()
-        if self.kind == "bool":
-            return (_bitmap(converted(bool, False)),), ()
-        if self.kind == "decimal":
-            return (b"".join(converted(self._decimal, bytes(16))),), ()
-        unit = 1 if self.nanoseconds else 1000
-        numbers: dict[str, Callable[[Any], int]] = {
-            **({"int": int} if "bool" in self.first else {}),
-            "time": lambda value: _nanoseconds(value) // unit,
-            "duration": lambda value: _nanoseconds(value) // unit,
-            "date": lambda value: (value.toordinal() - _EPOCH.toordinal()
-                                   if isinstance(value, date) else int(value.astype("i8"))),
-            "time_of_day": lambda value: _nanoseconds(datetime.combine(_EPOCH, value)) // 1000}
-        return (struct.pack(f"{len(values)}{_CODES.get(self.format, 'q')}",
-                            *converted(numbers.get(self.kind), 0)),), ()
-
-    def _decimal(self, value: Any) -> bytes:
-        numerator, denominator = (value if isinstance(value, Decimal) else
-                                  int(value)).as_integer_ratio()
-        scaled: int = numerator * 10**self.scale // denominator
-        return scaled.to_bytes(16, "little", signed=True)
+            data = data.astype("i8").astype("i4") if self.kind == "date" else data.astype(
+                f"{data.dtype.kind}8[{'ns' if self.nanoseconds else 'us'}]")
+        else:
+            if values.ndim == 1 and self.declared[:1] not in ("", "f"):
+                absent = absent | numpy.isnan(data)
+            data = data.astype(_DTYPES.get(self.leaf().format, "i8"), copy=False)
+        return data.tobytes(), absent.tobytes()
 
 
-def _key_bytes(text: str) -> bytes:
-    return str.encode(text, "utf-8", "surrogateescape")
+def build(columns: Sequence[Column], values: Sequence[Any], rows: range) -> object:
+    """Return a slice of each column, or None for one without values, as a held Arrow batch."""
+    def blame(column: int, row: int, error: BaseException) -> NoReturn:
+        if not isinstance(error, (Error, ArithmeticError, TypeError, ValueError, RecursionError)):
+            raise error
+        cls = (Overflow if isinstance(error, OverflowError) else
+               WrongType if isinstance(error, TypeError) else Invalid)
+        raise columns[column].error(rows[row], parts[column][row], f"cannot be stored: {error}",
+                                    cls) from None
+
+    parts = tuple(one.prepared(part if rows else None, rows.start)
+                  for one, part in zip(columns, values))
+    return _core.build((b"+s", b"", None, tuple(one.field() for one in columns)), parts, len(rows),
+                       blame, TYPES)

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import date
 from decimal import Decimal
@@ -14,7 +14,7 @@ from urllib.parse import unquote
 
 from ._errors import Conflict, FileNotFound, Invalid, WrongType
 from ._hugging_face import check_classes
-from ._load import Source, Target
+from ._load import Rows, Source, Target
 from ._load_arrow import from_arrow, from_batches, open_parquet, parquet_batches
 from ._optional import require, require_release
 from ._places import DELTA_LOG, Place, is_data
@@ -23,12 +23,13 @@ from ._portable import TYPE_KEY, native_type
 _DELTALAKE_OLDEST = "1.7"  # It has scan(), which applies deletion vectors and column mappings.
 _SUFFIXES = (".parquet", ".parq", ".pq")
 _MARKERS = {  # Hidden folders which show that the files are not simply the rows of a table.
-    "_temporary": "a Spark job is writing or has failed, so rows may be missing",
-    DELTA_LOG: "files belong to a Delta table, so deleted rows may be included: load the folder "
-               "that holds this log instead",
-    "_spark_metadata": "a Spark stream wrote the files, so uncommitted rows may be included: "
-                       "export the rows with Spark",
-    ".hoodie": "files belong to a Hudi table, so deleted rows may be included: export the rows "
+    "_temporary": "a Spark job is writing or has failed, so rows may be missing: wait for the job "
+                  "or repeat it",
+    DELTA_LOG: "the files belong to a Delta table, so they may hold deleted rows: load the folder "
+               "that holds this log",
+    "_spark_metadata": "a Spark stream wrote the files, so they may hold uncommitted rows: export "
+                       "the rows with Spark",
+    ".hoodie": "the files belong to a Hudi table, so they may hold deleted rows: export the rows "
                "with Hudi"}
 _WIDTH = re.compile(r"large_|half|u(?=int)|\d+|\[[mun]?s")  # What the types of one kind differ in.
 _PARSED = re.compile(r"bool|[iu]\d|f[48]|decimal\(.*\)")
@@ -36,6 +37,26 @@ _SPLIT_VALUE = re.compile(r"=[^/]*/[^/=]*/")  # Dask does not escape a / in a pa
 _NO_VALUE = ("", "null", "none", "nan", "nat", "<na>")  # How programs print a missing value.
 
 _Partition = dict[str, str | None]
+
+
+def check_finished(place: Place, tree: Iterable[str]) -> None:
+    """Refuse files that a marker in `tree`, or around the place, shows to be no table's rows."""
+    found = {folder: f"{place.url}/{path.partition(f'{folder}/')[0]}{folder}"
+             for path in tree for folder in path.split("/")[:-1] if folder in _MARKERS}
+    for name in _MARKERS:
+        # A job's folder covers its partitions, but not other data sets below it.
+        if (url := place.above(name)) and (name in (DELTA_LOG, ".hoodie") or all(
+                "=" in part for part in place.url[len(url) - len(name):].split("/"))):
+            found.setdefault(name, url)
+    for name, url in found.items():
+        raise Invalid(f"{url} shows that {_MARKERS[name]}, or pass a list of the files to load")
+
+
+def check_partitions(paths: Iterable[str]) -> None:
+    """Refuse a folder that may be the rest of a partition's value."""
+    if split := next(filter(_SPLIT_VALUE.search, paths), None):
+        raise Invalid(f"{split} has a plain folder below a partition, which may be the rest of a "
+                      "value with /: write that / as %2F, or name the folder as column=value")
 
 
 def _partition_of(path: str) -> _Partition:
@@ -219,6 +240,51 @@ def common_schema(schemas: dict[str, Any], floats: Container[str] = ()) -> Any:
         pyarrow.schema(fields.values(), next(iter(schemas.values())).metadata), schemas)
 
 
+def _with_folders(schema: Any, paths: list[str], target: Target) -> tuple[Any, dict[str, Any]]:
+    """Add the columns that only the folders of files hold, and return their values too."""
+    pyarrow = require("pyarrow", "a Parquet folder")
+    typed = [field.name for field in schema if not pyarrow.types.is_null(field.type)]
+    folders = _folder_columns(list(map(_partition_of, paths)), typed, target)
+    for name, values in folders.items():
+        field, at = pyarrow.field(name, values.type), schema.get_field_index(name)
+        schema = schema.append(field) if at < 0 else schema.set(at, field)
+    return schema, folders
+
+
+def _completed(own: dict[str, Any], rows: int, path: str, schema: Any,
+               constants: dict[str, Any]) -> Any:
+    """Return the columns of one file as a batch with the schema of all files."""
+    pyarrow, partition, arrays = require("pyarrow", "a Parquet folder"), _partition_of(path), []
+    for field in schema:
+        name, text = field.name, partition.get(field.name)
+        if name in own:
+            same = own[name].type == field.type  # pyarrow damages lists of nulls.
+            arrays.append(own[name] if same else own[name].cast(field.type))
+            if name in partition:
+                _check_agreement(path, name, text, arrays[-1])
+        elif name in constants:
+            arrays.append(pyarrow.repeat(constants[name], rows))
+        elif name in partition:
+            arrays.append(pyarrow.repeat(_exact(name, text, field.type, str(field.type)), rows))
+        else:
+            arrays.append(pyarrow.nulls(rows, field.type))
+    return pyarrow.RecordBatch.from_arrays(arrays, schema=schema)
+
+
+def joined(paths: list[str], read: Callable[[int], Rows], target: Target) -> Source:
+    """Combine Arrow files, or compressed Parquet files. read() may close the previous file."""
+    schemas = {path: read(at).schema for at, path in enumerate(paths)}
+    schema, folders = _with_folders(common_schema(schemas, float_columns(target)), paths, target)
+
+    def batches() -> Iterator[Any]:
+        for at, path in enumerate(paths):
+            constants = {name: values[at] for name, values in folders.items()}
+            for batch in read(at).batches():
+                yield _completed(dict(zip(batch.schema.names, batch.columns)), len(batch), path,
+                                 schema, constants)
+    return from_batches(schema, batches, None, target)
+
+
 class ParquetFiles:
     """All or the chosen Parquet files below a place, as Spark, Dask and DuckDB write them."""
 
@@ -231,15 +297,12 @@ class ParquetFiles:
         other = [PurePosixPath(name).name for name in names if not name.endswith(_SUFFIXES)]
         if not names and place.url.startswith("s3://"):
             raise FileNotFound("there are no files at this URL: check the bucket and the prefix")
-        if chosen and DELTA_LOG in place.names():
-            tree = [*tree, f"{DELTA_LOG}/"]
+        if not (is_file or chosen):
+            check_finished(place, tree)
         if not (is_file or chosen) and (other or not names):
             raise IsADirectoryError(f"{place.url} is a folder that holds {other[:3] or 'nothing'}: "
-                                    "pass a file, or a folder that holds only Parquet files")
-        self._markers = {folder: f"{place.url}/{path.partition(f'{folder}/')[0]}{folder}"
-                         for path in tree for folder in path.split("/")[:-1] if folder in _MARKERS}
-        if not is_file and (log := place.above(DELTA_LOG)):
-            self._markers[DELTA_LOG] = log
+                                    "pass a glob, or a folder whose files have one format")
+        check_partitions(names)
         self._stamps = {name: place.stamp(name) for name in names}
         self._partitions = {name: _partition_of(name) for name in names}
         self._schemas: dict[str, Any] = {}
@@ -280,14 +343,10 @@ class ParquetFiles:
         needed = {*target.key, *target.columns, *self.schema.names}
         if not target.columns:
             needed.update(name for name, values in found.values() if values)
-        for name in sorted(lost):
-            message = (f"the pandas index {name!r} cannot be loaded, because its values were not "
-                       "stored when the frame was split: write the files again after "
-                       "frame.reset_index()")
-            if name in needed:
-                raise Invalid(message)
-            if not target.columns:
-                target.warnings.append(message)
+        for name in sorted(lost & needed):
+            raise Invalid(f"the pandas index {name!r} cannot be loaded, because its values were "
+                          "not stored when the frame was split: write the files again after "
+                          "frame.reset_index()")
         return {path: index for path, index in found.items() if index[0] in needed}
 
     def _schema(self, indexes: dict[str, tuple[str, range]], target: Target) -> Any:
@@ -306,45 +365,20 @@ class ParquetFiles:
                  index: tuple[str, range] | None) -> Iterator[Any]:
         """Read one file, and add the columns that its folders and its metadata hold."""
         pyarrow = require("pyarrow", "a Parquet folder")
-        partition, start = self._partitions[path], 0
+        start = 0
         with self._open(path) as file:
             for batch in parquet_batches(file):
                 own, rows = dict(zip(batch.schema.names, batch.columns)), len(batch)
                 if index is not None:
                     own[index[0]] = pyarrow.array(index[1][start:start + rows], pyarrow.int64())
                 start += rows
-                arrays = []
-                for field in schema:
-                    name, text = field.name, partition.get(field.name)
-                    if name in own:
-                        same = own[name].type == field.type  # pyarrow damages lists of nulls.
-                        arrays.append(own[name] if same else own[name].cast(field.type))
-                        if name in partition:
-                            _check_agreement(path, name, text, arrays[-1])
-                    elif name in constants:
-                        arrays.append(pyarrow.repeat(constants[name], rows))
-                    elif name in partition:
-                        value = _exact(name, text, field.type, str(field.type))
-                        arrays.append(pyarrow.repeat(value, rows))
-                    else:
-                        arrays.append(pyarrow.nulls(rows, field.type))
-                yield pyarrow.RecordBatch.from_arrays(arrays, schema=schema)
+                yield _completed(own, rows, path, schema, constants)
 
     def source(self, target: Target) -> Source:
         """Return the rows of all files."""
-        pyarrow = require("pyarrow", "a Parquet folder")
         indexes = self._indexes(target)
         schema = self._schema(indexes, target)
-        typed = [field.name for field in schema if not pyarrow.types.is_null(field.type)]
-        folders = _folder_columns(list(self._partitions.values()), typed, target)
-        for name, values in folders.items():
-            field, at = pyarrow.field(name, values.type), schema.get_field_index(name)
-            schema = schema.append(field) if at < 0 else schema.set(at, field)
-        if split := next(filter(_SPLIT_VALUE.search, self._stamps), None):
-            target.warnings.append(f"{split} has a plain folder below a partition, which is "
-                                   "ignored: if a value contains /, do not partition by its column")
-        target.warnings.extend(f"{url} shows that {_MARKERS[name]}"
-                               for name, url in self._markers.items())
+        schema, folders = _with_folders(schema, list(self._stamps), target)
 
         def batches() -> Iterator[Any]:
             for at, path in enumerate(self._stamps):
@@ -353,7 +387,7 @@ class ParquetFiles:
         # With a total, from_batches() would apply the first file's RangeIndex to all rows.
         total = sum(self._rows.values())
         return from_batches(schema, batches, total if "" in self._stamps else None,
-                            target)._replace(total=total, check=True)
+                            target)._replace(total=total)
 
 
 def deltalake_for(place: Place) -> Any:
@@ -418,8 +452,8 @@ class DeltaVersion:
         # match the rows of two passes by position, so this spools the rows or omits the total.
         if target.function is not None:
             return from_arrow(self._pyarrow.RecordBatchReader.from_batches(schema, batches()),
-                              target)._replace(check=True)
-        return from_batches(schema, batches, None, target)._replace(check=True)
+                              target)
+        return from_batches(schema, batches, None, target)
 
 
 DataSet = ParquetFiles | DeltaVersion

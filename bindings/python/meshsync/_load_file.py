@@ -10,18 +10,28 @@ import os
 import re
 import zipfile
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import PurePath
 from typing import IO, Any, Literal, NamedTuple, TypedDict
 
 from . import _arguments
-from ._errors import FileNotFound, Invalid
-from ._load import Source, Target
+from ._errors import Error, FileNotFound, Invalid
+from ._load import Rows, Source, Target
 from ._load_arrow import ARROW_STREAM, from_feather, from_parquet
 from ._load_column import key_text
-from ._load_dataset import DataSet, DeltaVersion, ParquetFiles
+from ._load_dataset import (
+    DataSet,
+    DeltaVersion,
+    ParquetFiles,
+    check_finished,
+    check_partitions,
+    joined,
+)
 from ._load_sheet import write_csv
 from ._local_files import open_local
-from ._places import DELTA_LOG, Directory, is_url, place_of
+from ._places import DELTA_LOG, Directory, is_data, is_url, place_of
 from ._temporary import describe
 
 
@@ -57,17 +67,35 @@ class TextFile(NamedTuple):
     encoding: str | None
     list_name: str | None
     separator: str
-    decimal: str
     skip_lines: int
     comments: tuple[str, ...]
     quote: str
     short_rows: bool
     spreadsheet: bool
+    name: str | None
+    partition: str | None
+
+
+class TextFiles(NamedTuple):
+    """All files of a load by the C reader."""
+
+    files: int
+    open: Callable[[int], TextFile]
+    """Returns a file, which stays open until the next call."""
+    decimal: str
     missing: tuple[str, ...] | None
     date_order: int
     key_function: Any
     exported: bool
-    columns: list[tuple[Any, ...]]
+    creates: bool
+
+
+class Files(NamedTuple):
+    """Several local files."""
+
+    folder: str
+    """The folders between this one and a file may name its partition."""
+    paths: list[str]
 
 
 _VALUES = {"decimal", "date_order", "missing"}
@@ -84,7 +112,9 @@ _SIGNATURES = {b"PAR1": "parquet", b"ARROW1": "arrow", ARROW_STREAM: "arrow", _Z
                b"\xd0\xcf\x11\xe0": "xlsx"}
 _COMPRESSIONS = {rb"\x1f\x8b": "gzip", rb"BZh\d1AY": "bz2", rb"\xfd7zXZ\0": "lzma"}
 _GLOB = re.compile(r"[*?[]")
+_MIXED = "some of the files are text, and some are Parquet or Arrow: load each format by itself"
 _COPY_BYTES = 2**20
+_OPEN_FILES_MAX = 32  # Further files are opened, and unpacked, again for each pass.
 _COMMENTS_MAX, _COMMENT_BYTES_MAX = 64, 255  # The limits of reader/csv_table.h.
 
 
@@ -102,6 +132,10 @@ def name_of(source: Any) -> str:
         return ""
     name = source if isinstance(source, (str, os.PathLike)) else getattr(source, "name", "")
     return os.fsdecode(name) if isinstance(name, (str, bytes, os.PathLike)) else ""
+
+
+def _printable(path: str) -> str:
+    return os.fsencode(path).decode(errors="backslashreplace")
 
 
 def _head(file: IO[bytes], size: int) -> bytes:
@@ -194,40 +228,45 @@ def _encoding(name: str | None) -> str | None:
     return re.sub(r"-(?=[lb]e$|roman)", "", str(known)).replace("_", "-").replace("macroman", "mac")
 
 
-def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions,
-               target: Target) -> TextFile:
-    def key(row: dict[str, Any]) -> tuple[Any, ...]:
-        parts = target.key_parts(row)
-        return parts if target.key_kinds or parts[0] is None else (key_text(parts[0]),)
-
+def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions) -> TextFile:
     sheet = found == "xlsx"
     separator = options.get("separator")
     separator = "," if sheet else "\t" if separator in ("tab", "\\t") else separator
     if separator is not None and (len(_arguments.text("separator", separator).encode()) != 1 or
                                   separator in '"\r\n'):
         raise Invalid(f"separator takes one ASCII character, not {separator!r}")
-    comment, missing, skip = (options.get("comment"), options.get("missing"),
-                              options.get("skip_lines"))
+    comment, skip = options.get("comment"), options.get("skip_lines")
     comments = () if comment is None else tuple(_arguments.texts("comment", comment))
     if len(comments) > _COMMENTS_MAX or not all(
             0 < len(one.encode()) <= _COMMENT_BYTES_MAX and not {"\r", "\n"} & set(one)
             for one in comments):
         raise Invalid(f"comment takes up to {_COMMENTS_MAX} starts of lines, such as '#', of 1 to "
                       f"{_COMMENT_BYTES_MAX} bytes")
-    choice("decimal", options.get("decimal"), (None, ".", ","))
     choice("quote", options.get("quote"), (None, "double", "none"))
     return TextFile(
         *describe(file), 0 if sheet else list(_OPTIONS).index(found), tabs, sheet,
         _encoding(options.get("encoding")), options.get("list"), separator or "",
-        options.get("decimal") or "",
         -1 if skip is None else _arguments.integer("skip_lines", skip, 0, 2**63 - 1), comments,
         "double" if sheet else options.get("quote") or "",
         sheet or _arguments.flag("short_rows", options.get("short_rows", False)),
-        _arguments.flag("spreadsheet", options.get("spreadsheet", False)),
+        _arguments.flag("spreadsheet", options.get("spreadsheet", False)), None, None)
+
+
+def _text_files(count: int, open_file: Callable[[int], TextFile], options: FileOptions,
+                target: Target) -> Source:
+    def key(row: dict[str, Any]) -> tuple[Any, ...]:
+        parts = target.key_parts(row)
+        return parts if target.key_kinds or parts[0] is None else (key_text(parts[0]),)
+
+    missing = options.get("missing")
+    choice("decimal", options.get("decimal"), (None, ".", ","))
+    files = TextFiles(
+        count, open_file, options.get("decimal") or "",
         None if missing is None else tuple(_arguments.texts("missing", missing)),
         choice("date_order", options.get("date_order"), (None, "dmy", "mdy")),
         None if target.function is None else key,
-        target.default_key and found in ("json", "jsonl"), target.file_columns)
+        target.default_key and open_file(0).format != 0, target.creates)
+    return Source(lambda: files)
 
 
 def _check_options(options: FileOptions, found: str) -> None:
@@ -237,26 +276,59 @@ def _check_options(options: FileOptions, found: str) -> None:
             raise Invalid(f"{name} does not apply to the format {found}: leave it out")
 
 
-def files_of(source: Any) -> tuple[str, list[str]] | None:
-    """Return the folder and the paths of a glob or a list of files, or None for another source."""
+def _extension(name: str) -> str:
+    return re.sub(r"\.(gz|bz2|xz)$", "", name.lower()).rpartition(".")[2]
+
+
+def _matches(pattern: str) -> Files:
+    """Return the files of a glob. Unlike a list, it may catch a data set that is not complete."""
+    folder = os.path.abspath(os.path.dirname(_GLOB.split(pattern)[0]))
+    paths = sorted(map(os.path.abspath, filter(os.path.isfile, glob.glob(pattern, recursive=True))))
+    parents = {one for path in paths for one in PurePath(os.path.relpath(path, folder)).parents}
+    check_finished(Directory(folder), [
+        f"{parent / name}/" for parent in sorted(parents) for name in os.listdir(folder / parent)
+        if not is_data(f"{name}/") and os.path.isdir(folder / parent / name)])
+    return Files(folder, paths)
+
+
+def _text_folder(path: str, asked: str | None) -> Files | None:
+    """Return the files of a folder that holds only CSV or JSON files."""
+    place = Directory(path)
+    if asked in ("parquet", "delta") or DELTA_LOG in place.names():
+        return None
+    tree = place.tree()
+    names = list(filter(is_data, tree))
+    if not names or not (asked or all(_extension(name) in _EXTENSIONS for name in names)):
+        return None
+    check_finished(place, tree)
+    return Files(place.url, [os.path.join(place.url, name) for name in names])
+
+
+def files_of(source: Any, options: FileOptions) -> Files | None:
+    """Return the files of a glob, a list or a folder of text, or None for another source."""
     is_list = isinstance(source, (list, tuple))
     given = source if is_list else [source]
     if not given or not all(isinstance(one, (str, os.PathLike)) for one in given):
         return None
-    folders: list[str] = []
-    paths: list[str] = []
+    parts: list[Files] = []
     for one in given:
         path = os.path.expanduser(one)
-        is_glob = not is_url(one) and bool(_GLOB.search(path)) and not os.path.lexists(path)
-        if not (is_list or is_glob):
+        if not is_url(one) and _GLOB.search(path) and not os.path.lexists(path):
+            found = _matches(path)
+        elif is_list:
+            path = os.path.abspath(path)
+            found = Files(os.path.dirname(path), [path] if os.path.isfile(path) else [])
+        elif os.path.isdir(path) and (text := _text_folder(path, options.get("format"))):
+            found = text
+        else:
             return None
-        matches = glob.glob(path, recursive=True) if is_glob else [path]
-        found = sorted(filter(os.path.isfile, matches))
-        if not found:
+        if not found.paths:
             raise FileNotFound(f"no local file matches {name_of(one)!r}: check the path")
-        folders.append(os.path.abspath(os.path.dirname(_GLOB.split(path)[0] if is_glob else path)))
-        paths += map(os.path.abspath, found)
-    return os.path.commonpath(folders), list(dict.fromkeys(paths))
+        parts.append(found)
+    paths = list(dict.fromkeys(path for part in parts for path in part.paths))
+    # Spark leaves empty parts and markers, which have no format.
+    return Files(os.path.commonpath([part.folder for part in parts]),
+                 list(filter(os.path.getsize, paths)) or paths)
 
 
 def _is_parquet(path: str) -> bool:
@@ -264,10 +336,11 @@ def _is_parquet(path: str) -> bool:
         return _SIGNATURES.get(file.read(4)) == "parquet"
 
 
-def open_data_set(source: Any, options: FileOptions) -> DataSet | None:
+def open_data_set(source: Any, files: Files | None, options: FileOptions) -> DataSet | None:
     """Open a folder or a URL, or several Parquet files. Returns None for any other source."""
-    if (files := files_of(source)) is not None:
+    if files is not None:
         folder, paths = files
+        choice("format", options.get("format"), (None, *_OPTIONS))
         if options.get("format") not in (None, "parquet") or not all(map(_is_parquet, paths)):
             return None
         _check_options(options, "parquet")
@@ -297,15 +370,59 @@ def open_data_set(source: Any, options: FileOptions) -> DataSet | None:
                         _arguments.integer("version", version, 0))
 
 
-def from_file(source: Any, options: FileOptions, target: Target) -> Source:
-    """Read a path or an open file."""
+def _read(source: Any, options: FileOptions, target: Target) -> Source | TextFile:
     file, name = _unzip(_open(source, target), name_of(source), target)
-    extension = re.sub(r"\.(gz|bz2|xz)$", "", name.lower()).rpartition(".")[2]
+    extension = _extension(name)
     found = options.get("format") or _format(_head(file, _COPY_BYTES), extension)
     _check_options(options, found)
     if found in ("parquet", "arrow"):
         return (from_parquet if found == "parquet" else from_feather)(file, target)
     if found == "xlsx":
         file = _workbook(file, options.get("sheet"), target)
-    text = _text_file(file, found, extension in ("tsv", "tab"), options, target)
-    return Source(lambda: text)
+    return _text_file(file, found, extension in ("tsv", "tab"), options)
+
+
+def from_file(source: Any, options: FileOptions, target: Target) -> Source:
+    """Read a path or an open file."""
+    found = _read(source, options, target)
+    if isinstance(found, Source):
+        return found
+    return _text_files(1, lambda _: found, options, target)
+
+
+def from_files(files: Files, options: FileOptions, target: Target) -> Source:
+    """Read several text files, or several Arrow files, as one input."""
+    kept: dict[int, TextFile] = {}
+    last = target.cleanup.enter_context(ExitStack())
+    names = [os.path.relpath(path, files.folder) for path in files.paths]
+    check_partitions(names)
+
+    def read(at: int, cleanup: ExitStack) -> Source | TextFile:
+        own = replace(target, cleanup=cleanup, records=False, function=None,
+                      key=() if target.function else target.key)
+        try:
+            return _read(files.paths[at], options, own)
+        except Error as error:
+            error.args = (f"{files.paths[at]}: {error.args[0]}",)
+            raise
+
+    def open_text(at: int) -> TextFile:
+        if at in kept:
+            return kept[at]
+        last.close()
+        found = read(at, target.cleanup if at < _OPEN_FILES_MAX else last)
+        if not isinstance(found, TextFile):
+            raise Invalid(_MIXED)
+        found = found._replace(name=_printable(files.paths[at]), partition=_printable(names[at]))
+        return kept.setdefault(at, found) if at < _OPEN_FILES_MAX else found
+
+    def arrow_rows(at: int) -> Rows:
+        last.close()
+        found = read(at, last)
+        if isinstance(found, TextFile) or found.rows is None:
+            raise Invalid(_MIXED)
+        return found.rows
+
+    if isinstance(read(0, last), TextFile):
+        return _text_files(len(names), open_text, options, target)
+    return joined(names, arrow_rows, target)

@@ -19,6 +19,14 @@ def require(module: str, purpose: str, install: str | None = None) -> Any:
                           ) from None
 
 
+def installed(module: str) -> Any:
+    """Import an optional package, or return None."""
+    try:
+        return importlib.import_module(module)
+    except ImportError:
+        return None
+
+
 def require_release(module: str, purpose: str, oldest: str) -> Any:
     """Like require(), for a feature that releases before `oldest` lack."""
     def numbers(version: str) -> list[int]:

@@ -13,19 +13,20 @@ from . import _arguments, _core
 from ._arguments import flag
 from ._errors import Error, Invalid, ReadOnly, Reason, WrongType
 from ._hugging_face import check_classes, hugging_face_rows, is_hugging_face
-from ._load import FileColumn, KeyFunction, Source, Target, from_columns, from_pandas, from_rows
+from ._load import KeyFunction, Source, Target, from_rows
 from ._load_arrow import from_arrow, from_batches, from_polars
-from ._load_column import Overflow
+from ._load_column import Overflow, key_text
 from ._load_dataset import DataSet
-from ._load_exact import from_exact_columns, from_exact_pandas, has_arrow_type
-from ._load_file import FileOptions, choice, files_of, from_file, name_of, open_data_set
-from ._load_files import from_files
+from ._load_file import FileOptions, choice, files_of, from_file, from_files, name_of, open_data_set
+from ._load_frames import from_pandas, from_typed_columns
 from ._load_restore import restored
 from ._policy import Span
 from ._portable import typed_key
 from ._schema import Schema
 from ._space_base import SnapshotBase
 from ._txn import LineageArgs, Txn, TxnMixin
+
+_COMPUTED_KEY = (("key", "str"),)  # The typed key that a key function gives a new table.
 
 Progress = bool | Callable[[int, int | None], object]
 
@@ -45,12 +46,19 @@ class LoadResult(int):
     """The version after the last commit, or "" if the load committed nothing."""
     unchanged: int
     """How many of the loaded rows equalled the stored ones, and needed no write."""
+    added: int
+    """How many of the loaded rows the table lacked."""
+    changed: int
+    """How many of the loaded rows were written over stored ones."""
+    removed: int
+    """The number of rows that mode="mirror" deleted."""
 
     def __new__(cls, rows: int = 0, skipped: int = 0, id: str = "", version: str = "",
-                unchanged: int = 0) -> Self:
+                unchanged: int = 0, *counts: int) -> Self:
         result = super().__new__(cls, rows)
         result.skipped, result.id, result.version = skipped, id, version
         result.unchanged = unchanged
+        result.added, result.changed, result.removed = counts or (0, 0, 0)
         return result
 
 
@@ -100,28 +108,15 @@ def _hides_nan(frame: Any) -> bool:
     return hasattr(frame, "reset_index") and not _is_arrow_backed(frame)
 
 
-def _source(frame: Any, options: FileOptions, target: Target, table: Any, adds: bool) -> Source:
-    if (files := files_of(frame)) is not None:
-        return from_files(files[1], options, target, table)
-    if _is_file(frame) and target.exact and adds:
-        return from_files([frame], options, target, table)
+def _source(frame: Any, options: FileOptions, target: Target) -> Source:
     if _is_file(frame):
         return from_file(frame, options, target)
     for name, value in options.items():
         if value is not None and value is not False:
             raise Invalid(f"{name} applies only to a file: leave it out")
-    if target.exact and is_hugging_face(frame):
+    if is_hugging_face(frame):
         return from_batches(*hugging_face_rows(frame, target), None, target)
     if hasattr(frame, "reset_index"):
-        if not (target.key or any(frame.index.names) or frame.empty
-                or frame.index.dtype.kind in "iu"):
-            raise Invalid("generate_keys=True would lose the labels of the unnamed index: keep "
-                          "them with reset_index(), or discard them with reset_index(drop=True)")
-        if target.exact:
-            return from_exact_pandas(frame, target)
-        if _is_arrow_backed(frame):
-            return from_arrow(sys.modules["pyarrow"].Table.from_pandas(
-                frame, preserve_index=any(frame.index.names)), target)
         return from_pandas(frame, target)
     if hasattr(frame, "lazy") and hasattr(frame, "with_columns"):
         return from_polars(frame, target)
@@ -130,9 +125,7 @@ def _source(frame: Any, options: FileOptions, target: Target, table: Any, adds: 
         return from_arrow(frame, target)
     if getattr(getattr(frame, "dtype", None), "names", None):
         frame = {name: frame[name] for name in frame.dtype.names}
-    if target.exact and isinstance(frame, Mapping) and any(map(has_arrow_type, frame.values())):
-        return from_exact_columns(frame, target)
-    return from_columns(frame, target) if isinstance(frame, Mapping) else from_rows(frame, target)
+    return (from_typed_columns if isinstance(frame, Mapping) else from_rows)(frame, target)
 
 
 def _explain(error: Error, frame: Any) -> None:
@@ -147,19 +140,21 @@ def _explain(error: Error, frame: Any) -> None:
         error.__class__ = Overflow
 
 
-def _warn_of_conversions(table: str, target: Target, wrote: bool) -> None:
-    for column in map(FileColumn._make, target.file_columns):
-        is_local = column.has_local and column.kind in ("time", "time_ns")
-        target.note_type(column.name, is_text=not column.is_json_number,
-                         is_nested=column.kind == "json", is_local=is_local)
-        if wrote and is_local and target.exact and not target.creates and (
-                column.name in target.columns or column.name in target.key):
-            target.warnings.append(f"column {column.name!r} has a time zone, so its times without "
-                                   "an offset were taken for UTC: give them an offset")
-    if target.conversions:
-        _arguments.warn(f"table {table}: {'; '.join(dict.fromkeys(target.conversions))}: to keep "
-                        "the types of the input, use space.create_table(name, data, key=...)",
-                        _arguments.ConversionWarning)
+def _as_text(function: KeyFunction) -> KeyFunction:
+    def text(row: dict[str, Any]) -> str | None:
+        key = function(row)
+        key = key[0] if isinstance(key, tuple) and len(key) == 1 else key
+        return None if key is None or key != key else key_text(key).decode()
+    return text
+
+
+def own_key(frame: Any, data_set: DataSet | None = None) -> tuple[str, ...] | None:
+    """Return the key that an input has for a new table."""
+    if data_set is not None:
+        return tuple(typed_key(data_set.schema)) or None
+    if hasattr(frame, "reset_index") and all(frame.index.names):
+        return tuple(frame.index.names)
+    return None
 
 
 class LoadMixin(_core.Table):
@@ -169,7 +164,7 @@ class LoadMixin(_core.Table):
     _snapshot: SnapshotBase | None
 
     def _target(self, key: str | Sequence[str] | KeyFunction | None, generate: bool,
-                cleanup: ExitStack, creates: bool) -> Target:
+                cleanup: ExitStack, creates: bool, records: bool) -> Target:
         table = cast(Any, self)
         typed: Schema = table.key_kinds or ()
         if isinstance(key, (set, frozenset)) and len(key) > 1:
@@ -187,20 +182,26 @@ class LoadMixin(_core.Table):
         described = table._describe()[0]
         columns = {name: kind for name, kind in described.kinds if name not in described.untyped}
         columns.update(pair for pair in table._given if pair[0] in described.outdated)
-        with self.space._reading_to_write():
-            blank = not (described.names or table)
+        function = key if callable(key) else None
         return Target(columns, tuple(kind for _, kind in typed), names,
-                      key if callable(key) else None, cleanup,
+                      _as_text(function) if function and typed == _COMPUTED_KEY else function,
+                      cleanup,
                       not generate and (key is None or names == tuple(name for name, _ in typed)),
-                      [], table.space.node.path, table.space._forbids_nan(self.name),
-                      creates or self._is_exact(), creates, blank)
+                      [], table.space.node.path, table.space._forbids_nan(self.name), creates,
+                      records)
 
-    def _keyed_like(self, data_set: DataSet) -> LoadMixin:
-        """Return this table, with the typed key of a published table if it is still blank."""
-        table, key = cast(Any, self), typed_key(data_set.schema)
-        if not key or table.key_kinds or table.columns_kinds or table:
-            return self
-        return cast(LoadMixin, table.space.table(self.name, key=key))
+    def _is_blank(self) -> bool:
+        with self.space._reading_to_write():
+            return not (self._describe()[0].names or self)
+
+    def _fitted(self, source: Source, target: Target, frame: Any) -> Source:
+        """Compare Arrow input with the Arrow schema that the table keeps."""
+        if source.rows is None or target.creates:
+            return source
+        if b"huggingface" in (source.rows.schema.metadata or {}):
+            own = sys.modules["pyarrow"].table(cast(Any, self).gather([])).schema
+            check_classes({"the table": own, "the input": source.rows.schema}, True)
+        return restored(source, target, self, _hides_nan(frame)) if self._is_exact() else source
 
     def _lineage(self, txn: Txn, data_set: DataSet | None) -> tuple[Any, ...]:
         """Return the lineage of the commits. That of an enclosing transaction is already fixed."""
@@ -212,31 +213,35 @@ class LoadMixin(_core.Table):
                 tuple(text for pair in (notes or {}).items() for text in pair))
 
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
-             mode: Literal["update", "replace"] = "update",
+             mode: Literal["update", "replace", "mirror"] = "update",
              duplicates: Literal["error", "first", "last"] = "error",
              missing_keys: Literal["error", "skip"] = "error", add_columns: bool = False,
              progress: Progress = False, ttl: Span | None = None, rewrite: bool = False,
-             generate_keys: bool = False, **options: Unpack[LoadArgs]) -> LoadResult:
+             generate_keys: bool = False, mass: bool = False,
+             **options: Unpack[LoadArgs]) -> LoadResult:
         """Store many rows exactly, and return their number.
 
         A row that equals this node's stored row is not written, unless it has a TTL or a conflict.
         Concurrent edits that other nodes make to such a row survive.
 
-        A table without columns takes those of the input. Like update(), the call may use several
-        transactions. If it fails, the exception's `load` attribute is the result so far. Pass
-        either result to `space.undo(load=...)` to revert the load.
+        A table without columns and rows takes the input's key, columns and types, as in
+        Space.create_table(). All rows are checked before the first is written. Like update(), the
+        call may use several transactions. If it fails, the exception's `load` attribute is the
+        result so far. Pass either result to `space.undo(load=...)` to revert the load.
 
         Args:
-            frame: A pandas or polars frame, Arrow data, a dict of columns, an iterable of dicts, or
-                a CSV, JSON, xlsx or Parquet file, given as a path or as an open file. A folder or
-                an s3:// URL is read as Parquet files or a Delta table, and is added to `inputs`.
-                A glob or a list of paths names several files.
+            frame: A pandas or polars frame, Arrow data, a Hugging Face data set, a dict of
+                columns, an iterable of dicts, or a CSV, JSON, xlsx or Parquet file, given as a path
+                or as an open file. A folder or an s3:// URL of Parquet files or of a Delta table is
+                added to `inputs`.
+                A glob, a list of paths or a folder of CSV or JSON files names several files.
             key: The name of the key column, a list of columns, or a function that returns the key
-                of a row. Without a typed key, several columns are joined with "/". The default is
-                the columns of the typed key, or the column "key". Key columns are stored as
-                columns only if the table has them.
-            mode: With "update", the columns that the input lacks keep their values. "replace"
-                fails instead if a stored row has a value in such a column.
+                of a row. The default is the table's typed key, the named index of a pandas frame
+                for a new table, or else the column "key". If the table has text keys, several
+                columns are joined with "/". A function gives a new table keys of the type str.
+            mode: With "update", a cell that a row does not name keeps its value, and None clears
+                it. "replace" fails instead if such a cell has a value. "mirror" makes the table
+                equal the input: it also deletes the rows and columns that the input lacks.
             duplicates: Whether a repeated key is an error, or which of its rows to keep.
             missing_keys: Whether a row without a key is an error, or is skipped.
             add_columns: Add the input's new columns to the table instead of failing.
@@ -246,6 +251,7 @@ class LoadMixin(_core.Table):
             rewrite: Also write the rows that equal the stored ones.
             generate_keys: Append the rows under new keys, for input without a key column. The keys
                 are strings that keep the order of the rows, and that no other node generates.
+            mass: Let a mirror delete more rows than the delete guard allows, or all of them.
             **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
                 Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
                 `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
@@ -254,49 +260,48 @@ class LoadMixin(_core.Table):
         """
         return self._load(frame, key, options, mode=mode, duplicates=duplicates,
                           missing_keys=missing_keys, add_columns=add_columns, progress=progress,
-                          ttl=ttl, rewrite=rewrite, generate_keys=generate_keys)
+                          ttl=ttl, rewrite=rewrite, generate_keys=generate_keys, mass=mass)
 
     def _load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None, options: LoadArgs, *,
               duplicates: str, missing_keys: str, add_columns: bool, progress: Progress,
               ttl: Span | None, generate_keys: bool, mode: str = "update", rewrite: bool = False,
-              creates: bool = False) -> LoadResult:
+              mass: bool = False, records: bool = False) -> LoadResult:
         if self._snapshot is not None or self.space.node.read_only:
             raise ReadOnly("cannot load into a snapshot or a read-only node: use space.table(name) "
                            "on a writable node")
         if unknown := options.keys() - LoadArgs.__annotations__.keys():
-            raise TypeError(f"{'create_table' if creates else 'load'}() got an unexpected keyword "
+            raise TypeError(f"{'create_table' if records else 'load'}() got an unexpected keyword "
                             f"argument {min(unknown)!r}")
-        rules = (choice("mode", mode, ("replace", "update")),
-                 choice("duplicates", duplicates, ("error", "first", "last")),
+        mirror = choice("mode", mode, ("update", "replace", "mirror")) == 2
+        if flag("mass", mass) and (not mirror or self.space._in_txn()):
+            raise Invalid('mass applies only to mode="mirror" outside a transaction: leave it out, '
+                          "or pass it to space.txn()")
+        rules = (mode != "replace", choice("duplicates", duplicates, ("error", "first", "last")),
                  choice("missing_keys", missing_keys, ("error", "skip")),
                  flag("add_columns", add_columns), flag("rewrite", rewrite), _hides_nan(frame),
-                 creates)
+                 records, mirror, mass)
         progress = progress if callable(progress) else flag("progress", progress)
         said: dict[str, Any] = dict(options)
         of_file = cast(FileOptions, {name: said.pop(name) for name in options
                                      if name in FileOptions.__annotations__})
         self.space.txn(ttl=ttl, **said)._validate()
         txn = self.space.txn(ttl=ttl, **said)
-        reports: list[tuple[int, int, str, str, int]] = []
+        reports: list[tuple[Any, ...]] = []
         try:
             with ExitStack() as cleanup:
                 generate = flag("generate_keys", generate_keys)
-                data_set = open_data_set(frame, of_file)
-                lineage = self._lineage(txn, data_set)
-                into = self
-                if data_set and not (key or generate):
-                    if creates:
-                        key = tuple(typed_key(data_set.schema)) or None
-                    else:
-                        into = self._keyed_like(data_set)
-                target = into._target(key, generate, cleanup, creates)
-                source = (data_set.source(target) if data_set else
-                          _source(frame, of_file, target, into, rules[3]))
-                if source.rows and source.rows.schema.metadata and not creates:
-                    own = sys.modules["pyarrow"].table(cast(Any, self).gather([])).schema
-                    check_classes({"the table": own, "the input": source.rows.schema}, True)
-                if target.exact and not creates:
-                    source = restored(source, target, self, _hides_nan(frame))
+                files = files_of(frame, of_file)
+                data_set = open_data_set(frame, files, of_file)
+                into, creates = self, records or self._is_blank()
+                if creates and not (generate or cast(Any, self).key_kinds):
+                    key = own_key(frame, data_set) if key is None else key
+                    if callable(key):
+                        into = cast(Any, self)._make(self.space, self.name, None, None, (),
+                                                     _COMPUTED_KEY)
+                target = into._target(key, generate, cleanup, creates, records)
+                source = self._fitted(data_set.source(target) if data_set else
+                                      from_files(files, of_file, target) if files else
+                                      _source(frame, of_file, target), target, frame)
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
@@ -304,12 +309,13 @@ class LoadMixin(_core.Table):
                 # rows. An input of known length can be read twice.
                 marks = duplicates == "last" and (self.space._in_txn() or bool(self))
                 superseded = bytearray(source.total // 8 + 1 if marks and source.total else 0)
-                passes = (True, False) if source.check or superseded or creates else (False,)
-                for check in () if source.total == 0 and not creates else passes:
-                    _core.load(into, source.open(), target.key,
-                               (*rules, source.line_column, check, txn._ttl_ms or 0),
-                               lineage, bool if check else report, [] if check else reports,
-                               [] if check else target.warnings, superseded)
+                # An input that is too large to hold is only checked at first, and gives no report.
+                for checked in False, True:
+                    if not reports and (source.total != 0 or records or mirror):
+                        _core.load(into, source.open(), target.key,
+                                   (*rules, txn._ttl_ms or 0, source.absent_column, checked),
+                                   self._lineage(txn, data_set), report, reports, target.warnings,
+                                   superseded)
                 result = LoadResult(*reports[0]) if reports else LoadResult()
                 report(int(result))
         except BaseException as error:
@@ -323,8 +329,6 @@ class LoadMixin(_core.Table):
             raise
         cast(Any, self)._columns_added()
         cast(Any, self.space)._review_rules(self)
-        if result:
-            _warn_of_conversions(self.name, target, result > result.unchanged)
         for warning in dict.fromkeys(target.warnings):
             _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
                             warning)

@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Converts pandas frames and dicts of typed columns for a table that keeps their types.
+"""Reads pandas frames, and dicts of typed columns.
 
-pyarrow converts the typed columns. It would silently change Python objects of mixed types, so
-_load_column.py converts those.
+If pyarrow is installed, it converts the typed columns, so that the table keeps details such as
+categories. It would silently change Python objects of mixed types, so _load.py converts those.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -15,43 +15,33 @@ from . import _core
 from ._errors import Invalid, WrongType
 from ._load import Source, Target, from_columns, pandas_columns
 from ._load_arrow import from_arrow
-from ._optional import require
-
-PURPOSE = "reading files and frames for a table from create_table()"
+from ._optional import installed
 
 
-class Stream:
-    """Shows a stream's capsule to pyarrow."""
+class _Held:
+    """Shows a held batch to pyarrow."""
 
-    def __init__(self, capsule: object) -> None:
-        self._capsule = capsule
+    def __init__(self, batch: object) -> None:
+        self._batch = batch
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self._capsule
+        return _core.share(self._batch)
 
 
-def to_pyarrow(schema: Any, batches: Iterator[Any]) -> Any:
-    """Return the tuples of _load_column.py as a pyarrow table."""
-    pyarrow, parts = require("pyarrow", PURPOSE), []
-    _core.export(schema, batches, lambda capsule: parts.append(pyarrow.table(Stream(capsule))))
-    return pyarrow.concat_tables(parts)
-
-
-def has_arrow_type(column: Any) -> bool:
+def _has_arrow_type(column: Any) -> bool:
     """Return whether a column comes from pyarrow or polars, or has a pandas type."""
     if hasattr(column, "iloc"):
         return bool(column.dtype != object)
     return hasattr(column, "to_pylist") or hasattr(column, "to_arrow")
 
 
-def _column(name: str, values: Any, target: Target) -> Any:
+def _column(pyarrow: Any, name: str, values: Any, target: Target) -> Any:
     """Return a table of one column."""
-    pyarrow = require("pyarrow", PURPOSE)
-    if not has_arrow_type(values):
-        alone = replace(target, function=None, creates=True,
-                        key=target.key if target.key_kinds else (),
-                        columns={name: target.columns[name]} if name in target.columns else {})
-        return to_pyarrow(*from_columns({name: values}, alone).open())
+    if not _has_arrow_type(values):
+        alone = replace(target, function=None, records=False,
+                        key=() if target.function else target.key)
+        _, batches = from_columns({name: values}, alone).open()
+        return pyarrow.concat_tables([pyarrow.table(_Held(batch)) for batch in batches])
     if not hasattr(values, "iloc"):
         return pyarrow.table({name: values.to_arrow() if hasattr(values, "to_arrow") else values})
     try:
@@ -63,10 +53,12 @@ def _column(name: str, values: Any, target: Target) -> Any:
     return pyarrow.table({name: pyarrow.nulls(len(array)) if is_empty else array})
 
 
-def from_exact_columns(columns: Mapping[str, Any], target: Target, frame: Any = None) -> Source:
+def from_typed_columns(columns: Mapping[str, Any], target: Target, frame: Any = None) -> Source:
     """Read a dict of columns. `frame` is the pandas frame that they come from, if any."""
-    pyarrow = require("pyarrow", PURPOSE)
-    tables = {name: _column(name, values, target) for name, values in columns.items()}
+    is_typed = frame is not None or any(map(_has_arrow_type, columns.values()))
+    if not (columns and is_typed and (pyarrow := installed("pyarrow"))):
+        return from_columns(columns, target)
+    tables = {name: _column(pyarrow, name, values, target) for name, values in columns.items()}
     lengths = {name: len(table) for name, table in tables.items()}
     if len(set(lengths.values())) > 1:
         raise Invalid(f"the columns have different lengths, {lengths}: pad them with None")
@@ -78,11 +70,12 @@ def from_exact_columns(columns: Mapping[str, Any], target: Target, frame: Any = 
     return from_arrow(pyarrow.table([table[0] for table in tables.values()], schema=schema), target)
 
 
-def from_exact_pandas(frame: Any, target: Target) -> Source:
-    """Read a DataFrame."""
+def from_pandas(frame: Any, target: Target) -> Source:
+    """Read a DataFrame or a Series."""
     frame = frame.to_frame() if frame.ndim == 1 else frame
     index = frame.index
-    if target.creates and not (any(index.names) or frame.empty or index.dtype.kind in "iu"):
+    if (target.creates or not target.key) and not (
+            any(index.names) or frame.empty or index.dtype.kind in "iu"):
         raise Invalid("the labels of the unnamed index would be lost: keep them with "
                       "reset_index(), or discard them with reset_index(drop=True)")
-    return from_exact_columns(pandas_columns(frame), target, frame)
+    return from_typed_columns(pandas_columns(frame), target, frame)
