@@ -39,7 +39,7 @@ meshsync_status msy_merge_cell_sibling(struct msy_view *view, uint32_t index,
 /* Gets flags for the values of view->leaf. */
 enum { MSY_LEAF_STAMPED = 1, MSY_LEAF_HIDES_CELLS = 2 };
 meshsync_status msy_merge_find_stamps(const struct msy_view *view, uint32_t *found);
-/* Sets *equal if view->leaf holds copies of one row, which in a space with stamps is no conflict. */
+/* Sets *equal if view->leaf holds copies of one row, which is no conflict if there are stamps. */
 meshsync_status msy_merge_rows_are_equal(const struct msy_view *view, bool *equal);
 /* Gets the sibling at this position in the sort order, with its author and timestamp. */
 meshsync_status msy_merge_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
