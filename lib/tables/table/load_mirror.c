@@ -374,18 +374,30 @@ meshsync_status msy_mirror_remove(struct msy_load *load, meshsync_txn *txn,
                                      &load->error);
 }
 
-meshsync_status msy_mirror_drop_columns(struct msy_load *load, meshsync_txn *txn)
+meshsync_status msy_mirror_alter_columns(struct msy_load *load, meshsync_txn *txn)
 {
+    const struct msy_load_mirror *mirror = load->mirror;
+    const struct msy_catalog *catalog = &mirror_table(load)->catalog;
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0;
-         load->mirror != NULL && i < load->mirror->drops_count && status == MESHSYNC_OK; i++) {
-        const struct msy_catalog *catalog = &mirror_table(load)->catalog;
-        const char *stored = load->mirror->drops[i];
-        const struct msy_alteration record = {.kind = MSY_ALTER_DROP,
-                                              .subject = msy_key_name(stored),
-                                              .name =
-                                                  msy_key_name(msy_names_label(catalog, stored))};
+    if (mirror == NULL) {
+        return status;
+    }
+    for (uint32_t i = 0; i < mirror->drops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_alteration record = {
+            .kind = MSY_ALTER_DROP,
+            .subject = msy_key_name(mirror->drops[i]),
+            .name = msy_key_name(msy_names_label(catalog, mirror->drops[i]))};
         status = msy_records_add_alteration(txn, catalog, record, &load->error);
+    }
+    for (int64_t i = 0;
+         mirror->fields != NULL && i < load->schema.n_children && status == MESHSYNC_OK; i++) {
+        if (load->schema.children[i] != mirror->fields[i]) {
+            const struct msy_alteration record = {.kind = MSY_ALTER_ADD,
+                                                  .subject =
+                                                      msy_key_name(load->schema.children[i]->name),
+                                                  .name = msy_key_name(mirror->fields[i]->name)};
+            status = msy_records_add_alteration(txn, catalog, record, &load->error);
+        }
     }
     return status;
 }

@@ -28,6 +28,8 @@ struct msy_load_mirror {
     /* The stored names of the columns to drop. */
     const char **drops;
     uint32_t drops_count;
+    /* NULL, or the input's own fields, of which load->schema has renamed those that return. */
+    struct ArrowSchema **fields;
 };
 
 static inline bool msy_mirror_has_base(const struct msy_load *load)
@@ -59,7 +61,7 @@ meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
 /* Deletes a row, or marks it as unchanged if it has been edited since the survey. */
 meshsync_status msy_mirror_remove(struct msy_load *load, meshsync_txn *txn,
                                   struct msy_load_row *row);
-/* `txn` is the object of the load's last transaction. */
-meshsync_status msy_mirror_drop_columns(struct msy_load *load, meshsync_txn *txn);
+/* Drops and names columns. `txn` is the object of the load's last transaction. */
+meshsync_status msy_mirror_alter_columns(struct msy_load *load, meshsync_txn *txn);
 
 #endif

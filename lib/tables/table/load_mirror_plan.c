@@ -158,8 +158,51 @@ static meshsync_status mirror_plan_columns(struct msy_load *load, const meshsync
     return mirror_plan_drops(load, catalog);
 }
 
-/* An input such as an empty JSON array does not even have the key's columns. */
-static meshsync_status mirror_plan_nothing(struct msy_load *load, meshsync_table *table)
+/* Gives input column i a new stored name, because the old cells of its name stay hidden. */
+static meshsync_status mirror_rename(struct msy_load *load, struct msy_catalog *catalog, int64_t i)
+{
+    struct ArrowSchema *schema = &load->schema;
+    const size_t size = (size_t)schema->n_children * sizeof(struct ArrowSchema *);
+    const size_t len = strlen(schema->children[i]->name);
+    struct ArrowSchema **fields = msy_arena_take(&load->plan, size);
+    struct ArrowSchema *field = msy_arena_take(&load->plan, sizeof *field);
+    char *stem = msy_arena_take(&load->plan, len + 2);
+    if (fields == NULL || field == NULL || stem == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(fields, schema->children, size);
+    *field = *fields[i];
+    memcpy(stem, field->name, len);
+    memcpy(stem + len, "_", 2); /* As in meshsync_table_add_column(). */
+    field->name = msy_names_unused(catalog, stem);
+    if (field->name == NULL ||
+        (field->name = msy_arena_text(&load->plan, msy_key_name(field->name))) == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    fields[i] = field;
+    load->mirror->fields = load->mirror->fields != NULL ? load->mirror->fields : schema->children;
+    schema->children = fields;
+    return MESHSYNC_OK;
+}
+
+/* A dropped column returns with the input, unless others have dropped it since the base. */
+static meshsync_status mirror_plan_returns(struct msy_load *load, struct msy_catalog *catalog)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0;
+         catalog->translates && i < load->input.children_count && status == MESHSYNC_OK; i++) {
+        const meshsync_column_name *former = msy_names_find(catalog, load->input.children[i].name);
+        if (former != NULL && former->current == NULL &&
+            msy_name_index_find(&load->mirror->base.names, msy_key_name(former->stored)) ==
+                MSY_NAME_ABSENT) {
+            status = mirror_rename(load, catalog, i);
+        }
+    }
+    return status;
+}
+
+/* Prepares the input's names for msy_load_plan(), which depend on the table and the base. */
+static meshsync_status mirror_plan_ahead(struct msy_load *load, meshsync_table *table)
 {
     meshsync_table_info info = {.size = sizeof info};
     meshsync_status status = msy_load_open_snapshot(load);
@@ -168,13 +211,14 @@ static meshsync_status mirror_plan_nothing(struct msy_load *load, meshsync_table
                                 &info, &load->error);
     }
     load->by_column = info.by_column != 0;
+    msy_load_close_snapshot(load);
     if (status == MESHSYNC_OK) {
         status = msy_arrow_parse(&load->schema, &load->plan, &load->input, &load->error);
     }
-    return status == MESHSYNC_OK
-               ? meshsync_table_open((meshsync_space *)load->space->handle, table->name, NULL,
-                                     &load->table, &load->error)
-               : status;
+    if (status == MESHSYNC_OK && load->mirror->has_base) {
+        status = mirror_plan_base(load, table);
+    }
+    return status == MESHSYNC_OK ? mirror_plan_returns(load, &table->catalog) : status;
 }
 
 static meshsync_status mirror_plan_mirror(struct msy_load *load, meshsync_table *table)
@@ -191,12 +235,17 @@ static meshsync_status mirror_plan_mirror(struct msy_load *load, meshsync_table 
     msy_buf_init(&mirror->text, load->alloc, SIZE_MAX / 2);
     options->add_columns = 1;
     options->mode = mirror->has_base ? MESHSYNC_ROW_UPDATE : MESHSYNC_ROW_REPLACE;
-    meshsync_status status = load->schema.n_children == (options->line_column != NULL ? 1 : 0)
-                                 ? mirror_plan_nothing(load, table)
-                                 : msy_load_plan(load, table);
+    meshsync_status status = mirror_plan_ahead(load, table);
+    if (status == MESHSYNC_OK) {
+        const meshsync_table_options plain = {.size = sizeof plain, .missing_ok = 1};
+        /* An input such as an empty JSON array does not even have the key's columns. */
+        status = load->input.children_count == (options->line_column != NULL ? 1 : 0)
+                     ? meshsync_table_open((meshsync_space *)load->space->handle, table->name,
+                                           &plain, &load->table, &load->error)
+                     : msy_load_plan(load, table);
+    }
     /* A drop removes the cells of a column, but not the members of rows that have no columns. */
     load->guards = load->guards && table->catalog.recorded_count == 0;
-    status = status == MESHSYNC_OK && mirror->has_base ? mirror_plan_base(load, table) : status;
     return status == MESHSYNC_OK ? mirror_plan_columns(load, table) : status;
 }
 
@@ -237,6 +286,7 @@ void msy_mirror_free(struct msy_load *load)
 {
     struct msy_load_mirror *mirror = load->mirror;
     if (mirror != NULL) {
+        load->schema.children = mirror->fields != NULL ? mirror->fields : load->schema.children;
         msy_base_clear(&mirror->base);
         msy_buf_fini(&mirror->of_version);
         msy_buf_fini(&mirror->saved);

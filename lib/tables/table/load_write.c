@@ -367,7 +367,7 @@ static meshsync_status write_record(struct write_run *run, meshsync_txn *txn, ui
 {
     struct msy_load *load = run->load;
     const meshsync_status status = run->last && run->next == load->rows_count
-                                       ? msy_mirror_drop_columns(load, msy_load_txn(txn, NULL))
+                                       ? msy_mirror_alter_columns(load, msy_load_txn(txn, NULL))
                                        : MESHSYNC_OK;
     while (first < run->next && load->rows[first].unchanged) {
         first++;

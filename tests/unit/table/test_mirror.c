@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that a load changes only what its input names, that a mirror makes a table equal its input
  * or writes nothing, and that a base keeps the edits of others. */
+#include <pthread.h>
+
 #include <meshsync/arrow.h>
 #include <meshsync/erase.h>
 
@@ -255,7 +257,8 @@ static int setup(void **state)
 {
     static const char *const key[] = {"id"};
     storage = *state != NULL ? KIT_BY_COLUMN : 0;
-    sites_open(1, 2);
+    sites_open(1, 1);
+    API_OK(meshsync_space_upgrade_to(spaces[0], 4, MESHSYNC_UPGRADE_ANYWAY, &error));
     if (storage != 0) {
         API_OK(meshsync_collection_ensure(spaces[0], "t", MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL, 0,
                                           &error));
@@ -363,7 +366,39 @@ static void test_a_mirror_equals_its_input_until_it_is_undone(void **state)
                         "a{x:1 y:2} b{x:3 y:4} c{x:5 y:6}");
     undo_load();
     assert_string_equal(ROWS(0), "a{x:1 y:2} b{x:3 y:4} c{x:5 y:6}");
+}
+
+static void test_a_dropped_column_returns_without_its_old_cells(void **state)
+{
+    (void)state;
+    API_OK(share("x y|a 1 2|b 3 4"));
+    API_OK(share("x|a 1|b 3"));
+    COUNTS(0, 0, 0);
+    undo_load();
+    assert_string_equal(ROWS(0), "a{x:1 y:2} b{x:3 y:4}");
+    options.base.len = 0;
+    API_OK(load("x|a 1|b 3"));
+    API_OK(share("x y|a 1 null|b 3 5"));
+    API_OK(share("x y|a 1 null|b 3 6"));
+    assert_string_equal(ROWS(0), "a{x:1} b{x:3 y:6}");
     assert_string_equal(COLUMNS(0), "x:i8 y:i8");
+    API_OK(meshsync_table_drop_column(kit_open(0, "", 0), "y", NULL, NULL, &error));
+    refused(share("x y|a 1 7|b 3 6"), MESHSYNC_E_INVALID, "dropped");
+}
+
+static void test_a_mirror_creates_a_table(void **state)
+{
+    (void)state;
+    API_OK(meshsync_table_drop(spaces[0], "t", NULL, NULL, &error));
+    meshsync_table *table = kit_open(0, "", KIT_MISSING_OK);
+    const char *const texts[] = {"x y|a 1 2|b 3 4", "x z|a 1 2|c 3 4", "x y|a 1 2|c 3 null"};
+    for (size_t i = 0; i < 3; i++) {
+        use_base();
+        set_input(texts[i]);
+        API_OK(load_into(table));
+        COUNTS(2 - i, i > 0, i == 1);
+    }
+    assert_string_equal(COLUMNS(0), "@id:str x:i8 y:i8");
 }
 
 static void test_an_empty_input_needs_mass(void **state)
@@ -577,15 +612,76 @@ static void test_a_damaged_base_is_refused(void **state)
     refused(share("x y|a 1 2"), MESHSYNC_E_INVALID, "damaged");
 }
 
-/* A node of its own, because a simulation stops if one of its allocations fails. */
+/* Programs keep these bytes between releases. */
+static void test_a_base_keeps_its_format(void **state)
+{
+    enum { HEADER_BYTES = 12, CRC_BYTES = 4 };
+    char hex[KIT_TEXT_BYTES];
+    (void)state;
+    API_OK(share("x y|a 1 null"));
+    msy_hex_encode(hex, saved + HEADER_BYTES, saved_len - HEADER_BYTES - CRC_BYTES);
+    assert_memory_equal(saved, "MSB1", 4);
+    assert_string_equal(hex, "02057800790069640078007900"
+                             "27c35e6e9373877f29e562464e46497e"
+                             "45712a3dbb8d63d30000000000000000");
+}
+
+/* Replaces site 0, because a simulation has no threads, and stops if an allocation fails. */
+static meshsync_node *open_real_node(char *folder)
+{
+    const meshsync_space_plan plan = {.size = sizeof plan};
+    api_folder(folder);
+    meshsync_node *node = api_open(folder);
+    API_OK(meshsync_space_create_with(node, "s", &plan, NULL, &spaces[0], &error));
+    return node;
+}
+
+enum { RACE_ROUNDS = 60 };
+
+static void *race_edits(void *table)
+{
+    bool good = true;
+    for (int64_t i = 1; i <= RACE_ROUNDS && good; i++) {
+        const meshsync_cell cell = meshsync_cell_int("y", i);
+        const meshsync_table_write write = {.size = sizeof write,
+                                            .key = meshsync_bytes_of("a"),
+                                            .cells = &cell,
+                                            .cells_count = 1,
+                                            .mode = MESHSYNC_ROW_UPDATE};
+        meshsync_txn *txn = NULL;
+        good = meshsync_txn_begin(spaces[0], &txn, NULL) == MESHSYNC_OK &&
+               meshsync_table_put(table, txn, &write, NULL) == MESHSYNC_OK &&
+               meshsync_txn_commit(txn, NULL, NULL, NULL) == MESHSYNC_OK;
+    }
+    return NULL;
+}
+
+static void test_a_commit_that_loses_a_race_is_repeated(void **state)
+{
+    char folder[API_PATH_BYTES_MAX];
+    pthread_t thread;
+    (void)state;
+    meshsync_node *node = open_real_node(folder);
+    meshsync_table *table = kit_open(0, "x:i8 y:i8", KIT_CREATE);
+    API_OK(share("x y|a 0 0"));
+    assert_int_equal(pthread_create(&thread, NULL, race_edits, table), 0);
+    for (int64_t i = 1; i <= RACE_ROUNDS; i++) {
+        input.values[0][0] = i;
+        API_OK(share(NULL));
+        COUNTS(0, 1, 0);
+    }
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_string_equal(ROWS(0), "a{x:60 y:60}");
+    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
+    api_remove(folder);
+}
+
 static void test_survives_every_failed_allocation(void **state)
 {
     char folder[API_PATH_BYTES_MAX];
     (void)state;
-    api_folder(folder);
-    meshsync_node *node = api_open(folder);
+    meshsync_node *node = open_real_node(folder);
     struct msy_alloc *alloc = &api_own(node)->alloc;
-    spaces[0] = api_space(node);
     meshsync_table *table = kit_open(0, "x:i8 y:i8", KIT_CREATE);
     set_guard();
     API_OK(load("x y|a 1 2|b 3 4"));
@@ -627,6 +723,8 @@ int main(void)
         TEST(test_a_small_input_needs_no_second_pass),
         TEST(test_a_mirror_equals_its_input_until_it_is_undone),
         BY_COLUMN(test_a_mirror_equals_its_input_until_it_is_undone),
+        TEST(test_a_dropped_column_returns_without_its_old_cells),
+        TEST(test_a_mirror_creates_a_table),
         TEST(test_an_empty_input_needs_mass),
         TEST(test_a_mirror_joins_a_transaction),
         TEST(test_the_guard_judges_the_whole_load_first),
@@ -638,6 +736,8 @@ int main(void)
         TEST(test_a_base_outlasts_history_and_revives_no_erased_row),
         TEST(test_an_edit_during_the_load_survives),
         TEST(test_a_damaged_base_is_refused),
+        TEST(test_a_base_keeps_its_format),
+        TEST(test_a_commit_that_loses_a_race_is_repeated),
         TEST(test_survives_every_failed_allocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
