@@ -10,6 +10,7 @@
 #include "reader/dates.h"
 #include "reader/example.h"
 #include "reader/lists.h"
+#include "reader/shape.h"
 
 enum field_form {
     FIELD_ABSENT, /* An unquoted empty CSV field, JSON's null, or a member that an object lacks. */
@@ -25,8 +26,10 @@ struct field {
     const char *text; /* Zero-terminated. */
     size_t len;
     enum field_form form;
-    bool point;  /* True if a number in this field certainly has a decimal point. */
-    bool quoted; /* True if a CSV file has the field in quotes. */
+    bool point;   /* True if a number in this field certainly has a decimal point. */
+    bool quoted;  /* True if a CSV file has the field in quotes. */
+    bool omitted; /* True if the row does not name the column, as opposed to a null. */
+    bool folder;  /* True if the value comes from the name of a folder. */
 };
 
 /* How a file writes its values. */
@@ -51,13 +54,18 @@ struct column {
     meshsync_type type; /* The declared type, or the inferred one after column_decide(). It is
                            all zeros if the column has no values. */
     bool declared;
+    bool chosen;  /* True if the caller of this load has declared the type. */
+    bool derived; /* True if the table may have taken the type from an earlier input. */
+    bool nested;  /* True if `shape` has the inferred type. `type` is then json. */
+    bool unzoned; /* True if `type` stands for a declared time, but no value has an offset. */
     const meshsync_type *tentative; /* The table's type if the values may replace it, or NULL. */
     bool key;           /* True for a part of the key, whose spelling must be canonical. */
     bool escaped;       /* True for a key that may be in base64, as 'meshnode export' writes it. */
     unsigned readings;  /* The ways to read the column that no field has ruled out. */
+    unsigned reading;   /* The one of them that the current file uses. */
     unsigned forms;     /* Bit f is set if a value has the field_form f. */
     unsigned traits[2]; /* Properties of the values, for each decimal separator. */
-    struct list_shape list; /* The items of all lists, and the length of the first. */
+    struct shape shape;
     struct example example; /* Of a declared column that a load can extend. */
     uint64_t values;
     bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
@@ -65,10 +73,13 @@ struct column {
     uint64_t numbers, words;   /* Number of CSV values that resemble a number, and of others. */
     uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
     struct column_sample ambiguous, mixed, word, amount;
-    struct column_sample encoded; /* In a json column, a string that holds JSON text. */
-    struct column_sample padded;  /* A number such as 1.10. */
-    unsigned fractions; /* Bit n: a number has n digits after its point. Bit 0: it is no version. */
-    struct text scratch; /* Memory of the last cell. */
+    struct column_sample local;  /* A time without an offset. */
+    struct column_sample comma;  /* A number that has a comma, in the current file. */
+    struct column_sample padded; /* A number such as 1.10. */
+    struct column_sample doubt;  /* The value for which numbers were kept as text. */
+    uint64_t majors[2];          /* Bit n % 64: n.d is a value, and n.d0 is one. */
+    int64_t whole_digits, scale; /* The most digits of JSON numbers before and after the point. */
+    struct text scratch;         /* Memory of the last cell. */
     uint8_t digits[16];
 };
 
@@ -80,21 +91,17 @@ void column_fini(struct column *column);
 void column_observe(struct column *column, const struct notation *notation,
                     const struct field *field, uint64_t line);
 /* Returns the readings that the column requires, for notation->shown. */
-unsigned column_shown(const struct column *column);
-/* Settles the type and the notation. Returns 0, or the line of the field that `message` is about.
- * Messages need spell_options(). */
-uint64_t column_decide(struct column *column, const struct notation *notation,
+unsigned column_shown(const struct column *column, const struct notation *notation);
+/* Chooses the notation of a file after its last field. Like the next function, it returns 0, or the
+ * line of the field that `message` is about. Messages need spell_options(). */
+uint64_t column_settle(struct column *column, const struct notation *notation, uint8_t *reading,
                        char message[COLUMN_MESSAGE_BYTES]);
+/* Chooses the type after the last file. `zones` is true if the table may keep time zones. */
+uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_MESSAGE_BYTES]);
 /* Returns the first value that kept a column of mostly numbers from being numeric, or NULL. */
 const struct column_sample *column_stray(const struct column *column);
 /* Returns the first amount of a text column that has only numbers and amounts, or NULL. */
 const struct column_sample *column_amount(const struct column *column);
-/* Returns the first value such as 1.10 in a column of floats that may be versions, or NULL. */
-const struct column_sample *column_version(const struct column *column);
-/* Returns the first string of a json column whose strings all hold JSON text, or NULL. */
-const struct column_sample *column_json_text(const struct column *column);
-/* Returns true if only missing items kept a column of lists from being vectors. */
-bool column_has_gaps(const struct column *column);
 /* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
 bool column_has_serials(const struct column *column);
 /* Converts a field. Nested values become "json" cells; see
@@ -130,6 +137,10 @@ bool field_is_shortened(const struct field *field);
 /* Rewrites a number that uses the given decimal separator as meshsync_cell_parse() takes it. */
 bool number_to_json(const char *text, size_t len, char decimal,
                     char json[CELL_NUMBER_BYTES_MAX + 1]);
+/* A double preserves this many decimal digits. */
+enum { NUMBER_EXACT_DIGITS = 15 };
+/* Returns true if a double keeps all digits of a JSON number, or was printed to produce them. */
+bool number_fits_double(const char *number, bool integer);
 /* Parses zero-terminated text as a scalar of a kind other than decimal. */
 bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts the fields of a file to cells of their column's type. */
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -123,18 +124,56 @@ static bool convert_parse(struct column *column, const char *text, size_t len, m
     return meshsync_cell_parse(bytes, &column->type, column->digits, cell, NULL) == MESHSYNC_OK;
 }
 
+/* Returns the remedy if a number would lose a part of what the field says, or else NULL. A type that
+ * the caller has just chosen is meant to do that. */
+static const char *convert_loss(const struct column *column, const struct field *field,
+                                const char *number)
+{
+    const char *digits = field->text + (field->text[0] == '-' || field->text[0] == '+' ? 1 : 0);
+    const int32_t kind = column->type.kind;
+    if (!column->declared || column->chosen) {
+        return NULL;
+    }
+    if ((digits[0] == '0' && isdigit((uint8_t)digits[1])) ||
+        (field->text[0] == '+' && strpbrk(number, ".eEI") == NULL)) {
+        return "a number would lose its leading zero or plus, so remove that, or declare the "
+               "column "
+               "as str and set widen";
+    }
+    if (!column->derived || strpbrk(number, "NI") != NULL) {
+        return NULL;
+    }
+    const char *exponent = strpbrk(number, "eE");
+    if (kind != MESHSYNC_KIND_DECIMAL &&
+        (field->form == FIELD_STRING || (field->form == FIELD_TEXT && kind <= MESHSYNC_KIND_U8 &&
+                                         exponent != NULL && isdigit((uint8_t)exponent[1])))) {
+        return "it is written as text, so write a plain number, or declare the column as str and "
+               "set widen";
+    }
+    return kind == MESHSYNC_KIND_F8 && (field->len > NUMBER_EXACT_DIGITS || exponent != NULL) &&
+                   !number_fits_double(number, strpbrk(number, ".eE") == NULL)
+               ? "a float would lose some of its digits, so round it, or declare the column as str "
+                 "and set widen"
+               : NULL;
+}
+
 static bool convert_number(struct column *column, const struct field *field, meshsync_cell *cell,
                            const char **hint)
 {
     char number[CELL_NUMBER_BYTES_MAX + 1];
     const bool integer = column->type.kind <= MESHSYNC_KIND_U8;
-    const bool comma = column->readings == READ_COMMA && !field->point;
+    const bool comma = column->reading == READ_COMMA && !field->point;
     if (!number_to_json(field->text, field->len, comma ? ',' : '.', number)) {
         return !comma && convert_parse(column, field->text, field->len, cell);
     }
     if (column->key && integer && field->form != FIELD_NUMBER &&
         (strlen(number) != field->len || memcmp(number, field->text, field->len) != 0)) {
         *hint = "keys are not reinterpreted, so write the plain number or use a text key";
+        return false;
+    }
+    const char *loss = convert_loss(column, field, number);
+    if (loss != NULL) {
+        *hint = loss;
         return false;
     }
     if (integer && strcmp(number, "NaN") == 0) {
@@ -167,7 +206,7 @@ static bool convert_date(struct column *column, const struct notation *notation,
                        !date.ordered && (notation->date_order != DATE_ORDER_MDY || !date.local);
     if (!plain &&
         !date_read(field->text, field->len,
-                   column->readings == READ_MDY ? DATE_ORDER_MDY : DATE_ORDER_DMY, &date)) {
+                   column->reading == READ_MDY ? DATE_ORDER_MDY : DATE_ORDER_DMY, &date)) {
         if (field_is_serial(field)) {
             *hint = "if it is a spreadsheet's serial number, format the column as dates and save "
                     "the file again";
@@ -235,6 +274,27 @@ static bool convert_base64_object(struct column *column, const struct field *fie
            convert_base64(column, field->text + start, field->len - start - 2, cell);
 }
 
+/* DuckDB and PostgreSQL write bytes to CSV files with escapes such as \x89, in different ways. */
+static bool convert_bytes(struct column *column, const struct field *field, meshsync_cell *cell,
+                          const char **hint)
+{
+    if (field->form != FIELD_TEXT) {
+        return field->form == FIELD_STRING ? convert_base64(column, field->text, field->len, cell)
+                                           : convert_base64_object(column, field, cell);
+    }
+    if (strncmp(field->text, "b64:", 4) == 0) {
+        return convert_base64(column, field->text + 4, field->len - 4, cell);
+    }
+    for (const char *at = field->text; (at = strstr(at, "\\x")) != NULL; at++) {
+        if (isxdigit((uint8_t)at[2]) && isxdigit((uint8_t)at[3])) {
+            *hint = "its escapes may stand for other bytes, so use Parquet, or write b64: and "
+                    "base64url";
+            return false;
+        }
+    }
+    return true;
+}
+
 static void convert_sink(void *user, const void *data, size_t len)
 {
     struct column *column = user;
@@ -250,11 +310,16 @@ static bool convert_json(struct column *column, const struct field *field, meshs
     const char *text = field->text;
     const size_t len = cell_trim(&text, field->len);
     bool good = true;
-    if (msy_kind_has_members(column->type.kind)) {
+    if (column->nested && field->form != FIELD_TEXT) {
+        if (!column->shape.nonfinite) {
+            return true;
+        }
+        good = shape_quote_nonfinite((struct msy_json_span){text, len}, &column->scratch);
+    } else if (msy_kind_has_members(column->type.kind)) {
         struct msy_json_span json = {text, len};
         return msy_json_valid(&json, MSY_JSON_DEPTH_MAX);
-    }
-    if (column->type.kind != MESHSYNC_KIND_JSON || column->type.lists > 0) {
+    } else if (column->nested || column->type.kind != MESHSYNC_KIND_JSON ||
+               column->type.lists > 0) {
         if (!list_read(text, len, &column->scratch, &shape)) {
             /* The example may give the items of the null type another type. */
             return len > 0 && text[0] == '[' &&
@@ -345,7 +410,7 @@ static bool convert_value(struct column *column, const struct notation *notation
         return convert_escaped_key(column, field, cell);
     }
     if (kind == MESHSYNC_KIND_STR) {
-        /* A JSON number that no numeric type holds keeps its digits. */
+        /* A JSON number keeps its digits if another file has text in the column. */
         return text || (column->key ? convert_key(column, field, cell)
                                     : field->form == FIELD_NUMBER && !column->declared);
     }
@@ -357,13 +422,7 @@ static bool convert_value(struct column *column, const struct notation *notation
         }
         return convert_json(column, field, cell);
     case MESHSYNC_KIND_BOOL: return convert_bool(column, field, cell, hint);
-    case MESHSYNC_KIND_BYTES:
-        if (field->form == FIELD_TEXT) {
-            return strncmp(field->text, "b64:", 4) != 0 ||
-                   convert_base64(column, field->text + 4, field->len - 4, cell);
-        }
-        return text ? convert_base64(column, field->text, field->len, cell)
-                    : convert_base64_object(column, field, cell);
+    case MESHSYNC_KIND_BYTES: return convert_bytes(column, field, cell, hint);
     case MESHSYNC_KIND_LOCAL_TIME:
     case MESHSYNC_KIND_LOCAL_TIME_NS:
     case MESHSYNC_KIND_TIME:
@@ -402,7 +461,8 @@ static bool convert_is_missing(const struct column *column, const struct notatio
         return field->form == FIELD_ABSENT || cell_is(field->text, field->len, "") ||
                (field->form == FIELD_NUMBER && strcmp(field->text, "NaN") == 0);
     }
-    const bool json = column->type.kind == MESHSYNC_KIND_JSON && column->type.lists == 0;
+    const bool json =
+        column->type.kind == MESHSYNC_KIND_JSON && column->type.lists == 0 && !column->nested;
     const bool text = kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES ||
                       (json && field->len > 0) || (json && field->form == FIELD_STRING);
     return field_is_missing(field, notation, !text);

@@ -56,11 +56,19 @@ static const char *table_names(struct csv_table *table)
     return problem;
 }
 
+/* Returns true if the line after a line break in a field starts as the record does: with a digit,
+ * or not. Keys rarely differ in that. */
+static bool table_starts_alike(const struct csv_reader *csv, const char *line)
+{
+    const char *first = csv->fields[0].data != NULL ? csv->fields[0].data : "";
+    return (first[0] >= '0' && first[0] <= '9') == (line[0] >= '0' && line[0] <= '9');
+}
+
 /*
  * Detects a stray opening quote, which merges all rows up to the next quote into one field.
- * Tab-separated files often do not use quoting, so there the record is rejected, unless 'export'
- * wrote the file. With other separators, the record is valid under RFC 4180 and only causes a
- * warning. Returns an error message, or NULL if the record is accepted.
+ * Tab-separated files often do not use quoting, so there two full lines suffice, unless 'export'
+ * wrote the file. With other separators, every line must look like a row, and not like prose, which
+ * has a space after a comma. Returns an error message, or NULL if the record is accepted.
  */
 static const char *table_check_quotes(struct csv_table *table)
 {
@@ -70,6 +78,7 @@ static const char *table_check_quotes(struct csv_table *table)
     size_t lines = 0;
     size_t full = 0;
     size_t exact = 0;
+    bool prose = false;
     if (table->options->quote_given || !csv->multiline) {
         return NULL;
     }
@@ -81,8 +90,13 @@ static const char *table_check_quotes(struct csv_table *table)
             const char byte = k < field->len ? field->data[k] : '\n';
             const bool empty = k > 0 && k < field->len &&
                                (field->data[k - 1] == '\r' || field->data[k - 1] == '\n');
+            const char *next = k + 1 < field->len ? &field->data[k + 1] : "";
+            if (byte == '\n' && next[0] > ' ' && !table_starts_alike(csv, next)) {
+                prose = true;
+            }
             if (byte == csv->separator) {
                 fields++;
+                prose = prose || (next[0] == ' ' && !csv->spaced);
             } else if ((byte == '\n' || byte == '\r') && !empty) {
                 lines++;
                 full += fields >= table->count || table->options->short_rows ? 1 : 0;
@@ -91,13 +105,11 @@ static const char *table_check_quotes(struct csv_table *table)
             }
         }
     }
-    if (csv->separator == '\t' && !table->exported && full > 1) {
+    const bool rows = exact == lines && !prose && table->count > 1;
+    if (!table->exported && (rows || (csv->separator == '\t' && full > 1))) {
         return "a field starts with a quote that closes on a later line, and those lines look like "
                "rows: add " OPTION("quote none") " if they are rows, or " OPTION(
                    "quote double") " if they are one field";
-    }
-    if (exact == lines && table->notes.merged_line == 0) {
-        table->notes.merged_line = csv->line;
     }
     return NULL;
 }
@@ -326,15 +338,6 @@ void csv_notes_warn(const struct csv_notes *notes, csv_warn_fn warn, void *user)
                        " resembles a header but was imported as a row; if it is the "
                        "header, import the file with " SKIP_LINES,
                        notes->header_like_line, notes->header_like_line - 1);
-        warn(user, message);
-    }
-    if (notes->merged_line != 0) {
-        (void)snprintf(
-            message, sizeof message,
-            "line %" PRIu64
-            ": lines that look like rows were imported as one quoted field; " OPTION(
-                "quote none") " reads them as rows, " OPTION("quote double") " confirms the field",
-            notes->merged_line);
         warn(user, message);
     }
     if (notes->commented_rows > 0) {

@@ -30,7 +30,6 @@ struct csv_notes {
     uint64_t titles;           /* Number of skipped titles and repeats of the header. */
     uint64_t commented_rows;   /* Number of rows that look like comments. */
     uint64_t header_like_line; /* Line of a row that resembles a header, or 0. */
-    uint64_t merged_line;      /* Line of the first quoted field that seems to hold rows, or 0. */
     bool sums;                 /* True if the last row looks like a row of totals. */
 };
 

@@ -41,7 +41,8 @@ bool file_infer_key(const struct file_input *file, meshsync_column *key, size_t 
     if (rows == NULL) {
         return false;
     }
-    input.csv.key = key[0].name;
+    rows->key = &key[0].name;
+    rows->key_count = 1;
     const char *problem = file_rows_start(rows, &input);
     for (size_t i = 0; i < count; i++) {
         const struct csv_reader *header = &rows->table.csv;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads a CSV, JSON or JSON lines file into a table, in bounded memory. The first pass over the
- * file infers the types of undeclared columns. The second pass checks every row, and the third
- * writes the rows. Both hand an Arrow stream to meshsync_table_load(). */
+/* Loads CSV, JSON or JSON lines files into a table, in bounded memory. The first pass infers the
+ * types of undeclared columns, and of a new table's key. The second pass checks every row, and the
+ * third writes the rows. Both hand an Arrow stream to meshsync_table_load(), and a small input
+ * needs only one of them. */
 #ifndef READER_FILE_LOAD_H
 #define READER_FILE_LOAD_H
 
@@ -14,17 +15,10 @@ enum { FILE_MESSAGE_BYTES = 1024 };
 enum {
     FILE_WARNING_STRAY,
     FILE_WARNING_EMPTY,
-    FILE_WARNING_FLOAT_KEY,
-    FILE_WARNING_TIME_KEY,
     FILE_WARNING_SHORTENED,
     FILE_WARNING_AMOUNT,
     FILE_WARNING_SERIAL,
-    FILE_WARNING_BOOL_KEY,
-    FILE_WARNING_VERSION,
-    FILE_WARNING_COMMA,
-    FILE_WARNING_GAPS,
-    FILE_WARNING_JSON_TEXT,
-    FILE_WARNING_ESCAPES,
+    FILE_WARNING_DOUBT,
     FILE_WARNINGS
 };
 
@@ -49,19 +43,16 @@ struct file_load {
     file_key_fn key_fn; /* Used instead of key columns, or NULL. It receives input.user. */
     bool exported;      /* True to recognize the rows of 'meshnode export'. */
     bool check_only;    /* True to omit the pass that writes. */
-    /* Sees each converted row, or is NULL. It returns false if memory runs out. */
     bool (*row_fn)(void *user, const struct column *columns, const meshsync_cell *cells,
                    size_t count);
     /* Sees each column once its type is settled, or is NULL. */
     void (*column_fn)(void *user, const struct column *column);
-    /* Reads the rows in the place of a table, or is NULL. The types of key columns are then
-     * inferred too, and the last column is the line. It returns false after a failure. */
-    bool (*stream_fn)(void *user, struct ArrowArrayStream *stream);
-    void *row_user; /* Passed to these three functions. */
+    void *row_user; /* Passed to that function. */
 
     /* Set by the load. */
     struct csv_notes notes;
     uint64_t bytes;
+    uint64_t rows;
     bool marked;       /* True if the input has a byte order mark. */
     bool plain_values; /* True if `exported` is set and the file holds keys with values that are not
                           simply rows. The load then fails without writing. */
@@ -75,8 +66,6 @@ struct file_load {
  * the table's typed key, or the column "key". */
 meshsync_status file_load(struct file_load *load, meshsync_table *table,
                           const meshsync_load_options *options, meshsync_load_report *report);
-/* Gives each named key column the type i8, u8 or date if that keeps the spelling of all its values,
- * and otherwise str. The load reports any fault of the file. Returns false if out of memory. */
 bool file_infer_key(const struct file_input *file, meshsync_column *key, size_t count);
 /* Passes the warnings in the report of any load to `warn`. */
 void load_report_warn(const meshsync_load_report *report,

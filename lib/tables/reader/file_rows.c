@@ -3,16 +3,21 @@
 #include "reader/file_rows.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include <meshsync/spool.h>
 
+#include "reader/partition.h"
+
 /* Reading this much takes milliseconds, so a cancellation is noticed promptly. */
 enum { ROWS_ALIVE_BYTES = 256 * 1024 };
 
 static const char rows_no_memory[] = "out of memory";
+const char file_too_wide[] = "the file has more than 4,096 columns, which is the limit of a table: "
+                             "store related numbers as one vector";
 
 static ssize_t input_read(const struct file_input *input, void *data, size_t len, uint64_t offset)
 {
@@ -52,21 +57,14 @@ struct reader_input file_cursor_input(struct file_cursor *cursor)
         .read = cursor_read, .self = cursor, .spelling = cursor->input->spelling};
 }
 
-static void rows_stop(struct file_rows *rows)
+void file_rows_fini(struct file_rows *rows)
 {
     csv_table_fini(&rows->table);
     item_reader_fini(&rows->items);
     line_reader_fini(&rows->lines.lines);
     byte_reader_fini(&rows->bytes);
     json_decref(rows->object);
-    rows->object = NULL;
-    rows->table = (struct csv_table){.count = 0};
-    rows->bytes = (struct byte_reader){.cap = 0};
-}
-
-void file_rows_fini(struct file_rows *rows)
-{
-    rows_stop(rows);
+    json_decref(rows->partition);
     for (size_t i = 0; i < rows->count; i++) {
         free(rows->names[i]);
         text_fini(&rows->texts[i]);
@@ -80,41 +78,52 @@ void file_rows_fini(struct file_rows *rows)
 static const char *rows_add(struct file_rows *rows, const char *name)
 {
     if (rows->count == FILE_COLUMNS_MAX) {
-        return "the file has more than 4,096 columns, which is the limit of a table: store related "
-               "numbers as one vector";
+        return file_too_wide;
     }
+    rows->fields[rows->count] = (struct field){.text = "", .omitted = true};
     rows->names[rows->count] = strdup(name);
-    return rows->names[rows->count++] != NULL ? NULL : rows_no_memory;
+    const json_int_t index = (json_int_t)rows->count;
+    return rows->names[rows->count++] != NULL &&
+                   json_object_set_new_nocheck(rows->numbers, name, json_integer(index)) == 0
+               ? NULL
+               : rows_no_memory;
+}
+
+/* Gets the field of a column, which it adds if it is new. */
+static const char *rows_find(struct file_rows *rows, const char *name, size_t *index)
+{
+    const json_t *known = json_object_get(rows->numbers, name);
+    *index = known != NULL ? (size_t)json_integer_value(known) : rows->count;
+    return known != NULL ? NULL : rows_add(rows, name);
 }
 
 static const char *rows_header(struct file_rows *rows)
 {
     const struct csv_table *table = &rows->table;
-    const char *problem = csv_table_begin(&rows->table, &rows->bytes, &rows->cursor.input->csv);
-    const bool first = rows->count == 0;
+    rows->csv = rows->cursor.input->csv;
+    rows->csv.key = NULL;
+    for (size_t i = rows->key_count; i-- > 0;) {
+        const bool in_file = json_object_get(rows->partition, rows->key[i]) == NULL;
+        rows->csv.key = in_file ? rows->key[i] : rows->csv.key;
+    }
+    rows->csv.keyless = rows->csv.key == NULL;
+    const char *problem = csv_table_begin(&rows->table, &rows->bytes, &rows->csv);
     rows->line = table->line;
-    for (size_t i = 0; problem == NULL && first && i < table->count; i++) {
+    for (size_t i = 0; problem == NULL && i < table->count; i++) {
         problem = rows_add(rows, table->names[i]);
     }
-    if (problem != NULL) {
-        return problem;
-    }
-    rows->header_quoted = table->csv.fields[0].quoted;
-    return table->count == rows->count ? NULL : "the file changed while it was read";
+    rows->header_quoted = problem == NULL && table->csv.fields[0].quoted;
+    return problem;
 }
 
 const char *file_rows_start(struct file_rows *rows, const struct file_input *input)
 {
-    rows_stop(rows);
-    if (rows->numbers == NULL) {
-        rows->numbers = json_object();
-        rows->names = calloc(FILE_COLUMNS_MAX, sizeof *rows->names);
-        rows->fields = calloc(FILE_COLUMNS_MAX, sizeof *rows->fields);
-        rows->texts = calloc(FILE_COLUMNS_MAX, sizeof *rows->texts);
-    }
+    rows->numbers = json_object();
+    rows->names = calloc(FILE_COLUMNS_MAX, sizeof *rows->names);
+    rows->fields = calloc(FILE_COLUMNS_MAX, sizeof *rows->fields);
+    rows->texts = calloc(FILE_COLUMNS_MAX, sizeof *rows->texts);
     rows->cursor = (struct file_cursor){.input = input};
     rows->line = 1;
-    rows->inner_breaks = 0;
     const struct reader_input source = file_cursor_input(&rows->cursor);
     if (rows->numbers == NULL || rows->names == NULL || rows->fields == NULL ||
         rows->texts == NULL || !byte_reader_init(&rows->bytes, source, input->encoding)) {
@@ -123,7 +132,8 @@ const char *file_rows_start(struct file_rows *rows, const struct file_input *inp
     json_lines_init(&rows->lines, source, input->encoding);
     item_reader_init(&rows->items, &rows->bytes, true, input->list);
     rows->lines.nonfinite = rows->items.nonfinite = true;
-    return input->format == FILE_CSV ? rows_header(rows) : NULL;
+    const char *problem = partition_read(input->partition, &rows->partition);
+    return problem == NULL && input->format == FILE_CSV ? rows_header(rows) : problem;
 }
 
 static int rows_next_csv(struct file_rows *rows, const char **problem)
@@ -133,7 +143,10 @@ static int rows_next_csv(struct file_rows *rows, const char **problem)
     if (got > 0 && rows->cursor.input->sheet && rows->table.csv.multiline) {
         rows->inner_breaks += rows->bytes.line - rows->table.line - 1;
     }
-    for (size_t i = 0; got > 0 && i < rows->count; i++) {
+    for (size_t i = rows->table.count; i < rows->count; i++) {
+        rows->fields[i] = (struct field){.text = "", .omitted = true};
+    }
+    for (size_t i = 0; got > 0 && i < rows->table.count; i++) {
         const struct text *text = &rows->table.csv.fields[i];
         rows->fields[i] =
             (struct field){.text = text->data != NULL ? text->data : "",
@@ -158,30 +171,30 @@ static void rows_sink(void *user, const void *data, size_t len)
 
 static const char *rows_member(struct file_rows *rows, const char *name, const json_t *value)
 {
-    const json_t *known = json_object_get(rows->numbers, name);
-    const size_t index = known != NULL ? (size_t)json_integer_value(known) : rows->count;
-    const char *problem = known != NULL ? NULL : rows_add(rows, name);
-    if (problem != NULL ||
-        (known == NULL &&
-         json_object_set_new(rows->numbers, name, json_integer((json_int_t)index)) != 0)) {
-        return problem != NULL ? problem : rows_no_memory;
+    size_t index = 0;
+    const char *problem = rows_find(rows, name, &index);
+    if (problem != NULL) {
+        return problem;
     }
     struct field *field = &rows->fields[index];
     struct rows_sink sink = {.text = &rows->texts[index]};
     if (json_is_null(value)) {
         *field = (struct field){.text = ""};
     } else if (json_is_text(value)) {
-        *field = (struct field){json_string_value(value), json_string_length(value), FIELD_STRING,
-                                false, false};
+        *field = (struct field){.text = json_string_value(value),
+                                .len = json_string_length(value),
+                                .form = FIELD_STRING};
     } else {
         sink.text->len = 0;
         json_write(value, JSON_ONE_LINE, rows_sink, &sink);
-        *field = (struct field){sink.text->data, sink.text->len,
-                                json_is_numeric(value)                            ? FIELD_NUMBER
-                                : json_is_boolean(value)                          ? FIELD_BOOL
-                                : sink.text->len > 0 && sink.text->data[0] == '[' ? FIELD_ARRAY
-                                                                                  : FIELD_OBJECT,
-                                true, false};
+        *field =
+            (struct field){.text = sink.text->data,
+                           .len = sink.text->len,
+                           .form = json_is_numeric(value)                            ? FIELD_NUMBER
+                                   : json_is_boolean(value)                          ? FIELD_BOOL
+                                   : sink.text->len > 0 && sink.text->data[0] == '[' ? FIELD_ARRAY
+                                                                                     : FIELD_OBJECT,
+                           .point = true};
     }
     return sink.failed ? rows_no_memory : NULL;
 }
@@ -204,7 +217,7 @@ static int rows_next_json(struct file_rows *rows, const char **problem)
                : rows->prepare != NULL ? rows->prepare(rows->user, &rows->object)
                                        : NULL;
     for (size_t i = 0; i < rows->count; i++) {
-        rows->fields[i] = (struct field){.text = ""};
+        rows->fields[i] = (struct field){.text = "", .omitted = true};
     }
     json_object_foreach(rows->object, name, value)
     {
@@ -213,9 +226,56 @@ static int rows_next_json(struct file_rows *rows, const char **problem)
     return *problem == NULL ? 1 : -1;
 }
 
+/* Returns true if a file repeats the value of its folder, perhaps as 1.0 for 1. */
+static bool rows_agree(const struct field *own, const struct field *folder)
+{
+    meshsync_cell one, other;
+    const bool truth =
+        cell_is(own->text, own->len, "true") || cell_is(own->text, own->len, "false");
+    return strcmp(own->text, folder->text) == 0 ||
+           (truth && cell_is(folder->text, folder->len, own->text)) ||
+           (scalar_parse(own->text, MESHSYNC_KIND_I8, &one) &&
+            scalar_parse(folder->text, MESHSYNC_KIND_I8, &other) && one.integer == other.integer);
+}
+
+static const char *rows_add_folder(struct file_rows *rows, const char *name, const json_t *value)
+{
+    char shown[3][CELL_SHOWN_BYTES];
+    size_t index = 0;
+    const char *problem = rows_find(rows, name, &index);
+    const struct field folder = {.text = json_is_string(value) ? json_string_value(value) : "",
+                                 .len = json_string_length(value),
+                                 .form = json_string_length(value) > 0 ? FIELD_TEXT : FIELD_ABSENT,
+                                 .point = true,
+                                 .folder = true};
+    if (problem != NULL) {
+        return problem;
+    }
+    struct field *own = &rows->fields[index];
+    if (own->omitted) {
+        *own = folder;
+    } else if (!rows_agree(own, &folder)) {
+        (void)snprintf(rows->message, sizeof rows->message,
+                       "column '%s' holds '%s', but the file's folder says '%s': rename the "
+                       "folder, or load that folder alone",
+                       cell_show(name, strlen(name), shown[0]),
+                       cell_show(own->text, own->len, shown[1]),
+                       cell_show(folder.text, folder.len, shown[2]));
+        return rows->message;
+    }
+    return NULL;
+}
+
 int file_rows_next(struct file_rows *rows, const char **problem)
 {
+    const char *name = NULL;
+    json_t *value = NULL;
     *problem = NULL;
-    return rows->cursor.input->format == FILE_CSV ? rows_next_csv(rows, problem)
-                                                  : rows_next_json(rows, problem);
+    const int got = rows->cursor.input->format == FILE_CSV ? rows_next_csv(rows, problem)
+                                                           : rows_next_json(rows, problem);
+    json_object_foreach(rows->partition, name, value)
+    {
+        *problem = got <= 0 || *problem != NULL ? *problem : rows_add_folder(rows, name, value);
+    }
+    return *problem == NULL ? got : -1;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the rows of a CSV, JSON or JSON lines file as fields with column numbers. The file can be
- * read several times. Messages need spell_options(). */
+/* Reads the rows of a CSV, JSON or JSON lines file as fields with column numbers.
+ * Messages need spell_options(). */
 #ifndef READER_FILE_ROWS_H
 #define READER_FILE_ROWS_H
 
@@ -12,6 +12,7 @@ enum file_format { FILE_CSV, FILE_JSON, FILE_JSONL };
 
 /* A table's 4,096 columns, and those of its key. */
 enum { FILE_COLUMNS_MAX = 4096 + 8 };
+extern const char file_too_wide[];
 
 /* A file that can be read from any offset, and its format. All pointers are borrowed. */
 struct file_input {
@@ -55,13 +56,18 @@ struct file_rows {
     size_t count;
     uint64_t line, inner_breaks;
     bool header_quoted;
+    json_t *partition; /* The columns that the file's folders name. */
+    struct csv_options csv;
+    char message[CELL_MESSAGE_BYTES + CELL_SHOWN_BYTES];
+    const char *const *key; /* The names of the key columns, by which a CSV header is found. */
+    size_t key_count;
     /* Rewrites a JSON row before it is read, or NULL. Returns an error message or NULL. */
     const char *(*prepare)(void *user, json_t **row);
     void *user;
 };
 
-/* Starts a pass over the file. Before the first pass, `rows` must be zeroed, apart from `prepare`
- * and `user`. Returns an error message, or NULL on success. */
+/* Starts to read the file. `rows` must be zeroed, apart from its last four members.
+ * Returns an error message, or NULL on success. */
 const char *file_rows_start(struct file_rows *rows, const struct file_input *input);
 /* Returns 1 for a row, 0 at the end, or -1 with a message in *problem. A JSON row may add
  * columns. */

@@ -3,6 +3,7 @@
  * than text only if that alters none of its values. */
 #include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/json_scan.h"
@@ -17,12 +18,15 @@ enum trait {
     TRAIT_CLOCK = 32,
     TRAIT_NANOS = 64,
     TRAIT_NOT_NS = 128,
-    TRAIT_RAGGED = 256,
-    TRAIT_NOT_SERIAL = 512
+    TRAIT_NOT_SERIAL = 256,
+    TRAIT_NOT_LIST = 512,     /* A decimal comma that cannot separate two numbers. */
+    TRAIT_NOT_VERSION = 1024, /* A number that is not of the form 3.10. */
+    TRAIT_ZERO_MINOR = 2048,  /* A number such as 3.05, which few versions resemble. */
+    TRAIT_RESPELLED = 4096    /* A number that is not written as its type would write it. */
 };
 
-/* A double preserves 15 decimal digits, and 17 identify it. */
-enum { EXACT_DIGITS = 15, DOUBLE_DIGITS = 17 };
+enum { DOUBLE_DIGITS = 17 }; /* This many digits identify a double. */
+enum { DECIMAL_DIGITS_MAX = 38 };
 enum { UNIT_LETTERS_MAX = 3, MINOR_DIGITS_MAX = 3 };
 
 void column_init(struct column *column, const char *name, const meshsync_type *declared)
@@ -44,6 +48,7 @@ void column_fini(struct column *column)
 {
     text_fini(&column->scratch);
     json_decref(column->example.value);
+    shape_fini(&column->shape);
 }
 
 static void infer_sample(struct column_sample *sample, const struct field *field, uint64_t line)
@@ -69,8 +74,7 @@ static size_t infer_digits(const char *number, char *digits)
     return count;
 }
 
-/* Returns true if a double keeps all digits of the number, or was printed to produce them. */
-static bool infer_fits_double(const char *number, bool integer)
+bool number_fits_double(const char *number, bool integer)
 {
     char digits[CELL_NUMBER_BYTES_MAX + 1];
     char printed[2 * CELL_NUMBER_BYTES_MAX];
@@ -78,7 +82,7 @@ static bool infer_fits_double(const char *number, bool integer)
     meshsync_cell cell;
     const size_t whole = strcspn(number, ".eE");
     const size_t count = infer_digits(number, digits);
-    const bool enough = whole <= EXACT_DIGITS && count <= DOUBLE_DIGITS;
+    const bool enough = whole <= NUMBER_EXACT_DIGITS && count <= DOUBLE_DIGITS;
     if (enough && strpbrk(number, "eE") == NULL) {
         return true;
     }
@@ -116,14 +120,15 @@ static unsigned infer_traits(const char *text, size_t len, const char *number)
     unsigned traits = integer && strcmp(number, "-0") != 0 ? 0 : TRAIT_FLOAT;
     traits |= infer_resembles_code(text, len, number) ? 0 : TRAIT_PLAIN;
     traits |= number[0] == '-' ? TRAIT_NOT_U8 : 0;
-    if (integer && strlen(number) <= EXACT_DIGITS) {
+    traits |= strlen(number) == len && memcmp(number, text, len) == 0 ? 0 : TRAIT_RESPELLED;
+    if (integer && strlen(number) <= NUMBER_EXACT_DIGITS) {
         return traits;
     }
     if (integer) {
         traits |= scalar_parse(number, MESHSYNC_KIND_I8, &cell) ? 0 : TRAIT_NOT_I8;
         traits |= scalar_parse(number, MESHSYNC_KIND_U8, &cell) ? 0 : TRAIT_NOT_U8;
     }
-    return traits | (infer_fits_double(number, integer) ? 0 : TRAIT_NOT_F8);
+    return traits | (number_fits_double(number, integer) ? 0 : TRAIT_NOT_F8);
 }
 
 /* Each of these functions returns the readings that the value allows. It sets *differs if they
@@ -181,16 +186,33 @@ static unsigned infer_date(struct column *column, const struct notation *notatio
     return allowed;
 }
 
+/* A CSV file can only show lists of numbers, because other text may resemble a list by chance. */
 static unsigned infer_list(struct column *column, const struct field *field)
 {
-    struct list_shape shape;
-    if (!list_read(field->text, field->len, &column->scratch, &shape)) {
+    struct list_shape list;
+    if (!list_read(field->text, field->len, &column->scratch, &list) ||
+        (list.items & (LIST_STRINGS | LIST_BOOLS | LIST_NESTED)) != 0) {
         return 0;
     }
-    column->list.count = column->values == 0 ? shape.count : column->list.count;
-    column->list.items |= shape.items;
-    column->traits[0] |= shape.count != column->list.count ? TRAIT_RAGGED : 0;
+    shape_add(&column->shape, (struct msy_json_span){column->scratch.data, column->scratch.len},
+              true);
     return READ_LIST;
+}
+
+/* Notes the digits that a decimal would need for a JSON number. */
+static void infer_places(struct column *column, const char *number)
+{
+    number += number[0] == '-' ? 1 : 0;
+    const size_t whole = strspn(number, "0123456789");
+    const size_t fraction = number[whole] == '.' ? strspn(number + whole + 1, "0123456789") : 0;
+    const char *rest = number + whole + (fraction > 0 ? 1 + fraction : 0);
+    const int64_t exponent = whole == 0 || strlen(rest) > strlen("e-1000") ? INT32_MAX
+                             : rest[0] != '\0' ? strtol(rest + 1, NULL, 10)
+                                               : 0;
+    const int64_t before = (number[0] == '0' ? 0 : (int64_t)whole) + exponent;
+    const int64_t after = (int64_t)fraction - exponent;
+    column->whole_digits = before > column->whole_digits ? before : column->whole_digits;
+    column->scale = after > column->scale ? after : column->scale;
 }
 
 /* Returns true for the words that programs and spreadsheets write for booleans. */
@@ -216,8 +238,14 @@ static unsigned infer_readings(struct column *column, const struct notation *not
     if (allowed == 0 && (column->readings & READ_DATE) != 0 && (text || string)) {
         allowed = infer_date(column, notation, field, differs);
     }
-    if (allowed == 0 && (column->readings & READ_LIST) != 0 && !string) {
+    if (allowed == 0 && (column->readings & READ_LIST) != 0 && text) {
         allowed = infer_list(column, field);
+    } else if (field->form >= FIELD_ARRAY && !column->declared) {
+        shape_add(&column->shape, (struct msy_json_span){field->text, field->len}, false);
+        allowed = READ_LIST;
+    }
+    if (field->form == FIELD_NUMBER && !column->declared) {
+        infer_places(column, field->text);
     }
     if (allowed == 0 && (column->readings & READ_BOOL) != 0 && !string && infer_is_bool(field)) {
         allowed = READ_BOOL;
@@ -262,18 +290,32 @@ static bool infer_is_amount(const struct field *field)
            (decorated || (field->form == FIELD_STRING && fraction));
 }
 
-static void infer_version(struct column *column, const struct field *field, uint64_t line)
+/* Notes the signs that numbers are versions such as 3.10, or lists such as 1,2. */
+static void infer_doubts(struct column *column, const struct field *field, uint64_t line)
 {
     const size_t whole = strspn(field->text, "0123456789");
-    const size_t digits =
-        field->text[whole] == '.' ? strspn(field->text + whole + 1, "0123456789") : 0;
     if (whole == field->len) {
         return;
     }
-    column->fractions |=
-        whole + 1 + digits == field->len && digits <= MINOR_DIGITS_MAX ? 1U << digits : 1U;
-    if (digits > 1 && field->text[field->len - 1] == '0' && field->text[whole + 1] != '0') {
-        infer_sample(&column->padded, field, line);
+    const char *minor = field->text + whole + 1;
+    const size_t digits = minor[-1] == '.' ? strspn(minor, "0123456789") : 0;
+    const char *comma = digits == 0 || minor[digits] != '\0' ? strrchr(field->text, ',') : NULL;
+    if (comma != NULL) {
+        infer_sample(&column->comma, field, line);
+        column->traits[1] |=
+            (comma[1] == '0' && comma[2] != '\0') || strpbrk(field->text, ". 'eE") != NULL
+                ? TRAIT_NOT_LIST
+                : 0;
+    }
+    if (whole + 1 + digits != field->len || digits == 0 || digits > MINOR_DIGITS_MAX) {
+        column->traits[0] |= TRAIT_NOT_VERSION;
+    } else if (digits > 1 && minor[0] == '0') {
+        column->traits[0] |= TRAIT_ZERO_MINOR;
+    } else if (digits == 1 || minor[digits - 1] == '0') {
+        column->majors[digits > 1] |= UINT64_C(1) << strtoull(field->text, NULL, 10) % 64;
+        if (digits > 1) {
+            infer_sample(&column->padded, field, line);
+        }
     }
 }
 
@@ -290,22 +332,20 @@ static void infer_count(struct column *column, const struct field *field, uint64
     column->traits[0] |= field_is_serial(field) ? 0 : TRAIT_NOT_SERIAL;
     if (field->form == FIELD_TEXT && number) {
         column->numbers++;
-        if ((column->fractions & 1) == 0) {
-            infer_version(column, field, line);
-        }
     } else if (column->words++ == 0) {
         infer_sample(&column->word, field, line);
     }
 }
 
-static void infer_json_text(struct column *column, const struct field *field, uint64_t line)
+/* Returns the readings that keep the spelling of a folder's value. */
+static unsigned infer_spelling(const struct field *field)
 {
-    struct msy_json_span text = {field->text, field->len};
-    if (column->others == 0 && msy_json_valid(&text, MSY_JSON_DEPTH_MAX)) {
-        infer_sample(&column->encoded, field, line);
-    } else {
-        column->others++;
-    }
+    const bool truth = strcmp(field->text, "true") == 0 || strcmp(field->text, "false") == 0;
+    struct date_text date;
+    const bool day = date_read(field->text, field->len, DATE_ORDER_UNKNOWN, &date) && !date.local &&
+                     !date.has_clock;
+    const bool whole = strspn(field->text, "-0123456789") == field->len;
+    return truth ? READ_BOOL : day ? READ_DATE : whole ? READ_NUMBER : 0;
 }
 
 void column_observe(struct column *column, const struct notation *notation,
@@ -318,9 +358,9 @@ void column_observe(struct column *column, const struct notation *notation,
     } else if (!column->has_text) {
         column->has_text = !field_is_missing(field, notation, false);
     }
-    if (field->form == FIELD_STRING && column->type.kind == MESHSYNC_KIND_JSON &&
-        column->type.lists == 0) {
-        infer_json_text(column, field, line);
+    if (field->folder && field->len > 0 && !column->declared) {
+        column->readings &= infer_spelling(field);
+        column->has_text = true;
     }
     if ((column->readings == 0 && column->declared) || field_is_missing(field, notation, true)) {
         return;
@@ -329,6 +369,8 @@ void column_observe(struct column *column, const struct notation *notation,
         infer_count(column, field, line);
     }
     if (column->readings == 0 && field->form == FIELD_TEXT) {
+        column->forms |= 1U << FIELD_TEXT;
+        column->values++;
         return;
     }
     trimmed.len = cell_trim(&trimmed.text, field->len);
@@ -339,10 +381,18 @@ void column_observe(struct column *column, const struct notation *notation,
         column->readings & infer_readings(column, notation, &trimmed, &differs);
     /* In a declared column, a value that allows no reading fails when it is converted. */
     column->readings = allowed == 0 && column->declared ? column->readings : allowed;
+    if ((allowed & READ_NUMBER) != 0 && field->form == FIELD_TEXT &&
+        (!column->declared || column->derived)) {
+        infer_doubts(column, field, line);
+    }
+    if ((allowed & READ_DATE) != 0 && column->has_local) {
+        infer_sample(&column->local, field, line);
+    }
     if (differs) {
         infer_sample(&column->ambiguous, field, line);
     }
-    if (column->forms != 0 && (column->forms & (1U << field->form)) == 0) {
+    const unsigned json_forms = column->forms & ~(1U << FIELD_TEXT);
+    if (field->form != FIELD_TEXT && json_forms != 0 && (json_forms & 1U << field->form) == 0) {
         infer_sample(&column->mixed, field, line);
     }
     column->forms |= 1U << field->form;
@@ -353,7 +403,9 @@ void column_observe(struct column *column, const struct notation *notation,
 static int32_t infer_number_kind(const struct column *column, unsigned reading)
 {
     const unsigned traits = column->traits[reading == READ_COMMA ? 1 : 0];
-    if ((traits & TRAIT_PLAIN) == 0 && column->forms != 1U << FIELD_NUMBER) {
+    /* Ids such as 2301.10000 must keep their spelling. */
+    const bool alters_key = column->key && (traits & (TRAIT_FLOAT | TRAIT_RESPELLED)) != 0;
+    if (((traits & TRAIT_PLAIN) == 0 || alters_key) && column->forms != 1U << FIELD_NUMBER) {
         return 0;
     }
     if ((traits & TRAIT_FLOAT) != 0) {
@@ -364,56 +416,72 @@ static int32_t infer_number_kind(const struct column *column, unsigned reading)
                                           : 0;
 }
 
-unsigned column_shown(const struct column *column)
+/* Returns true if the commas of a comma-separated file may not be decimal commas. */
+static bool infer_may_be_lists(const struct column *column, const struct notation *notation)
+{
+    return !column->declared && column->readings == READ_COMMA && notation->separator == ',' &&
+           notation->decimal == 0 && (column->traits[1] & TRAIT_NOT_LIST) == 0 &&
+           column->comma.line != 0;
+}
+
+/* Returns true for values such as 3.9 and 3.10. Programs print numbers with a fixed number of
+ * digits, or without trailing zeros. */
+static bool infer_may_be_versions(const struct column *column, const struct notation *notation)
+{
+    const bool uneven =
+        (column->majors[0] & column->majors[1]) != 0 && (column->traits[0] & TRAIT_ZERO_MINOR) == 0;
+    const bool named = strcasestr(column->name, "version") != NULL &&
+                       strcasestr(column->name, "conversion") == NULL;
+    return column->readings == READ_POINT && column->padded.line != 0 && notation->decimal == 0 &&
+           (column->traits[0] & TRAIT_NOT_VERSION) == 0 && (uneven || named);
+}
+
+unsigned column_shown(const struct column *column, const struct notation *notation)
 {
     const unsigned reading = column->readings;
     const bool number = (reading == READ_POINT || reading == READ_COMMA) &&
-                        (column->declared || infer_number_kind(column, reading) != 0);
+                        (column->declared || infer_number_kind(column, reading) != 0) &&
+                        !infer_may_be_lists(column, notation);
     return number || reading == READ_DMY || reading == READ_MDY ? reading : 0;
 }
 
-/* Returns all zeros if the lists must stay text or JSON. */
-static meshsync_type infer_list_type(const struct column *column)
+/* Returns the type of JSON numbers that neither an integer nor a float holds. */
+static meshsync_type infer_long_numbers(const struct column *column)
 {
-    const unsigned items = column->list.items & ~(unsigned)LIST_NULLS;
-    const bool floats = (items & ~(unsigned)LIST_INTEGERS) == LIST_FLOATS;
-    const bool json = column->forms == 1U << FIELD_ARRAY;
-    if (floats && items == column->list.items && (column->traits[0] & TRAIT_RAGGED) == 0 &&
-        column->list.count > 1) {
-        return (meshsync_type){
-            .kind = MESHSYNC_KIND_F8, .dims_count = 1, .shape = {(uint32_t)column->list.count}};
-    }
-    if (items == 0) {
-        return (meshsync_type){.kind = MESHSYNC_KIND_NULL, .lists = 1};
-    }
-    const int32_t kind = floats ? MESHSYNC_KIND_F8
-                         : (items & ~(unsigned)LIST_LONG_INTEGERS) == LIST_INTEGERS
-                             ? MESHSYNC_KIND_I8
-                         : json && items == LIST_STRINGS ? MESHSYNC_KIND_STR
-                         : json && items == LIST_BOOLS   ? MESHSYNC_KIND_BOOL
-                                                         : 0;
-    return (meshsync_type){.kind = kind, .lists = kind != 0 ? 1 : 0};
+    const meshsync_type decimal = {.kind = MESHSYNC_KIND_DECIMAL,
+                                   .precision = DECIMAL_DIGITS_MAX,
+                                   .scale = (uint8_t)column->scale};
+    return column->whole_digits + column->scale <= DECIMAL_DIGITS_MAX
+               ? decimal
+               : (meshsync_type){.kind = MESHSYNC_KIND_JSON};
 }
 
-static meshsync_type infer_type(const struct column *column)
+static meshsync_type infer_type(struct column *column)
 {
     const unsigned traits = column->traits[0];
     meshsync_type type = {.kind = 0};
     if (column->values == 0) {
         type.kind = MESHSYNC_KIND_STR;
     } else if ((column->readings & READ_NUMBER) != 0) {
-        type.kind = infer_number_kind(column, column->readings);
+        type.kind = infer_number_kind(column, READ_POINT);
     } else if ((column->readings & READ_DATE) != 0) {
-        type.kind = (traits & TRAIT_CLOCK) == 0    ? MESHSYNC_KIND_DATE
-                    : (traits & TRAIT_NANOS) == 0  ? MESHSYNC_KIND_TIME
-                    : (traits & TRAIT_NOT_NS) == 0 ? MESHSYNC_KIND_TIME_NS
-                                                   : 0;
-    } else if (column->readings == READ_LIST) {
-        type = infer_list_type(column);
+        const bool local = !column->has_zoned;
+        type.kind = (traits & TRAIT_CLOCK) == 0 ? MESHSYNC_KIND_DATE
+                    : (traits & TRAIT_NANOS) == 0
+                        ? (local ? MESHSYNC_KIND_LOCAL_TIME : MESHSYNC_KIND_TIME)
+                    : (traits & TRAIT_NOT_NS) != 0 ? 0
+                    : local                        ? MESHSYNC_KIND_LOCAL_TIME_NS
+                                                   : MESHSYNC_KIND_TIME_NS;
+    } else if (column->readings == READ_LIST && !column->key) {
+        column->nested = shape_is_typed(&column->shape);
+        type.kind = column->nested ? MESHSYNC_KIND_JSON : 0;
     } else if (column->readings == READ_BOOL) {
         type.kind = MESHSYNC_KIND_BOOL;
     }
-    if (type.kind == 0 && type.lists == 0) {
+    if (type.kind == 0 && column->forms == 1U << FIELD_NUMBER && !column->key) {
+        return infer_long_numbers(column);
+    }
+    if (type.kind == 0) {
         const bool nested = (column->forms & (1U << FIELD_ARRAY | 1U << FIELD_OBJECT)) != 0;
         type.kind = nested ? MESHSYNC_KIND_JSON : MESHSYNC_KIND_STR;
     }
@@ -443,8 +511,8 @@ static bool infer_choose(struct column *column, unsigned pair, unsigned given, u
     return column->readings != pair;
 }
 
-uint64_t column_decide(struct column *column, const struct notation *notation,
-                       char message[COLUMN_MESSAGE_BYTES])
+static uint64_t infer_notation(struct column *column, const struct notation *notation,
+                               char message[COLUMN_MESSAGE_BYTES])
 {
     const unsigned decimal = notation->decimal == '.'   ? READ_POINT
                              : notation->decimal == ',' ? READ_COMMA
@@ -470,27 +538,86 @@ uint64_t column_decide(struct column *column, const struct notation *notation,
             column->ambiguous.text);
         return column->ambiguous.line;
     }
-    if (column->declared) {
+    return 0;
+}
+
+uint64_t column_settle(struct column *column, const struct notation *notation, uint8_t *reading,
+                       char message[COLUMN_MESSAGE_BYTES])
+{
+    const bool lists = infer_may_be_lists(column, notation) && (notation->shown & READ_COMMA) == 0;
+    const uint64_t line = infer_notation(column, notation, message);
+    if (line != 0) {
+        return line;
+    }
+    const bool versions = infer_may_be_versions(column, notation);
+    if (versions && column->derived && column->type.kind == MESHSYNC_KIND_F8) {
+        (void)snprintf(
+            message, COLUMN_MESSAGE_BYTES,
+            "the value '%s' may be a version, which a number would alter: declare the "
+            "column as str and set widen, or confirm that it is a number with " OPTION("decimal ."),
+            column->padded.text);
+        return column->padded.line;
+    }
+    if (!column->declared && (lists || versions)) {
+        column->doubt = lists ? column->comma : column->padded;
+        column->readings = 0;
+    }
+    *reading = (uint8_t)column->readings;
+    column->has_text |= column->has_empty && notation->empty_strings;
+    /* The next file may use the other notation. */
+    column->traits[0] = *reading != READ_COMMA
+                            ? column->traits[0]
+                            : column->traits[1] | (column->traits[0] & TRAIT_NOT_SERIAL);
+    column->traits[1] = column->traits[0];
+    column->readings |= (*reading & READ_NUMBER) != 0 ? READ_NUMBER : 0;
+    column->readings |= (*reading & READ_DATE) != 0 ? READ_DATE : 0;
+    column->ambiguous = column->comma = (struct column_sample){.line = 0};
+    column->has_empty = false;
+    return 0;
+}
+
+/* Times without an offset stay so. The loader knows whether a column has a zone that they lack. */
+static uint64_t infer_zone(struct column *column, bool zones, char message[COLUMN_MESSAGE_BYTES])
+{
+    const int32_t kind = column->type.kind;
+    if ((kind != MESHSYNC_KIND_TIME && kind != MESHSYNC_KIND_TIME_NS) || column->local.line == 0) {
         return 0;
     }
-    if (column->mixed.line != 0) {
+    if (!column->has_zoned) {
+        column->unzoned = true;
+        column->type.kind =
+            kind == MESHSYNC_KIND_TIME ? MESHSYNC_KIND_LOCAL_TIME : MESHSYNC_KIND_LOCAL_TIME_NS;
+    } else if (!column->declared || zones) {
+        (void)snprintf(
+            message, COLUMN_MESSAGE_BYTES,
+            "the column has times with and without an offset: give '%s' one%s", column->local.text,
+            column->declared ? "" : ", or declare the column as time to take it for UTC");
+        return column->local.line;
+    }
+    return 0;
+}
+
+uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_MESSAGE_BYTES])
+{
+    const meshsync_type *tentative = column->tentative;
+    if (!column->declared && column->mixed.line != 0) {
         (void)snprintf(message, COLUMN_MESSAGE_BYTES,
                        "the value '%s' has another JSON type than the earlier ones: correct it, "
                        "name it with " OPTION("missing TEXT") ", or declare the column as json",
                        column->mixed.text);
         return column->mixed.line;
     }
-    if (column->has_text || (column->has_empty && notation->empty_strings)) {
+    if (!column->declared && column->has_text) {
         column->type = infer_type(column);
     }
-    const meshsync_type *tentative = column->tentative;
     if (tentative != NULL &&
-        (tentative->lists > 0 ? column->type.lists + column->type.dims_count == 0
+        (tentative->lists > 0 ? !column->nested || (column->forms & 1U << FIELD_OBJECT) != 0
                               : (column->readings & READ_NUMBER) != 0)) {
         column->type = *tentative;
         column->declared = true;
+        column->nested = false;
     }
-    return 0;
+    return infer_zone(column, zones, message);
 }
 
 const struct column_sample *column_stray(const struct column *column)
@@ -503,30 +630,6 @@ const struct column_sample *column_amount(const struct column *column)
 {
     const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
     return text && column->others == 0 && column->amount.line != 0 ? &column->amount : NULL;
-}
-
-const struct column_sample *column_version(const struct column *column)
-{
-    /* Programs print numbers with a fixed number of digits, or without trailing zeros. */
-    const bool uneven = (column->fractions & (column->fractions - 1)) != 0;
-    const bool named = strcasestr(column->name, "version") != NULL &&
-                       strcasestr(column->name, "conversion") == NULL;
-    return column->type.kind == MESHSYNC_KIND_F8 && column->padded.line != 0 &&
-                   (column->fractions & 1) == 0 && (uneven || named)
-               ? &column->padded
-               : NULL;
-}
-
-const struct column_sample *column_json_text(const struct column *column)
-{
-    return column->others == 0 && column->encoded.line != 0 ? &column->encoded : NULL;
-}
-
-bool column_has_gaps(const struct column *column)
-{
-    return !column->declared && column->tentative == NULL &&
-           column->type.kind == MESHSYNC_KIND_F8 && column->type.lists == 1 &&
-           column->list.count > 1 && (column->traits[0] & TRAIT_RAGGED) == 0;
 }
 
 bool column_has_serials(const struct column *column)

@@ -59,11 +59,6 @@ static bool list_number(struct list_in *in, const char *word, size_t len)
         return false;
     }
     in->shape->items |= whole < len ? LIST_FLOATS : LIST_INTEGERS;
-    if (whole == len && digits > 15) {
-        const bool huge =
-            digits > 19 || (digits == 19 && memcmp(word + sign, "9223372036854775807", 19) > 0);
-        in->shape->items |= huge ? LIST_HUGE_INTEGERS : LIST_LONG_INTEGERS;
-    }
     /* numpy writes 2.0 as "2.". */
     return text_append(in->json, word, fraction) &&
            (fraction != whole + 1 || text_push(in->json, '0')) &&

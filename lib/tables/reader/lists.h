@@ -12,9 +12,7 @@ enum list_items {
     LIST_STRINGS = 4,
     LIST_BOOLS = 8,
     LIST_NULLS = 16,
-    LIST_NESTED = 32,
-    LIST_LONG_INTEGERS = 64, /* More than 15 digits, which a float may not hold. */
-    LIST_HUGE_INTEGERS = 128 /* Outside the range of i8. */
+    LIST_NESTED = 32
 };
 
 struct list_shape {

@@ -83,6 +83,8 @@ bool msy_arrow_builder_cover(struct msy_arrow_builder *builder, int64_t length);
 
 /* ---- arrow_output.c ---- */
 
+/* Returns the default Arrow format of a scalar kind other than decimal. */
+const char *msy_arrow_format_of(int32_t kind);
 /* Makes a struct array with `count` children that are still empty. If this or a later call fails,
  * release both results with msy_arrow_release(). */
 meshsync_status msy_arrow_export_struct(struct msy_alloc *alloc, int64_t length, size_t count,

@@ -175,14 +175,19 @@ static meshsync_status output_mark_json(struct ArrowSchema *schema)
     return value != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
-/* Describes a builder's own layout, or dimension `dim` of its vectors. */
-static struct ArrowSchema output_plain(const struct msy_arrow_builder *builder, uint8_t dim,
-                                       char text[OUTPUT_FORMAT_BYTES])
+const char *msy_arrow_format_of(int32_t kind)
 {
     static const char formats[][8] = {"n",   "b",   "c",   "s",   "i", "l",       "C",
                                       "S",   "I",   "L",   "e",   "f", "g",       "",
                                       "",    "",    "U",   "Z",   "U", "tsu:UTC", "tsn:UTC",
                                       "tdD", "ttu", "tDu", "tDn", "",  "tsu:",    "tsn:"};
+    return formats[kind];
+}
+
+/* Describes a builder's own layout, or dimension `dim` of its vectors. */
+static struct ArrowSchema output_plain(const struct msy_arrow_builder *builder, uint8_t dim,
+                                       char text[OUTPUT_FORMAT_BYTES])
+{
     const meshsync_type *type = &builder->type;
     struct ArrowSchema like = {
         .format = text, .name = "item", .flags = ARROW_FLAG_NULLABLE, .n_children = 1};
@@ -198,7 +203,7 @@ static struct ArrowSchema output_plain(const struct msy_arrow_builder *builder, 
                        (unsigned)type->scale);
         like.n_children = 0;
     } else {
-        like.format = formats[type->kind];
+        like.format = msy_arrow_format_of(type->kind);
         like.n_children = 0;
     }
     return like;
