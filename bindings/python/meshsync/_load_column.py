@@ -491,8 +491,12 @@ class Column:
     def _zone(self) -> str:
         if len(self.zones) > 1:
             raise self.error(*self.zones["local"], "has no time zone, unlike the time in row "
-                             f"{self.zones['zoned'][0]}: give all of them a zone, or none")
+                             f"{self.zones['zoned'][0]}: give all of them a zone, or none",
+                             Invalid)
         if "local" in self.zones:
+            if type(self.zones["local"][1]) is datetime and self.declared in ("time", "time_ns"):
+                raise self.error(*self.zones["local"], "has no time zone: use value.replace(tzinfo="
+                                 "timezone.utc), or value.astimezone() for local time", Invalid)
             # numpy has no zones, and a read gives the times of any column in UTC.
             from_numpy = not isinstance(self.zones["local"][1], datetime)
             return "UTC" if from_numpy and self.declared.startswith("time") else ""
