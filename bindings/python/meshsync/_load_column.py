@@ -416,8 +416,8 @@ class Column:
         kinds = set(self.first)
         if not kinds:
             return "float" if self.nan else "missing"
-        if self.declared == "json":
-            return "json"
+        if self.declared == "json":  # The library refuses strings that are JSON text by mistake.
+            return "str" if kinds == {"str"} else "json"
         if kinds == {"json"}:
             is_struct = self.declared.startswith("struct") or 0 < len(self.members) <= _MEMBERS_MAX
             return "map" if self.is_map else "struct" if is_struct else "json"
