@@ -18,7 +18,7 @@ import (
 // TableOptions are the settings of [EnsureTable].
 type TableOptions struct {
 	ByColumn bool // Before space version 4, only such a table merges rows by cell.
-	// Widen lets fields give their columns wider types, such as int64 for int32 or float64 for int.
+	// Widen lets fields give their columns wider types, such as int64, float64 or string for int32.
 	// The call then reads all rows, and changes nothing unless every value fits exactly.
 	Widen bool
 }
@@ -114,6 +114,21 @@ func (t *table) options(c *raw.Call, key, row reflect.Type) raw.TableOptions {
 	wanted.Columns, wanted.ColumnsCount = t.declare(c, columns)
 	wanted.Key, wanted.KeyCount = t.declare(c, keys)
 	return wanted
+}
+
+// MakeNullable lets a column that an Arrow schema made required lack values, on every node. The same
+// applies to its members and items.
+func (s *Space) MakeNullable(table, column string) (version Version, err error) {
+	err = s.node.do(func(c *raw.Call) {
+		var handle raw.Table
+		var token raw.Token
+		if c.TableOpen(s.handle, c.CString(table), nil, &handle) {
+			c.TableMakeNullable(handle, c.CString(column), nil, &token)
+			c.TableClose(handle)
+			version = versionOf(c, &token)
+		}
+	})
+	return version, err
 }
 
 // DropOptions are the settings of [Space.DropTable].

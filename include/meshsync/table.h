@@ -83,8 +83,9 @@ typedef struct meshsync_table_options {
                                          example to read a dropped table at a tag. */
     int32_t reserved;   /**< Must be 0. */
     uint64_t widen;     /**< 1 to let `columns` give existing columns wider types, such
-                                         as f8 for i8. The call then reads all rows, and fails if a
-                                         value does not fit exactly. No row is rewritten. */
+                                         as f8 or str for i8. The call then reads all rows, and
+                                         fails if a value does not fit exactly. No row is
+                                         rewritten. */
     uint64_t naming;    /**< enum meshsync_naming. Since 0.5. */
 } meshsync_table_options;
 
@@ -400,6 +401,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_drop_column(
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_rename_column(
     meshsync_table *table, const char *column, const char *name, const meshsync_lineage *lineage,
+    meshsync_token *token, meshsync_error *error);
+
+/**
+ * Let a column that an Arrow schema made required lack values, and commit. The same applies to its
+ * members and items. No row is rewritten, tags keep their schema, and an undo does not revert this.
+ *
+ * @param[in]  lineage  The lineage of the commit, or NULL.
+ * @param[out] token    Receives the version of the commit. May be NULL.
+ *
+ * @retval MESHSYNC_OK           Also if the column is nullable already.
+ * @retval MESHSYNC_E_NOT_FOUND  The table has no such column.
+ * @retval MESHSYNC_E_INVALID    The column belongs to the key.
+ * @threads One at a time per table. Blocks on the disk.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_make_nullable(
+    meshsync_table *table, const char *column, const meshsync_lineage *lineage,
     meshsync_token *token, meshsync_error *error);
 
 /**

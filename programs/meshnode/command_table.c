@@ -360,7 +360,7 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_TYPE, CLI_OPT_VIEW, CLI_OPT_PRIORITY, CLI_OPT_FIELDS, CLI_OPT_GUARD,
                  CLI_OPT_TTL, CLI_OPT_RETENTION, CLI_OPT_COLUMNS, CLI_OPT_TYPED_KEY,
                  CLI_OPT_BY_COLUMN, CLI_OPT_WIDEN, CLI_OPT_DROP, CLI_OPT_MASS, CLI_OPT_DROP_COLUMN,
-                 CLI_OPT_RENAME_COLUMN, CLI_OPT_NEW_COLUMN),
+                 CLI_OPT_RENAME_COLUMN, CLI_OPT_NEW_COLUMN, CLI_OPT_NULLABLE),
      CLI_WRITES, 2, 3, cmd_collection},
     {"meter", "off|critical|notes", "Set which data syncs automatically over metered links", NULL,
      0, CLI_RUNNING, 1, 1, cmd_meter},

@@ -58,6 +58,7 @@ space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
 table_stream:options table_drop_column:lineage table_drop_column:token table_add_column:lineage
 table_add_column:token table_rename_column:lineage table_rename_column:token conflicts_merge:options
+table_make_nullable:lineage table_make_nullable:token
 table_to_arrow:options table_load:options table_load:report set_interrupt:handler
 bundle_create_with:base bundle_create_with:options bundle_create_with:info bundle_apply_with:options
 bundle_apply_with:info node_backup_with:options node_backup_with:info restore_with:content_path

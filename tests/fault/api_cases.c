@@ -905,7 +905,8 @@ const struct api_case api_cases[] = {
      "meshsync_table_next meshsync_cache_select meshsync_table_decode meshsync_table_put "
      "meshsync_table_key_pack meshsync_table_key_read meshsync_table_drop meshsync_table_inspect "
      "meshsync_table_copy_columns meshsync_table_add_column meshsync_table_rename_column "
-     "meshsync_table_drop_column meshsync_table_ancestors meshsync_table_column_ordered",
+     "meshsync_table_drop_column meshsync_table_ancestors meshsync_table_column_ordered "
+     "meshsync_table_make_nullable",
      api_case_table},
     {"meshsync_type_parse meshsync_type_format meshsync_type_text meshsync_type_members "
      "meshsync_cell_null meshsync_cell_bool "

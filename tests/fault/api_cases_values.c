@@ -116,9 +116,11 @@ static meshsync_status table_alter(meshsync_table *table, meshsync_error *error)
     if (status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS) {
         status = meshsync_table_rename_column(table, "y", "z", NULL, NULL, error);
     }
-    return status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS
-               ? meshsync_table_drop_column(table, "z", NULL, NULL, error)
-               : status;
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_EXISTS) {
+        status = meshsync_table_make_nullable(table, "z", NULL, NULL, error);
+    }
+    return status == MESHSYNC_OK ? meshsync_table_drop_column(table, "z", NULL, NULL, error)
+                                 : status;
 }
 
 meshsync_status api_case_table(struct api_world *world)

@@ -4,17 +4,19 @@
 
 #include <string.h>
 
-/* _alter(old, new, type, why) -> version. `old` is None to add a column, and `new` to drop one. */
+/* _alter(old, new, type, why, nullable) -> version. `old` is None to add a column, and `new` to drop
+ * one or to make it nullable. */
 PyObject *core_table_alter(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     const char *old = NULL, *type = NULL;
+    int nullable = 0;
     meshsync_column column = {.name = NULL};
     meshsync_lineage lineage = {.size = sizeof lineage};
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "zzzz", &old, &column.name, &type, &lineage.why) ||
+    if (!PyArg_ParseTuple(args, "zzzz|p", &old, &column.name, &type, &lineage.why, &nullable) ||
         core_table_writable(self) != 0) {
         return NULL;
     }
@@ -30,6 +32,7 @@ PyObject *core_table_alter(PyObject *object, PyObject *args)
     PyThreadState *state = core_release_gil(self->space->node);
     const meshsync_status status =
         old == NULL ? meshsync_table_add_column(handle, &column, given, &token, &error)
+        : nullable  ? meshsync_table_make_nullable(handle, old, given, &token, &error)
         : column.name == NULL
             ? meshsync_table_drop_column(handle, old, given, &token, &error)
             : meshsync_table_rename_column(handle, old, column.name, given, &token, &error);

@@ -16,6 +16,15 @@ struct row_builder {
     bool is_merged;
 };
 
+/* Only the library knows whether a column was widened from numbers, and so still takes them. */
+static bool row_may_be_text(const meshsync_cell *cell, const meshsync_type *type)
+{
+    const int kind = cell->type.kind;
+    return type->kind == MESHSYNC_KIND_STR &&
+           ((kind > MESHSYNC_KIND_BOOL && kind <= MESHSYNC_KIND_F8) ||
+            kind == MESHSYNC_KIND_DECIMAL);
+}
+
 static int row_add(struct row_builder *row, PyObject *name, PyObject *value)
 {
     meshsync_cell *cell = &row->cells[row->count];
@@ -38,7 +47,7 @@ static int row_add(struct row_builder *row, PyObject *name, PyObject *value)
         return -1;
     }
     if (core_cell_from(value, typed ? &type : NULL, row->arena, cell) != 0 ||
-        (typed && core_cell_check(value, cell, &type) != 0)) {
+        (typed && !row_may_be_text(cell, &type) && core_cell_check(value, cell, &type) != 0)) {
         core_cell_blame(row->table->name, row->key, text);
         return -1;
     }

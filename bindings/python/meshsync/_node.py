@@ -369,8 +369,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                 "last" for a new table.
             by_column: Before space version 4, store each column separately, so that nodes can
                 change different columns of a row concurrently. Later spaces always allow that.
-            widen: Let `schema` give existing columns wider types, such as "f8" for "i8". All
-                stored values must fit exactly.
+            widen: Let `schema` give existing columns wider types, such as "f8" or "str" for "i8".
+                All stored values must fit exactly.
 
         Raises:
             WrongType: The name belongs to another collection type, or a column or the key has

@@ -78,6 +78,15 @@ class ChangesMixin(_core.Table):
         why = self._check_own_commit("add_column", why)
         return self._change(None, text("name", name), kind_of(kind), why)
 
+    def make_nullable(self, name: str, *, why: str | None = None) -> str:
+        """Let a column that an Arrow schema made required lack values, on all nodes.
+
+        The same applies to its members and items. This rewrites no row, and returns the version
+        of the commit. Tags keep their schema, and an undo does not revert the change.
+        """
+        why = self._check_own_commit("make_nullable", why)
+        return self._alter(text("name", name), None, None, why, True)
+
     def _warn_of_former_names(self) -> None:
         described = self._describe()[0]
         for name in described.outdated:

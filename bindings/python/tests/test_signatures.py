@@ -372,6 +372,7 @@ CALLS = {
     "Table.add_column": lambda w: dict(name="added", kind=int, why="w"),
     "Table.drop_column": lambda w: dict(name="s", why="w"),
     "Table.rename_column": lambda w: dict(name="s", new_name="renamed", why="w"),
+    "Table.make_nullable": lambda w: dict(name="s", why="w"),
     "Table.merge_conflicts": lambda w: dict(dry_run=False, why="w"),
     "Table.patch": lambda w: dict(key="k", columns={"n": 2}, ttl=HOUR),
     "Table.entry": lambda w: dict(key="k"),

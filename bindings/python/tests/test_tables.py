@@ -183,7 +183,7 @@ def test_rows(space):
                          "small": None, "raw": None}
     for row, error, words in (({"dely": 1}, ValueError, "no column 'dely'"),
                               ({"small": 300}, OverflowError, "does not fit into i1"),
-                              ({"carrier": 5}, TypeError, "column carrier: 5 is not a valid str"),
+                              ({"carrier": 5}, TypeError, "carrier.*5 does not fit str"),
                               ({"count": 1.5}, TypeError, "column count"),
                               ({"delay": "x"}, TypeError, "column delay"),
                               ((1, 2), TypeError, "all 7 columns"), (5, TypeError, "has rows")):

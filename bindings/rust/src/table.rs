@@ -412,6 +412,19 @@ impl Space {
         self.drop_with(name, sys::meshsync_drop_options { mass: 1, ..Default::default() })
     }
 
+    /// Lets a column that an Arrow schema made required lack values, on every node. The same applies
+    /// to its members and items.
+    pub fn make_nullable(&self, table: &str, column: &str) -> Result<Version> {
+        let (name, column) = (c_string(table)?, c_string(column)?);
+        // SAFETY: the names outlive the calls, and nothing borrows from the handle.
+        unsafe {
+            let raw = handle!(meshsync_table_open(self.as_raw(), name.as_ptr(), std::ptr::null()))?;
+            let token = output!(meshsync_table_make_nullable(raw, column.as_ptr(), std::ptr::null()));
+            sys::meshsync_table_close(raw);
+            token.map(Version)
+        }
+    }
+
     fn drop_with(&self, name: &str, options: sys::meshsync_drop_options) -> Result<Version> {
         let name = c_string(name)?;
         // SAFETY: the name outlives the call, and the options have no pointers.

@@ -85,7 +85,8 @@ static meshsync_status copy_check_branch(struct copy *copy, const char *name)
 {
     meshsync_status status = msy_side_open(&copy->branch, &copy->call, name, NULL);
     const bool missing = status == MESHSYNC_E_NOT_FOUND;
-    status = status == MESHSYNC_OK ? msy_definition_combine(&copy->source, &copy->branch) : status;
+    status =
+        status == MESHSYNC_OK ? msy_definition_combine(&copy->source, NULL, &copy->branch) : status;
     status = status == MESHSYNC_OK ? msy_side_walk(&copy->branch, NULL, copy_check_copied, copy)
                                    : status;
     msy_side_close(&copy->branch);
@@ -165,7 +166,8 @@ static meshsync_status copy_run(struct copy *copy, const char *source, const cha
     }
     status = status == MESHSYNC_OK ? msy_definition_copy(&copy->source, name) : status;
     status = status == MESHSYNC_OK ? msy_side_open(&copy->branch, call, name, NULL) : status;
-    status = status == MESHSYNC_OK ? msy_definition_combine(&copy->source, &copy->branch) : status;
+    status =
+        status == MESHSYNC_OK ? msy_definition_combine(&copy->source, NULL, &copy->branch) : status;
     status = status == MESHSYNC_OK ? msy_branch_batch_start(&copy->batch) : status;
     if (status == MESHSYNC_OK) { /* An empty copy needs a mark too. */
         const meshsync_path none = {NULL, 0};

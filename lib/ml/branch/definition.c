@@ -158,7 +158,7 @@ static meshsync_status columns_declare(struct msy_side *from, struct msy_side *t
     }
     for (size_t i = 0; i < info.columns_count - info.untyped_count; i++) {
         const char *name = info.columns[i].name;
-        if (strcmp(name, "key") != 0 &&
+        if ((info.key_count > 0 || strcmp(name, "key") != 0) &&
             columns_named(info.tentative, info.tentative_count, name) == 0 &&
             (info.clashes == 0 || columns_named(info.columns, info.columns_count, name) == 1)) {
             columns[options.columns_count++] = info.columns[i];
@@ -174,6 +174,75 @@ static meshsync_status columns_declare(struct msy_side *from, struct msy_side *t
     return status;
 }
 
+/* Returns true if `to` has text in some place where `from` has not. */
+static bool columns_gain_text(const meshsync_type *from, const meshsync_type *to)
+{
+    const meshsync_column *own = NULL, *more = NULL;
+    const size_t owned = meshsync_type_members(from, &own),
+                 count = meshsync_type_members(to, &more);
+    bool gains = to->kind == MESHSYNC_KIND_STR && from->kind != MESHSYNC_KIND_STR;
+    for (size_t i = 0; i < owned * count && !gains; i++) {
+        gains = strcmp(own[i / count].name, more[i % count].name) == 0 &&
+                columns_gain_text(&own[i / count].type, &more[i % count].type);
+    }
+    return gains;
+}
+
+/* Opens a table that declares the columns in which `wide` has text and `narrow` has numbers: that
+ * of `wide` with the numbers, or if `widens` is true, that of `narrow` with the text. *table stays
+ * NULL if there are none. */
+static meshsync_status columns_open_text(const struct msy_side *narrow, const struct msy_side *wide,
+                                         bool widens, meshsync_table **table)
+{
+    meshsync_error *error = wide->call->error;
+    meshsync_table_info a = {.size = sizeof a}, b = {.size = sizeof b};
+    if (!narrow->has_columns || !wide->has_columns) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = meshsync_table_get_info(narrow->table, narrow->snapshot, &a, error);
+    status = status == MESHSYNC_OK ? meshsync_table_get_info(wide->table, wide->snapshot, &b, error)
+                                   : status;
+    meshsync_column *columns = calloc(a.columns_count + 1, sizeof *columns);
+    meshsync_table_options options = {.size = sizeof options,
+                                      .columns = columns,
+                                      .widen = widens,
+                                      .naming = MESHSYNC_NAMING_STORED};
+    if (columns == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    for (size_t i = 0; i < a.columns_count - a.untyped_count; i++) {
+        const meshsync_column *own = &a.columns[i];
+        for (size_t k = 0; k < b.columns_count - b.untyped_count; k++) {
+            if (strcmp(own->name, b.columns[k].name) == 0 &&
+                columns_gain_text(&own->type, &b.columns[k].type) &&
+                columns_named(a.tentative, a.tentative_count, own->name) == 0 &&
+                columns_named(a.columns, a.columns_count, own->name) == 1 &&
+                columns_named(b.columns, b.columns_count, own->name) == 1) {
+                columns[options.columns_count++] = widens ? b.columns[k] : *own;
+            }
+        }
+    }
+    if (status == MESHSYNC_OK && options.columns_count > 0) {
+        status = meshsync_table_open(wide->call->space, (widens ? narrow : wide)->name, &options,
+                                     table, error);
+    }
+    free(columns);
+    return status;
+}
+
+/* Lets a side read as text the numbers that the target has as text, so that their hashes agree. If
+ * it cannot, its cells only count as changed. */
+static meshsync_status columns_follow_text(struct msy_side *side, const struct msy_side *target)
+{
+    meshsync_table *table = NULL;
+    const meshsync_status status = columns_open_text(side, target, true, &table);
+    if (table != NULL) {
+        meshsync_table_close(side->table);
+        side->table = table;
+    }
+    return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+}
+
 /* The remedy of a failed declaration does not apply to a merge. */
 static meshsync_status columns_explain(meshsync_status status, meshsync_error *error)
 {
@@ -186,7 +255,8 @@ static meshsync_status columns_explain(meshsync_status status, meshsync_error *e
                     (int)strcspn(cause.message, ";"), cause.message);
 }
 
-meshsync_status msy_definition_combine(struct msy_side *from, struct msy_side *target)
+meshsync_status msy_definition_combine(struct msy_side *from, struct msy_side *base,
+                                       struct msy_side *target)
 {
     meshsync_error *error = from->call->error;
     meshsync_table_info ours = {.size = sizeof ours}, theirs = {.size = sizeof theirs};
@@ -207,10 +277,23 @@ meshsync_status msy_definition_combine(struct msy_side *from, struct msy_side *t
     if (status != MESHSYNC_OK || !from->has_columns) {
         return status;
     }
-    status = columns_declare(from, target, false);
+    /* The target's numbers become text only if the branch was widened from them. */
+    meshsync_table *probe = NULL;
+    status = columns_open_text(target, from, false, &probe);
+    meshsync_table_close(probe);
+    if (status == MESHSYNC_E_TYPE && error != NULL) {
+        const meshsync_error cause = *error;
+        return msy_fail(error, status, "%.*s; give the column one type in both, or rename one",
+                        (int)strcspn(cause.message, ";"), cause.message);
+    }
+    status = status == MESHSYNC_OK ? columns_declare(from, target, false) : status;
     /* The handle now lists the wider type of each column, but reads the declared one. */
-    return columns_explain(status == MESHSYNC_OK ? columns_declare(target, target, false) : status,
-                           error);
+    status = status == MESHSYNC_OK ? columns_declare(target, target, false) : status;
+    if (status == MESHSYNC_OK && base != NULL) {
+        status = columns_follow_text(from, target);
+        status = status == MESHSYNC_OK ? columns_follow_text(base, target) : status;
+    }
+    return columns_explain(status, error);
 }
 
 meshsync_status msy_definition_merge(struct msy_side *from, struct msy_side *target)

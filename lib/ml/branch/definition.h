@@ -10,8 +10,9 @@ meshsync_status msy_definition_copy(struct msy_side *source, const char *name);
 /* Deletes a collection with its rules and policy, as far as they exist. */
 meshsync_status msy_definition_drop(const struct msy_branch_call *call, const char *name);
 /* Makes `target` read rows with the columns of both sides, and writes nothing. Returns E_TYPE if
- * the sides do not agree. */
-meshsync_status msy_definition_combine(struct msy_side *from, struct msy_side *target);
+ * the sides do not agree. `base` is that of a merge, or NULL. */
+meshsync_status msy_definition_combine(struct msy_side *from, struct msy_side *base,
+                                       struct msy_side *target);
 /* Records those columns in the target. */
 meshsync_status msy_definition_merge(struct msy_side *from, struct msy_side *target);
 

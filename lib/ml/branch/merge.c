@@ -624,7 +624,9 @@ static meshsync_status merge_open(struct merge *merge, const char *name)
                                              .mass = merge->options.mass != 0,
                                              .default_ttl = ours.ttl_ms == 0 && theirs.ttl_ms != 0,
                                              .rehearses = true};
-    return status == MESHSYNC_OK ? msy_definition_combine(&merge->branch, &merge->target) : status;
+    return status == MESHSYNC_OK
+               ? msy_definition_combine(&merge->branch, &merge->base.first, &merge->target)
+               : status;
 }
 
 static void merge_close(struct merge *merge)

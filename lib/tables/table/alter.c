@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The public functions that add, rename and drop columns. */
+/* The public functions that add, rename and drop columns, and make them nullable. */
 #include "table/handle.h"
 #include "table/records_write.h"
 
 struct alter {
     enum msy_alteration_kind kind;
-    const char *old;        /* The column to rename or drop. */
+    const char *old;        /* The column to change. */
     meshsync_column column; /* The new name, and the type of an added column. */
     const meshsync_lineage *lineage;
 };
@@ -31,7 +31,7 @@ static const struct msy_field *alter_find(const struct msy_catalog *catalog, con
 static bool alter_is_key(const struct msy_catalog *catalog, const char *name)
 {
     const struct msy_layout *key = msy_catalog_key(catalog);
-    bool found = strcmp(name, "key") == 0;
+    bool found = key == NULL && strcmp(name, "key") == 0;
     for (uint32_t i = 0; key != NULL && i < key->key_count; i++) {
         found = found || strcmp(key->key[i].name, name) == 0;
     }
@@ -190,6 +190,14 @@ meshsync_status meshsync_table_rename_column(meshsync_table *table, const char *
                                              meshsync_token *token, meshsync_error *error)
 {
     const struct alter alter = {MSY_ALTER_RENAME, column, {.name = name}, lineage};
+    return alter_run(table, &alter, token, error);
+}
+
+meshsync_status meshsync_table_make_nullable(meshsync_table *table, const char *column,
+                                             const meshsync_lineage *lineage, meshsync_token *token,
+                                             meshsync_error *error)
+{
+    const struct alter alter = {MSY_ALTER_NULLABLE, column, {.name = column}, lineage};
     return alter_run(table, &alter, token, error);
 }
 

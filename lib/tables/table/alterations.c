@@ -31,8 +31,7 @@ bool msy_alteration_path_id(meshsync_bytes rest, uint8_t id[MSY_ALTERATION_ID_BY
 static bool alteration_is_name(meshsync_bytes name)
 {
     return name.len <= MESHSYNC_COLUMN_NAME_BYTES_MAX && msy_utf8_valid(name) &&
-           (name.len == 0 || memchr(name.data, 0, name.len) == NULL) &&
-           !msy_bytes_equal(name, msy_key_name("key"));
+           (name.len == 0 || memchr(name.data, 0, name.len) == NULL);
 }
 
 bool msy_alteration_read(meshsync_bytes payload, struct msy_alteration *record)
@@ -44,7 +43,7 @@ bool msy_alteration_read(meshsync_bytes payload, struct msy_alteration *record)
            msy_mp_bin(&cursor, &record->name) && alteration_is_name(record->name) &&
            (record->kind == MSY_ALTER_CANCEL
                 ? record->subject.len % MSY_ALTERATION_ID_BYTES == 0
-                : record->kind < MSY_ALTER_CANCEL && alteration_is_name(record->subject));
+                : record->kind <= MSY_ALTER_NULLABLE && alteration_is_name(record->subject));
 }
 
 meshsync_status msy_alteration_write(const struct msy_alteration *record, struct msy_buf *array)

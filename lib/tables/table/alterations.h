@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The control records that rename and drop columns (docs/internals/format.md, section 7).
+ * The control records that rename and drop columns, and make them nullable
+ * (docs/internals/format.md, section 7).
  *
  * A record is never overwritten, so compaction keeps it and an undo needs no history of it. An undo
  * adds a record that cancels others.
@@ -17,7 +18,8 @@ enum msy_alteration_kind {
     MSY_ALTER_RENAME,
     MSY_ALTER_DROP,
     MSY_ALTER_ADD, /* Names a new column. Cancelling it drops that column. */
-    MSY_ALTER_CANCEL
+    MSY_ALTER_CANCEL,
+    MSY_ALTER_NULLABLE /* Applies even if it is cancelled, because rows may lack the value. */
 };
 
 struct msy_alteration {

@@ -315,6 +315,8 @@ static meshsync_status build_column(struct catalog_build *build, const meshsync_
         catalog->has_tentative |= slot->tentative |= found.tentative;
         catalog->has_retyped |= slot->retyped |= found.retyped;
         catalog->has_retyping |= slot->retyping |= found.retyping;
+        catalog->has_text |= slot->text |= found.text;
+        slot->new_text = found.new_text.kind != 0 ? found.new_text : slot->new_text;
     }
     return status;
 }
@@ -441,8 +443,9 @@ static meshsync_status build_record(struct msy_catalog *catalog, const uint8_t *
         cached->rank = listed && cached->rank < record.rank ? cached->rank : record.rank;
         cached->untyped = (listed && cached->untyped) || record.rank == MSY_RANK_UNTYPED;
         cached->retyped = (listed && cached->retyped) || record.rank == MSY_RANK_RETYPED;
+        cached->text = (listed && cached->text) || record.rank == MSY_RANK_TEXT;
         catalog->has_form |= cached->layout->form.len > 0;
-        catalog->has_marks |= cached->untyped || cached->retyped;
+        catalog->has_marks |= cached->untyped || cached->retyped || cached->text;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -645,7 +648,7 @@ static meshsync_status catalog_merge(struct catalog_read *read)
     catalog->columns_count = catalog->slots_count = catalog->keys_count = catalog->clashes = 0;
     catalog->has_plain_keys = catalog->has_moved_key = catalog->has_undone = false;
     catalog->has_tentative = catalog->has_retyped = false;
-    catalog->has_retyping = false;
+    catalog->has_retyping = catalog->has_text = false;
     catalog->tentative_count = 0;
     meshsync_status status = build_old_schemas(&build, read);
     status = status == MESHSYNC_OK ? build_layouts(&build) : status;

@@ -31,6 +31,8 @@ struct msy_field {
     bool tentative; /* True if a load chose the type without a value, and none was written since. */
     bool retyped;   /* True if some layout has a type that was replaced. */
     bool retyping;  /* True if the declared type replaces one, and that is not recorded yet. */
+    bool text;      /* True if numbers were replaced by text. */
+    meshsync_type new_text; /* The parts that `retyping` makes text, or all zeros. */
     bool old; /* True if an old schema has the name. Its first type is then from that schema. */
 };
 
@@ -80,8 +82,8 @@ struct msy_catalog {
     bool has_moved_key;  /* True if two keys have one column in different positions. */
     bool has_undone;     /* True if a layout has the rank MSY_RANK_UNDONE. */
     bool has_form;       /* True if a listed layout has a part of a form. */
-    bool has_marks;      /* True if a record has the rank MSY_RANK_UNTYPED or MSY_RANK_RETYPED. */
-    bool has_tentative, has_retyped, has_retyping; /* True if some slot has that flag. */
+    bool has_marks;      /* True if a listed layout is `untyped`, `retyped` or `text`. */
+    bool has_tentative, has_retyped, has_retyping, has_text; /* True if some slot has that flag. */
     meshsync_error mismatch; /* Why the declared columns contradict the table's, or MESHSYNC_OK. */
 };
 

@@ -94,7 +94,7 @@ void msy_catalog_apply_declared(struct msy_catalog *catalog)
             &catalog->slots[msy_name_index_find(&catalog->index, msy_key_name(column->name))];
         /* A program that knows a column from before it was widened keeps working. */
         if (!msy_catalog_has_type(catalog, slot, &column->type) &&
-            !(slot->retyped && msy_retype_widens(&column->type, &slot->type))) {
+            !msy_retype_replaced(catalog, slot, &column->type)) {
             char text[48 + MESHSYNC_TYPE_TEXT_BYTES_MAX];
             char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
             (void)snprintf(

@@ -3,17 +3,20 @@
 #include "table/column_event.h"
 
 #include "base/path_encoding.h"
-#include "table/layout_records.h"
+#include "table/alterations.h"
 
-static bool column_event_retypes(meshsync_bytes array)
+/* Returns an element of a record that starts with numbers, or 0. */
+static uint64_t column_event_number(meshsync_bytes array, uint32_t place)
 {
     struct msy_cursor cursor;
     uint32_t count = 0;
-    uint64_t version = 0, generation = 0, rank = 0;
+    uint64_t number = 0;
     msy_cursor_init(&cursor, array);
-    return msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) &&
-           msy_mp_uint(&cursor, &generation) && msy_mp_uint(&cursor, &rank) &&
-           rank == MSY_RANK_RETYPED;
+    bool good = msy_mp_array(&cursor, &count);
+    for (uint32_t i = 0; i <= place && good; i++) {
+        good = msy_mp_uint(&cursor, &number);
+    }
+    return good ? number : 0;
 }
 
 enum msy_column_event msy_column_event_of(const meshsync_event *event,
@@ -30,7 +33,10 @@ enum msy_column_event msy_column_event_of(const meshsync_event *event,
         return MSY_COLUMNS_REPLACED;
     }
     if (msy_bytes_equal(part, msy_key_name("alter"))) {
-        return MSY_COLUMNS_RENAMED;
+        return column_event_number(event->value.bytes, 3) == MSY_ALTER_NULLABLE
+                   ? MSY_COLUMNS_KEPT
+                   : MSY_COLUMNS_RENAMED;
     }
-    return column_event_retypes(event->value.bytes) ? MSY_COLUMNS_RETYPED : MSY_COLUMNS_KEPT;
+    return column_event_number(event->value.bytes, 2) == MSY_RANK_RETYPED ? MSY_COLUMNS_RETYPED
+                                                                          : MSY_COLUMNS_KEPT;
 }

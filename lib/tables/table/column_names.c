@@ -46,15 +46,15 @@ const char *msy_names_stored(const struct msy_catalog *catalog, const char *name
     return found != NULL ? found->stored : name;
 }
 
-bool msy_names_ever_dropped(const struct msy_catalog *catalog, const char *stored)
+bool msy_names_ever(const struct msy_catalog *catalog, enum msy_alteration_kind kind,
+                    const char *stored)
 {
-    bool dropped = false;
-    for (uint32_t i = 0; i < catalog->alterations.count && !dropped; i++) {
+    bool found = false;
+    for (uint32_t i = 0; i < catalog->alterations.count && !found; i++) {
         const struct msy_alteration *record = &catalog->alterations.items[i];
-        dropped = record->kind == MSY_ALTER_DROP &&
-                  msy_bytes_equal(record->subject, msy_key_name(stored));
+        found = record->kind == kind && msy_bytes_equal(record->subject, msy_key_name(stored));
     }
-    return dropped;
+    return found;
 }
 
 const char *msy_names_label(const struct msy_catalog *catalog, const char *stored)
@@ -167,7 +167,7 @@ static struct msy_field *names_slot(const struct msy_catalog *catalog,
                                     const struct msy_alteration *record)
 {
     const uint32_t at = msy_name_index_find(&catalog->index, record->subject);
-    return record->kind != MSY_ALTER_CANCEL && at != MSY_NAME_ABSENT ? &catalog->slots[at] : NULL;
+    return record->kind < MSY_ALTER_CANCEL && at != MSY_NAME_ABSENT ? &catalog->slots[at] : NULL;
 }
 
 static bool names_add_current(struct msy_catalog *catalog)

@@ -39,8 +39,9 @@ const meshsync_column_name *msy_names_find(const struct msy_catalog *catalog, co
 const char *msy_names_current(const struct msy_catalog *catalog, const char *stored);
 /* Returns the stored name for a name that was given to the handle. */
 const char *msy_names_stored(const struct msy_catalog *catalog, const char *name);
-/* Returns true if a column is or was dropped, so that rows may lack it. */
-bool msy_names_ever_dropped(const struct msy_catalog *catalog, const char *stored);
+/* Returns true if a column has an alteration of this kind, even a cancelled one. */
+bool msy_names_ever(const struct msy_catalog *catalog, enum msy_alteration_kind kind,
+                    const char *stored);
 /* Returns the name with which a message refers to a stored name. */
 const char *msy_names_label(const struct msy_catalog *catalog, const char *stored);
 /* Gets the stored name for a name in a write. A former name must have been declared, and a

@@ -12,10 +12,14 @@ static meshsync_status copy_layout(meshsync_txn *txn, const struct msy_catalog *
     const bool listed = own != NULL && own->listed == target->builds;
     struct msy_listing listing = {target->generation, from->rank, txn->space->node->id};
     meshsync_status status = MESHSYNC_OK;
-    if (from->rank < MSY_RANK_RETYPED ? !listed || own->rank >= MSY_RANK_RETYPED
-                                      : from->rank == MSY_RANK_UNDONE && !listed) {
+    if (from->rank < MSY_RANK_TEXT ? !listed || own->rank >= MSY_RANK_TEXT
+                                   : from->rank == MSY_RANK_UNDONE && !listed) {
         /* New columns follow those that the target has. */
         listing.rank = from->rank > target->recorded_count ? from->rank : target->recorded_count;
+        status = msy_records_add_layout(txn, target->name, from->layout, listing, error);
+    }
+    if (status == MESHSYNC_OK && from->text && !(listed && own->text)) {
+        listing.rank = MSY_RANK_TEXT;
         status = msy_records_add_layout(txn, target->name, from->layout, listing, error);
     }
     /* The two marks share a path, and a confirmed type must not become tentative again. */

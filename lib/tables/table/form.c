@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
-#include "table/catalog.h"
+#include "table/retype.h"
 #include "table/row_encoding.h"
 
 /* ---- Columns ---- */
@@ -243,6 +243,22 @@ static bool form_column_type(const struct msy_catalog *catalog, const char *name
     return slot != MSY_NAME_ABSENT;
 }
 
+/* Applies the changes that a column has had since its field was stored. */
+static meshsync_status form_follow(struct msy_form *form, const struct msy_catalog *catalog,
+                                   const char *name, struct msy_arrow_field *field,
+                                   const meshsync_type *type)
+{
+    const uint8_t flags = ((const struct form_node *)(const void *)field->schema)->flags;
+    const bool nullable = msy_names_ever(catalog, MSY_ALTER_NULLABLE, name);
+    const bool widened = !msy_kind_has_members(type->kind) && msy_retype_widens(&field->own, type);
+    if (nullable || msy_names_ever(catalog, MSY_ALTER_DROP, name) ||
+        (widened && (flags & MSY_FORM_STAYS_REQUIRED) == 0)) {
+        msy_form_relax(field, nullable);
+    }
+    const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(name));
+    return catalog->slots[slot].retyped ? msy_form_widen(form, field, type) : MESHSYNC_OK;
+}
+
 static meshsync_status form_merge_field(struct msy_form *form, const struct msy_catalog *catalog,
                                         const char *name, struct msy_arrow_field *field)
 {
@@ -251,11 +267,7 @@ static meshsync_status form_merge_field(struct msy_form *form, const struct msy_
     if (!form_column_type(catalog, name, &type, &in_key)) {
         return MESHSYNC_OK;
     }
-    if (field->required && msy_names_ever_dropped(catalog, name)) {
-        field->required = false;
-        ((struct ArrowSchema *)(uintptr_t)field->schema)->flags |= ARROW_FLAG_NULLABLE; /* Ours. */
-    }
-    if (msy_form_widen(form, field, &type) != MESHSYNC_OK) {
+    if (!in_key && form_follow(form, catalog, name, field, &type) != MESHSYNC_OK) {
         return MESHSYNC_E_NO_MEMORY;
     }
     const bool applies =

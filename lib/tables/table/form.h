@@ -21,7 +21,8 @@ enum {
     MSY_FORM_ARROW_FLAGS = 7,
     MSY_FORM_DICTIONARY = 8,
     MSY_FORM_OPEN = 16,
-    MSY_FORM_REPLACES = 32
+    MSY_FORM_REPLACES = 32,
+    MSY_FORM_STAYS_REQUIRED = 64 /* Release 0.5 lacks it, and makes a widened column nullable. */
 };
 
 /* The first byte of a category's record. */
@@ -114,10 +115,12 @@ bool msy_form_is_unplaced(const struct msy_arrow_field *field);
 /* Finds a child by name, starting at position `hint`. field may be NULL. */
 struct msy_arrow_field *msy_form_member(const struct msy_arrow_field *field, const char *name,
                                         uint32_t hint);
-/* Gives the members that `type` has widened their default Arrow types, so that the others keep
- * theirs. Returns E_NO_MEMORY or OK. */
+/* Gives the parts of a field that `type` has widened their new width or unit. They keep their zone,
+ * and the other parts their Arrow types. Returns E_NO_MEMORY or OK. */
 meshsync_status msy_form_widen(struct msy_form *form, struct msy_arrow_field *field,
                                const meshsync_type *type);
+/* Makes a field of a stored part nullable, and if `deep` is true, also its members and items. */
+void msy_form_relax(struct msy_arrow_field *field, bool deep);
 /* Returns true if a field has the type, except for null types and the set and order of members. */
 bool msy_form_is_within(const struct msy_arrow_field *field, const meshsync_type *type);
 /* Gives a field for which msy_form_is_within() holds the type, and orders its members as the type

@@ -57,69 +57,121 @@ struct msy_arrow_field *msy_form_member(const struct msy_arrow_field *field, con
     return NULL;
 }
 
-/* Replaces a field by a plain one of a number or a decimal. Leaves it for any other type. */
+/* Returns the zone of a field's times, or of those in its dictionary. */
+static const char *growth_zone(const struct msy_arrow_field *field)
+{
+    while (field->children_count == 1) {
+        field = field->children;
+    }
+    const char *format = field->schema->format;
+    return strncmp(format, "ts", 2) == 0 && format[4] != '\0' ? format + 4 : "UTC";
+}
+
+/* Describes a type without members, under the name of the field that it replaces. Returns NULL
+ * without memory. */
+static struct ArrowSchema *growth_plain(struct msy_arena *arena, meshsync_type type,
+                                        const struct msy_arrow_field *old)
+{
+    static const char formats[][5] = {
+        "n", "b", "c", "s", "i", "l",    "C",    "S",   "I",   "L",   "e",   "f", "g",    "",
+        "",  "",  "u", "z", "u", "tsu:", "tsn:", "tdD", "ttu", "tDu", "tDn", "",  "tsu:", "tsn:"};
+    const char *zone = type.kind == MESHSYNC_KIND_TIME || type.kind == MESHSYNC_KIND_TIME_NS
+                           ? growth_zone(old)
+                           : "";
+    const size_t size = sizeof "+w:4294967295" + strlen(zone);
+    struct growth_node {
+        struct ArrowSchema schema, *child;
+        char format[];
+    } *node = msy_arena_take(arena, sizeof *node + size);
+    if (node == NULL) {
+        return NULL;
+    }
+    node->schema = (struct ArrowSchema){.format = node->format,
+                                        .name = old->name,
+                                        .flags = old->schema->flags & ARROW_FLAG_NULLABLE,
+                                        .n_children = !msy_type_is_scalar(&type),
+                                        .children = &node->child};
+    if (type.lists > 0) {
+        (void)snprintf(node->format, size, "+l");
+        type.lists -= 1;
+    } else if (type.dims_count > 0) {
+        (void)snprintf(node->format, size, "+w:%u", (unsigned)type.shape[0]);
+        memmove(type.shape, type.shape + 1, sizeof type.shape - sizeof *type.shape);
+        type.shape[MESHSYNC_VECTOR_DIMS_MAX - 1] = 0;
+        type.dims_count -= 1;
+    } else {
+        (void)(type.kind == MESHSYNC_KIND_DECIMAL
+                   ? snprintf(node->format, size, "d:%u,%u", type.precision, type.scale)
+                   : snprintf(node->format, size, "%s%s", formats[type.kind], zone));
+        return &node->schema;
+    }
+    node->child = growth_plain(arena, type, old);
+    if (node->child != NULL) {
+        node->child->name = "item";
+        node->child->flags = ARROW_FLAG_NULLABLE;
+    }
+    return node->child != NULL ? &node->schema : NULL;
+}
+
+/* Replaces a field by a plain one. It keeps its metadata, unless that describes its former type. */
 static meshsync_status growth_reset(struct msy_form *form, struct msy_arrow_field *field,
                                     const meshsync_type *type)
 {
-    static const char formats[] = "csilCSILefg"; /* In the order of the kinds. */
-    struct growth_plain {
-        struct ArrowSchema root, schema, *child;
-        char format[16];
-    } *plain = msy_arena_take(&form->arena, sizeof *plain);
+    const char *metadata = field->schema->metadata;
+    struct ArrowSchema *plain = growth_plain(&form->arena, *type, field);
+    const struct ArrowSchema parent = {
+        .format = "+s", .name = "", .n_children = 1, .children = &plain};
     struct msy_arrow_field root;
     if (plain == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    *plain = (struct growth_plain){
-        .root = {.format = "+s", .name = "", .n_children = 1, .children = &plain->child},
-        .schema = {.format = plain->format,
-                   .name = field->name,
-                   .flags = field->schema->flags & ARROW_FLAG_NULLABLE},
-        .child = &plain->schema};
-    if (type->kind == MESHSYNC_KIND_DECIMAL) {
-        (void)snprintf(plain->format, sizeof plain->format, "d:%u,%u", (unsigned)type->precision,
-                       (unsigned)type->scale);
-    } else if (type->kind >= MESHSYNC_KIND_I1 && type->kind <= MESHSYNC_KIND_F8) {
-        plain->format[0] = formats[type->kind - MESHSYNC_KIND_I1];
+    if (msy_arrow_metadata_value(metadata, MSY_ARROW_EXTENSION_KEY).len == 0 &&
+        msy_arrow_metadata_value(metadata, MSY_ARROW_TYPE_KEY).len == 0) {
+        plain->metadata = metadata;
     }
-    if (plain->format[0] == '\0' || !msy_type_is_scalar(type)) {
-        return MESHSYNC_OK;
-    }
-    const meshsync_status status = msy_arrow_parse(&plain->root, &form->arena, &root, NULL);
+    const meshsync_status status = msy_arrow_parse(&parent, &form->arena, &root, NULL);
     if (status == MESHSYNC_OK) {
         *field = root.children[0];
     }
     return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
 }
 
-static meshsync_status growth_widen(struct msy_form *form, struct msy_arrow_field *field,
-                                    const meshsync_type *type, bool nested)
+meshsync_status msy_form_widen(struct msy_form *form, struct msy_arrow_field *field,
+                               const meshsync_type *type)
 {
     const enum growth_shape shape = growth_of(field);
+    const struct msy_members *members = msy_members_of(type);
     meshsync_status status = MESHSYNC_OK;
     if (field->form == MSY_ARROW_NULL || msy_type_equal(&field->own, type)) {
         return status;
     }
     if (shape == GROWTH_NONE || shape != growth_of_type(type)) {
-        return nested && msy_retype_widens(&field->own, type) ? growth_reset(form, field, type)
-                                                              : status;
+        return members == NULL && msy_retype_widens(&field->own, type)
+                   ? growth_reset(form, field, type)
+                   : status;
     }
     if (shape != GROWTH_STRUCT) {
         const meshsync_type inner = growth_inner_type(*type);
-        return growth_widen(form, growth_inner(field), &inner, nested);
+        status = shape == GROWTH_MAP && members != NULL
+                     ? msy_form_widen(form, field->children->children, &members->items->type)
+                     : status;
+        return status == MESHSYNC_OK ? msy_form_widen(form, growth_inner(field), &inner) : status;
     }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < field->children_count; i++) {
-        const meshsync_type *member =
-            msy_member_type(msy_members_of(type), field->children[i].name);
-        status = member != NULL ? growth_widen(form, &field->children[i], member, true) : status;
+        const meshsync_type *member = msy_member_type(members, field->children[i].name);
+        status = member != NULL ? msy_form_widen(form, &field->children[i], member) : status;
     }
     return status;
 }
 
-meshsync_status msy_form_widen(struct msy_form *form, struct msy_arrow_field *field,
-                               const meshsync_type *type)
+void msy_form_relax(struct msy_arrow_field *field, bool deep)
 {
-    return growth_widen(form, field, type, false);
+    const enum growth_shape shape = deep ? growth_of(field) : GROWTH_NONE;
+    field->required = false;
+    ((struct ArrowSchema *)(uintptr_t)field->schema)->flags |= ARROW_FLAG_NULLABLE; /* Ours. */
+    for (uint32_t i = 0; shape != GROWTH_NONE && i < field->children_count; i++) {
+        msy_form_relax(shape == GROWTH_STRUCT ? &field->children[i] : growth_inner(field), true);
+    }
 }
 
 bool msy_form_is_within(const struct msy_arrow_field *field, const meshsync_type *type)

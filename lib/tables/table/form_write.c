@@ -15,7 +15,8 @@ enum {
     FORM_PARTS_MAX = 128 /* Each reader merges all parts, so new categories add no more. */
 };
 
-static const char form_not_nullable[] = "the field is not nullable: give it a value";
+static const char form_not_nullable[] =
+    "the field is not nullable: give it a value, or make the column nullable";
 
 /* ---- Checking values ---- */
 
@@ -323,6 +324,7 @@ static void form_put_field(const struct msy_arrow_field *field, const char *name
     head.name = name;
     head.n_children = list != NULL ? 0 : field->children_count;
     head.flags = (head.flags & MSY_FORM_ARROW_FLAGS) | (field->required ? 0 : ARROW_FLAG_NULLABLE);
+    head.flags |= field->required ? MSY_FORM_STAYS_REQUIRED : 0;
     if (list != NULL) {
         head.flags |= MSY_FORM_DICTIONARY | (list->open ? MSY_FORM_OPEN : 0) |
                       (list->replaces ? MSY_FORM_REPLACES : 0);

@@ -6,6 +6,7 @@
 #include <meshsync/validator.h>
 
 #include "base/interrupt.h"
+#include "table/checker.h"
 #include "table/form.h"
 #include "table/records_write.h"
 
@@ -325,14 +326,36 @@ static meshsync_status open_check(meshsync_table *table, meshsync_error *error)
     return status == MESHSYNC_OK ? msy_table_update_known(table, true, error) : status;
 }
 
-/* Fails unless all rows can be read with the declared types. */
-static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *error)
+static meshsync_status open_check_rules(meshsync_table *table, struct msy_checker *checker,
+                                        const meshsync_table_row *row, meshsync_error *error)
+{
+    const struct msy_checked_row checked = {.key = row->key,
+                                            .key_layout = table->known,
+                                            .writer = &table->catalog,
+                                            .cells = row->cells,
+                                            .count = (uint32_t)row->cells_count,
+                                            .by_column = table->catalog.type == MESHSYNC_MAP};
+    meshsync_error reason;
+    const meshsync_status status = msy_checker_check_row(checker, &checked, &reason);
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(
+                     error, status == MESHSYNC_E_REFUSED ? MESHSYNC_E_TYPE : status,
+                     "table \"%s\": as text, a value breaks the rules: %s; change the rules first",
+                     table->name, reason.message);
+}
+
+/* Fails unless all rows can be read with the declared types. With a checker, fails instead if those
+ * types would hide a row. */
+static meshsync_status open_scan_rows(meshsync_table *table, struct msy_checker *checker,
+                                      meshsync_error *error)
 {
     meshsync_snapshot *snapshot = NULL;
     meshsync_scan *scan = NULL;
     meshsync_status status =
         meshsync_snapshot_open((meshsync_space *)table->space->handle, &snapshot, error);
-    if (status == MESHSYNC_OK) { /* A quarantined row may become visible again. */
+    if (status == MESHSYNC_OK &&
+        checker == NULL) { /* A quarantined row may become visible again. */
         status = meshsync_snapshot_use_rules(snapshot, MESHSYNC_RULES_IGNORE, error);
     }
     if (status == MESHSYNC_OK) {
@@ -342,6 +365,9 @@ static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *er
         meshsync_table_row row = {.size = sizeof row};
         meshsync_snapshot_release(snapshot);
         status = meshsync_table_next((meshsync_table *)table->handle, scan, &row, error);
+        if (status == MESHSYNC_OK && checker != NULL && row.is_row != 0) {
+            status = open_check_rules(table, checker, &row, error);
+        }
         if (status == MESHSYNC_OK && rows % OPEN_POLL_ROWS == 0) {
             status = msy_interrupt_poll(error);
         }
@@ -349,6 +375,22 @@ static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *er
     meshsync_scan_close(scan);
     meshsync_snapshot_close(snapshot);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status open_check_rows(meshsync_table *table, meshsync_error *error)
+{
+    struct msy_view *view = NULL;
+    struct msy_checker *checker = NULL;
+    meshsync_status status = open_scan_rows(table, NULL, error);
+    if (status == MESHSYNC_OK && table->catalog.has_text) {
+        status =
+            msy_checker_current(table->space, &view, msy_key_name(table->name), &checker, error);
+    }
+    if (status == MESHSYNC_OK && checker != NULL) {
+        status = open_scan_rows(table, checker, error);
+    }
+    msy_txn_free_rules_view(&view);
+    return status;
 }
 
 /* Where all rows merge by cell, `by_column` needs no other storage. */

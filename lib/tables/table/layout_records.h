@@ -17,6 +17,8 @@
 #define MSY_RANK_UNDONE (UINT64_MAX - 2)
 /* The rank of a layout whose types replace narrower and tentative types of the same names. */
 #define MSY_RANK_RETYPED (UINT64_MAX - 3)
+/* The rank of a layout whose text replaces the numbers in the same columns, items and members. */
+#define MSY_RANK_TEXT (UINT64_MAX - 4)
 
 struct msy_layout_record {
     uint64_t generation; /* Number of drops that the author had seen. */
@@ -52,6 +54,7 @@ struct msy_cached_layout {
     uint64_t listed;           /* The last build of the catalog that listed the layout. */
     uint64_t rank;             /* The least rank of its records in that build. */
     bool untyped, retyped;     /* True if one of those records has that rank. */
+    bool text;                 /* Likewise. */
     uint64_t mapped;           /* The build for which the members below are valid, or 0. */
     uint32_t extras;           /* Number of columns that the table does not list. */
     bool converts;             /* True if a column is read as another type. */

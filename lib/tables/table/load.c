@@ -274,8 +274,8 @@ meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, u
     if (status == MESHSYNC_OK && !load->sources[i].safe &&
         !(load->sources[i].verbatim &&
           (again || msy_cell_has_type(cell, &load->columns[i].type, &load->reader.arena)))) {
-        status =
-            msy_cell_convert(cell, &load->columns[i].type, &load->reader.arena, cell, &load->error);
+        status = msy_retype_write(load->sources[i].text, cell, &load->columns[i].type,
+                                  &load->reader.arena, cell, &load->error);
     }
     cell->name = load->columns[i].name;
     return status;

@@ -19,6 +19,7 @@ enum { MSY_LOAD_STEM_BYTES = 24, MSY_LOAD_BATCH_NUMBERS = 1 << 13 };
 struct msy_load_column {
     uint32_t input;               /* Its position in the input. */
     bool safe;                    /* True if every value fits without a conversion. */
+    bool text;                    /* True if the column was widened to text. */
     bool verbatim;                /* True if every valid value does. */
     bool doubtful;                /* True if load_doubts.c checks the values. */
     struct msy_form_column *form; /* NULL unless the values must be checked against the form. */

@@ -5,6 +5,7 @@
 #include "api/check_arguments.h"
 #include "table/handle.h"
 #include "table/load.h"
+#include "table/retype.h"
 
 enum { PLAN_NAME_BYTES = 48 };
 
@@ -466,5 +467,10 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
             return msy_fail(&load->error, MESHSYNC_E_INVALID, "line_column must hold integers");
         }
     }
-    return status == MESHSYNC_OK ? plan_columns(load, table, &info, inputs, creates) : status;
+    status = status == MESHSYNC_OK ? plan_columns(load, table, &info, inputs, creates) : status;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < load->columns_count; i++) {
+        const char *name = msy_names_stored(&table->catalog, load->columns[i].name);
+        load->sources[i].text = msy_retype_is_text(&table->catalog, name);
+    }
+    return status;
 }

@@ -7,6 +7,7 @@
 #include "base/dynamic_array.h"
 #include "state/merge_rules.h"
 #include "table/cell_convert.h"
+#include "table/retype.h"
 #include "table/row_encoding.h"
 
 void msy_merged_init(struct msy_merged_row *row, struct msy_catalog *catalog)
@@ -499,8 +500,9 @@ static bool merged_converts_to(struct msy_merged_row *row, const meshsync_cell *
 {
     meshsync_type wide = from->type;
     meshsync_cell converted;
-    return msy_type_widen(&wide, &to->type) && msy_type_equal(&wide, &to->type) &&
-           msy_cell_convert_exact(from, &wide, &row->arena, &converted, NULL) == MESHSYNC_OK &&
+    const bool text = msy_retype_is_text(row->catalog, to->name);
+    return (text || (msy_type_widen(&wide, &to->type) && msy_type_equal(&wide, &to->type))) &&
+           msy_retype_read(text, from, &to->type, &row->arena, &converted, NULL) == MESHSYNC_OK &&
            msy_cell_equal(&converted, to);
 }
 

@@ -5,6 +5,7 @@
 #include "table/cell_convert.h"
 #include "table/form.h"
 #include "table/records_write.h"
+#include "table/retype.h"
 #include "table/row_write.h"
 #include "table/value_cells.h"
 
@@ -171,7 +172,7 @@ static meshsync_status put_convert_slot(meshsync_table *table, const struct msy_
 {
     const struct msy_catalog *catalog = &table->catalog;
     if (slot->declared || slot->types_count == 1) {
-        return msy_cell_convert(cell, &slot->type, &table->write_arena, out, error);
+        return msy_retype_write(slot->text, cell, &slot->type, &table->write_arena, out, error);
     }
     if (msy_catalog_has_type(catalog, slot, &cell->type)) {
         return msy_cell_convert(cell, &cell->type, &table->write_arena, out, error);
@@ -247,7 +248,7 @@ static meshsync_status put_cell(struct msy_row_write *write, const meshsync_cell
     }
     meshsync_cell *out = &write->cells[at];
     write->roles[at] = MSY_CELL_SET;
-    if (known && !table->known_clashes) {
+    if (known && !table->known_clashes && !table->catalog.has_text) {
         return msy_cell_convert(cell, &write->layout->columns[at].type, &table->write_arena, out,
                                 error);
     }

@@ -71,8 +71,11 @@ meshsync_status msy_records_add_layout(meshsync_txn *txn, const char *table,
 {
     const struct msy_layout_record record = {listing.generation, listing.rank, layout->encoding};
     /* These records must not replace a device's record of an equal layout. */
+    static const uint8_t text_device[MESHSYNC_NODE_ID_BYTES] = {0};
     const bool shared = listing.rank == MSY_RANK_UNTYPED || listing.rank == MSY_RANK_RETYPED;
-    const uint8_t *device = shared ? NULL : listing.device;
+    const uint8_t *device = shared                          ? NULL
+                            : listing.rank == MSY_RANK_TEXT ? text_device
+                                                            : listing.device;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     struct msy_buf array;
     msy_buf_init(&array, &txn->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
@@ -168,6 +171,10 @@ meshsync_status msy_records_add_types(const struct msy_catalog *catalog, meshsyn
         if (records) {
             const meshsync_column column = {slot->name, slot->type};
             status = msy_records_add_column(txn, catalog, &column, MSY_RANK_RETYPED, error);
+        }
+        if (status == MESHSYNC_OK && slot->new_text.kind != 0) {
+            const meshsync_column column = {slot->name, slot->new_text};
+            status = msy_records_add_column(txn, catalog, &column, MSY_RANK_TEXT, error);
         }
     }
     return status;

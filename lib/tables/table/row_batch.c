@@ -8,6 +8,7 @@
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/number.h"
+#include "table/retype.h"
 #include "table/row_encoding.h"
 
 enum { BATCH_PLANS_MAX = 32 /* Bounds the search for a layout. Further ones are irregular. */ };
@@ -27,6 +28,7 @@ struct batch_step {
     int cell;
     size_t width;
     meshsync_type stored, type;
+    bool text; /* As in struct msy_field. */
 };
 
 struct batch_plan {
@@ -69,6 +71,7 @@ static bool batch_plan_step(const struct msy_catalog *catalog, const struct msy_
     const meshsync_column shown = {catalog->translates ? slot->shown : slot->name,
                                    *msy_row_shown_type(catalog, slot, type)};
     step->type = shown.type;
+    step->text = slot->text;
     step->cell = shown.name != NULL ? picker->pick(picker->user, &shown) : MSY_PICK_SKIP;
     step->width = msy_row_fixed_bytes(type);
     const bool skips = step->cell == MSY_PICK_SKIP;
@@ -193,7 +196,7 @@ static __attribute__((noinline)) const uint8_t *batch_cell(struct batch_tuple *t
     msy_arena_reset(arena);
     return msy_cell_decode(&cursor, &step->stored, arena, &cell) == MESHSYNC_OK &&
                    (msy_type_equal(&step->stored, &step->type) ||
-                    (msy_cell_convert_exact(&cell, &step->type, arena, &converted, &unused) ==
+                    (msy_retype_read(step->text, &cell, &step->type, arena, &converted, &unused) ==
                          MESHSYNC_OK &&
                      batch_put_cell(tuple, step->cell, &converted)))
                ? cursor.at

@@ -12,6 +12,7 @@
 #include "state/rules_filter.h"
 #include "table/cell_convert.h"
 #include "table/key_encoding.h"
+#include "table/retype.h"
 #include "table/row_encoding.h"
 #include "table/row_order.h"
 
@@ -191,7 +192,7 @@ static meshsync_status read_as_declared(struct msy_row_reader *reader, uint32_t 
         return MESHSYNC_OK;
     }
     const meshsync_status status =
-        msy_cell_convert_exact(cell, type, &reader->arena, &converted, &inner);
+        msy_retype_read(slot->text, cell, type, &reader->arena, &converted, &inner);
     if (status !=
         MESHSYNC_OK) { /* A concurrent write may not fit the new type. It keeps its own. */
         return declared || status == MESHSYNC_E_NO_MEMORY
@@ -215,8 +216,8 @@ static meshsync_status read_untyped(struct msy_row_reader *reader, uint32_t plac
     /* A field that outlived a drop may have the type that its column had before. */
     const bool outlived = reader->from_fields && msy_catalog_was_retyped(catalog);
     if (slot != NULL && (slot->types_count == 1 || (slot->declared && !reader->as_written))) {
-        status = (outlived ? msy_cell_convert_exact : msy_cell_convert)(
-            cell, &slot->type, &reader->arena, &converted, &inner);
+        status = (outlived ? msy_retype_read : msy_retype_write)(
+            slot->text, cell, &slot->type, &reader->arena, &converted, &inner);
         if (status == MESHSYNC_OK) {
             *cell = converted;
             return MESHSYNC_OK;

@@ -7,6 +7,7 @@
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
 #include "table/cell_same.h"
+#include "table/retype.h"
 #include "table/row_write.h"
 #include "table/time_text.h"
 
@@ -35,8 +36,9 @@ static meshsync_status unchanged_cell(const struct msy_row_write *write, uint32_
     /* A program may still declare the type from before a widening. Any other difference of types
      * is a clash, which the write ends. */
     if (slot != NULL && slot->retyped && slot->types_count == 1) {
-        const meshsync_status status = msy_cell_convert_exact(
-            cell, &catalog->columns[slot->first].type, &table->write_arena, &wide, NULL);
+        const meshsync_status status =
+            msy_retype_read(slot->text, cell, &catalog->columns[slot->first].type,
+                            &table->write_arena, &wide, NULL);
         if (status == MESHSYNC_E_NO_MEMORY) {
             return status;
         }

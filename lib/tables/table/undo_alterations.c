@@ -60,7 +60,7 @@ static meshsync_status cancel_table(struct cancel *at, meshsync_error *error)
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     for (uint32_t i = 0; i < all->count; i++) {
-        at->count += all->items[i].kind != MSY_ALTER_CANCEL &&
+        at->count += all->items[i].kind < MSY_ALTER_CANCEL &&
                      all->items[i].active != (at->was_active.data[i] != 0);
     }
     const struct msy_alteration record = {
@@ -103,7 +103,7 @@ meshsync_status msy_undo_alterations(const struct msy_undone *undone, meshsync_t
 {
     struct cancel at = {.undone = undone, .txn = txn};
     meshsync_snapshot *now = NULL;
-    if (undone->selection->prefix.len > 0 || undone->selection->load != NULL) {
+    if (undone->selection->prefix.len > 0) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_snapshot_new(undone->space, NULL, &now, error);

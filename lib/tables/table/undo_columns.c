@@ -44,13 +44,16 @@ static meshsync_status restore_add_records(struct restore *restore, meshsync_txn
         msy_records_add_drop(txn, now->name, &drop, load ? &restore->schema : NULL, error);
     for (uint32_t i = 0; i < then->layouts.count && status == MESHSYNC_OK; i++) {
         const struct msy_cached_layout *cached = then->layouts.items[i];
-        const uint64_t ranks[] = {cached->rank, cached->retyped   ? MSY_RANK_RETYPED
-                                                : cached->untyped ? MSY_RANK_UNTYPED
-                                                                  : cached->rank};
-        const int count = cached->listed != then->builds ? 0 : ranks[0] == ranks[1] ? 1 : 2;
-        for (int k = 0; k < count && status == MESHSYNC_OK; k++) {
+        const uint64_t ranks[] = {cached->rank,
+                                  cached->retyped   ? MSY_RANK_RETYPED
+                                  : cached->untyped ? MSY_RANK_UNTYPED
+                                                    : cached->rank,
+                                  cached->text ? MSY_RANK_TEXT : cached->rank};
+        for (int k = 0; k < 3 && cached->listed == then->builds && status == MESHSYNC_OK; k++) {
             const struct msy_listing listing = {drop.generation, ranks[k], txn->space->node->id};
-            status = msy_records_add_layout(txn, now->name, cached->layout, listing, error);
+            if (k == 0 || ranks[k] != ranks[0]) {
+                status = msy_records_add_layout(txn, now->name, cached->layout, listing, error);
+            }
         }
     }
     for (uint32_t i = 0; i < then->alterations.count && status == MESHSYNC_OK; i++) {

@@ -166,7 +166,7 @@ bool declare_alters(const struct cli_context *ctx)
 {
     return cli_given(&ctx->args, CLI_OPT_DROP_COLUMN) ||
            cli_given(&ctx->args, CLI_OPT_RENAME_COLUMN) ||
-           cli_given(&ctx->args, CLI_OPT_NEW_COLUMN);
+           cli_given(&ctx->args, CLI_OPT_NEW_COLUMN) || cli_given(&ctx->args, CLI_OPT_NULLABLE);
 }
 
 void declare_warn_of_drop(struct cli_context *ctx, const char *column)
@@ -185,7 +185,7 @@ static uint64_t declare_quarantined(const struct cli_context *ctx, const char *n
                : 0;
 }
 
-/* `old` is NULL to add the column, and its name is NULL to drop `old`. */
+/* `old` is NULL to add the column. Its name is NULL to drop `old` or to make it nullable. */
 static int declare_change(struct cli_context *ctx, const char *name, const char *old,
                           meshsync_column column)
 {
@@ -194,6 +194,7 @@ static int declare_change(struct cli_context *ctx, const char *name, const char 
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_token *token = &ctx->version;
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    const bool nullable = cli_given(&ctx->args, CLI_OPT_NULLABLE);
     const bool reuses =
         column.name != NULL && tables_name(&tables, name, meshsync_bytes_of(column.name)) != NULL;
     const uint64_t hidden = reuses ? declare_quarantined(ctx, name) : 0;
@@ -201,6 +202,7 @@ static int declare_change(struct cli_context *ctx, const char *name, const char 
     meshsync_status status = meshsync_table_open(ctx->space, name, NULL, &table, &error);
     if (status == MESHSYNC_OK) {
         status = old == NULL ? meshsync_table_add_column(table, &column, NULL, token, &error)
+                 : nullable  ? meshsync_table_make_nullable(table, old, NULL, token, &error)
                  : column.name == NULL
                      ? meshsync_table_drop_column(table, old, NULL, token, &error)
                      : meshsync_table_rename_column(table, old, column.name, NULL, token, &error);
@@ -209,7 +211,7 @@ static int declare_change(struct cli_context *ctx, const char *name, const char 
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    if (column.name == NULL) {
+    if (column.name == NULL && !nullable) {
         declare_warn_of_drop(ctx, old);
     } else if (reuses && declare_quarantined(ctx, name) > hidden) {
         cli_warn(
@@ -225,12 +227,14 @@ static int declare_change(struct cli_context *ctx, const char *name, const char 
 int declare_alter(struct cli_context *ctx, const char *name)
 {
     const char *dropped = cli_text(&ctx->args, CLI_OPT_DROP_COLUMN);
+    const char *nullable = cli_text(&ctx->args, CLI_OPT_NULLABLE);
     const char *renamed = cli_text(&ctx->args, CLI_OPT_RENAME_COLUMN);
     const char *equals = renamed != NULL ? strrchr(renamed, '=') : NULL;
     struct declared added = {.count = 0};
     int code = declare_parse(ctx, CLI_OPT_NEW_COLUMN, &added);
-    if (dropped != NULL) {
-        code = declare_change(ctx, name, dropped, (meshsync_column){.name = NULL});
+    if (dropped != NULL || nullable != NULL) {
+        code = declare_change(ctx, name, dropped != NULL ? dropped : nullable,
+                              (meshsync_column){.name = NULL});
     } else if (renamed != NULL && (equals == NULL || equals[1] == '\0')) {
         code = cli_usage(ctx, "--rename-column takes OLD=NEW, not '%.64s'", renamed);
     } else if (renamed != NULL) {

@@ -14,7 +14,7 @@ int declare_table(struct cli_context *ctx, const char *name, int32_t type, bool 
 /* True if --by-column was given in a space whose other tables do not merge by cell. */
 bool declare_by_column(const struct cli_context *ctx, meshsync_space *space);
 int declare_drop(struct cli_context *ctx, const char *name);
-/* Returns true if --drop-column, --rename-column or --add-column was given. */
+/* Returns true if --drop-column, --rename-column, --add-column or --nullable was given. */
 bool declare_alters(const struct cli_context *ctx);
 int declare_alter(struct cli_context *ctx, const char *name);
 /* Says that dropping a column has erased nothing. */

@@ -234,6 +234,11 @@ fn a_table_can_be_widened_and_dropped() -> Outcome {
     write(wide.widen(), "b", json!(0.5))?;
     write(wide.widen(), "c", json!(0.5))?;
     assert_eq!(space.begin_read()?.open_table(wide.widen())?.get("a")?, Some(json!({"x": 1.0})));
+    let words = table.columns(&[("x", "str")]);
+    write(words.widen(), "d", json!("01"))?;
+    assert_eq!(space.begin_read()?.open_table(words)?.get("a")?, Some(json!({"x": "1"})));
+    space.make_nullable("t", "x")?;
+    fails(space.make_nullable("t", "typo"), ErrorKind::NotFound, "typo");
     fails(write(text, "a", json!([true])), Type, "Space::drop_table");
     space.node().share()?;
     meshnode(&folder, "collection lab t --guard 1")?;

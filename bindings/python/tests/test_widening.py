@@ -1,0 +1,242 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A number becomes text and a required column nullable, and a widening changes nothing else."""
+
+import contextlib
+import datetime as dt
+import math
+from decimal import Decimal
+
+import pytest
+
+import meshsync as ms
+
+pa = pytest.importorskip("pyarrow")
+OLD = {"zip": "i8", "n": "i8"}
+TOKYO = "Asia/Tokyo"
+
+
+@pytest.fixture(params=["cells", "rows", "fields"])
+def sites(request, tmp_path, exchange):
+    """Two spaces that share a table, in each of the ways that rows are stored."""
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(ms.open(tmp_path / name, network=False)) for name in "01"]
+        first = nodes[0].space("lab", version=2)
+        first.upgrade(version=4 if request.param == "cells" else 3)
+        first.create_table("t", [{"id": i, "zip": 10115 + i, "n": 0} for i in (1, 2)], key="id",
+                           by_column=request.param == "fields")
+        spaces = [first, nodes[1].join(first.invite())]
+        exchange(*spaces)
+        yield spaces
+
+
+def to_text(space, name="t"):
+    return space.table(name, {"zip": str}, widen=True)
+
+
+def zips(table):
+    found = table.to_arrow()["zip"].to_pylist()
+    assert found == [row["zip"] for row in table.values()] and not table.clashes
+    return found
+
+
+def test_the_refusal_of_leading_zeros_names_the_remedy(space, tmp_path):
+    (first := tmp_path / "first.csv").write_text("id,zip\n1,10115\n")
+    (later := tmp_path / "later.csv").write_text("id,zip\n2,01067\n")
+    table = space.create_table("t", first, key="id")
+    with pytest.raises(ms.Error, match="str.*widen=True"):
+        table.load(later)
+    to_text(space)
+    table.load(later)
+    assert zips(table) == ["10115", "01067"]
+    assert table.load(first).unchanged == 1
+
+
+@pytest.mark.parametrize("kind, wide, values, texts", [
+    (pa.int8(), "str", [-7, None], ["-7", None]),
+    (pa.uint64(), "str", [2**64 - 1], ["18446744073709551615"]),
+    (pa.float64(), "str", [10115.0, 0.1, 1e300, math.nan, -math.inf],
+     ["10115", "0.1", "1e+300", "NaN", "-Infinity"]),
+    (pa.float32(), "str", [0.1], ["0.1"]),
+    (pa.decimal128(30, 2), "str", [Decimal("1234567890123456789012.50")],
+     ["1234567890123456789012.50"]),
+    (pa.dictionary(pa.int8(), pa.int64()), "str", [5], ["5"]),
+    (pa.list_(pa.int64()), "list[str]", [[1, None], []], [["1", None], []]),
+    (pa.list_(pa.int64(), 2), "list[str]", [[1, 2]], [["1", "2"]]),
+    (pa.map_(pa.string(), pa.int64()), "map[str,str]", [[("a", 1)]], [[("a", "1")]]),
+    (pa.struct({"a": pa.int64(), "b": pa.int64()}), "struct[a:str,b:i8]", [{"a": 1, "b": 2}],
+     [{"a": "1", "b": 2}])])
+def test_each_number_becomes_its_text(space, kind, wide, values, texts):
+    source = pa.table({"id": range(len(values)), "x": pa.array(values, kind)})
+    table = space.create_table("t", source, key="id")
+    space.table("t", {"x": wide}, widen=True)
+    assert table.to_arrow()["x"].to_pylist() == texts
+    assert table.load(source).unchanged == len(values)
+
+
+@pytest.mark.parametrize("kind", [bool, dt.date, dt.datetime, bytes])
+def test_nothing_else_becomes_text(space, kind):
+    space.table("t", {"zip": kind})
+    with pytest.raises(ms.WrongType):
+        to_text(space)
+
+
+def test_text_needs_consent_and_does_not_turn_back(sites):
+    with pytest.raises(ms.WrongType, match="set widen"):
+        sites[0].table("t", {"zip": str})
+    to_text(sites[0])
+    sites[0].table("t", {"zip": "f8"}, widen=True)[3] = {"zip": 2.5}
+    assert zips(sites[0].table("t")) == ["10116", "10117", "2.5"]
+
+
+def test_a_member_without_values_still_gets_its_type(space):
+    kind = pa.struct({"a": pa.int64(), "later": pa.null()})
+    table = space.create_table("t", pa.table({"id": [1], "x": pa.array([{"a": 1}], kind)}), key="id")
+    space.table("t", {"x": "struct[a:str,later:str]"}, widen=True)
+    table.load(pa.table({"id": [2], "x": [{"a": "01", "later": 5}]}))
+    assert [row["x"] for row in table.values()] == [{"a": "1", "later": None},
+                                                    {"a": "01", "later": 5}]
+
+
+def test_a_program_with_the_old_type_goes_on(sites):
+    old = sites[0].table("t", OLD)
+    to_text(sites[0]).patch(2, {"zip": "01067"})
+    old[3] = {"zip": 7, "n": 1}
+    old.patch(2, {"n": 5})
+    assert old[1] == sites[0].table("t", OLD)[1] == {"zip": 10116, "n": 0}
+    with pytest.raises(ms.WrongType, match="01067.*current type"):
+        old[2]
+    table = sites[0].table("t")
+    table[4] = {"zip": 8, "n": 1}
+    assert zips(table) == ["10116", "01067", "7", "8"] and table[2]["n"] == 5
+    assert list(table.find(zip="7")) == [3]
+
+
+def test_concurrent_edits_with_both_types_merge(sites, exchange):
+    here, there = to_text(sites[0]), sites[1].table("t")
+    here.patch(1, {"zip": "01067"})
+    there.patch(1, {"n": 1})
+    there.patch(2, {"zip": 5})
+    there[3] = {"zip": 6, "n": 0}
+    sites[0].table("t").patch(2, {"n": 2})
+    exchange(*sites)
+    there.merge_conflicts()
+    exchange(*sites)
+    for space in sites:
+        assert zips(table := space.table("t")) == ["01067", "5", "6"]
+        assert [row["n"] for row in table.values()] == [1, 2, 0] and not list(space.conflicts())
+
+
+def test_concurrent_widenings_end_in_text(sites, exchange):
+    to_text(sites[0]).patch(1, {"zip": "01"})
+    sites[1].table("t", {"zip": "f8"}, widen=True).patch(2, {"zip": 2.5})
+    exchange(*sites)
+    assert [zips(space.table("t")) for space in sites] == [["01", "2.5"]] * 2
+
+
+def test_tags_keep_numbers_and_an_undo_keeps_text(sites):
+    space, table = sites[0], sites[0].table("t")
+    space.tag("before")
+    edit = table.patch(1, {"zip": 1})
+    to_text(space).patch(2, {"zip": "01067"})
+    table.patch(1, {"n": 9})
+    assert zips(space.at("before")["t"]) == [10116, 10117]
+    space.undo(edit)
+    assert table[1] == {"zip": "10116", "n": 9}
+    space.undo(to="before")
+    assert zips(table) == ["10116", "10117"]
+    space.tag("text")
+    space.drop_table("t")
+    space.table("t", {"other": int})["k"] = {"other": 1}
+    space.undo(to="text")
+    assert zips(space.table("t")) == ["10116", "10117"]
+
+
+@pytest.mark.parametrize("wide, narrow", ["tb", "bt"])
+def test_a_branch_merges_whichever_side_was_widened(sites, wide, narrow):
+    space = sites[0]
+    space.branch("t", "b")
+    to_text(space, wide).patch(1, {"zip": "01067"})
+    space.table(wide).patch(2, {"n": 2})
+    space.table(narrow).patch(1, {"n": 1})
+    space.table(narrow).patch(2, {"zip": 5})
+    assert not space.merge("b").conflicts
+    assert list(space.table("t").values()) == [{"zip": "01067", "n": 1}, {"zip": "5", "n": 2}]
+    space.branch("t", "again")
+    assert zips(space.table("again")) == zips(space.table("t"))
+
+
+def test_a_branch_with_its_own_text_does_not_widen_the_target(sites):
+    space = sites[0]
+    space.branch("t", "b")
+    space.table("t", {"x": int}).patch(1, {"x": 1})
+    space.table("b", {"x": str}).patch(2, {"x": "a"})
+    with pytest.raises(ms.WrongType, match="one type in both"):
+        space.merge("b")
+    assert space.table("t")[1]["x"] == 1
+
+
+def test_text_that_breaks_the_rules_is_refused(sites):
+    space = sites[0]
+    space.set_rules("t", {"properties": {"zip": {"type": "integer"}}})
+    with pytest.raises(ms.Error, match="rules"):
+        to_text(space)
+    assert zips(space.table("t")) == [10116, 10117]
+
+
+def test_a_required_column_becomes_nullable(sites, exchange):
+    inner = pa.struct([pa.field("m", pa.int64(), nullable=False)])
+    schema = pa.schema([("id", pa.int64()), pa.field("at", pa.timestamp("s", TOKYO), nullable=False),
+                        ("s", inner), pa.field("kept", pa.int8(), nullable=False)])
+    space = sites[0]
+    table = space.create_table("r", pa.table([[1], [0], [{"m": 1}], [1]], schema), key="id")
+    space.tag("before")
+    space.branch("r", "b")
+    with pytest.raises(ms.WrongType, match="make_nullable"):
+        table[2] = {"kept": 2}
+    with pytest.raises(ms.Invalid, match="key"):
+        table.make_nullable("id")
+    space.table("b").rename_column("at", "when")
+    version = space.table("b").make_nullable("when")
+    space.table("b")[2] = {"kept": 2}
+    space.merge("b")
+    space.undo(version)
+    table.make_nullable("s")
+    table.load([{"id": 3, "when": None, "s": {"m": None}, "kept": 3}])
+    exchange(*sites)
+    found = pa.table(sites[1].table("r"))
+    assert found["when"].null_count == 2 and found.schema.field("when").type.tz == TOKYO
+    assert [field.nullable for field in found.schema] == [True, True, True, False]
+    assert space.at("before")["r"].to_arrow().schema == schema
+
+
+def siblings(member):
+    return pa.struct({"x": member, "at": pa.timestamp("ms", TOKYO),
+                      "c": pa.dictionary(pa.int8(), pa.string())})
+
+
+@pytest.mark.parametrize("nested", [False, True])
+@pytest.mark.parametrize("before, value, wide, after", [
+    (pa.timestamp("s", TOKYO), 1, "time_ns", pa.timestamp("ns", TOKYO)),
+    (pa.timestamp("ms"), 1, "local_time_ns", pa.timestamp("ns")),
+    (pa.date32(), 1, "local_time", pa.timestamp("us")),
+    (pa.duration("s"), 1, "duration_ns", pa.duration("ns")),
+    (pa.int16(), 1, "i8", pa.int64()),
+    (pa.int16(), 1, "str", pa.string()),
+    (pa.list_(pa.timestamp("us", TOKYO)), [1], "list[time_ns]", pa.list_(pa.timestamp("ns", TOKYO))),
+    (pa.list_(pa.float32(), 2), [1, 2], "f8[2]", pa.list_(pa.float64(), 2)),
+    (pa.list_(pa.int64(), 2), [1, 2], "list[i8]", pa.list_(pa.int64())),
+    (pa.map_(pa.int8(), pa.timestamp("s", TOKYO)), [(1, 1)], "map[i8,time]",
+     pa.map_(pa.int64(), pa.timestamp("s", TOKYO)))])
+def test_a_widening_changes_only_the_width(space, nested, before, value, wide, after):
+    old = pa.array([value], before)
+    if nested:
+        before, after = siblings(before), siblings(after)
+        value, wide = {"x": value, "at": 5, "c": "a"}, f"struct[x:{wide},at:time,c:str]"
+    field = pa.field("v", before, nullable=False, metadata={"unit": "m"})
+    table = space.create_table("t", pa.table([[1], [value]], pa.schema([("id", "int64"), field])),
+                               key="id")
+    space.table("t", {"v": wide}, widen=True)
+    found = pa.table(table)
+    assert found.schema.field("v").equals(field.with_type(after), check_metadata=True)
+    new = found["v"].chunk(0).field("x") if nested else found["v"].chunk(0)
+    assert new == old.cast(new.type)
