@@ -294,6 +294,7 @@ TESTS := \
     tests/unit/table/test_cells.c \
     tests/unit/table/test_stamps.c \
     tests/unit/table/test_handles.c \
+    tests/unit/table/test_load_rules.c \
     tests/unit/table/test_old_rows.c \
     tests/unit/table/test_table_model.c \
     tests/unit/transfer/test_delta.c \

@@ -76,8 +76,6 @@ def _pairs(name: str, schema: Mapping[str, Any], count_max: int) -> Schema:
 
 def columns_of(schema: Mapping[str, Any]) -> Schema:
     """Validate a schema and convert it to (name, type) pairs."""
-    if hasattr(schema, "items") and "key" in schema:
-        raise ValueError("the column name 'key' is reserved for the row key: rename the column")
     if hasattr(schema, "items") and not schema:
         raise ValueError("a schema needs at least one column besides the key")
     return _pairs("schema", schema, _COLUMNS_MAX)

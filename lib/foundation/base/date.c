@@ -368,3 +368,13 @@ bool msy_date_parse(const char *text, uint64_t *ms)
     *ms = value.seconds < 0 ? 0 : (uint64_t)(value.seconds * 1000 + value.ns / DATE_MS_NS);
     return true;
 }
+
+bool msy_zone_is_utc(const char *zone)
+{
+    static const char names[][8] = {"", "UTC", "utc", "Etc/UTC", "GMT", "Etc/GMT", "Z", "+00:00"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof names / sizeof *names && !found; i++) {
+        found = strcmp(zone, names[i]) == 0;
+    }
+    return found;
+}

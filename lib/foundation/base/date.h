@@ -35,4 +35,7 @@ const char *msy_date_format(uint64_t ms, char out[MSY_DATE_TEXT_BYTES]);
  * down. If there is no fraction at *at, returns 0 and consumes nothing. */
 uint64_t msy_date_fraction(const char **at, uint64_t unit_ms);
 
+/* Returns true if the name of a time zone is empty, or a usual name of UTC. */
+bool msy_zone_is_utc(const char *zone);
+
 #endif

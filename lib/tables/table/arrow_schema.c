@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses the format strings and metadata of an Arrow schema, and chooses the types of new
  * columns. */
+#include "base/date.h"
 #include "base/error.h"
 #include "table/arrow_input.h"
 #include "table/type_members.h"
@@ -113,16 +114,6 @@ static bool schema_decimal(struct msy_cursor *text, struct msy_arrow_field *fiel
     return bits == 32 || bits == 64 || bits == 128 || bits == 256;
 }
 
-static bool schema_is_utc(const char *zone)
-{
-    static const char *const names[] = {"", "UTC", "utc", "Etc/UTC", "GMT", "Z", "+00:00"};
-    bool found = false;
-    for (size_t i = 0; i < sizeof names / sizeof *names && !found; i++) {
-        found = strcmp(zone, names[i]) == 0;
-    }
-    return found;
-}
-
 static bool schema_format(const char *format, struct msy_arrow_field *field)
 {
     for (size_t i = 0; i < sizeof schema_formats / sizeof schema_formats[0]; i++) {
@@ -149,7 +140,7 @@ static bool schema_format(const char *format, struct msy_arrow_field *field)
                                                      ? MESHSYNC_KIND_LOCAL_TIME
                                                      : MESHSYNC_KIND_LOCAL_TIME_NS;
             }
-            field->zoned = !schema_is_utc(format + len);
+            field->zoned = !msy_zone_is_utc(format + len);
             return true; /* The time zone does not affect the values, which are in UTC. */
         }
         return (field->form == MSY_ARROW_DECIMAL

@@ -5,6 +5,7 @@
 #include "table/cell_text.h"
 #include "table/handle.h"
 #include "table/json_reader.h"
+#include "table/key_encoding.h"
 #include "table/load.h"
 #include "table/row_write.h"
 #include "table/time_text.h"
@@ -151,8 +152,9 @@ static meshsync_status doubt_cell(struct msy_load *load, const meshsync_cell *st
 {
     char shown[2][MSY_CELL_DESCRIPTION_BYTES];
     if (text != NULL) {
-        return load->quoted[i] && msy_type_equal(&stored->type, &load->columns[i].type) &&
-                       msy_cell_has_bytes_of(stored, raw)
+        return msy_cell_equal(stored, &load->cells[i]) ||
+                       (load->quoted[i] && msy_type_equal(&stored->type, &load->columns[i].type) &&
+                        msy_cell_has_bytes_of(stored, raw))
                    ? MESHSYNC_OK /* The write keeps the stored cell. */
                    : msy_fail(&load->error, MESHSYNC_E_TYPE,
                               "the JSON text %s would become a string: parse it or give it the "

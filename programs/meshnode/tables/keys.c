@@ -47,6 +47,16 @@ static meshsync_status key_split(struct tables *tables, const struct open_table 
                                 &parts->cells[i], &tables->error) != MESHSYNC_OK) {
             return key_fail(tables, MESHSYNC_E_INVALID, tables->error.message);
         }
+        const meshsync_type local = {.kind = table->key[i].kind == MESHSYNC_KIND_TIME
+                                                 ? MESHSYNC_KIND_LOCAL_TIME
+                                                 : MESHSYNC_KIND_LOCAL_TIME_NS};
+        meshsync_cell unused;
+        if (whole && table->zoned[i] &&
+            meshsync_cell_parse((meshsync_bytes){room, len}, &local, parts->digits[i], &unused,
+                                NULL) == MESHSYNC_OK) {
+            return key_fail(tables, MESHSYNC_E_INVALID,
+                            "its column has a time zone; give the time an offset, or Z for UTC");
+        }
         room += len;
         parts->open = at++ == text.len;
     } while (!parts->open && (whole || at < text.len));
@@ -114,14 +124,16 @@ static bool key_join(const struct open_table *table, meshsync_bytes key, struct 
     for (size_t i = 0; i < count; i++) {
         char part[MESHSYNC_PATH_BYTES_MAX];
         size_t part_len = sizeof part;
-        if (meshsync_cell_text(&cells[i], part, &part_len, NULL) != MESHSYNC_OK ||
+        const size_t quote = table->zoned[i]; /* JSON gives a time its offset. */
+        if ((quote ? meshsync_cell_json : meshsync_cell_text)(&cells[i], part, &part_len, NULL) !=
+                MESHSYNC_OK ||
             len + 2 * part_len + 1 > sizeof text->room) {
             return false;
         }
         if (i > 0) {
             text->room[len++] = '/';
         }
-        for (size_t k = 0; k < part_len; k++) {
+        for (size_t k = quote; k + quote < part_len; k++) {
             if (count > 1 && (part[k] == '/' || part[k] == '\\')) {
                 text->room[len++] = '\\';
             }

@@ -2,9 +2,12 @@
 /* Keeps the handles of the tables that a command uses. */
 #include "tables/tables.h"
 
+#include <meshsync/arrow.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "base/date.h"
 
 void tables_close(struct tables *tables)
 {
@@ -46,6 +49,31 @@ meshsync_status tables_inspect(struct tables *tables, const struct open_table *t
     return tables_describe(tables, table, true, info);
 }
 
+static void tables_find_zones(struct tables *tables, struct open_table *table)
+{
+    static const char *const no_columns[] = {NULL};
+    const meshsync_bytes no_keys = {NULL, 0};
+    const meshsync_arrow_options options = {
+        .size = sizeof options, .keys = &no_keys, .columns = no_columns, .exact = 1};
+    meshsync_snapshot *own = NULL;
+    struct ArrowSchema schema;
+    struct ArrowArray array;
+    if ((tables->snapshot != NULL ||
+         meshsync_snapshot_open(tables->space, &own, NULL) == MESHSYNC_OK) &&
+        meshsync_table_to_arrow(table->handle, own != NULL ? own : tables->snapshot, &options,
+                                &schema, &array, NULL) == MESHSYNC_OK) {
+        for (size_t i = 0; i < table->key_count && i < (size_t)schema.n_children; i++) {
+            const struct ArrowSchema *field = schema.children[i];
+            const char *format = (field->dictionary != NULL ? field->dictionary : field)->format;
+            table->zoned[i] =
+                strncmp(format, "ts", 2) == 0 && !msy_zone_is_utc(format + strlen("tsu:"));
+        }
+        schema.release(&schema);
+        array.release(&array);
+    }
+    meshsync_snapshot_close(own);
+}
+
 static struct open_table *tables_open(struct tables *tables, const char *name,
                                       struct open_table *table)
 {
@@ -70,13 +98,19 @@ static struct open_table *tables_open(struct tables *tables, const char *name,
         fields++;
     }
     (void)snprintf(table->name, sizeof table->name, "%s", name);
+    bool has_times = false;
     for (size_t i = 0; i < info.key_count; i++) {
         table->key[i] = info.key[i].type;
+        has_times |=
+            table->key[i].kind == MESHSYNC_KIND_TIME || table->key[i].kind == MESHSYNC_KIND_TIME_NS;
     }
     table->key_count = info.key_count;
     table->altered = info.names_count > 0;
     table->typed = info.key_count > 0 || info.columns_count > fields;
     table->has_columns = table->typed || fields > 0;
+    if (has_times && info.exact != 0) {
+        tables_find_zones(tables, table);
+    }
     return table;
 }
 

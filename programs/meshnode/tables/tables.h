@@ -14,6 +14,7 @@ struct open_table {
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     meshsync_table *handle; /* NULL if the collection cannot be a table. */
     meshsync_type key[MESHSYNC_KEY_COLUMNS_MAX];
+    bool zoned[MESHSYNC_KEY_COLUMNS_MAX]; /* The key column has a time zone other than UTC. */
     size_t key_count;
     bool altered;     /* It has renamed or dropped columns. */
     bool has_columns; /* It has columns of any origin. */

@@ -1,252 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests loading hand-built Arrow arrays into tables, and reading tables as Arrow arrays. */
-#include "unit/api/api_kit.h"
-
-#include <errno.h>
-#include <math.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include "node/node.h"
-#include "table/arrow_builder.h"
-
-static char folder[API_PATH_BYTES_MAX];
-static meshsync_node *node;
-static meshsync_space *space;
-static meshsync_table *table;
-static meshsync_error error;
-
-static void reopen(const char *name, const meshsync_column *columns, size_t count, int by_column)
-{
-    const meshsync_table_options options = {.size = sizeof options,
-                                            .columns = columns,
-                                            .columns_count = count,
-                                            .create = 1,
-                                            .by_column = by_column};
-    if (by_column != 0) { /* As in a space that was upgraded to version 4. */
-        API_OK(meshsync_collection_ensure(space, name, MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL, 0,
-                                          &error));
-    }
-    meshsync_table_close(table);
-    API_OK(meshsync_table_open(space, name, &options, &table, &error));
-}
-
-static int setup(void **state)
-{
-    (void)state;
-    api_folder(folder);
-    node = api_open(folder);
-    space = api_space(node);
-    table = NULL;
-    reopen("rows", NULL, 0, 0);
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    (void)state;
-    assert_int_equal(meshsync_node_close(node), MESHSYNC_OK);
-    api_remove(folder);
-    return 0;
-}
-
-/* ---- Input ---- */
-
-/* An array that borrows its buffers. */
-struct column {
-    struct ArrowSchema schema, *schemas[8];
-    struct ArrowArray array, *arrays[8];
-    const void *buffers[4];
-};
-
-static struct column *column(const char *name, const char *format, int64_t length,
-                             const void *first, const void *second)
-{
-    static struct column pool[64];
-    static size_t next;
-    struct column *made = &pool[next++ % 64];
-    *made = (struct column){.schema = {.format = format, .name = name, .children = made->schemas},
-                            .array = {.length = length,
-                                      .n_buffers = 1 + (first != NULL) + (second != NULL),
-                                      .buffers = made->buffers,
-                                      .children = made->arrays},
-                            .buffers = {NULL, first, second}};
-    return made;
-}
-
-static struct column *with(struct column *parent, struct column *child)
-{
-    parent->schemas[parent->schema.n_children++] = &child->schema;
-    parent->arrays[parent->array.n_children++] = &child->array;
-    return parent;
-}
-
-/* A frame with the columns "id" and `other`. */
-static struct column *frame(const int64_t *ids, int64_t length, struct column *other)
-{
-    return with(with(column("", "+s", length, NULL, NULL), column("id", "l", length, ids, NULL)),
-                other);
-}
-
-/* A stream that slices a frame into batches. */
-static struct source {
-    struct column *frame;
-    int64_t batch_rows, next, fail_at;
-    int held; /* Number of batches and schemas that were not released yet. */
-} source;
-
-static void release_schema(struct ArrowSchema *schema)
-{
-    source.held -= 1;
-    schema->release = NULL;
-}
-
-static void release_array(struct ArrowArray *array)
-{
-    source.held -= 1;
-    array->release = NULL;
-}
-
-static int get_schema(struct ArrowArrayStream *stream, struct ArrowSchema *out)
-{
-    (void)stream;
-    *out = source.frame->schema;
-    out->release = release_schema;
-    source.held += 1;
-    return 0;
-}
-
-static int get_next(struct ArrowArrayStream *stream, struct ArrowArray *out)
-{
-    const int64_t left = source.frame->array.length - source.next;
-    (void)stream;
-    if (source.fail_at > 0 && source.next >= source.fail_at) {
-        return EIO;
-    }
-    *out = source.frame->array;
-    out->offset += source.next;
-    out->length = source.batch_rows > 0 && source.batch_rows < left ? source.batch_rows : left;
-    out->release = left > 0 ? release_array : NULL;
-    source.held += left > 0;
-    source.next += out->length;
-    return 0;
-}
-
-static const char *get_last_error(struct ArrowArrayStream *stream)
-{
-    (void)stream;
-    return "the cable was cut";
-}
-
-static void release_stream(struct ArrowArrayStream *stream)
-{
-    (void)stream;
-    fail_msg("the load released its stream");
-}
-
-static meshsync_load_report report;
-
-static meshsync_status load(struct column *input, meshsync_load_options options)
-{
-    static const char *const id[] = {"id"};
-    struct ArrowArrayStream stream = {get_schema, get_next, get_last_error, release_stream, NULL};
-    source.frame = input;
-    options.size = sizeof options;
-    if (options.key == NULL) {
-        options.key = id;
-        options.key_count = 1;
-    }
-    report.size = sizeof report;
-    const meshsync_status status = meshsync_table_load(table, &stream, &options, &report, &error);
-    assert_int_equal(source.held, 0);
-    source = (struct source){.frame = NULL};
-    return status;
-}
-
-#define LOAD(input, ...) load((input), (meshsync_load_options){__VA_ARGS__})
-
-static void refused(meshsync_status got, meshsync_status expected, const char *words)
-{
-    if (got != expected || strstr(error.message, words) == NULL) {
-        fail_msg("status %d, \"%s\"; expected %d, \"%s\"", got, error.message, expected, words);
-    }
-}
-
-/* ---- Output ---- */
-
-static struct ArrowSchema schema;
-static struct ArrowArray array;
-
-static meshsync_status export_rows(meshsync_arrow_options options)
-{
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_status status = meshsync_snapshot_open(space, &snapshot, &error);
-    options.size = sizeof options;
-    if (status == MESHSYNC_OK) {
-        status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, &error);
-    }
-    meshsync_snapshot_close(snapshot);
-    return status;
-}
-
-#define EXPORT(...) export_rows((meshsync_arrow_options){__VA_ARGS__})
-
-static int64_t count_rows(void)
-{
-    API_OK(EXPORT(0));
-    const int64_t rows = array.length;
-    msy_arrow_release(&schema, &array);
-    return rows;
-}
-
-/* Compares a row with text of the form name:type=json, for each cell. */
-static void expect_row(const char *key, const char *expected)
-{
-    char text[512] = "";
-    char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_table_row row = {.size = sizeof row};
-    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
-    API_OK(meshsync_table_get(table, snapshot, meshsync_bytes_of(key), &row, &error));
-    for (size_t i = 0, at = 0; i < row.cells_count; i++) {
-        at += (size_t)snprintf(text + at, sizeof text - at, "%s%s:%s=", i > 0 ? " " : "",
-                               row.cells[i].name, meshsync_type_format(&row.cells[i].type, type));
-        size_t len = sizeof text - 1 - at;
-        API_OK(meshsync_cell_json(&row.cells[i], text + at, &len, &error));
-        at += len;
-    }
-    meshsync_snapshot_close(snapshot);
-    assert_string_equal(text, expected);
-}
-
-static void put_json(const char *key, const char *json)
-{
-    meshsync_txn *txn = NULL;
-    meshsync_bytes part;
-    const meshsync_path path = api_path(&part, key, NULL);
-    const meshsync_value value = {.type = MESHSYNC_VALUE_JSON, .bytes = meshsync_bytes_of(json)};
-    API_OK(meshsync_txn_begin(space, &txn, &error));
-    API_OK(meshsync_txn_put(txn, "rows", &path, &value, NULL, &error));
-    API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
-}
-
-static const int64_t ids[] = {0, 1, 2, 3};
+#include "unit/table/arrow_kit.h"
 
 /* ---- Loading ---- */
-
-/* Loads the second value of a column into a new table. */
-static void expect_loaded(struct column *values, const char *expected)
-{
-    static int tables;
-    char name[16];
-    struct column *input = frame(ids, 2, values);
-    input->array.offset = 1;
-    input->array.length = 1;
-    snprintf(name, sizeof name, "t%d", tables++);
-    reopen(name, NULL, 0, tables % 2);
-    API_OK(LOAD(input, 0));
-    expect_row("1", expected);
-}
 
 static struct column *sliced(struct column *values, int64_t offset)
 {
@@ -265,8 +21,7 @@ static void test_reads_sliced_arrays_of_each_layout(void **state)
     (void)state;
     expect_loaded(sliced(column("x", "b", 2, bits, NULL), 8), "x:bool=true");
     expect_loaded(sliced(column("x", "u", 2, ends, "abcdef"), 1), "x:str=\"def\"");
-    expect_loaded(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1),
-                  "x:decimal(38,2)=\"-0.07\"");
+    expect_loaded(sliced(column("x", "d:5,2,64", 2, numbers, NULL), 1), "x:decimal(5,2)=\"-0.07\"");
     expect_loaded(column("x", "d:5,-2,64", 2, numbers, NULL), "x:decimal(38,0)=\"600\"");
     expect_loaded(column("x", "tdD", 2, ends, NULL), "x:date=\"1970-01-02\"");
     expect_loaded(with(sliced(column("x", "+l", 2, ends, NULL), 1),
@@ -280,7 +35,7 @@ static void test_reads_sliced_arrays_of_each_layout(void **state)
                   "x:i8[2]=[10,11]");
     expect_loaded(with(sliced(column("x", "+s", 2, NULL, NULL), 1),
                        sliced(column("a", "l", 3, numbers, NULL), 2)),
-                  "x:json={\"a\":9}");
+                  "x:struct[a:i8]={\"a\":9}");
 
     struct column *values = column("x", "vu", 2, views, "..thirteen char");
     values->buffers[3] = view_sizes;
@@ -305,7 +60,7 @@ static void test_refuses_bad_input_and_writes_nothing(void **state)
     static const int32_t ends[] = {0, 1, 2};
     static const char *const other[] = {"other"};
     (void)state;
-    refused(LOAD(frame(ids, 2, column("x", "tsn:", 2, ticks, NULL)), 0), MESHSYNC_E_TYPE,
+    refused(LOAD(frame(ids, 2, column("x", "ttn", 2, ticks, NULL)), 0), MESHSYNC_E_TYPE,
             "row 1, key \"1\", column \"x\": ");
     assert_non_null(strstr(error.message, "; nothing was written"));
     refused(LOAD(frame(ids, 2, column("x", "+ud:0", 2, ticks, NULL)), 0), MESHSYNC_E_TYPE,
@@ -341,6 +96,7 @@ static void test_missing_and_repeated_keys(void **state)
     static const char *const both[] = {"a", "b"};
     static const double reals[] = {7.0, NAN};
     (void)state;
+    keep_text_keys();
     struct column *input = frame(ids, 3, column("a", "u", 3, ends, "p/qp"));
     with(with(input, column("b", "u", 3, other_ends, "rq/rs")),
          column("line", "l", 3, lines, NULL));
@@ -468,13 +224,14 @@ static void test_keeps_a_concurrent_write_to_another_column(void **state)
     const meshsync_bytes key = meshsync_bytes_of("18");
     int calls = 0;
     (void)state;
+    keep_text_keys();
     API_OK(LOAD(large_frame(), .progress = write_meanwhile, .user = &calls));
     assert_true(calls > 0 && report.rows == LARGE_ROWS);
     API_OK(EXPORT(.keys = &key, .keys_count = 1, .columns = other, .columns_count = 1));
     assert_int_equal(array.children[1]->null_count, 0);
     msy_arrow_release(&schema, &array);
     API_OK(EXPORT(0));
-    assert_true(array.length == LARGE_ROWS && array.children[1]->null_count == 0);
+    assert_true(array.length == LARGE_ROWS + 1 && array.children[1]->null_count == 1);
     msy_arrow_release(&schema, &array);
 }
 
@@ -484,6 +241,7 @@ static void test_children_outlive_their_parent_and_the_node(void **state)
 {
     static const float elements[] = {1, 2, 3, 4};
     const meshsync_bytes keys[] = {meshsync_bytes_of("1"), meshsync_bytes_of("\xff")};
+    keep_text_keys();
     API_OK(LOAD(
         frame(ids, 2, with(column("x", "+w:2", 2, NULL, NULL), column("", "f", 4, elements, NULL))),
         0));
@@ -557,7 +315,7 @@ static void test_survives_every_failed_allocation(void **state)
             msy_arrow_release(&schema, &array);
         }
     }
-    expect_row("1", "x:list[json]=[{\"a\":\"b\"}]");
+    expect_row("1", "x:list[struct[a:str]]=[{\"a\":\"b\"}]");
 }
 
 static void test_an_exact_table_survives_every_failed_allocation(void **state)
@@ -679,8 +437,6 @@ static void test_a_stream_outlives_its_arguments_and_the_node(void **state)
     assert_string_equal(schema.children[1]->format, "g");
     schema.release(&schema);
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
