@@ -145,7 +145,7 @@ def test_tags_keep_numbers_and_an_undo_keeps_text(sites):
     space.undo(to="before")
     assert zips(table) == ["10116", "10117"]
     space.tag("text")
-    space.drop_table("t")
+    space.drop("t")
     space.table("t", {"other": int})["k"] = {"other": 1}
     space.undo(to="text")
     assert zips(space.table("t")) == ["10116", "10117"]

@@ -198,6 +198,8 @@ static meshsync_status go_meshsync_table_drop(uintptr_t space_, char * name_, vo
 { return meshsync_table_drop((meshsync_space *)space_, (const char *)name_, (const meshsync_drop_options *)options_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_table_rename_column(uintptr_t table_, char * column_, char * name_, void * lineage_, char * token_, char * error_)
 { return meshsync_table_rename_column((meshsync_table *)table_, (const char *)column_, (const char *)name_, (const meshsync_lineage *)lineage_, (meshsync_token *)token_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_table_make_nullable(uintptr_t table_, char * column_, void * lineage_, char * token_, char * error_)
+{ return meshsync_table_make_nullable((meshsync_table *)table_, (const char *)column_, (const meshsync_lineage *)lineage_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_snapshot_open_at(uintptr_t space_, char * version_, char * snapshot_, char * error_)
 { return meshsync_snapshot_open_at((meshsync_space *)space_, (const char *)version_, (meshsync_snapshot **)snapshot_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_create_checked(uintptr_t space_, char * name_, char * version_, char * note_, char * result_, char * error_)
@@ -1670,6 +1672,13 @@ func (c *Call) TableRenameColumn(table_ Table, column_ *byte, name_ *byte, linea
 		lineage_.Size = 64
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_rename_column(C.uintptr_t(table_), (*C.char)(unsafe.Pointer(column_)), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(lineage_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TableMakeNullable(table_ Table, column_ *byte, lineage_ *Lineage, token_ *Token) bool {
+	if lineage_ != nil {
+		lineage_.Size = 64
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_table_make_nullable(C.uintptr_t(table_), (*C.char)(unsafe.Pointer(column_)), unsafe.Pointer(lineage_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) SnapshotOpenAt(space_ Space, version_ *byte, snapshot_ *Snapshot) bool {

@@ -706,6 +706,8 @@ pub type meshsync_workcopy_file_fn = Option<unsafe extern "C" fn(*mut c_void, *c
 pub type meshsync_rows_fn = Option<unsafe extern "C" fn(*mut c_void, u64) -> i32>;
 /// Receives a row that has several siblings. The function may replace row-\>cells by other cells, in any order, which must stay valid until its next call. It runs on the calling thread, and may read from the snapshot, for example through another handle of the table. An error ends the read.
 pub type meshsync_row_fn = Option<unsafe extern "C" fn(*mut c_void, *mut meshsync_table_row) -> meshsync_status>;
+/// Receives the fingerprints of a load's input, and copies them. Returns 0 if it succeeds.
+pub type meshsync_base_fn = Option<unsafe extern "C" fn(*mut c_void, meshsync_bytes) -> i32>;
 /// Receives the path of a conflict. Returns 0 to continue, or else cancels the merge.
 pub type meshsync_branch_conflict_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_path) -> i32>;
 /// Receives a key, possibly several times, and an expiry time in Unix milliseconds or 0. It must not use the snapshot. An error ends the call, which returns it.
@@ -2623,7 +2625,7 @@ pub struct meshsync_table_options {
     pub missing_ok: i32,
     /// Must be 0.
     pub reserved: i32,
-    /// 1 to let `columns` give existing columns wider types, such as f8 for i8. The call then reads all rows, and fails if a value does not fit exactly. No row is rewritten.
+    /// 1 to let `columns` give existing columns wider types, such as f8 or str for i8. The call then reads all rows, and fails if a value does not fit exactly. No row is rewritten.
     pub widen: u64,
     /// enum meshsync_naming. Since 0.5.
     pub naming: u64,
@@ -3188,7 +3190,7 @@ pub struct meshsync_load_options {
     pub skip_missing_keys: i32,
     /// 1 to add the input's new columns to a table that already has columns instead of failing.
     pub add_columns: i32,
-    /// 1 to read and check the whole input but write nothing. The report then predicts `rows` and `skipped`.
+    /// 1 to read and check the whole input but write nothing. The report then predicts `rows`, `skipped`, `removed` and `kept`. 2 does that only if the input is larger than one group, and otherwise loads it.
     pub check_only: i32,
     /// As in meshsync_commit_options, for the last commit.
     pub ack: i32,
@@ -3208,9 +3210,27 @@ pub struct meshsync_load_options {
     pub exact: u64,
     /// 1 if errors should call the numbers of `line_column` rows, as for a spreadsheet.
     pub lines_are_rows: u64,
+    /// The input's last column, or NULL. It is binary, and is not stored. Bit i % 8 of its byte i / 8 is set if the row lacks column i, which is then null. Omitted bytes count as 0.
+    pub absent_column: *const c_char,
+    /// The last of the other columns, or NULL. It is int64, is not stored, and has a row's expiry time in Unix ms, or null.
+    pub due_column: *const c_char,
+    /// 1 to make the table equal the input. `mode` and `add_columns` then have no effect.
+    pub mirror: u32,
+    /// 1 if `check_only` has accepted the same input, so that the load need not hold all of it in memory.
+    pub checked: u32,
+    /// What `save_base` received from an earlier mirror, or empty. A mirror then applies only the difference from that input.
+    pub base: meshsync_bytes,
+    /// A version at which the table equalled the earlier input, as for meshsync_snapshot_open_at(), or NULL. It is used if `base` is empty, or is from another or a dropped table.
+    pub base_version: *const c_char,
+    /// Called once after a mirror has written everything, or NULL. A check does not call it.
+    pub save_base: meshsync_base_fn,
+    /// Passed to `save_base`.
+    pub save_user: *mut c_void,
+    /// 1 to let the input win if the table has changed the same cell since the base, or a row that the input has lost.
+    pub overwrite: u64,
 }
 default!(meshsync_load_options, size);
-layout!(meshsync_load_options 152: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128, exact 136, lines_are_rows 144);
+layout!(meshsync_load_options 224: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128, exact 136, lines_are_rows 144, absent_column 152, due_column 160, mirror 168, checked 172, base 176, base_version 192, save_base 200, save_user 208, overwrite 216);
 /// The result of a load. It is also set if the load fails.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3235,9 +3255,19 @@ pub struct meshsync_load_report {
     pub reserved: [u8; 5],
     /// Number of loaded rows that needed no write.
     pub unchanged: u64,
+    /// Number of loaded rows that the table lacked. The three counts of loaded rows add up to `rows`, except in a check.
+    pub added: u64,
+    /// Number of loaded rows that were written over a row that the table had.
+    pub changed: u64,
+    /// Number of rows that a mirror deleted because the input lacks them.
+    pub removed: u64,
+    /// Number of rows that the input has lost since the base, but that stay because they were edited in the table.
+    pub kept: u64,
+    /// 1 if the load has read its whole input, but `check_only` kept it from writing.
+    pub checked_only: u64,
 }
 default!(meshsync_load_report, size);
-layout!(meshsync_load_report 336: size 0, rows 8, skipped 16, commits 24, version 32, id 288, ambiguous_keys 321, replaced_values 322, reserved 323, unchanged 328);
+layout!(meshsync_load_report 376: size 0, rows 8, skipped 16, commits 24, version 32, id 288, ambiguous_keys 321, replaced_values 322, reserved 323, unchanged 328, added 336, changed 344, removed 352, kept 360, checked_only 368);
 /// The basis of a snapshot. For a snapshot of an earlier version, only `space` is set.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4662,6 +4692,8 @@ unsafe extern "C" {
     pub fn meshsync_table_drop_column(table: *mut meshsync_table, column: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Rename a column, and commit. No row is rewritten, and tags and nodes of earlier releases keep the old name. So does a handle that declares it; see enum meshsync_naming.
     pub fn meshsync_table_rename_column(table: *mut meshsync_table, column: *const c_char, name: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Let a column that an Arrow schema made required lack values, and commit. The same applies to its members and items. No row is rewritten, tags keep their schema, and an undo does not revert this.
+    pub fn meshsync_table_make_nullable(table: *mut meshsync_table, column: *const c_char, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Add a column without values, and commit. Unlike a declaration, this can reuse the name of a dropped or renamed column.
     pub fn meshsync_table_add_column(table: *mut meshsync_table, column: *const meshsync_column, lineage: *const meshsync_lineage, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Find the bases of a three-way merge: the latest values from which both the last of some siblings and one of the others descend. They are valid until the next write or such call on the handle.
