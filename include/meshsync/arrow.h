@@ -214,42 +214,43 @@ typedef struct meshsync_load_options {
                                           group, and otherwise loads it. */
     int32_t ack;                     /**< As in meshsync_commit_options, for the last commit. */
     uint64_t mass;                   /**< 1 to override the delete guard. */
-    uint32_t rewrite;                /**< 1 to also write the rows that equal the stored ones. */
-    uint32_t keep_nan;               /**< 1 if the input gives NaN as a missing value, as pandas
+    uint32_t
+        rewrite; /**< 1 to also write the rows that equal the stored ones, or that seem to be damaged copies of them. */
+    uint32_t keep_nan;      /**< 1 if the input gives NaN as a missing value, as pandas
                                           does. Such a value then equals a stored NaN. */
-    uint8_t *superseded;             /**< NULL, or a zeroed bit for each input row. A `check_only`
+    uint8_t *superseded;    /**< NULL, or a zeroed bit for each input row. A `check_only`
                                           load with MESHSYNC_DUPLICATES_LAST marks the rows whose
                                           key comes again. A load of the same input then skips
                                           them, so that they never replace a stored row. */
-    size_t superseded_len;           /**< Its size in bytes. Rows beyond it are not marked. */
-    uint64_t generate_keys;          /**< 1 to give each row a new text key, which is unique across
+    size_t superseded_len;  /**< Its size in bytes. Rows beyond it are not marked. */
+    uint64_t generate_keys; /**< 1 to give each row a new text key, which is unique across
                                           nodes and sorts by the time of the load and then by the
                                           row's position. It excludes `key` and a typed key. */
-    uint64_t exact;                  /**< 1 to keep the Arrow types and metadata of new columns. In
-                                          a new table, `key` then becomes a typed key. */
-    uint64_t lines_are_rows;         /**< 1 if errors should call the numbers of `line_column` rows,
+    uint64_t
+        exact; /**< 1 to make even a table with columns or rows exact, and to record new columns even if there are no rows. */
+    uint64_t lines_are_rows;    /**< 1 if errors should call the numbers of `line_column` rows,
                                           as for a spreadsheet. */
-    const char *absent_column;       /**< The input's last column, or NULL. It is binary, and is not
+    const char *absent_column;  /**< The input's last column, or NULL. It is binary, and is not
                                           stored. Bit i % 8 of its byte i / 8 is set if the row
                                           lacks column i, which is then null. Omitted bytes count as
                                           0. */
-    const char *due_column;          /**< The last of the other columns, or NULL. It is int64, is
+    const char *due_column;     /**< The last of the other columns, or NULL. It is int64, is
                                           not stored, and has a row's expiry time in Unix ms, or
                                           null. */
-    uint32_t mirror;                 /**< 1 to make the table equal the input. `mode` and
+    uint32_t mirror;            /**< 1 to make the table equal the input. `mode` and
                                           `add_columns` then have no effect. */
-    uint32_t checked;                /**< 1 if `check_only` has accepted the same input, so that the
+    uint32_t checked;           /**< 1 if `check_only` has accepted the same input, so that the
                                           load need not hold all of it in memory. */
-    meshsync_bytes base;             /**< What `save_base` received from an earlier mirror, or
+    meshsync_bytes base;        /**< What `save_base` received from an earlier mirror, or
                                           empty. A mirror then applies only the difference from that
                                           input. */
-    const char *base_version;        /**< A version at which the table equalled the earlier input,
+    const char *base_version;   /**< A version at which the table equalled the earlier input,
                                           as for meshsync_snapshot_open_at(), or NULL. It is used if
                                           `base` is empty, or is from another or a dropped table. */
-    meshsync_base_fn save_base;      /**< Called once after a mirror has written everything, or
+    meshsync_base_fn save_base; /**< Called once after a mirror has written everything, or
                                           NULL. A check does not call it. */
-    void *save_user;                 /**< Passed to `save_base`. */
-    uint64_t overwrite;              /**< 1 to let the input win if the table has changed the same
+    void *save_user;            /**< Passed to `save_base`. */
+    uint64_t overwrite;         /**< 1 to let the input win if the table has changed the same
                                           cell since the base, or a row that the input has lost. */
 } meshsync_load_options;
 
@@ -262,9 +263,8 @@ typedef struct meshsync_load_report {
     meshsync_token version;          /**< The version after the last commit. */
     char id[MESHSYNC_LOAD_ID_BYTES]; /**< Identifies all commits of the load to meshsync_undo(). In
                                           the caller's transaction, it selects all of that. */
-    uint8_t ambiguous_keys;          /**< 1 if a key part with "/" precedes a text part that spells
-                                          a number. A typed key keeps such parts apart. */
-    uint8_t replaced_values;         /**< 1 if a row replaced a plain value, such as a number. */
+    uint8_t ambiguous_keys;          /**< Always 0. */
+    uint8_t replaced_values;         /**< Always 0. */
     uint8_t reserved[5];             /**< Always 0. */
     uint64_t unchanged;              /**< Number of loaded rows that needed no write. */
     uint64_t added;                  /**< Number of loaded rows that the table lacked. The three
@@ -281,23 +281,23 @@ typedef struct meshsync_load_report {
 } meshsync_load_report;
 
 /**
- * Write the rows of an Arrow stream to a table. A table without columns takes those of the input.
- * New columns are recorded together with the first rows, so a load without rows records none.
+ * Write the rows of an Arrow stream to a table. A blank table, which has neither columns nor rows,
+ * becomes exact: it keeps the whole Arrow schema of the input, and all later writes must fit that.
+ * `key` becomes its typed key. A key or columns that the handle declares keep their types. New
+ * columns are recorded together with the first rows, so a load without rows records none.
  *
  * A row that equals this node's stored row is not written, so concurrent edits to it survive. Rows
  * with an expiry time, a conflict or a quarantined value are always written. A load that changes no
  * row still commits its lineage.
  *
- * A new column gets the type in its field's "meshsync.type" metadata, or else the type that matches
- * its Arrow type. Times without a zone are in UTC. Outside lists, nanoseconds give "time" or
- * "duration". Structs and maps give "json", decimals get 38 digits, and the null type gives an
- * untyped column. Key columns are also stored as columns if the table has them. A key is missing if
- * any part of it is null, NaN or empty, except that a "str" or "bytes" column of a typed key may be
- * empty.
+ * A new column gets the type in its field's "meshsync.type" metadata, or else the type that holds
+ * the values of its Arrow type. The null type gives an untyped column. Key columns are also stored
+ * as columns if the table has them. A key is missing if any part of it is null, NaN or empty,
+ * except that a "str" or "bytes" column of a typed key may be empty.
  *
- * An exact load instead keeps structs, maps, times without a zone and the whole Arrow schema, even
- * if there are no rows. It refuses a column that it could not return unchanged. Later loads into
- * the table are exact too, and all writes must fit the Arrow types.
+ * A time without a zone is refused if the table keeps a zone for its column. Unless `rewrite` is
+ * set, a load also refuses a less exact copy of a stored value, a string that spells JSON in a
+ * "json" column, and another spelling of a stored text key, such as 7.0 for 7.
  *
  * A null clears its cell. A cell that `absent_column` marks is treated like a column that the input
  * lacks, so that an update changes only what each row names.

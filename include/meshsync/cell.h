@@ -195,7 +195,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cell_text(const meshsyn
 /**
  * Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON
  * numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations.
- * A time without an offset is in UTC. A local time has no offset.
+ * A time without an offset is in UTC, but a column with another zone refuses the resulting cell. A
+ * local time has no offset.
  *
  * @param[out] digits  A buffer of 16 bytes, which holds the value of a decimal.
  * @param[out] cell    Receives a cell without a name, which may point into @p text or @p digits.

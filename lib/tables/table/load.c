@@ -426,7 +426,7 @@ static meshsync_status load_check_row(struct msy_load *load, struct msy_load_pla
     if (status == MESHSYNC_OK && load->doubts.any) {
         status = msy_load_check_doubts(load, at);
     }
-    if (load->guards || absent != NULL) {
+    if (status == MESHSYNC_OK && (load->guards || absent != NULL)) {
         status = msy_load_check_lacking(load, at, absent);
     }
     return status == MESHSYNC_OK && load->checker != NULL ? load_check_rules(load, at, absent)

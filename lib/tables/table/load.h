@@ -159,7 +159,7 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
 meshsync_status msy_load_plan_form(struct msy_load *load, const struct msy_catalog *catalog,
                                    bool creates);
 /* Completes the plan, once it has the types and the form (load_fit.c). */
-meshsync_status msy_load_fit(struct msy_load *load, const struct msy_catalog *catalog);
+meshsync_status msy_load_fit(struct msy_load *load, meshsync_table *table);
 /* Returns true if values of a type need msy_load_check_doubts(). Pass false for `nested`. */
 bool msy_load_is_doubtful(const meshsync_type *type, bool nested);
 /* Checks the row in load->key and load->cells against the stored rows (load_doubts.c). */

@@ -3,6 +3,7 @@
  * and chooses the checks of load_doubts.c. */
 #include "table/handle.h"
 #include "table/load.h"
+#include "table/survey.h"
 
 /* Reads the times without a zone as UTC. */
 static void fit_assume_utc(struct msy_arrow_field *field)
@@ -77,8 +78,45 @@ static struct msy_form_column *fit_lacks_required(const struct msy_load *load,
     return NULL;
 }
 
-meshsync_status msy_load_fit(struct msy_load *load, const struct msy_catalog *catalog)
+/* Rows that were stored without a schema must fit the new columns, or they could not be read. */
+static meshsync_status fit_stored_members(struct msy_load *load, meshsync_table *table)
 {
+    const struct msy_catalog *catalog = &table->catalog;
+    const meshsync_scan_options all = {.size = sizeof all};
+    const meshsync_arrow_options options = {.size = sizeof options, .range = &all};
+    meshsync_snapshot *snapshot = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
+    meshsync_scan *scan = NULL;
+    uint32_t findings = 0;
+    for (uint32_t i = 0; i < load->columns_count; i++) {
+        const char *name = msy_names_stored(catalog, load->columns[i].name);
+        const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(name));
+        findings |= slot >= catalog->recorded_count ? MSY_SURVEY_MEMBERS : 0u;
+    }
+    struct msy_read_set *reads = msy_load_pause_reads(load);
+    meshsync_status status = findings != 0 && catalog->recorded_count > 0
+                                 ? msy_survey(table, snapshot, &options, &findings, &load->error)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && findings != 0) {
+        status = meshsync_scan_open(load->snapshot, table->name, NULL, &scan, &load->error);
+    }
+    while (status == MESHSYNC_OK && findings != 0) {
+        meshsync_table_row row = {.size = sizeof row};
+        status = meshsync_table_next(load->table, scan, &row, &load->error);
+    }
+    meshsync_scan_close(scan);
+    msy_load_resume_reads(load, reads);
+    const meshsync_error cause = load->error;
+    return status == MESHSYNC_E_TYPE
+               ? msy_fail_from(&load->error, status, &cause,
+                               "stored rows do not fit the new columns, so declare wider ones: %s",
+                               cause.message)
+           : status == MESHSYNC_E_END ? MESHSYNC_OK
+                                      : status;
+}
+
+meshsync_status msy_load_fit(struct msy_load *load, meshsync_table *table)
+{
+    const struct msy_catalog *catalog = &table->catalog;
     static const meshsync_column text = {"key", {.kind = MESHSYNC_KIND_STR}};
     const bool typed = load->typed_key->name != NULL;
     struct msy_load_doubts *doubts = &load->doubts;
@@ -102,5 +140,7 @@ meshsync_status msy_load_fit(struct msy_load *load, const struct msy_catalog *ca
                      ? msy_fail(&load->error, MESHSYNC_E_INVALID, "%s", msy_key_name_reserved)
                      : fit_column(load, catalog, source->input, &load->columns[i]);
     }
-    return status;
+    return status == MESHSYNC_OK && has_rows && load->options.mirror == 0
+               ? fit_stored_members(load, table)
+               : status;
 }

@@ -393,7 +393,7 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
     if (status == MESHSYNC_OK && load->form != NULL) {
         status = msy_load_plan_form(load, &table->catalog, creates);
     }
-    status = status == MESHSYNC_OK ? msy_load_fit(load, &table->catalog) : status;
+    status = status == MESHSYNC_OK ? msy_load_fit(load, table) : status;
     return status == MESHSYNC_OK ? plan_new_untyped(load, inputs) : status;
 }
 

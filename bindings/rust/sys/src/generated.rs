@@ -3196,7 +3196,7 @@ pub struct meshsync_load_options {
     pub ack: i32,
     /// 1 to override the delete guard.
     pub mass: u64,
-    /// 1 to also write the rows that equal the stored ones.
+    /// 1 to also write the rows that equal the stored ones, or that seem to be damaged copies of them.
     pub rewrite: u32,
     /// 1 if the input gives NaN as a missing value, as pandas does. Such a value then equals a stored NaN.
     pub keep_nan: u32,
@@ -3206,7 +3206,7 @@ pub struct meshsync_load_options {
     pub superseded_len: usize,
     /// 1 to give each row a new text key, which is unique across nodes and sorts by the time of the load and then by the row's position. It excludes `key` and a typed key.
     pub generate_keys: u64,
-    /// 1 to keep the Arrow types and metadata of new columns. In a new table, `key` then becomes a typed key.
+    /// 1 to make even a table with columns or rows exact, and to record new columns even if there are no rows.
     pub exact: u64,
     /// 1 if errors should call the numbers of `line_column` rows, as for a spreadsheet.
     pub lines_are_rows: u64,
@@ -3247,9 +3247,9 @@ pub struct meshsync_load_report {
     pub version: meshsync_token,
     /// Identifies all commits of the load to meshsync_undo(). In the caller's transaction, it selects all of that.
     pub id: [c_char; 33],
-    /// 1 if a key part with "/" precedes a text part that spells a number. A typed key keeps such parts apart.
+    /// Always 0.
     pub ambiguous_keys: u8,
-    /// 1 if a row replaced a plain value, such as a number.
+    /// Always 0.
     pub replaced_values: u8,
     /// Always 0.
     pub reserved: [u8; 5],
@@ -4362,7 +4362,7 @@ unsafe extern "C" {
     pub fn meshsync_cell_json(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Write the canonical text of a scalar, which is also its key in a table without a typed key. The integer 7, the float 7.0 and the string "7" all give `7`. Other examples are `True`, `1.50` (a decimal keeps its scale), `2026-07-01` (a date, or a time at midnight), `PT1.5S` and `2026-07-01 12:00:00.250`. Strings and bytes are copied unchanged.
     pub fn meshsync_cell_text(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
-    /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC. A local time has no offset.
+    /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC, but a column with another zone refuses the resulting cell. A local time has no offset.
     pub fn meshsync_cell_parse(text: meshsync_bytes, type_: *const meshsync_type, digits: *mut u8, cell: *mut meshsync_cell, error: *mut meshsync_error) -> meshsync_status;
     /// Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before starting the node. The store and its backups record that the node has a tier. While the tier is not attached, files that are only there cannot be read, and erasures fail.
     pub fn meshsync_cold_attach(node: *mut meshsync_node, tier: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
@@ -4762,7 +4762,7 @@ unsafe extern "C" {
     pub fn meshsync_table_stream(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, options: *const meshsync_arrow_options, batch_rows: u32, stream: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Get the status with which a stream from meshsync_table_stream() has failed, for which the Arrow interface has only an errno value. The call also releases the pages of the stream's snapshot if it has expired or precedes an erasure, so call it periodically for a stream that may stay idle.
     pub fn meshsync_table_stream_check(stream: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
-    /// Write the rows of an Arrow stream to a table. A table without columns takes those of the input. New columns are recorded together with the first rows, so a load without rows records none.
+    /// Write the rows of an Arrow stream to a table. A blank table, which has neither columns nor rows, becomes exact: it keeps the whole Arrow schema of the input, and all later writes must fit that. `key` becomes its typed key. A key or columns that the handle declares keep their types. New columns are recorded together with the first rows, so a load without rows records none.
     pub fn meshsync_table_load(table: *mut meshsync_table, stream: *mut c_void, options: *const meshsync_load_options, report: *mut meshsync_load_report, error: *mut meshsync_error) -> meshsync_status;
     /// Mark a transaction as a part of a load that the application performs itself, so that meshsync_undo() can select all its commits. Call this after meshsync_txn_explain(). It adds the lineage note "meshsync.load".
     pub fn meshsync_txn_set_load(txn: *mut meshsync_txn, id: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
