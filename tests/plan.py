@@ -547,7 +547,7 @@ WITH_RELEASES = {
     "folders": "0.3 0.4", "members": "0.4", "ml": "0.5", "pipeline": "0.5", "positions": "0.4",
     "profiles": "0.3", "read_keys": "0.4", "renames": "0.4", "rules": "0.2", "shares": "0.4 0.5",
     "snapshots": "0.2", "stores": "0.1 0.2", "tokens": "0.3 0.4", "undo": "0.1 0.2 0.4",
-    "versions": "0.5",
+    "versions": "0.5", "widening": "0.5",
 }
 
 

@@ -255,6 +255,7 @@ COMMANDS = {
            for name, option in {"drop-column": Option("a", "b", "c"),
                                 "rename-column": Option("a=c", "b=d", "a"),
                                 "add-column": Option("c:i8", "d:str", "a:i4")}.items()},
+        "nullable": Option("a", "b", "c", base="collection s t", probe="log s --limit 1"),
         "drop": Option(base="collection s r"), "mass": Option(base="collection s gm --drop"),
         **{name: replace(option, base="collection s r") for name, option in {
             "view": Option("max", "min", "up"), "priority": Option("bulk", "critical", "low"),

@@ -86,7 +86,7 @@ def test_wider_types(space, by_column, narrow, first, wide, expected):
 def test_widening_changes_no_value(sites, by_column):
     table = sites.spaces[0].table("t", {"x": int, "y": int}, by_column=by_column)
     table["a"] = {"x": 1, "y": 2**53 + 1}
-    for kind, words in (float, 'key "a", column "y"'), (str, "type is i8;"), ("i4", "type is i8;"):
+    for kind, words in (float, 'key "a", column "y"'), (bytes, "type is i8;"), ("i4", "type is i8;"):
         with pytest.raises(ms.WrongType, match=words):
             sites.spaces[0].table("t", {"x": float, "y": kind}, widen=True)
     assert sites.spaces[0].table("t").columns_kinds == (("x", "i8"), ("y", "i8"))

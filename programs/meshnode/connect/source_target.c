@@ -241,6 +241,24 @@ static bool declare_columns(struct source_writer *writer, const struct source_li
                             "must be an array of objects with a name and a type");
 }
 
+/* Numbers are not widened to text, because the origin may have converted them in another way. */
+static bool declare_widens(const struct source_writer *writer, const char *name,
+                           const struct declared_columns *columns)
+{
+    meshsync_column *texts = calloc(columns->count + 1, sizeof *texts);
+    meshsync_table_options options = {.size = sizeof options, .columns = texts, .missing_ok = 1};
+    meshsync_table *table = NULL;
+    for (size_t i = 0; texts != NULL && i < columns->count; i++) {
+        if (columns->columns[i].type.kind == MESHSYNC_KIND_STR) {
+            texts[options.columns_count++] = columns->columns[i];
+        }
+    }
+    const meshsync_status status = meshsync_table_open(writer->space, name, &options, &table, NULL);
+    meshsync_table_close(table);
+    free(texts);
+    return status != MESHSYNC_E_TYPE;
+}
+
 static bool declare_as(struct source_writer *writer, const char *name,
                        meshsync_collection_type type, const struct declared_columns *key,
                        const struct declared_columns *columns)
@@ -269,7 +287,7 @@ static bool declare_as(struct source_writer *writer, const char *name,
                                             .key_count = key->count,
                                             .create = 1,
                                             .by_column = type == MESHSYNC_MAP,
-                                            .widen = 1};
+                                            .widen = declare_widens(writer, name, columns)};
     meshsync_table *table = NULL;
     const meshsync_status status =
         meshsync_table_open(writer->space, name, &options, &table, &error);
