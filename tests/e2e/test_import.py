@@ -91,6 +91,7 @@ TABLES = (
     # Quotes that would merge rows.
     ("stray quotes between tabs", MERGED, (), "--quote none if"),
     ("the same with CRLF", MERGED.replace("\n", "\r\n"), (), "--quote none if"),
+    ("the same between commas", MERGED.replace("\t", ","), (), "--quote none if"),
     ("the same in a middle column", 'id\tn\tm\na\t"x\t1\nb\t5"\t2\n', (), "--quote none if"),
     ("the same in the header", 'id\t"n\na\t5"\nb\t2\n', (), "--quote none if"),
     ("the same in short rows", 'id\tn\tm\na\t"x\nb\t5"\n', ("--short-rows",), "--quote none if"),
@@ -120,7 +121,6 @@ TABLES = (
 # The name of a file, its text, options, and a part of the warning.
 WARNINGS = (
     ("x.csv", "id,n\nid,x\na,y\n", (), "line 2 resembles a header"),
-    ("x.csv", MERGED.replace("\t", ","), (), "line 2: lines that look like rows"),
     ("x.csv", "id,n\n# note\n", ("--short-rows",), "imported as data: 1"),
     ("x.json", '[{"id":1}]', ("--list", "nope"), "--list has no effect"),
 )

@@ -124,6 +124,9 @@ static bool convert_parse(struct column *column, const char *text, size_t len, m
     return meshsync_cell_parse(bytes, &column->type, column->digits, cell, NULL) == MESHSYNC_OK;
 }
 
+static const char convert_rounding_hint[] = "a float would lose some of its digits, so round it, "
+                                            "or declare the column as str and set widen";
+
 /* Returns the remedy if a number would lose a part of what the field says, or else NULL. A type that
  * the caller has just chosen is meant to do that. */
 static const char *convert_loss(const struct column *column, const struct field *field,
@@ -152,8 +155,7 @@ static const char *convert_loss(const struct column *column, const struct field 
     }
     return kind == MESHSYNC_KIND_F8 && (field->len > NUMBER_EXACT_DIGITS || exponent != NULL) &&
                    !number_fits_double(number, strpbrk(number, ".eE") == NULL)
-               ? "a float would lose some of its digits, so round it, or declare the column as str "
-                 "and set widen"
+               ? convert_rounding_hint
                : NULL;
 }
 
@@ -393,6 +395,28 @@ static bool convert_is_rounded_key(const struct column *column, const struct fie
            (value.real >= 0x1p53 || value.real <= -0x1p53);
 }
 
+/* Returns true if floats would lose digits of a list's numbers. */
+static bool convert_rounds_items(const struct column *column, const meshsync_cell *cell)
+{
+    char number[CELL_NUMBER_BYTES_MAX];
+    const char *at = (const char *)cell->bytes.data;
+    if (!column->derived || column->type.kind != MESHSYNC_KIND_F8) {
+        return false;
+    }
+    for (size_t len = 0; *(at += strcspn(at, "0123456789")) != '\0'; at += len) {
+        len = strspn(at, "0123456789.eE+-");
+        if (len >= sizeof number) {
+            return true;
+        }
+        *(char *)mempcpy(number, at, len) = '\0';
+        if (len > NUMBER_EXACT_DIGITS &&
+            !number_fits_double(number, strpbrk(number, ".eE") == NULL)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool convert_value(struct column *column, const struct notation *notation,
                           const struct field *field, meshsync_cell *cell, const char **hint)
 {
@@ -420,7 +444,11 @@ static bool convert_value(struct column *column, const struct notation *notation
         if (msy_kind_has_members(column->type.kind)) {
             *hint = "write it as JSON, with NaN in quotes";
         }
-        return convert_json(column, field, cell);
+        if (!convert_json(column, field, cell)) {
+            return false;
+        }
+        *hint = "floats would lose some of its digits, so round its numbers";
+        return !convert_rounds_items(column, cell);
     case MESHSYNC_KIND_BOOL: return convert_bool(column, field, cell, hint);
     case MESHSYNC_KIND_BYTES: return convert_bytes(column, field, cell, hint);
     case MESHSYNC_KIND_LOCAL_TIME:

@@ -56,19 +56,21 @@ static const char *table_names(struct csv_table *table)
     return problem;
 }
 
-/* Returns true if the line after a line break in a field starts as the record does: with a digit,
- * or not. Keys rarely differ in that. */
+/* Returns true if a line within a field could be a row like the record, whose first field may be a
+ * number. */
 static bool table_starts_alike(const struct csv_reader *csv, const char *line)
 {
-    const char *first = csv->fields[0].data != NULL ? csv->fields[0].data : "";
-    return (first[0] >= '0' && first[0] <= '9') == (line[0] >= '0' && line[0] <= '9');
+    const struct text *first = &csv->fields[0];
+    return first->len == 0 || strspn(first->data, "0123456789") != first->len ||
+           (line[0] >= '0' && line[0] <= '9');
 }
 
 /*
  * Detects a stray opening quote, which merges all rows up to the next quote into one field.
  * Tab-separated files often do not use quoting, so there two full lines suffice, unless 'export'
- * wrote the file. With other separators, every line must look like a row, and not like prose, which
- * has a space after a comma. Returns an error message, or NULL if the record is accepted.
+ * wrote the file. With other separators, it must be the file's first quoted field, and every line
+ * must look like a row rather than prose, which has a space after a comma. Returns an error
+ * message, or NULL if the record is accepted.
  */
 static const char *table_check_quotes(struct csv_table *table)
 {
@@ -79,6 +81,9 @@ static const char *table_check_quotes(struct csv_table *table)
     size_t full = 0;
     size_t exact = 0;
     bool prose = false;
+    for (size_t i = 0; table->quoted_fields < 2 && i < csv->fields_count; i++) {
+        table->quoted_fields += csv->fields[i].quoted ? 1 : 0;
+    }
     if (table->options->quote_given || !csv->multiline) {
         return NULL;
     }
@@ -105,7 +110,7 @@ static const char *table_check_quotes(struct csv_table *table)
             }
         }
     }
-    const bool rows = exact == lines && !prose && table->count > 1;
+    const bool rows = exact == lines && !prose && table->count > 1 && table->quoted_fields < 2;
     if (!table->exported && (rows || (csv->separator == '\t' && full > 1))) {
         return "a field starts with a quote that closes on a later line, and those lines look like "
                "rows: add " OPTION("quote none") " if they are rows, or " OPTION(

@@ -43,8 +43,9 @@ struct csv_table {
     uint64_t line; /* Line of the current record or error. */
     uint64_t header_line;
     uint64_t rows;
-    bool commented; /* True if there are comments above the header. */
-    bool exported;  /* True if the header has the columns key, value and type. */
+    unsigned quoted_fields; /* Counts up to 2. */
+    bool commented;         /* True if there are comments above the header. */
+    bool exported;          /* True if the header has the columns key, value and type. */
     char message[2 * CELL_MESSAGE_BYTES + CSV_COLUMNS_BYTES];
 };
 

@@ -33,7 +33,7 @@ bool file_fail(struct load *load, uint64_t place, const char *column, const char
     (void)snprintf(message, sizeof message, "%s %" PRIu64 "%s%s%s: %s",
                    load->file->input.sheet ? "row" : "line", file_place_line(place),
                    column != NULL ? ", column '" : "", shown, column != NULL ? "'" : "", problem);
-    load_say(load, place >> LOAD_LINE_BITS,
+    load_say(load, place >> MSY_LOAD_LINE_BITS,
              spell_options(message, load->file->input.spelling, spelled, sizeof spelled));
     load->file->plain_values = problem == load_plain_values;
     load->failed = true;
@@ -42,32 +42,54 @@ bool file_fail(struct load *load, uint64_t place, const char *column, const char
 
 /* ---- Files ---- */
 
-/* Replaces a row of the form {"key":K,"value":{...}} by its value, with the key as members. */
+/* Returns true for an exported row that lacks the key columns which the caller has named. */
+static bool load_lacks_key(const struct load *load, const json_t *row)
+{
+    bool lacks = load->wanted_count > 0;
+    for (size_t i = 0; i < load->wanted_count; i++) {
+        lacks = lacks && json_object_get(row, load->wanted[i]) == NULL;
+    }
+    return lacks;
+}
+
+/* Replaces a row of the form {"key":K,"value":{...},"due_ms":N} by its value, with the key as
+ * members. */
 static const char *load_unwrap(void *user, json_t **row)
 {
-    const struct load *load = user;
-    const meshsync_table_info *table = &load->file->table;
+    struct load *load = user;
+    const bool exported = load->file->exported;
+    const bool typed = load->file->table.key_count > 0;
     json_t *key = json_object_get(*row, "key");
     json_t *value = json_object_get(*row, "value");
+    const json_t *due = json_object_get(*row, "due_ms");
+    const bool wrapped =
+        json_is_object(value) && json_object_size(*row) == (json_integer_value(due) > 0 ? 3U : 2U);
     const bool column = json_object_get(load->declared, "value") != NULL;
-    if (key == NULL || (value == NULL && column) ||
-        (column && (!json_is_object(value) || json_object_size(*row) != 2))) {
+    load->due_ms = 0;
+    if (key == NULL || (column && !wrapped) ||
+        (!exported && !(wrapped && load_lacks_key(load, *row)))) {
         return NULL;
     }
     if (value == NULL) {
         return json_is_object(key) ? load_plain_values : NULL;
     }
     load->file->wrapped = load->file->wrapped || json_is_object(value);
-    const json_t *inner = table->key_count == 0 ? json_object_get(value, "key") : NULL;
-    if (!json_is_object(value) || json_object_size(*row) != 2 ||
-        (inner != NULL && !json_equal(inner, key))) {
+    const json_t *inner = exported && !typed ? json_object_get(value, "key") : NULL;
+    if (!wrapped || (inner != NULL && !json_equal(inner, key))) {
         return load_plain_values;
     }
-    bool good = table->key_count > 0 || json_object_set(value, "key", key) == 0;
-    for (size_t i = 0; good && i < table->key_count; i++) {
-        json_t *part = json_is_array(key) ? json_array_get(key, i) : i == 0 ? key : NULL;
-        good = part == NULL || json_object_set(value, table->key[i].name, part) == 0;
+    const bool parts = json_is_array(key) && (typed || !exported);
+    if (!exported && load->wanted_count < (parts ? json_array_size(key) : 1)) {
+        return "the exported key has more parts than there are key columns: name one for each";
     }
+    bool good = true;
+    for (size_t i = 0; good && i < load->wanted_count; i++) {
+        json_t *part = parts ? json_array_get(key, i) : i == 0 ? key : NULL;
+        const bool own = !exported && json_object_get(value, load->wanted[i]) != NULL;
+        good = part == NULL || own || json_object_set(value, load->wanted[i], part) == 0;
+    }
+    load->due_ms = json_integer_value(due);
+    load->has_due = load->has_due || (due != NULL && !load->decided);
     json_incref(value);
     json_decref(*row);
     *row = value;
@@ -80,10 +102,8 @@ static bool load_open(struct load *load)
     struct load_part *part = &load->parts[load->part];
     load->cancelled |= load->rows.cursor.cancelled;
     file_rows_fini(&load->rows);
-    load->rows = (struct file_rows){.key = load->wanted,
-                                    .key_count = load->wanted_count,
-                                    .prepare = file->exported ? load_unwrap : NULL,
-                                    .user = load};
+    load->rows = (struct file_rows){
+        .key = load->wanted, .key_count = load->wanted_count, .prepare = load_unwrap, .user = load};
     if (file->open_fn != NULL && !file->open_fn(file->input.user, load->part, &file->input)) {
         load->cancelled = true;
         return file_fail(load, file_place_at(load, 1), NULL, "the file could not be opened");
@@ -101,6 +121,7 @@ bool file_start(struct load *load, size_t part)
     const struct csv_reader *header = &load->rows.table.csv;
     load->part = part;
     load->known = 0;
+    load->due_ms = 0;
     load->ended = load->file_ended = false;
     if (!load_open(load)) {
         return false;
@@ -148,7 +169,7 @@ static meshsync_status load_pass(struct load *load, meshsync_table *table, int32
         (!load->failed || report->commits > 0 || (check_only == 0 && report->rows > 0))) {
         load->failed = false;
         load->file->reason = meshsync_error_reason(&error);
-        load_say(load, load->ended && load->parts_count > 1 ? SIZE_MAX : load->part,
+        load_say(load, load->parts_count > 1 ? SIZE_MAX : 0,
                  error.message[0] != '\0' ? error.message : meshsync_strerror(status));
     }
     load->options.checked = status == MESHSYNC_OK;
@@ -269,6 +290,7 @@ static meshsync_status load_run(struct load *load, meshsync_table *table,
         return MESHSYNC_OK;
     }
     load->options.absent_column = load->has_absent ? LOAD_ABSENT_NAME : NULL;
+    load->options.due_column = load->has_due ? LOAD_DUE_NAME : NULL;
     load->options.lines_are_rows = load->file->input.sheet;
     if (load->options.duplicates == MESHSYNC_DUPLICATES_LAST) {
         load->options.superseded_len = load->rows_count / 8 + 1;

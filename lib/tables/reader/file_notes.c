@@ -12,7 +12,7 @@ enum { NOTES_PLACE_BYTES = 320 };
 static const char *notes_place(const struct load *load, const struct column_sample *sample,
                                char text[NOTES_PLACE_BYTES])
 {
-    const char *name = load->parts[sample->line >> LOAD_LINE_BITS].name;
+    const char *name = load->parts[sample->line >> MSY_LOAD_LINE_BITS].name;
     (void)snprintf(text, NOTES_PLACE_BYTES, "%s %" PRIu64 "%s%s",
                    load->file->input.sheet ? "row" : "line", file_place_line(sample->line),
                    name != NULL ? " of " : "", name != NULL ? name : "");
@@ -20,8 +20,7 @@ static const char *notes_place(const struct load *load, const struct column_samp
 }
 
 /* numpy prints only the ends of a long array, and pandas writes that text to CSV files. */
-void file_note_field(struct load *load, const struct column *column,
-                                const struct field *field)
+void file_note_field(struct load *load, const struct column *column, const struct field *field)
 {
     char *warning = load->file->warnings[FILE_WARNING_SHORTENED];
     char shown[CELL_SHOWN_BYTES];

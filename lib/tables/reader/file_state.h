@@ -6,15 +6,15 @@
 #include "reader/file_load.h"
 #include "table/arrow_builder.h"
 #include "table/arrow_input.h"
+#include "table/load_lines.h"
 
 /* A key column that the table also stores is read twice. The stream adds the parts of a computed
- * key, the line and the absent cells. */
-enum { LOAD_COLUMNS_MAX = FILE_COLUMNS_MAX + MESHSYNC_KEY_COLUMNS_MAX + 3 };
-/* A place holds the number of the file above that of the line. */
-enum { LOAD_LINE_BITS = 40 };
+ * key, the line, the expiry time and the absent cells. */
+enum { LOAD_COLUMNS_MAX = FILE_COLUMNS_MAX + MESHSYNC_KEY_COLUMNS_MAX + 4 };
 
 #define LOAD_LINE_NAME "meshsync.line"
 #define LOAD_ABSENT_NAME "meshsync.absent"
+#define LOAD_DUE_NAME "meshsync.due"
 #define LOAD_NO_MEMORY "out of memory"
 
 /* What the first pass has learned about one file. */
@@ -47,6 +47,8 @@ struct load {
     size_t known;        /* Number of the current file's fields that have their column. */
     uint64_t rows_count; /* Number of rows in the first pass. */
     size_t key_parts;    /* Number of cells that the key function returns. */
+    int64_t due_ms;      /* When the current row expires, or 0. */
+    bool has_due;        /* True if some row expires. */
     bool has_absent;     /* True if a row may lack a column. */
     bool decided;        /* True after the first pass. */
     bool file_ended;     /* True after the last row of the current file. */
@@ -95,9 +97,10 @@ bool file_plan_stream(struct load *load);
 /* Returns a stream of the rows, from the start of the current file on. */
 struct ArrowArrayStream file_stream(struct load *load);
 
+/* A place holds the number of a file above that of a line. */
 static inline uint64_t file_place_at(const struct load *load, uint64_t line)
 {
-    return (uint64_t)load->part << LOAD_LINE_BITS | line;
+    return (uint64_t)load->part << MSY_LOAD_LINE_BITS | line;
 }
 
 static inline uint64_t file_place(const struct load *load)
@@ -107,7 +110,7 @@ static inline uint64_t file_place(const struct load *load)
 
 static inline uint64_t file_place_line(uint64_t place)
 {
-    return place & ((UINT64_C(1) << LOAD_LINE_BITS) - 1);
+    return place & ((UINT64_C(1) << MSY_LOAD_LINE_BITS) - 1);
 }
 
 #endif

@@ -101,6 +101,25 @@ static struct ArrowSchema *stream_scalar(struct load *load, const char *name,
     return node;
 }
 
+/* The metadata lets the loader's errors name one of several files. */
+static struct ArrowSchema *stream_lines(struct load *load)
+{
+    struct ArrowSchema *node = stream_node(load, "l", LOAD_LINE_NAME, 0);
+    struct text names = {.len = 0};
+    bool good = true;
+    if (load->parts_count == 1) {
+        return node;
+    }
+    for (size_t i = 0; good && i < load->parts_count; i++) {
+        const char *name = load->parts[i].name != NULL ? load->parts[i].name : "";
+        good = text_append(&names, name, strcspn(name, "\n")) && text_push(&names, '\n');
+    }
+    const char *const texts[] = {MSY_LOAD_FILES_KEY, names.data};
+    node = good ? stream_annotate(load, node, texts, 1) : NULL;
+    text_fini(&names);
+    return node;
+}
+
 static struct ArrowSchema *stream_column(struct load *load, size_t i)
 {
     const meshsync_table_info *table = &load->file->table;
@@ -117,13 +136,15 @@ static struct ArrowSchema *stream_column(struct load *load, size_t i)
         const meshsync_type *type = table->key_count > 0 ? &table->key[i].type : &bytes;
         return stream_scalar(load, load->key[i], type, type->kind, true, NULL);
     }
-    return i == load->key_parts ? stream_node(load, "l", LOAD_LINE_NAME, 0)
-                                : stream_node(load, "z", LOAD_ABSENT_NAME, 0);
+    i -= load->key_parts;
+    return i == 0                    ? stream_lines(load)
+           : i == 1 && load->has_due ? stream_node(load, "l", LOAD_DUE_NAME, 0)
+                                     : stream_node(load, "z", LOAD_ABSENT_NAME, 0);
 }
 
 bool file_plan_stream(struct load *load)
 {
-    const size_t count = load->count + load->key_parts + 1 + load->has_absent;
+    const size_t count = load->count + load->key_parts + 1 + load->has_due + load->has_absent;
     meshsync_error error = {.message = LOAD_NO_MEMORY};
     struct ArrowSchema *schema = stream_node(load, "+s", "", count);
     for (size_t i = 0; schema != NULL && i < count; i++) {
@@ -200,9 +221,10 @@ static bool stream_add_row(struct load *load, size_t *bytes)
         load->cancelled = true;
         return file_fail(load, file_place(load), NULL, "the key function failed");
     }
-    last[0] = meshsync_cell_int(NULL, (int64_t)load->rows.line);
-    last[1] = (meshsync_cell){.type.kind = MESHSYNC_KIND_BYTES,
-                              .bytes = {load->absent, (load->count + 7) / 8}};
+    last[0] = meshsync_cell_int(NULL, (int64_t)file_place(load));
+    last[1] = load->due_ms > 0 ? meshsync_cell_int(NULL, load->due_ms) : meshsync_cell_null(NULL);
+    last[1 + load->has_due] = (meshsync_cell){.type.kind = MESHSYNC_KIND_BYTES,
+                                              .bytes = {load->absent, (load->count + 7) / 8}};
     bool good = true;
     for (size_t i = 0; good && i < load->root.children_count; i++) {
         *bytes += sizeof(int64_t) + load->cells[i].bytes.len;
@@ -211,14 +233,13 @@ static bool stream_add_row(struct load *load, size_t *bytes)
     return good;
 }
 
-/* A batch holds rows of one file, so that an error of the loader can name that file. */
 static void stream_fill(struct load *load)
 {
     size_t bytes = 0;
     while (!load->failed && !load->ended && bytes < STREAM_BATCH_BYTES) {
         if (file_next_row(load)) {
             (void)(file_convert_row(load) && stream_add_row(load, &bytes));
-        } else if (load->failed || bytes > 0) {
+        } else if (load->failed) {
             return;
         } else if (load->part + 1 < load->parts_count) {
             (void)file_start(load, load->part + 1);

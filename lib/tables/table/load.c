@@ -55,28 +55,22 @@ uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at)
                : at.batch->position + (uint64_t)at.index;
 }
 
-const char *msy_load_unit(const struct msy_load *load)
-{
-    return load->line_input != MSY_NAME_ABSENT && load->options.lines_are_rows == 0 ? "line"
-                                                                                    : "row";
-}
-
 meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,
                               struct msy_load_place at, meshsync_bytes key, const char *column)
 {
     const meshsync_error cause = load->error;
     char key_text[MSY_KEY_DESCRIPTION_BYTES];
+    char where[MSY_LOAD_WHERE_BYTES];
     char name[40];
     if (status == MESHSYNC_E_NO_MEMORY) {
         return msy_fail(&load->error, status, "out of memory");
     }
     msy_text_escape(column != NULL ? column : "", name, sizeof name);
     return msy_fail_from(
-        &load->error, status, cause.status == status ? &cause : NULL, "%s %llu%s%s%s%s%s%s: %s",
-        msy_load_unit(load), (unsigned long long)msy_load_position(load, at),
-        key.len > 0 ? ", key \"" : "", key.len > 0 ? msy_key_describe(key, key_text) : "",
-        key.len > 0 ? "\"" : "", column != NULL ? ", column \"" : "", name,
-        column != NULL ? "\"" : "",
+        &load->error, status, cause.status == status ? &cause : NULL, "%s%s%s%s%s%s%s: %s",
+        msy_load_where(load, msy_load_position(load, at), where), key.len > 0 ? ", key \"" : "",
+        key.len > 0 ? msy_key_describe(key, key_text) : "", key.len > 0 ? "\"" : "",
+        column != NULL ? ", column \"" : "", name, column != NULL ? "\"" : "",
         cause.status == status ? cause.message : meshsync_strerror(status));
 }
 

@@ -12,6 +12,7 @@
 #include "table/key_set.h"
 #include "table/layout.h"
 #include "table/load_commit.h"
+#include "table/load_lines.h"
 
 enum { MSY_LOAD_STEM_BYTES = 24, MSY_LOAD_BATCH_NUMBERS = 1 << 13 };
 
@@ -209,8 +210,6 @@ meshsync_status msy_load_check_lacking(struct msy_load *load, struct msy_load_pl
                                        const bool *absent);
 /* Returns a row's line, or else its position in the input. */
 uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at);
-/* Returns "line" or "row", whichever msy_load_position() counts. */
-const char *msy_load_unit(const struct msy_load *load);
 /* Prefixes load->error with a row's position, its key unless that is empty, and a column unless
  * that is NULL. Returns `status`. */
 meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,

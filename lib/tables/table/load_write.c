@@ -563,10 +563,10 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
     meshsync_status status = write_unique(load, last, &repeat);
     if (status == MESHSYNC_OK && repeat.second.key != NULL &&
         load->options.duplicates == MESHSYNC_DUPLICATES_REFUSE) {
-        status =
-            msy_fail(&load->error, MESHSYNC_E_INVALID,
-                     "the key is repeated from %s %llu: choose a unique key, or set duplicates",
-                     msy_load_unit(load), (unsigned long long)repeat.first);
+        char where[MSY_LOAD_WHERE_BYTES];
+        status = msy_fail(&load->error, MESHSYNC_E_INVALID,
+                          "the key is repeated from %s: choose a unique key, or set duplicates",
+                          msy_load_where(load, repeat.first, where));
         return msy_load_fail(load, status, msy_load_place_of(load, &repeat.second),
                              msy_load_key(&repeat.second), NULL);
     }
