@@ -43,19 +43,17 @@ static const char txn_details[] =
     "The transaction is atomic: every node applies either all lines or none.\n";
 
 static const char import_details[] =
-    "FILE is a file, or '-' for standard input, in one of these formats:\n"
-    "    jsonl  one object per line, as written by 'export'; with --key, any object,\n"
-    "           whose member FIELD becomes the key\n"
-    "    json   an array of objects, or one object whose members become the rows; with\n"
-    "           --key, the rows may also be in an array inside an object\n"
+    "FILE is a file or '-' for standard input, in one of these formats, also with gzip:\n"
+    "    jsonl  one object per line\n"
+    "    json   an array of objects, which may be a member of an object\n"
     "    csv    a table with a header line\n"
-    "A table with columns, or --infer-types, gives typed rows; --key may then list\n"
-    "several columns, as in --key site,day. Unchanged typed rows are not written.\n"
-    "With --key or --infer-types, a missing table is created.\n"
+    "With --key, as in --key id or --key site,day, the file's rows go into a typed\n"
+    "table, which is created if it is missing. Cells that the file does not name keep\n"
+    "their values, unless --mirror is given. A file with an error changes nothing.\n"
+    "Without --key, the file has the keys and values that 'export' writes. After an\n"
+    "error in values that are not rows, the ones that were already committed are kept.\n"
     "Byte order marks and the CSV separator are detected automatically.\n"
-    "Ambiguous input is rejected, and the error names the option that resolves it.\n"
-    "A large import takes several transactions; after an error, the rows that were\n"
-    "already committed are kept.\n";
+    "Ambiguous input is rejected, and the error names the option that resolves it.\n";
 
 static const char watch_details[] =
     "Prints one JSON line per operation, starting with the next one that is applied.\n"
@@ -247,9 +245,9 @@ static const struct cli_command commands[] = {
      "If PATH was pushed, only its pushed versions are shared. If they are in a storage\n"
      "('push --to'), the command only prints the ticket.\n",
      CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_READ_KEY, CLI_OPT_REVOKE_KEY, CLI_OPT_WORK_DIR,
-                 CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_COPY_LINKS,
-                 CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS,
-                 CREATE_OPTIONS),
+                 CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_PREFER_FILE,
+                 CLI_OPT_MASS, CLI_OPT_COPY_LINKS, CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS,
+                 TABLE_FILE_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_share},
     {"clone", "TICKET [PATH]", "Copy a shared folder, file or table to this machine",
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
@@ -257,7 +255,8 @@ static const struct cli_command commands[] = {
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
      CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_NO_FILES, CLI_OPT_ALLOW_ERASED, CLI_OPT_STORAGE,
                  CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR,
-                 CLI_OPT_CLONE_ANYWAY, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
+                 CLI_OPT_CLONE_ANYWAY, CLI_OPT_PREFER_FILE, CLI_OPT_MASS, FETCH_OPTIONS,
+                 NETWORK_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"push", "PATH", "Record a version of a folder or file, and pin it in PATH.mesh",
      "Commit PATH.mesh to Git, and use 'share' to give others access. On a clone, the\n"
@@ -447,7 +446,7 @@ static const struct cli_command commands[] = {
     {"import", "SPACE COLLECTION FILE", "Import rows from a file into a collection", import_details,
      CLI_OPTIONS(TABLE_FILE_OPTIONS, REMOVE_OPTIONS, CLI_OPT_TTL, CLI_OPT_KEY, CLI_OPT_REPLACE,
                  CLI_OPT_INFER_TYPES, CLI_OPT_UPDATE, CLI_OPT_ADD_COLUMNS, CLI_OPT_REWRITE,
-                 CLI_OPT_VERBOSE),
+                 CLI_OPT_MIRROR, CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Print a collection in a format that 'import' can read", NULL,
      CLI_OPTIONS(CLI_OPT_FORMAT_OUT, CLI_OPT_SPREADSHEET, CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL,

@@ -73,6 +73,12 @@ static bool rule_not_share(const struct cli_context *ctx, const char *text)
     return !rule_share(ctx, text);
 }
 
+static bool rule_not_file(const struct cli_context *ctx, const char *text)
+{
+    (void)ctx;
+    return strcmp(text, "file") != 0;
+}
+
 static bool rule_import(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -196,8 +202,13 @@ static const struct rule rules[] = {
      "needs --encrypt"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_OLD_SECRET_FILE), 0, 0, rule_empty, "is empty: give a file"},
 
-    {RULE_REFUSE, CLI_OPTIONS(TABLE_FILE_OPTIONS, CLI_OPT_OVERWRITE), 0, CLI_OPTIONS(CLI_OPT_KEY),
-     rule_share, "applies only to a table: add --key"},
+    {RULE_REFUSE,
+     CLI_OPTIONS(TABLE_FILE_OPTIONS, CLI_OPT_OVERWRITE, CLI_OPT_PREFER_FILE, CLI_OPT_MASS), 0,
+     CLI_OPTIONS(CLI_OPT_KEY), rule_share, "applies only to a table: add --key"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_PREFER_FILE), 0, 0, rule_not_file,
+     "takes only 'file': to keep the table's value, write it into the file"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_MIRROR), CLI_OPTIONS(CLI_OPT_UPDATE), 0, NULL,
+     "cannot be combined with --update: give one of them"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_TAG, CLI_OPT_ONLY, CLI_OPT_READ_KEY, CLI_OPT_REVOKE_KEY), 0,
      0, rule_empty, "is empty: give a value"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_WRITE, CLI_OPT_EXPIRES),
@@ -267,8 +278,8 @@ static const struct rule rules[] = {
      "has no effect without --content"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_VALUE_TYPE), 0, CLI_OPTIONS(CLI_OPT_JSON_VALUE), NULL,
      "needs --json-value"},
-    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MASS), 0, 0, rule_import,
-     "has no effect: no guard refuses an import"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MASS), 0, CLI_OPTIONS(CLI_OPT_MIRROR), rule_import,
+     "has no effect without --mirror"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, 0, rule_no_peers_awaited,
      "has no effect without --ack K: only the wait for peers has a time limit"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_TIMEOUT), 0, CLI_OPTIONS(CLI_OPT_MESH), rule_doctor,

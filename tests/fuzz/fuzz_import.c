@@ -236,13 +236,9 @@ static void row(json_t *item, uint32_t number)
     kit_must(meshsync_txn_begin(place_get()->space, &txn, NULL) == MESHSYNC_OK);
     struct row_target target = {
         .txn = txn, .collection = "c", .type = MESHSYNC_REGISTER + (int32_t)(number % 4)};
-    bool good = true;
     struct tables tables = {.space = place_get()->space};
-    switch (number % 3) {
-    case 0: good = row_apply_exported(&target, item, &error); break;
-    case 1: good = row_apply_op(&tables, txn, 0, item, &error); break;
-    case 2: good = !json_is_object(item) || row_apply_keyed(&target, item, "key", &error); break;
-    }
+    const bool good = number % 3 == 1 ? row_apply_op(&tables, txn, 0, item, &error)
+                                      : row_apply_exported(&target, item, &error);
     kit_must(good || (error.status != MESHSYNC_OK && error.message[0] != 0));
     tables_close(&tables);
     meshsync_txn_abort(txn);

@@ -16,6 +16,7 @@
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
+#include "share/base.h"
 #include "values/values.h"
 
 static json_t *space_json(const meshsync_space_info *info)
@@ -361,13 +362,18 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
     }
     tokens_migrate(ctx->node);
     meshsync_error error = {.status = MESHSYNC_OK};
-    const meshsync_status status = erase ? space_erase(ctx, space, &error)
-                                         : meshsync_space_leave(space, MESHSYNC_LEAVE_KEEP, &error);
+    uint8_t id[MESHSYNC_SPACE_ID_BYTES] = {0};
+    if (meshsync_space_id(space) != NULL) {
+        memcpy(id, meshsync_space_id(space), sizeof id);
+    }
+    meshsync_status status = erase ? space_erase(ctx, space, &error)
+                                   : meshsync_space_leave(space, MESHSYNC_LEAVE_KEEP, &error);
     if (status != MESHSYNC_OK) {
         return only_copy_error(ctx, status, &error);
     }
     connectors_check_spaces();
-    code = letters_erase(ctx);
+    status = base_discard(ctx->node, id, &error);
+    code = status == MESHSYNC_OK ? letters_erase(ctx) : cli_error(ctx, status, &error);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

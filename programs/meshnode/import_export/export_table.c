@@ -185,7 +185,10 @@ static int export_row_csv(struct table_export *export, const meshsync_table_row 
     const size_t count = export_read_key(export, row->key, key);
     const meshsync_cell **cells = calloc(width + 1, sizeof(const meshsync_cell *));
     export_start_line(run);
-    bool good = cells != NULL && (count > 0 || export_cell(run, row->key));
+    /* 'import' would take such a key for the escaped bytes of a database. */
+    const bool escapes = row->key.len > 0 && memmem(row->key.data, row->key.len, "\\x", 2) != NULL;
+    bool good =
+        cells != NULL && (count > 0 || (escapes ? export_base64 : export_cell)(run, row->key));
     for (size_t i = count > 0 ? 0 : 1; good && i < export->table->key_count; i++) {
         good = export_typed(run, i < count ? &key[i] : NULL);
     }

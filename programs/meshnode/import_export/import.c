@@ -13,6 +13,7 @@
 #include "commands.h"
 #include "commands/policy.h"
 #include "commit.h"
+#include "files/output_format.h"
 #include "import_export/csv_write.h"
 #include "import_export/import.h"
 #include "input.h"
@@ -54,7 +55,9 @@ int import_fail(struct import *import, meshsync_status status, int32_t reason, c
 {
     char rows[32];
     char spelled[MESHSYNC_PATH_BYTES_MAX + 1024];
-    message = spell_options(message, SPELLING_FLAGS, spelled, sizeof spelled);
+    const char *problem = unpack_problem(import->unpack);
+    message =
+        spell_options(problem != NULL ? problem : message, SPELLING_FLAGS, spelled, sizeof spelled);
     if (import->target.txn != NULL) {
         meshsync_txn_abort(import->target.txn);
         import->target.txn = NULL;
@@ -74,35 +77,6 @@ int import_fail(struct import *import, meshsync_status status, int32_t reason, c
                             plural_s(import->rows), import->line_committed, import->load);
 }
 
-static meshsync_bytes import_held_bytes(const json_t *put, size_t index)
-{
-    const json_t *text = json_array_get(put, index);
-    return (meshsync_bytes){(const uint8_t *)json_string_value(text), json_string_length(text)};
-}
-
-/* Runs once the first batch has been read, so that a refused file leaves no table. */
-static meshsync_status import_create(struct import *import, meshsync_error *error)
-{
-    const meshsync_table_options options = {.size = sizeof options, .create = 1};
-    meshsync_table *table = NULL;
-    meshsync_status status =
-        meshsync_table_open(import->space, import->target.collection, &options, &table, error);
-    meshsync_table_close(table);
-    struct row_target *target = &import->target;
-    for (size_t i = 0; status == MESHSYNC_OK && i < json_array_size(target->held); i++) {
-        const json_t *put = json_array_get(target->held, i);
-        const meshsync_bytes key = import_held_bytes(put, 0);
-        const meshsync_value value = {.type = (int32_t)json_integer_value(json_array_get(put, 1)),
-                                      .bytes = import_held_bytes(put, 2)};
-        status = meshsync_txn_put(target->txn, target->collection, &(meshsync_path){&key, 1},
-                                  &value, NULL, error);
-    }
-    json_decref(target->held);
-    target->held = NULL;
-    import->is_new = false;
-    return status;
-}
-
 static int import_commit(struct import *import, int32_t ack)
 {
     if (import->target.txn == NULL) {
@@ -113,11 +87,9 @@ static int import_commit(struct import *import, int32_t ack)
         .ack = ack,
         .mass = cli_given(&import->ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = import->is_new ? import_create(import, &error) : MESHSYNC_OK;
-    if (status == MESHSYNC_OK) {
-        status = meshsync_txn_commit(import->target.txn, &options, &import->token, &error);
-        import->target.txn = NULL;
-    }
+    const meshsync_status status =
+        meshsync_txn_commit(import->target.txn, &options, &import->token, &error);
+    import->target.txn = NULL;
     if (status != MESHSYNC_OK) {
         return import_fail(import, status, meshsync_error_reason(&error),
                            error.message[0] != '\0' ? error.message : meshsync_strerror(status));
@@ -138,11 +110,9 @@ static int import_commit(struct import *import, int32_t ack)
 static int import_repeated(struct import *import, const json_t *row)
 {
     char message[MESHSYNC_PATH_BYTES_MAX + 160];
-    char *key =
-        json_text(json_object_get(row, import->key != NULL ? import->key : "key"), JSON_ONE_LINE);
+    char *key = json_text(json_object_get(row, "key"), JSON_ONE_LINE);
     (void)snprintf(message, sizeof message,
-                   "an earlier row has the same key %s%s: choose another --key, or use --replace "
-                   "to keep the later row",
+                   "an earlier row has the same key %s%s: use --replace to keep the later row",
                    key != NULL ? key : "",
                    json_object_get(row, "field") != NULL ? " and the same field or a parent of it"
                                                          : "");
@@ -165,7 +135,7 @@ static int import_commit_batch(struct import *import)
     return code;
 }
 
-/* Without --key, saves the names of the members that a JSON row does not use. */
+/* Saves the names of the members that a JSON row does not use. */
 static void import_unread(struct import *import, json_t *row)
 {
     static const char *const used[] = {"key", "value", "type", "field", "due_ms"};
@@ -212,12 +182,8 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         import->bytes_pending_at = input_bytes;
     }
     import->target.repeated = false;
-    if (import->key == NULL) {
-        import_unread(import, row);
-    }
-    bool good = import->key != NULL ? row_apply_keyed(&import->target, row, import->key, &error)
-                                    : row_apply_exported(&import->target, row, &error);
-    if (!good) {
+    import_unread(import, row);
+    if (!row_apply_exported(&import->target, row, &error)) {
         return import_fail(import, error.status, error.reason, error.message);
     }
     if (import->target.repeated && !cli_given(&import->ctx->args, CLI_OPT_REPLACE)) {
@@ -263,8 +229,7 @@ static int import_json(struct import *import)
     if (!byte_reader_init(&bytes, import->input, import->encoding)) {
         return no_memory(import->ctx);
     }
-    item_reader_init(&items, &bytes, import->key != NULL,
-                     cli_text(&import->ctx->args, CLI_OPT_LIST));
+    item_reader_init(&items, &bytes, false, cli_text(&import->ctx->args, CLI_OPT_LIST));
     while (code == CLI_EXIT_DONE && (got = item_reader_next(&items, &row, &problem)) > 0) {
         code = import_row(import, row, items.line, bytes.bytes);
         json_decref(row);
@@ -319,17 +284,21 @@ static int import_print_result(struct import *import)
             io_printf(&ctx->io, "; %s of them replaced earlier ones",
                       group_digits(import->replaced, replaced));
         }
+        if (import->has_counts) {
+            io_printf(&ctx->io, "; %s added, %s changed, %s removed",
+                      group_digits(import->added, rows), group_digits(import->changed, txns),
+                      group_digits(import->removed, bytes));
+        }
         if (import->unchanged > 0) {
             io_printf(&ctx->io, "; %s unchanged", group_digits(import->unchanged, rows));
         }
         if (import->skipped > 0) {
             io_printf(&ctx->io, "; %s skipped", group_digits(import->skipped, rows));
         }
-        if (import->rows > 0) {
+        if (import->txns > 0) {
             io_printf(&ctx->io, "; load %s", import->load);
         }
         io_text(&ctx->io, "\n");
-        import_notes(import);
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -339,7 +308,10 @@ static int import_print_result(struct import *import)
         json_put(line, "bytes", json_of_u64(import->bytes)) &&
         json_put(line, "ms", json_of_u64(spent_ms)) &&
         json_put(line, "version", json_of_token(&import->token)) &&
-        (import->rows == 0 || json_put(line, "load", json_string(import->load))) &&
+        (!import->has_counts || (json_put(line, "added", json_of_u64(import->added)) &&
+                                 json_put(line, "changed", json_of_u64(import->changed)) &&
+                                 json_put(line, "removed", json_of_u64(import->removed)))) &&
+        (import->txns == 0 || json_put(line, "load", json_string(import->load))) &&
         (import->unchanged == 0 || json_put(line, "unchanged", json_of_u64(import->unchanged))) &&
         (import->skipped == 0 || json_put(line, "skipped", json_of_u64(import->skipped))) &&
         (import->replaced == 0 || json_put(line, "replaced", json_of_u64(import->replaced))) &&
@@ -354,6 +326,19 @@ static int import_print_result(struct import *import)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+size_t import_stem_len(const char *file)
+{
+    const size_t len = strlen(file);
+    return len > 3 && strcasecmp(file + len - 3, ".gz") == 0 ? len - 3 : len;
+}
+
+static bool import_has_extension(const char *file, const char *extension)
+{
+    const size_t stem = import_stem_len(file);
+    const size_t len = strlen(extension);
+    return stem >= len && strncasecmp(file + stem - len, extension, len) == 0;
+}
+
 const char *import_format(const struct cli_context *ctx, const char *file)
 {
     static const char *const ends[][2] = {{".jsonl", "jsonl"}, {".ndjson", "jsonl"},
@@ -365,13 +350,23 @@ const char *import_format(const struct cli_context *ctx, const char *file)
                      strcmp(format, "csv") == 0;
         return known ? format : NULL;
     }
-    const char *dot = strrchr(file, '.');
-    for (size_t i = 0; dot != NULL && i < sizeof ends / sizeof ends[0]; i++) {
-        if (strcasecmp(dot, ends[i][0]) == 0) {
+    for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
+        if (import_has_extension(file, ends[i][0])) {
             return ends[i][1];
         }
     }
     return strcmp(file, "-") == 0 ? "jsonl" : NULL;
+}
+
+int import_refuse_format(struct cli_context *ctx, const char *file)
+{
+    const char *named = output_format_of(file);
+    return named != NULL && strcmp(named, "parquet") == 0
+               ? cli_fail(ctx, MESHSYNC_E_INVALID, UNPACK_PARQUET)
+               : cli_usage(ctx,
+                           "unknown format for '%s': give --format jsonl, json or csv; a workbook "
+                           "must first be saved as CSV",
+                           file);
 }
 
 /* Rejects options that do not apply to the format. */
@@ -410,16 +405,15 @@ static int import_csv_options(struct import *import, const char *file)
     struct cell_style style = {.decimal = 0};
     const char *skip = cli_text(&ctx->args, CLI_OPT_SKIP_LINES);
     const char *quote = cli_text(&ctx->args, CLI_OPT_QUOTE);
-    const char *dot = strrchr(file, '.');
     const char *comment = NULL;
-    *csv = (struct csv_options){
-        .key = import->key,
-        .pinned = skip != NULL,
-        .tabs = dot != NULL && (strcasecmp(dot, ".tsv") == 0 || strcasecmp(dot, ".tab") == 0),
-        .short_rows = cli_given(&ctx->args, CLI_OPT_SHORT_ROWS),
-        .quote_given = quote != NULL,
-        .literal = quote != NULL && strcmp(quote, "none") == 0,
-        .spreadsheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
+    *csv = (struct csv_options){.key = import->key,
+                                .pinned = skip != NULL,
+                                .tabs = import_has_extension(file, ".tsv") ||
+                                        import_has_extension(file, ".tab"),
+                                .short_rows = cli_given(&ctx->args, CLI_OPT_SHORT_ROWS),
+                                .quote_given = quote != NULL,
+                                .literal = quote != NULL && strcmp(quote, "none") == 0,
+                                .spreadsheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
     if (quote != NULL && !csv->literal && strcmp(quote, "double") != 0) {
         return cli_usage(ctx, "--quote takes double or none, not '%s'", quote);
     }
@@ -455,9 +449,7 @@ static void import_warn(const struct import *import)
     struct cli_context *ctx = import->ctx;
     const int32_t type = import->target.type;
     if (import->untyped && cli_given(&ctx->args, CLI_OPT_DECIMAL)) {
-        cli_warn(
-            ctx,
-            "--decimal has no effect: with --key, or without a 'type' column, every field is text");
+        cli_warn(ctx, "--decimal has no effect: without a 'type' column, every field is text");
     }
     if ((type == MESHSYNC_COUNTER || type == MESHSYNC_SET) &&
         cli_given(&ctx->args, CLI_OPT_REPLACE)) {
@@ -476,18 +468,11 @@ static void import_warn(const struct import *import)
     csv_notes_warn(&import->notes, import_warning, ctx);
 }
 
-int import_values(struct import *import, const char *format)
+int import_values(struct import *import)
 {
-    int code = CLI_EXIT_DONE;
-    import->target.held = import->is_new ? json_array() : NULL;
-    if (import->is_new && import->target.held == NULL) {
-        return no_memory(import->ctx);
-    }
-    if (strcmp(format, "csv") == 0) {
-        code = import_csv(import);
-    } else {
-        code = strcmp(format, "json") == 0 ? import_json(import) : import_jsonl(import);
-    }
+    const int code = strcmp(import->format, "csv") == 0    ? import_csv(import)
+                     : strcmp(import->format, "json") == 0 ? import_json(import)
+                                                           : import_jsonl(import);
     return code == CLI_EXIT_DONE ? import_commit(import, import->ack.ack) : code;
 }
 
@@ -500,24 +485,14 @@ static int import_lacks_target(struct cli_context *ctx, const char *name, const 
         name, reason);
 }
 
-static int import_file(struct import *import, const char *format)
+void import_conclude(struct import *import)
 {
-    int code = import_table(import, format);
-    if (code == CLI_EXIT_DONE && import->is_new && import->rows == 0) {
-        return import->mirror != NULL ? cli_fail(import->ctx, MESHSYNC_E_INVALID,
-                                                 "the file has no rows; add at least one")
-                                      : import_lacks_target(import->ctx, import->target.collection,
-                                                            "the file has no rows");
-    }
-    if (code == CLI_EXIT_DONE) {
-        import_progress(import, true);
-        import_warn(import);
-        code = await_peers(import->ctx, import->space, &import->ack, &import->token);
-    }
-    if (code == CLI_EXIT_DONE && import->mirror != NULL && !import->ctx->json) {
+    import_progress(import, true);
+    import_warn(import);
+    if (!import->ctx->json) {
         import_notes(import);
     }
-    return code == CLI_EXIT_DONE && import->mirror == NULL ? import_print_result(import) : code;
+    rules_warn(import->ctx, import->target.collection);
 }
 
 /* An empty copy of a listed internal collection takes exported records, but no rows. */
@@ -569,62 +544,67 @@ static int import_find_target(struct import *import, const char *name,
     return CLI_EXIT_DONE;
 }
 
+int import_open(struct import *import, const char *file, struct reader_input source)
+{
+    struct cli_context *ctx = import->ctx;
+    import->key = cli_text(&ctx->args, CLI_OPT_KEY);
+    import->format = import->format != NULL ? import->format : import_format(ctx, file);
+    import->begin_ms = monotonic_ms();
+    if (import->format == NULL) {
+        return import_refuse_format(ctx, file);
+    }
+    if ((import->unpack = unpack_new(source)) == NULL) {
+        return no_memory(ctx);
+    }
+    import->input = unpack_input(import->unpack);
+    int code = import_check(ctx, import->format);
+    code = code == CLI_EXIT_DONE ? read_encoding(ctx, &import->encoding) : code;
+    code = code == CLI_EXIT_DONE ? read_ttl(ctx, &import->target.ttl_ms) : code;
+    return code == CLI_EXIT_DONE ? import_csv_options(import, file) : code;
+}
+
+void import_close(struct import *import)
+{
+    unpack_free(import->unpack);
+}
+
+static int import_into(struct import *import, const char *name)
+{
+    struct cli_context *ctx = import->ctx;
+    meshsync_collection_info info = {.size = sizeof info};
+    int code = import_check_internal(import, name);
+    code = code == CLI_EXIT_DONE ? import_find_target(import, name, &info) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if ((info.type == MESHSYNC_COUNTER || info.type == MESHSYNC_SET) &&
+        import->target.ttl_ms != 0 && import->target.ttl_ms != MESHSYNC_TTL_NONE) {
+        return cli_usage(ctx, "counters and sets do not expire: omit --ttl; no row was committed");
+    }
+    import->target.collection = name;
+    import->target.type = info.type;
+    import->target.seen = &import->seen;
+    duplicates_init(&import->seen, import->space, name);
+    code = import_table(import);
+    duplicates_fini(&import->seen);
+    if (code == CLI_EXIT_DONE && import->is_new && import->txns == 0) {
+        return import_lacks_target(ctx, name, "the file has no rows");
+    }
+    if (code == CLI_EXIT_DONE) {
+        import_conclude(import);
+        code = await_peers(ctx, import->space, &import->ack, &import->token);
+    }
+    return code == CLI_EXIT_DONE ? import_print_result(import) : code;
+}
+
 int cmd_import(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    return import_run(ctx, argv, NULL);
-}
-
-int import_run(struct cli_context *ctx, char **argv, struct mirror *mirror)
-{
-    struct import import = {.ctx = ctx, .mirror = mirror, .key = cli_text(&ctx->args, CLI_OPT_KEY)};
-    meshsync_collection_info info = {.size = sizeof info};
-    const char *format = import_format(ctx, argv[2]);
-    if (format == NULL) {
-        return cli_usage(ctx,
-                         "unknown format for '%s': give --format jsonl, json or csv; a workbook "
-                         "must first be saved as CSV",
-                         argv[2]);
-    }
-    int code = import_check(ctx, format);
-    if (code == CLI_EXIT_DONE) {
-        code = read_encoding(ctx, &import.encoding);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = read_ack(ctx, &import.ack);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = read_ttl(ctx, &import.target.ttl_ms);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = find_space(ctx, argv[0], &import.space);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = import_check_internal(&import, argv[1]);
-    }
-    code = code == CLI_EXIT_DONE ? import_find_target(&import, argv[1], &info) : code;
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    if ((info.type == MESHSYNC_COUNTER || info.type == MESHSYNC_SET) && import.target.ttl_ms != 0 &&
-        import.target.ttl_ms != MESHSYNC_TTL_NONE) {
-        return cli_usage(ctx, "counters and sets do not expire: omit --ttl; no row was committed");
-    }
-    code = import_csv_options(&import, argv[2]);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    import.input = io_input(&ctx->io);
-    duplicates_init(&import.seen, import.space, argv[1]);
-    import.target.collection = argv[1];
-    import.target.type = info.type;
-    import.target.seen = &import.seen;
-    import.begin_ms = monotonic_ms();
-    code = import_file(&import, format);
-    if (code == CLI_EXIT_DONE) {
-        rules_warn(ctx, argv[1]);
-    }
-    json_decref(import.target.held);
-    duplicates_fini(&import.seen);
+    struct import import = {.ctx = ctx};
+    int code = import_open(&import, argv[2], io_input(&ctx->io));
+    code = code == CLI_EXIT_DONE ? read_ack(ctx, &import.ack) : code;
+    code = code == CLI_EXIT_DONE ? find_space(ctx, argv[0], &import.space) : code;
+    code = code == CLI_EXIT_DONE ? import_into(&import, argv[1]) : code;
+    import_close(&import);
     return code;
 }

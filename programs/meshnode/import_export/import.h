@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* State of an import in progress, shared by import.c, which commits plain values, import_csv.c,
- * which builds them from CSV records, and import_table.c, which loads typed rows. */
+ * which builds them from CSV records, and import_table.c, which loads rows. */
 #ifndef MESHNODE_IMPORT_EXPORT_IMPORT_H
 #define MESHNODE_IMPORT_EXPORT_IMPORT_H
 
@@ -8,20 +8,22 @@
 
 #include "commit.h"
 #include "import_export/rows.h"
+#include "import_export/unpack.h"
 #include "reader/csv_table.h"
 #include "values/values.h"
 
 struct import {
     struct cli_context *ctx;
-    const char *key;      /* --key, or NULL. */
-    const char *encoding; /* --encoding, or NULL. */
+    const char *key;       /* --key, or NULL. */
+    const char *encoding;  /* --encoding, or NULL. */
+    const char *format;    /* "jsonl", "json" or "csv". */
+    struct unpack *unpack; /* Owned. */
     struct reader_input input;
     struct csv_options csv;
     struct csv_notes notes;
     char decimal; /* --decimal, or 0. */
     meshsync_space *space;
-    bool is_new;           /* True while the collection does not exist. */
-    struct mirror *mirror; /* NULL unless the table must equal the file. */
+    bool is_new; /* True while the collection does not exist. */
     struct row_target target;
     struct duplicates seen;
     struct write_ack ack;
@@ -42,15 +44,25 @@ struct import {
     char unread[CSV_COLUMNS_BYTES]; /* Names of the ignored columns, for a message. */
     char load[MESHSYNC_LOAD_ID_BYTES]; /* The id for 'undo --load', or "". */
     uint64_t skipped;                  /* Number of rows skipped for a missing or repeated key. */
-    uint64_t unchanged;                /* Number of typed rows that needed no write. */
+    uint64_t unchanged;                /* Number of rows that needed no write. */
+    uint64_t added, changed, removed;
+    bool has_counts; /* True if these three are known, which needs a table. */
     uint64_t begin_ms, shown_ms;
 };
 
-/* Runs 'import' on SPACE, COLLECTION and FILE. With a mirror, it prints no result. */
-int import_run(struct cli_context *ctx, char **argv, struct mirror *mirror);
+/* Reads the options for a file with this name, which `source` provides. The caller has set `ctx`,
+ * and ends with import_close(). Returns an exit code. */
+int import_open(struct import *import, const char *file, struct reader_input source);
+void import_close(struct import *import);
+/* Ends the progress line, and prints the warnings and notes about the file. */
+void import_conclude(struct import *import);
 /* Returns "jsonl", "json" or "csv" according to --format or the file extension, or NULL if the
  * format is unknown. */
 const char *import_format(const struct cli_context *ctx, const char *file);
+/* Reports a file whose format is unknown, and returns the exit code. */
+int import_refuse_format(struct cli_context *ctx, const char *file);
+/* Returns the length of a name without a final ".gz". */
+size_t import_stem_len(const char *file);
 
 /* Aborts the open transaction and reports an error. The message includes import->line and the
  * number of rows already committed. */
@@ -63,11 +75,11 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
 void import_warning(void *ctx, const char *message);
 void import_progress(struct import *import, bool last);
 
-/* Imports typed rows if the collection is a table with columns or if the options ask for it.
- * Otherwise calls import_values(). */
-int import_table(struct import *import, const char *format);
-/* Imports and commits each row as a plain value. */
-int import_values(struct import *import, const char *format);
+/* Imports rows if the collection is a table with columns or if the options ask for it. Otherwise
+ * calls import_values(). */
+int import_table(struct import *import);
+/* Imports the keys and values that 'export' writes. */
+int import_values(struct import *import);
 int import_csv(struct import *import);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CSV import without column types: converts each record to a JSON row for import_row(). */
+/* Converts each CSV record of the keys and values that 'export' writes to a JSON row. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,13 +14,12 @@ struct table {
     struct import *import;
     struct csv_table file;
     struct cell_style style;
-    /* Column index for each enum table_role, or -1 if the column is absent. If --key was given, all
-     * entries are -1. */
+    /* Column index for each enum table_role, or -1 if the column is absent. */
     int roles[TABLE_ROLES];
     char message[2 * CELL_MESSAGE_BYTES]; /* Buffer for error messages. */
 };
 
-/* Saves the names of the columns that are ignored when --key is not given. */
+/* Saves the names of the columns that are ignored. */
 static void table_unread(struct table *table)
 {
     for (size_t i = 0; i < table->file.count; i++) {
@@ -185,42 +184,15 @@ static bool table_exported(struct table *table, json_t *row)
            table_value(table, row);
 }
 
-/* Builds an object from all columns. An unnamed column is included only if its cell is not
- * empty. */
-static bool table_object(struct table *table, json_t *row)
-{
-    for (size_t i = 0; i < table->file.count; i++) {
-        const struct text *cell = &table->file.csv.fields[i];
-        if (table->file.names[i][0] == '\0' && cell->len == 0) {
-            continue;
-        }
-        if (json_object_get(row, table->file.names[i]) != NULL) {
-            (void)snprintf(table->message, sizeof table->message,
-                           "field %zu has a value, but its column has no name", i + 1);
-            return false;
-        }
-        if (!json_put(row, table->file.names[i], table_text(cell))) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Finds the columns in the header, which is the current record. */
 static void table_begin(struct table *table)
 {
     struct import *import = table->import;
     const struct csv_reader *csv = &table->file.csv;
     for (int role = 0; role < TABLE_ROLES; role++) {
-        table->roles[role] = import->key == NULL
-                                 ? csv_column(csv->fields, csv->fields_count, table_roles[role])
-                                 : -1;
+        table->roles[role] = csv_column(csv->fields, csv->fields_count, table_roles[role]);
     }
-    if (import->key == NULL) {
-        table_unread(table);
-    } else {
-        import->key = table->file.names[table->file.key]; /* The header may differ in case. */
-    }
+    table_unread(table);
     table->style = (struct cell_style){.decimal = import->decimal, .separator = csv->separator};
     import->untyped = table->roles[TABLE_TYPE] < 0;
 }
@@ -232,8 +204,7 @@ static int table_record(struct table *table)
     import->line = table->file.line;
     (void)snprintf(table->message, sizeof table->message,
                    "a field is not a valid base64url string or dotted path");
-    bool good = row != NULL &&
-                (import->key == NULL ? table_exported(table, row) : table_object(table, row));
+    const bool good = row != NULL && table_exported(table, row);
     int code = good ? import_row(import, row, import->line, table->file.csv.in->bytes)
                     : import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, table->message);
     json_decref(row);
@@ -259,7 +230,6 @@ int import_csv(struct import *import)
         import->line = table.file.line;
         code = import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, problem);
     }
-    import->key = NULL; /* import->key may point into the table, which is freed below. */
     import->marked = bytes.source.marked;
     import->notes = table.file.notes;
     csv_table_fini(&table.file);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Imports a file into a table with typed columns, through the file reader and the library's
- * loader. */
+/* Loads a file of rows through the file reader and the library's loader. */
+#include "import_export/import_table.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,36 +9,18 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include <meshsync/spool.h>
-
-#include "import_export/import.h"
-#include "import_export/mirror.h"
-#include "reader/file_load.h"
+#include "import_export/stored_types.h"
 #include "reader/remedies.h"
+#include "tables/declare.h"
 
 enum { SPOOL_CHUNK_BYTES = 16 * 1024 };
 
-struct typed_import {
-    struct import *import;
-    struct file_load load;
-    meshsync_load_options options;
-    const char *missing[CLI_GIVEN_MAX + 1];
-    const char *key[MESHSYNC_KEY_COLUMNS_MAX + 1];
-    meshsync_column new_key[MESHSYNC_KEY_COLUMNS_MAX];
-    meshsync_table_options shape; /* Of a new table. */
-    char *key_text;               /* Owned. */
-    meshsync_table *table;        /* Writes the rows. */
-    meshsync_table *description;  /* Owns load.table, which a write would invalidate. */
-    meshsync_snapshot *snapshot;
-    uint8_t spool_key[MESHSYNC_SPOOL_KEY_BYTES];
-};
-
-/* Returns the name of a given option that only applies to typed rows, or NULL. */
+/* Returns the name of a given option that only applies to rows, or NULL. */
 static const char *typed_option(const struct cli_context *ctx)
 {
     static const enum cli_option options[] = {
         CLI_OPT_INFER_TYPES, CLI_OPT_UPDATE,  CLI_OPT_DUPLICATES, CLI_OPT_SKIP_MISSING_KEYS,
-        CLI_OPT_ADD_COLUMNS, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER};
+        CLI_OPT_ADD_COLUMNS, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER, CLI_OPT_MIRROR};
     for (size_t i = 0; i < sizeof options / sizeof options[0]; i++) {
         if (cli_given(&ctx->args, options[i])) {
             return cli_option_name(options[i]);
@@ -46,29 +29,29 @@ static const char *typed_option(const struct cli_context *ctx)
     return NULL;
 }
 
-static int typed_read_key(struct typed_import *typed)
+static int typed_read_key(struct table_file *file)
 {
-    struct cli_context *ctx = typed->import->ctx;
-    if (typed->import->key == NULL) {
+    struct cli_context *ctx = file->import->ctx;
+    if (file->import->key == NULL) {
         return CLI_EXIT_DONE;
     }
-    typed->key_text = strdup(typed->import->key);
-    if (typed->key_text == NULL) {
+    file->key_text = strdup(file->import->key);
+    if (file->key_text == NULL) {
         return no_memory(ctx);
     }
-    typed->options.key = typed->key;
-    for (char *rest = typed->key_text; rest != NULL;) {
-        if (typed->options.key_count == MESHSYNC_KEY_COLUMNS_MAX) {
+    file->options.key = file->key;
+    for (char *rest = file->key_text; rest != NULL;) {
+        if (file->options.key_count == MESHSYNC_KEY_COLUMNS_MAX) {
             return cli_usage(ctx, "--key takes at most %d columns", MESHSYNC_KEY_COLUMNS_MAX);
         }
-        typed->key[typed->options.key_count++] = strsep(&rest, ",");
+        file->key[file->options.key_count++] = strsep(&rest, ",");
     }
     return CLI_EXIT_DONE;
 }
 
-static int typed_read_options(struct typed_import *typed)
+static int typed_read_options(struct table_file *file)
 {
-    struct cli_context *ctx = typed->import->ctx;
+    struct cli_context *ctx = file->import->ctx;
     const struct cli_args *args = &ctx->args;
     const char *order = cli_text(args, CLI_OPT_DATE_ORDER);
     const bool replace = cli_given(args, CLI_OPT_REPLACE);
@@ -86,40 +69,41 @@ static int typed_read_options(struct typed_import *typed)
         return cli_usage(ctx, "--date-order takes dmy or mdy, not '%s'", order);
     }
     for (int i = 0; i < CLI_GIVEN_MAX; i++) {
-        typed->missing[i] = cli_text_at(args, CLI_OPT_MISSING, i);
+        file->missing[i] = cli_text_at(args, CLI_OPT_MISSING, i);
     }
-    typed->load.notation =
-        (struct notation){.missing = typed->missing[0] != NULL ? typed->missing : NULL,
-                          .decimal = typed->import->decimal,
+    file->load.notation =
+        (struct notation){.missing = file->missing[0] != NULL ? file->missing : NULL,
+                          .decimal = file->import->decimal,
                           .date_order = order == NULL     ? DATE_ORDER_UNKNOWN
                                         : order[0] == 'd' ? DATE_ORDER_DMY
                                                           : DATE_ORDER_MDY};
-    typed->options = (meshsync_load_options){
-        .size = sizeof typed->options,
-        .user = typed->import,
-        .ttl_ms = typed->import->target.ttl_ms,
-        .mode = cli_given(args, CLI_OPT_UPDATE) ? MESHSYNC_ROW_UPDATE : MESHSYNC_ROW_REPLACE,
-        .duplicates = first  ? MESHSYNC_DUPLICATES_FIRST
-                      : last ? MESHSYNC_DUPLICATES_LAST
-                             : MESHSYNC_DUPLICATES_REFUSE,
-        .skip_missing_keys = cli_given(args, CLI_OPT_SKIP_MISSING_KEYS),
-        .add_columns = cli_given(args, CLI_OPT_ADD_COLUMNS),
-        .rewrite = cli_given(args, CLI_OPT_REWRITE),
-        .ack = typed->import->ack.ack,
-        .mass = cli_given(args, CLI_OPT_MASS)};
-    return typed_read_key(typed);
+    file->options =
+        (meshsync_load_options){.size = sizeof file->options,
+                                .user = file->import,
+                                .ttl_ms = file->import->target.ttl_ms,
+                                .mode = MESHSYNC_ROW_UPDATE,
+                                .mirror = cli_given(args, CLI_OPT_MIRROR),
+                                .duplicates = first  ? MESHSYNC_DUPLICATES_FIRST
+                                              : last ? MESHSYNC_DUPLICATES_LAST
+                                                     : MESHSYNC_DUPLICATES_REFUSE,
+                                .skip_missing_keys = cli_given(args, CLI_OPT_SKIP_MISSING_KEYS),
+                                .add_columns = cli_given(args, CLI_OPT_ADD_COLUMNS),
+                                .rewrite = cli_given(args, CLI_OPT_REWRITE),
+                                .ack = file->import->ack.ack,
+                                .mass = cli_given(args, CLI_OPT_MASS)};
+    return typed_read_key(file);
 }
 
 /* Both functions set errno if they fail. */
-static bool typed_make_spool_key(struct typed_import *typed)
+static bool typed_make_spool_key(struct table_file *file)
 {
     meshsync_key_info info = {.size = sizeof info};
-    if (meshsync_node_key_info(typed->import->ctx->node, &info, NULL) == MESHSYNC_OK &&
+    if (meshsync_node_key_info(file->import->ctx->node, &info, NULL) == MESHSYNC_OK &&
         !info.is_encrypted) {
         return true;
     }
-    typed->load.input.spool_key = (meshsync_bytes){typed->spool_key, sizeof typed->spool_key};
-    return getentropy(typed->spool_key, sizeof typed->spool_key) == 0;
+    file->load.input.spool_key = (meshsync_bytes){file->spool_key, sizeof file->spool_key};
+    return getentropy(file->spool_key, sizeof file->spool_key) == 0;
 }
 
 static bool typed_append(struct file_input *input, const char *data, size_t len)
@@ -137,19 +121,20 @@ static bool typed_append(struct file_input *input, const char *data, size_t len)
 
 /* Copies the input to an unnamed file in the node's folder. The input may be a pipe or a client's
  * connection, and the reader needs several passes. */
-static int typed_spool(struct typed_import *typed)
+static int typed_spool(struct table_file *file)
 {
-    struct cli_context *ctx = typed->import->ctx;
+    struct cli_context *ctx = file->import->ctx;
     char chunk[SPOOL_CHUNK_BYTES];
     char *path = NULL;
+    const struct reader_input input = file->import->input;
     ssize_t n = 0;
     if (asprintf(&path, "%s/import-XXXXXX", ctx->dir) < 0) {
         return no_memory(ctx);
     }
-    const int fd = typed->load.input.fd = mkstemp(path);
-    bool good = fd >= 0 && unlink(path) == 0 && typed_make_spool_key(typed);
-    while (good && (n = io_read(&ctx->io, chunk, sizeof chunk)) > 0) {
-        good = typed_append(&typed->load.input, chunk, (size_t)n);
+    const int fd = file->load.input.fd = mkstemp(path);
+    bool good = fd >= 0 && unlink(path) == 0 && typed_make_spool_key(file);
+    while (good && (n = input.read(input.self, chunk, sizeof chunk)) > 0) {
+        good = typed_append(&file->load.input, chunk, (size_t)n);
     }
     const int reason = errno;
     free(path);
@@ -158,9 +143,11 @@ static int typed_spool(struct typed_import *typed)
                         "cannot make a temporary copy of the input in %s: %s; nothing was written",
                         ctx->dir, strerror(reason));
     }
-    return n == 0
-               ? CLI_EXIT_DONE
-               : cli_fail(ctx, MESHSYNC_E_IO, "the input could not be read; nothing was written");
+    const char *problem = unpack_problem(file->import->unpack);
+    return n == 0 ? CLI_EXIT_DONE
+                  : cli_fail(ctx, problem != NULL ? MESHSYNC_E_INVALID : MESHSYNC_E_IO,
+                             "%s; nothing was written",
+                             problem != NULL ? problem : "the input could not be read");
 }
 
 static bool typed_alive(void *user)
@@ -177,203 +164,202 @@ static int32_t typed_progress(void *user, uint64_t rows)
     return typed_alive(import) ? 0 : 1;
 }
 
-static int typed_fail(struct typed_import *typed, meshsync_status status)
+int table_file_fail(struct table_file *file, meshsync_status status, const char *remedy)
 {
-    struct import *import = typed->import;
+    struct import *import = file->import;
     char message[FILE_MESSAGE_BYTES + REMEDY_GROWTH_BYTES];
     if (import->progress_open) {
         io_raw(&import->ctx->io, IO_ERR, "\r\033[K");
     }
-    (void)spell_remedies(typed->load.message, SPELLING_FLAGS, "load", message, sizeof message);
-    return cli_fail_because(import->ctx, status, typed->load.reason, "%s", message);
+    (void)spell_remedies(file->load.message, SPELLING_FLAGS, "load", message, sizeof message);
+    return cli_fail_because(import->ctx, status, file->load.reason, "%s%s", message, remedy);
 }
 
-static void typed_warn(void *ctx, const char *message)
+int table_file_open(struct table_file *file)
 {
-    import_warning(ctx, message);
+    struct import *import = file->import;
+    const char *format = import->format;
+    file->load.exported = import->key == NULL;
+    file->load.input = (struct file_input){.fd = -1,
+                                           .format = strcmp(format, "csv") == 0    ? FILE_CSV
+                                                     : strcmp(format, "json") == 0 ? FILE_JSON
+                                                                                   : FILE_JSONL,
+                                           .encoding = import->encoding,
+                                           .list = cli_text(&import->ctx->args, CLI_OPT_LIST),
+                                           .csv = import->csv,
+                                           .alive = typed_alive,
+                                           .user = import};
+    const int code = typed_read_options(file);
+    return code == CLI_EXIT_DONE ? typed_spool(file) : code;
 }
 
-static void typed_set_input(struct typed_import *typed, const char *format)
+static void typed_drop_description(struct table_file *file)
 {
-    struct import *import = typed->import;
-    typed->load.exported = import->key == NULL;
-    typed->load.input = (struct file_input){.fd = typed->load.input.fd,
-                                            .spool_key = typed->load.input.spool_key,
-                                            .spool_size = typed->load.input.spool_size,
-                                            .format = strcmp(format, "csv") == 0    ? FILE_CSV
-                                                      : strcmp(format, "json") == 0 ? FILE_JSON
-                                                                                    : FILE_JSONL,
-                                            .encoding = import->encoding,
-                                            .list = cli_text(&import->ctx->args, CLI_OPT_LIST),
-                                            .csv = import->csv,
-                                            .alive = typed_alive,
-                                            .user = import};
+    meshsync_table_close(file->description);
+    meshsync_snapshot_close(file->snapshot);
+    file->description = NULL;
+    file->snapshot = NULL;
+    file->load.table = (meshsync_table_info){.size = sizeof file->load.table};
 }
 
-static int typed_load(struct typed_import *typed, const char *format)
+int table_file_describe(struct table_file *file)
 {
-    struct import *import = typed->import;
-    struct lineage_options lineage;
-    meshsync_load_report report;
-    read_lineage(import->ctx, &lineage);
-    typed->options.lineage = import->mirror != NULL ? import->mirror->lineage : &lineage.lineage;
-    typed->options.progress = typed_progress;
-    const meshsync_status status = file_load(&typed->load, typed->table, &typed->options, &report);
-    typed->options.lineage = NULL;
-    if (typed->load.plain_values && typed_option(import->ctx) == NULL &&
-        typed->load.table.key_count == 0) {
-        struct file_cursor cursor = {.input = &typed->load.input};
-        import->input = file_cursor_input(&cursor);
-        const int code = import_values(import, format);
-        import->input = io_input(&import->ctx->io);
-        return code;
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_space *space = file->import->space;
+    const char *name = file->import->target.collection;
+    meshsync_table_info *table = &file->load.table;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    typed_drop_description(file);
+    meshsync_status status = meshsync_table_open(space, name, &options, &file->description, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_snapshot_open(space, &file->snapshot, &error);
     }
-    for (int i = 0; status == MESHSYNC_OK && i < FILE_WARNINGS; i++) {
-        if (typed->load.warnings[i][0] != '\0') {
-            import_warning(import->ctx, typed->load.warnings[i]);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_get_info(file->description, file->snapshot, table, &error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_collection_find(space, name, &info, &error);
+        status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    file->load.creates = table->columns_count + table->key_count + info.entries == 0;
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(file->import->ctx, status, &error);
+}
+
+static void typed_warn_of_drops(struct table_file *file)
+{
+    const meshsync_table_info *before = &file->load.table;
+    struct tables tables = {.space = file->import->space};
+    for (size_t i = 0; i < before->columns_count; i++) {
+        const meshsync_column_name *name = tables_name(&tables, file->import->target.collection,
+                                                       meshsync_bytes_of(before->columns[i].name));
+        if (name != NULL && name->current == NULL) {
+            declare_warn_of_drop(file->import->ctx, before->columns[i].name);
         }
     }
-    if (report.rows > 0) {
-        load_report_warn(&report, typed_warn, import->ctx);
-    }
-    import->rows = report.rows;
-    import->txns = report.commits;
-    import->skipped = report.skipped;
-    import->unchanged = report.unchanged;
-    import->token = report.version;
-    import->bytes = typed->load.bytes;
-    import->notes = typed->load.notes;
-    import->marked = typed->load.marked;
-    memcpy(import->load, report.id, sizeof import->load);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : typed_fail(typed, status);
+    tables_close(&tables);
 }
 
-static meshsync_status typed_describe(struct typed_import *typed, meshsync_error *error)
+static void typed_take_result(struct table_file *file)
 {
-    meshsync_space *space = typed->import->space;
-    const char *name = typed->import->target.collection;
-    typed->load.table.size = sizeof typed->load.table;
-    meshsync_status status = meshsync_table_open(space, name, NULL, &typed->description, error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_snapshot_open(space, &typed->snapshot, error);
+    struct import *import = file->import;
+    const meshsync_load_report *report = &file->report;
+    for (int i = 0; i < FILE_WARNINGS; i++) {
+        if (file->load.warnings[i][0] != '\0') {
+            import_warning(import->ctx, file->load.warnings[i]);
+        }
     }
-    if (status == MESHSYNC_OK) {
-        status =
-            meshsync_table_get_info(typed->description, typed->snapshot, &typed->load.table, error);
+    if (file->options.mirror != 0) {
+        typed_warn_of_drops(file);
     }
-    return status == MESHSYNC_OK ? meshsync_table_open(space, name, NULL, &typed->table, error)
-                                 : status;
-}
-
-static void typed_close(struct typed_import *typed)
-{
-    meshsync_table_close(typed->table);
-    meshsync_table_close(typed->description);
-    meshsync_snapshot_close(typed->snapshot);
-    typed->table = typed->description = NULL;
-    typed->snapshot = NULL;
-}
-
-static int typed_infer_key(struct typed_import *typed)
-{
-    const size_t count = typed->options.key_count;
-    for (size_t i = 0; i < count; i++) {
-        typed->new_key[i].name = typed->key[i];
-    }
-    typed->shape = (meshsync_table_options){
-        .size = sizeof typed->shape, .key = typed->new_key, .key_count = count, .missing_ok = 1};
-    return count == 0 || file_infer_key(&typed->load.input, typed->new_key, count)
-               ? CLI_EXIT_DONE
-               : no_memory(typed->import->ctx);
+    import->has_counts = true;
+    import->added = report->added;
+    import->changed = report->changed;
+    import->removed = report->removed;
+    import->rows = report->rows;
+    import->txns = report->commits;
+    import->skipped = report->skipped;
+    import->unchanged = report->unchanged;
+    import->token = report->version;
+    import->bytes = file->load.bytes;
+    import->notes = file->load.notes;
+    import->marked = file->load.marked;
+    memcpy(import->load, report->id, sizeof import->load);
 }
 
 /* The first rows create the table, so a file that is refused leaves nothing behind. */
-static int typed_load_new(struct typed_import *typed, const char *format)
+meshsync_status table_file_load(struct table_file *file)
 {
-    struct import *import = typed->import;
+    struct import *import = file->import;
+    const meshsync_table_options shape = {.size = sizeof shape,
+                                          .columns = file->load.chosen,
+                                          .columns_count = file->load.chosen_count,
+                                          .missing_ok = 1,
+                                          .widen = file->widens};
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_table_close(typed->table);
-    typed->table = NULL;
-    typed->load.table =
-        (meshsync_table_info){.key = typed->new_key, .key_count = typed->shape.key_count};
-    const meshsync_status status = meshsync_table_open(import->space, import->target.collection,
-                                                       &typed->shape, &typed->table, &error);
-    return status == MESHSYNC_OK ? typed_load(typed, format)
-                                 : cli_error(import->ctx, status, &error);
+    meshsync_table *table = NULL;
+    meshsync_status status =
+        meshsync_table_open(import->space, import->target.collection, &shape, &table, &error);
+    (void)snprintf(file->load.message, sizeof file->load.message, "%s", error.message);
+    file->options.progress = typed_progress;
+    if (status == MESHSYNC_OK) {
+        status = file_load(&file->load, table, &file->options, &file->report);
+    }
+    meshsync_table_close(table);
+    if (status == MESHSYNC_OK) {
+        typed_take_result(file);
+    }
+    return status;
 }
 
-static int typed_mirror(struct typed_import *typed, const char *format)
+void table_file_close(struct table_file *file)
 {
-    struct import *import = typed->import;
-    struct mirror *mirror = import->mirror;
-    const char *name = import->target.collection;
-    const meshsync_drop_options drop = {.size = sizeof drop, .lineage = mirror->lineage, .mass = 1};
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status =
-        mirror_check(mirror, import->space, &typed->load, &typed->shape, typed->options);
-    int code =
-        status == MESHSYNC_OK ? mirror_plan(mirror, import->ctx, name) : typed_fail(typed, status);
-    code = code == CLI_EXIT_DONE ? mirror->begin(mirror->user) : code;
-    code = code == CLI_EXIT_DONE && !mirror->replaces ? mirror_reshape(mirror, import->ctx, name)
-                                                      : code;
-    if (code != CLI_EXIT_DONE) {
+    typed_drop_description(file);
+    free(file->key_text);
+    explicit_bzero(file->spool_key, sizeof file->spool_key);
+    if (file->load.input.fd >= 0) {
+        (void)close(file->load.input.fd);
+    }
+}
+
+static int typed_load(struct table_file *file)
+{
+    struct import *import = file->import;
+    struct lineage_options lineage;
+    read_lineage(import->ctx, &lineage);
+    file->options.lineage = &lineage.lineage;
+    const meshsync_status status = table_file_load(file);
+    file->options.lineage = NULL;
+    if (file->load.plain_values && typed_option(import->ctx) == NULL && import->key == NULL &&
+        file->load.table.key_count == 0) {
+        struct file_cursor cursor = {.input = &file->load.input};
+        import->input = file_cursor_input(&cursor);
+        const int code = import_values(import);
+        import->input = unpack_input(import->unpack);
         return code;
     }
-    status = mirror->replaces ? meshsync_table_drop(import->space, name, &drop, NULL, &error)
-                              : mirror_prune(mirror, import->space, name, &error);
-    if (status == MESHSYNC_OK && !mirror->replaces) {
-        typed->options.add_columns = 1;
-        typed_close(typed);
-        status = typed_describe(typed, &error);
-    }
-    return status != MESHSYNC_OK ? cli_error(import->ctx, status, &error)
-           : mirror->replaces    ? typed_load_new(typed, format)
-                                 : typed_load(typed, format);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : table_file_fail(file, status, "");
 }
 
-static int typed_run(struct typed_import *typed, const char *format)
+static int typed_run(struct table_file *file)
 {
-    struct import *import = typed->import;
+    struct import *import = file->import;
     struct cli_context *ctx = import->ctx;
-    const meshsync_table_info *table = &typed->load.table;
-    const char *option = typed_option(ctx);
-    const bool infer = cli_given(&ctx->args, CLI_OPT_INFER_TYPES) || import->mirror != NULL;
-    meshsync_error error = {.status = MESHSYNC_OK};
-    const bool rows =
-        import->target.type == MESHSYNC_REGISTER || import->target.type == MESHSYNC_MAP;
-    const meshsync_status status =
-        !import->is_new && (rows || option != NULL) ? typed_describe(typed, &error) : MESHSYNC_OK;
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    if (!infer && table->columns_count + table->key_count == 0) {
-        return option == NULL ? import_values(import, format)
+    const meshsync_table_info *table = &file->load.table;
+    const bool wanted = import->key != NULL || cli_given(&ctx->args, CLI_OPT_INFER_TYPES);
+    const char *option = import->key != NULL ? "key" : typed_option(ctx);
+    if (import->target.type != MESHSYNC_REGISTER && import->target.type != MESHSYNC_MAP) {
+        return option == NULL ? import_values(import)
                               : cli_usage(ctx,
-                                          "--%s needs a table with columns: add --infer-types to "
-                                          "take them from the file",
+                                          "--%s applies to registers and maps only; rows for "
+                                          "counters and sets need the members key and value",
                                           option);
     }
-    int code = typed_read_options(typed);
-    code = code == CLI_EXIT_DONE ? typed_spool(typed) : code;
-    typed_set_input(typed, format);
-    if (code == CLI_EXIT_DONE && (import->is_new || import->mirror != NULL)) {
-        code = typed_infer_key(typed);
+    int code = table_file_describe(file);
+    if (code == CLI_EXIT_DONE && !wanted && table->columns_count + table->key_count == 0) {
+        return option == NULL ? import_values(import)
+                              : cli_usage(ctx,
+                                          "--%s needs a table with columns: add --key COLUMN or "
+                                          "--infer-types to take them from the file",
+                                          option);
     }
-    return code != CLI_EXIT_DONE    ? code
-           : import->is_new         ? typed_load_new(typed, format)
-           : import->mirror != NULL ? typed_mirror(typed, format)
-                                    : typed_load(typed, format);
+    code = code == CLI_EXIT_DONE ? table_file_open(file) : code;
+    struct stored_types stored = {.columns = NULL};
+    if (code == CLI_EXIT_DONE && !file->load.creates &&
+        table->columns_count + table->key_count == 0) {
+        code = stored_types_find(&stored, file);
+        file->load.chosen = stored.count > 0 ? stored.columns : NULL;
+        file->load.chosen_count = stored.count;
+    }
+    code = code == CLI_EXIT_DONE ? typed_load(file) : code;
+    stored_types_fini(&stored);
+    return code;
 }
 
-int import_table(struct import *import, const char *format)
+int import_table(struct import *import)
 {
-    struct typed_import typed = {.import = import, .load.input.fd = -1};
-    const int code = typed_run(&typed, format);
-    typed_close(&typed);
-    free(typed.key_text);
-    explicit_bzero(typed.spool_key, sizeof typed.spool_key);
-    if (typed.load.input.fd >= 0) {
-        (void)close(typed.load.input.fd);
-    }
+    struct table_file file = {.import = import, .load.input.fd = -1};
+    const int code = typed_run(&file);
+    table_file_close(&file);
     return code;
 }

@@ -2,15 +2,10 @@
 /* Converts the JSON rows of 'import' and the JSON lines of 'txn' into writes in a transaction. */
 #include "import_export/rows.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "reader/cells.h"
-
-/* Size limit of a list of member names in an error message. */
-enum { ROW_MEMBERS_BYTES = 160 };
 #define ROW_DUE_MS_MIN INT64_C(100000000000) /* March 1973 in Unix milliseconds. */
 
 bool row_fail(struct row_error *error, const char *member, const char *message)
@@ -43,14 +38,6 @@ static bool row_is_object(const json_t *json, const char *name, struct row_error
                                                 : "is not a JSON object");
 }
 
-static meshsync_status row_hold(json_t *held, meshsync_bytes key, const meshsync_value *value)
-{
-    json_t *put =
-        json_pack("[oio]", json_stringn_nocheck((const char *)key.data, key.len), (int)value->type,
-                  json_stringn_nocheck((const char *)value->bytes.data, value->bytes.len));
-    return json_array_append_new(held, put) == 0 ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-}
-
 static bool row_put(struct row_target *target, const struct field_path *fields,
                     const meshsync_value *value, struct row_error *error)
 {
@@ -65,12 +52,6 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
     target->ops_count++;
     meshsync_status status = meshsync_txn_put(target->txn, target->collection, &path, value,
                                               &target->condition, &failure);
-    if (target->held != NULL && (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND)) {
-        if (path.parts[0].len > MESHSYNC_PATH_BYTES_MAX) {
-            return row_fail(error, "key", "is too long: choose another column with --key");
-        }
-        status = row_hold(target->held, path.parts[0], value);
-    }
     if (status == MESHSYNC_OK && target->seen != NULL) {
         status = duplicates_add(target->seen, &path, &before, &failure);
     }
@@ -279,71 +260,6 @@ bool row_apply_exported(struct row_target *target, const json_t *row, struct row
                                 : row_fail(error, "field", problem);
     field_path_fini(&path);
     owned_bytes_fini(&key);
-    return good;
-}
-
-static bool row_keyed(struct row_target *target, struct field_path *path, json_t *row,
-                      struct row_error *error)
-{
-    if (target->type == MESHSYNC_MAP) {
-        return row_members(target, path, row, error);
-    }
-    if (target->type != MESHSYNC_REGISTER) {
-        return row_fail(error, "key",
-                        "can be chosen with --key for registers and maps only; rows for counters "
-                        "and sets need the members key and value");
-    }
-    struct owned_value value;
-    const char *problem = value_from_json(row, "json", &value);
-    bool good = problem == NULL ? row_put(target, path, &value.value, error)
-                                : row_fail(error, "value", problem);
-    owned_value_fini(&value);
-    return good;
-}
-
-/* Reports that the key member is missing, and lists the row's members. */
-static bool row_key_missing(struct row_error *error, const char *key_member, json_t *row)
-{
-    char message[ROW_MEMBERS_BYTES + 64] = "is missing; the members are ";
-    const size_t at = strlen(message);
-    const char *name = NULL;
-    json_t *member = NULL;
-    json_object_foreach(row, name, member)
-    {
-        cell_list(message + at, ROW_MEMBERS_BYTES, name, strlen(name));
-    }
-    return row_fail(error, key_member, json_object_size(row) > 0 ? message : "is missing");
-}
-
-bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_member,
-                     struct row_error *error)
-{
-    char digits[24];
-    if (!row_is_object(row, "row", error)) {
-        return false;
-    }
-    const json_t *key = json_object_get(row, key_member);
-    const char *number = json_is_numeric(key) ? json_number_text(key) : NULL;
-    bool integer = json_is_integer(key) || (number != NULL && strpbrk(number, ".eE") == NULL);
-    if (key == NULL) {
-        return row_key_missing(error, key_member, row);
-    }
-    if (!json_is_text(key) && !integer) {
-        return row_fail(error, key_member, "is neither a string nor an integer");
-    }
-    meshsync_bytes bytes = {(const uint8_t *)json_string_value(key), json_string_length(key)};
-    if (json_is_integer(key)) {
-        (void)snprintf(digits, sizeof digits, "%" JSON_INTEGER_FORMAT, json_integer_value(key));
-        number = digits;
-    }
-    bytes = number != NULL ? meshsync_bytes_of(number) : bytes;
-    if (bytes.len == 0) {
-        return row_fail(error, key_member, "is empty: every row needs a key");
-    }
-    struct field_path path;
-    field_path_init(&path, bytes);
-    bool good = row_set_expiry(target, NULL, error) && row_keyed(target, &path, row, error);
-    field_path_fini(&path);
     return good;
 }
 

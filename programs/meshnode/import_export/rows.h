@@ -16,7 +16,6 @@ struct row_error {
 /* The transaction and collection to which rows are written. All pointers are borrowed. */
 struct row_target {
     struct tables *tables; /* Borrowed, or NULL. Checks the rows that are stored as given. */
-    json_t *held;          /* While the register does not exist, its puts as [key, type, bytes]. */
     meshsync_txn *txn;
     const char *collection;
     int32_t type;            /* enum meshsync_collection_type. */
@@ -38,9 +37,5 @@ bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, con
                   struct row_error *error);
 /* Applies a row in the format of 'export': {"key","value","type","field","due_ms"}. */
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error);
-/* Writes an arbitrary JSON object as one row. The member named by `key_member` supplies the key,
- * and the whole object is the value. */
-bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_member,
-                     struct row_error *error);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes a cloned table or file, which replaces only an unedited file of an earlier clone. */
+/* Writes a cloned table or file, which replaces only an unedited file of an earlier clone. A
+ * writer's edits of a table's file first go into the table. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -164,23 +165,83 @@ static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHAR
     return found;
 }
 
+static meshsync_status saving_remember_version(struct sharing *sharing, const uint8_t *hash,
+                                               const char *version)
+{
+    return local_record_write(sharing, "versions", (meshsync_bytes){hash, SHARING_HASH_BYTES},
+                              meshsync_bytes_of(version));
+}
+
+static meshsync_status saving_recall_version(struct sharing *sharing, const uint8_t *hash,
+                                             char version[SAVING_VERSION_BYTES])
+{
+    return local_record_read(sharing, "versions", (meshsync_bytes){hash, SHARING_HASH_BYTES},
+                             version, SAVING_VERSION_BYTES - 1);
+}
+
+static bool saving_may_write(struct sharing *sharing)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    return !manifest_is_file(&sharing->manifest) &&
+           meshsync_space_get_info(sharing->ctx->space, &info, NULL) == MESHSYNC_OK &&
+           (info.rights & MESHSYNC_ACTION_WRITE) != 0;
+}
+
+/* Writes the edits of a writer's copy to the table, after which the copy counts as unedited. */
+static int saving_send_edits(struct sharing *sharing)
+{
+    struct file_record last;
+    struct file_record now = {.space = {0}};
+    char version[SAVING_VERSION_BYTES] = "";
+    const int fd = open(sharing->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return CLI_EXIT_DONE;
+    }
+    meshsync_status status = file_record_read(sharing, &last);
+    if (status == MESHSYNC_OK &&
+        sharing_space(sharing->ctx->node, last.space) == sharing->ctx->space &&
+        sharing_hash(fd, now.file) && memcmp(now.file, last.file, sizeof now.file) != 0 &&
+        memcmp(now.file, last.other, sizeof now.file) != 0) {
+        status = saving_recall_version(sharing, last.file, version);
+    }
+    const int code = version[0] != '\0' ? share_table_send(sharing, fd, version) : CLI_EXIT_DONE;
+    (void)close(fd);
+    if (code == CLI_EXIT_DONE && version[0] != '\0') {
+        status = saving_remember_version(sharing, now.file, version);
+        status = status == MESHSYNC_OK ? file_record_write(sharing, &now) : status;
+    }
+    return code == CLI_EXIT_DONE ? sharing_check(sharing, status) : code;
+}
+
+/* Gets the current data version, or "" if it is too long for a token. */
+static meshsync_status saving_get_version(struct sharing *sharing,
+                                          char version[SAVING_VERSION_BYTES])
+{
+    meshsync_token token;
+    const meshsync_status status =
+        meshsync_space_version(sharing->ctx->space, &token, &sharing->error);
+    version[0] = '\0';
+    if (status == MESHSYNC_OK) {
+        meshsync_token_format(&token, version);
+    }
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
 /* Counts for the summary what has changed since the data version `before`. If that is empty, it is
  * looked up by the old file's hash. Also remembers the version of the new file. */
 static meshsync_status saving_note_update(struct sharing *sharing, const struct file_record *now,
-                                          bool exists, char before[SAVING_VERSION_BYTES])
+                                          bool exists, char before[SAVING_VERSION_BYTES],
+                                          const char *after)
 {
     const bool differs = memcmp(now->other, now->file, sizeof now->file) != 0;
-    char after[SAVING_VERSION_BYTES] = "";
-    meshsync_token token;
-    meshsync_status status = meshsync_space_version(sharing->ctx->space, &token, &sharing->error);
-    if (status != MESHSYNC_OK || sharing->update.has_begun) { /* A follower reports only once. */
-        return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+    meshsync_status status = MESHSYNC_OK;
+    if (after[0] == '\0' || sharing->update.has_begun) { /* A follower reports only once. */
+        return after[0] != '\0' && saving_may_write(sharing)
+                   ? saving_remember_version(sharing, now->file, after)
+                   : MESHSYNC_OK;
     }
-    meshsync_token_format(&token, after);
     if (before[0] == '\0') {
-        status =
-            local_record_read(sharing, "versions", (meshsync_bytes){now->other, sizeof now->other},
-                              before, SAVING_VERSION_BYTES - 1);
+        status = saving_recall_version(sharing, now->other, before);
     }
     sharing->update.unit = exists ? "file" : NULL;
     sharing->update.counts[UPDATE_CHANGED] = differs;
@@ -188,10 +249,7 @@ static meshsync_status saving_note_update(struct sharing *sharing, const struct 
         update_count_rows(&sharing->update, sharing->ctx->space, sharing->manifest.collection,
                           before, after);
     }
-    return status != MESHSYNC_OK ? status
-                                 : local_record_write(sharing, "versions",
-                                                      (meshsync_bytes){now->file, sizeof now->file},
-                                                      meshsync_bytes_of(after));
+    return status == MESHSYNC_OK ? saving_remember_version(sharing, now->file, after) : status;
 }
 
 /* The user may save the file while it is being compared. */
@@ -318,7 +376,7 @@ static int saving_refuse(struct sharing *sharing)
 
 /* The record names both versions before the rename, so a crash leaves a file that is known. */
 static int saving_publish(struct sharing *sharing, struct output_file *file, int fd,
-                          struct file_record *now)
+                          struct file_record *now, const char *after)
 {
     struct cli_context *ctx = sharing->ctx;
     struct file_record last;
@@ -341,7 +399,7 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
                                ? saving_was_shared(sharing)
                                : saving_find_version(sharing, now->other, &about, version)));
     if (code == CLI_EXIT_DONE && (is_copy || !exists)) {
-        code = sharing_check(sharing, saving_note_update(sharing, now, exists, version));
+        code = sharing_check(sharing, saving_note_update(sharing, now, exists, version, after));
     }
     if (code == CLI_EXIT_DONE && exists &&
         !(is_copy && saving_is_untouched(sharing->path, &about))) {
@@ -408,25 +466,34 @@ int clone_table(struct sharing *sharing, bool *written)
     }
     const bool is_file = manifest_is_file(&sharing->manifest);
     const char *format = is_file ? output_format_of(sharing->manifest.name)
-                         : import_format(sharing->ctx, sharing->path) == NULL
+                         : import_format(sharing->ctx, sharing->path) == NULL ||
+                                 import_stem_len(sharing->path) < strlen(sharing->path)
                              ? "csv, tsv, json or jsonl"
                              : NULL;
     int code = output_format_check(sharing->ctx, sharing->path, format);
     struct msy_share_marks marks;
+    char version[SAVING_VERSION_BYTES] = "";
+    const bool writes = saving_may_write(sharing);
+    code = code == CLI_EXIT_DONE && writes ? saving_send_edits(sharing) : code;
+    if (code == CLI_EXIT_DONE) {
+        code = sharing_check(sharing, saving_get_version(sharing, version));
+    }
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, source_mark(sharing, &marks)) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    /* The base of a writer's later edits must be exactly what the file shows. */
+    const char *at = writes && version[0] != '\0' ? version : NULL;
     const int fd = output_file_begin(&file, sharing->path);
     code = fd < 0    ? saving_fail(sharing, errno)
            : is_file ? saving_bytes(sharing, fd, now.file)
-                     : saving_export(sharing, NULL, fd, now.file);
+                     : saving_export(sharing, at, fd, now.file);
     if (code == CLI_EXIT_DONE) {
         code = sharing_check(sharing, manifest_read(sharing));
     }
     if (code == CLI_EXIT_DONE && io_alive(&sharing->ctx->io) &&
         (is_file || memcmp(before, sharing->manifest.version, sizeof before) == 0)) {
-        code = saving_publish(sharing, &file, fd, &now);
+        code = saving_publish(sharing, &file, fd, &now, version);
         if (code == CLI_EXIT_DONE) {
             const struct msy_source source = source_of(sharing);
             code =

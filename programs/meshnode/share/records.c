@@ -12,6 +12,7 @@
 #include "daemon/daemon.h"
 #include "fs/identity.h"
 #include "fs/kernel.h"
+#include "import_export/import.h"
 #include "share/sharing.h"
 #include "tables/tables.h"
 
@@ -34,6 +35,14 @@ void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_
         }
     }
     (void)snprintf(name + len, SHARING_NAME_BYTES - len, "%s", len == 0 ? "data" : "");
+}
+
+void sharing_copy_name(const struct sharing *sharing, char name[SHARING_NAME_BYTES])
+{
+    sharing_name(sharing->path, true, name);
+    if (cli_given(&sharing->ctx->args, CLI_OPT_KEY)) {
+        name[import_stem_len(name)] = '\0';
+    }
 }
 
 void sharing_file_name(const char *path, char name[NAME_MAX + 1])
@@ -198,7 +207,7 @@ meshsync_status manifest_write(struct sharing *sharing, bool ready)
     struct manifest *manifest = &sharing->manifest;
     manifest->ready = ready;
     if (manifest->name[0] == '\0') { /* A new name would give every clone a second copy. */
-        sharing_name(sharing->path, true, manifest->name);
+        sharing_copy_name(sharing, manifest->name);
     }
     json_t *json = json_pack("{s:s,s:s,s:s,s:b,s:O*}", "name", manifest->name, "collection",
                              manifest->collection, "format", manifest->format, "ready", ready,

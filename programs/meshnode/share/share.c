@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +21,6 @@
 #include "home_paths.h"
 #include "http/server.h"
 #include "import_export/import.h"
-#include "import_export/mirror.h"
 #include "secure/ticket_flags.h"
 #include "secure/ticket_format.h"
 #include "share/marker.h"
@@ -291,136 +289,6 @@ static int share_refuse_nodes(struct sharing *sharing)
                             : CLI_EXIT_DONE;
 }
 
-/* ---- Tables ---- */
-
-/* The local collection that has, for each space, the cursor at which its latest import began. */
-#define SHARE_IMPORTS "imports"
-#define SHARE_JOB "meshnode share" /* In the lineage of those imports. */
-
-static meshsync_bytes share_import_key(const struct sharing *sharing)
-{
-    return (meshsync_bytes){meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
-}
-
-static int share_begin_update(void *user)
-{
-    struct sharing *sharing = user;
-    meshsync_cursor cursor = {.len = 0};
-    meshsync_status status = meshsync_space_cursor(sharing->ctx->space, &cursor, &sharing->error);
-    if (status == MESHSYNC_OK) {
-        status = local_record_write(sharing, SHARE_IMPORTS, share_import_key(sharing),
-                                    (meshsync_bytes){(const uint8_t *)&cursor, sizeof cursor});
-    }
-    return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, false) : status);
-}
-
-/* True if a change after `lsn` has written the table, and is no import of this node's share. */
-static bool share_is_edited_after(struct sharing *sharing, uint64_t lsn)
-{
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    bool is_edited = false;
-    meshsync_status status = meshsync_history_open(sharing->ctx->space, NULL, NULL, &history, NULL);
-    while (!is_edited && status == MESHSYNC_OK &&
-           (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
-        const char *job = change.lineage != NULL ? change.lineage->job : NULL;
-        if (change.lsn <= lsn || (change.local && job != NULL && strcmp(job, SHARE_JOB) == 0)) {
-            continue;
-        }
-        for (size_t i = 0; i < change.collections_count; i++) {
-            is_edited |= strcmp(change.collections[i], sharing->manifest.collection) == 0;
-        }
-    }
-    meshsync_history_close(history);
-    return status != MESHSYNC_E_END;
-}
-
-/* An interrupted import has changed the table's digest itself, so only the history shows whether
- * somebody has written since. A history that cannot be read counts as such a write. */
-static bool share_has_other_writes(struct sharing *sharing)
-{
-    meshsync_feed_options options = {.size = sizeof options,
-                                     .collection = sharing->manifest.collection,
-                                     .rules = MESHSYNC_RULES_IGNORE};
-    meshsync_event first;
-    meshsync_feed *feed = NULL;
-    meshsync_status status = local_record_read(sharing, SHARE_IMPORTS, share_import_key(sharing),
-                                               &options.from, sizeof options.from);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_feed_open(sharing->ctx->space, &options, &feed, NULL);
-    }
-    status = status == MESHSYNC_OK ? meshsync_feed_next(feed, 0, &first, NULL) : status;
-    meshsync_feed_close(feed);
-    return status == MESHSYNC_OK ? share_is_edited_after(sharing, first.lsn - 1)
-                                 : status != MESHSYNC_E_TIMEOUT;
-}
-
-/* Hashes the file with the options that say how to read it. */
-static bool share_fingerprint(struct sharing *sharing, uint8_t hash[SHARING_HASH_BYTES])
-{
-    const bool good = sharing_hash(sharing->fd, hash);
-    cli_options options = CLI_OPTIONS(CLI_OPT_KEY, TABLE_FILE_OPTIONS);
-    for (; good && *options != CLI_OPT_COUNT; options++) {
-        const char *text = NULL;
-        for (int i = 0; (text = cli_text_at(&sharing->ctx->args, *options, i)) != NULL; i++) {
-            const char *name = cli_option_name(*options);
-            crypto_generichash_state state;
-            (void)crypto_generichash_init(&state, hash, SHARING_HASH_BYTES, SHARING_HASH_BYTES);
-            (void)crypto_generichash_update(&state, (const uint8_t *)name, strlen(name) + 1);
-            (void)crypto_generichash_update(&state, (const uint8_t *)text, strlen(text));
-            (void)crypto_generichash_final(&state, hash, SHARING_HASH_BYTES);
-        }
-    }
-    return good && lseek(sharing->fd, 0, SEEK_SET) == 0;
-}
-
-static int share_table(struct sharing *sharing)
-{
-    struct cli_context *ctx = sharing->ctx;
-    char *table = sharing->manifest.collection;
-    char space[MESHSYNC_NAME_BYTES_MAX + 1];
-    struct file_record last;
-    struct file_record now;
-    if (!share_fingerprint(sharing, now.file)) {
-        return cli_fail(ctx, MESHSYNC_E_IO, "cannot read %s: %s", sharing->path, strerror(errno));
-    }
-    meshsync_status status = file_record_read(sharing, &last);
-    status = status == MESHSYNC_OK ? sharing_digest(sharing, table, now.other) : status;
-    const bool overwrites = cli_given(&ctx->args, CLI_OPT_OVERWRITE);
-    const bool careful = sharing->manifest.ready && !overwrites;
-    if (status != MESHSYNC_OK || (careful && memcmp(last.file, now.file, sizeof now.file) == 0)) {
-        if (status == MESHSYNC_OK && memcmp(last.other, now.other, sizeof now.other) != 0) {
-            cli_warn(ctx, "the table has changed since the file was shared, and clones get the "
-                          "table; --overwrite replaces it with the file");
-        }
-        return sharing_check(sharing, status);
-    }
-    (void)snprintf(space, sizeof space, "%s", meshsync_space_name(ctx->space));
-    if (careful ? memcmp(last.other, now.other, sizeof now.other) != 0
-                : !overwrites && share_has_other_writes(sharing)) {
-        return cli_fail(ctx, MESHSYNC_E_CONFLICT,
-                        "both the file and its table have changed since the last share; 'meshnode "
-                        "export %s %s' shows the table, and --overwrite replaces it with the file",
-                        space, table);
-    }
-    const meshsync_lineage lineage = {.size = sizeof lineage, .job = SHARE_JOB};
-    struct mirror mirror = {.begin = share_begin_update, .user = sharing, .lineage = &lineage};
-    char *argv[] = {space, table, ctx->args.argv[0]};
-    struct msy_share_marks marks;
-    int code = sharing_check(sharing, source_mark(sharing, &marks));
-    code = code == CLI_EXIT_DONE ? import_run(ctx, argv, &mirror) : code;
-    mirror_fini(&mirror);
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    status = sharing_digest(sharing, table, now.other);
-    status = status == MESHSYNC_OK ? file_record_write(sharing, &now) : status;
-    const struct msy_source source = source_of(sharing);
-    status =
-        status == MESHSYNC_OK ? msy_source_note_copy(&source, sharing->path, true, &marks) : status;
-    return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
-}
-
 /* ---- Single files ---- */
 
 /* Keeps a link's own name, since its target may have a meaningless one, or be exchanged. */
@@ -533,7 +401,7 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
     char name[SHARING_NAME_BYTES];
     char url[HTTP_URL_BYTES];
     const bool has_http = http_server_url(url);
-    sharing_name(sharing->path, true, name);
+    sharing_copy_name(sharing, name);
     progress_clear(&sharing->progress);
     if (!ctx->json) {
         if (has_http) {
@@ -555,13 +423,14 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
         io_errf(&ctx->io, "Anyone with this ticket can %s the data (expires: %s).\n",
                 writes ? "read and change" : "read", expires != NULL ? expires : "in 24 hours");
         share_print_server(sharing);
-    } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*}", "ticket", ticket, "space",
-                                         space, "collection", sharing->manifest.collection, "role",
-                                         role_name(invite->rights), "expires_ms",
+    } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*,s:o*}", "ticket", ticket,
+                                         "space", space, "collection", sharing->manifest.collection,
+                                         "role", role_name(invite->rights), "expires_ms",
                                          invite->expires_ms != MESHSYNC_EXPIRES_NEVER
                                              ? json_of_u64(invite->expires_ms)
                                              : json_null(),
-                                         "http", has_http ? url : NULL))) {
+                                         "http", has_http ? url : NULL, "update",
+                                         update_json(&sharing->update)))) {
         return no_memory(ctx);
     }
     return io_deliver(&ctx->io) ? CLI_EXIT_DONE
@@ -680,9 +549,11 @@ static int share_open(struct sharing *sharing, const char *given)
         memcpy(sharing->path, path, sizeof path);
         sharing_file_name(path, sharing->manifest.name);
     }
-    if (keyed && (sharing->fd < 0 || format == NULL)) {
-        return cli_usage(ctx, "--key needs a CSV or JSON file: omit it for a folder, or give "
-                              "--format csv, json or jsonl");
+    if (keyed && sharing->fd >= 0 && format == NULL) {
+        return import_refuse_format(ctx, given);
+    }
+    if (keyed && sharing->fd < 0) {
+        return cli_usage(ctx, "--key needs a CSV or JSON file: omit it for a folder");
     }
     (void)snprintf(sharing->manifest.format, sizeof sharing->manifest.format, "%s", format);
     return keyed ? CLI_EXIT_DONE : share_refuse_nodes(sharing);

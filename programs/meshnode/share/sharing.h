@@ -14,6 +14,7 @@
  *   copy          The folder or file that a clone writes.
  *   marker        A folder's entry .meshsync, which names the space and the node that syncs it.
  *   file record   A node's local note of a file's space and hashes, which reveals later edits.
+ *   base          Fingerprints of a table's file as it was last shared; see base.h.
  *
  * Invariants
  *   1. A ticket reveals a whole space. Each share therefore gets its own, and 'share' refuses to
@@ -27,7 +28,8 @@
  *      comparison began after the clone did. If none arrives, it fails without --anyway. It
  *      reports a problem of the source only from such a confirmation, or from the notice.
  *   6. A clone overwrites no foreign data. It takes a directory only if that is empty or already a
- *      copy of this share, and replaces a file only if that is an unedited version of the share.
+ *      copy of this share, and replaces a file only if that is an unedited version of the share,
+ *      or if its edits are in the table.
  *
  * The durable steps of 'share' (share.c), and what a crash after each one leaves
  *   1. Create the space, and a manifest that is not ready. No ticket exists yet. A repeat does not
@@ -35,8 +37,8 @@
  *   2. Add the folder, or write the file record. From now on, a repeat reuses the space.
  *   3. Scan, import or store the data. Clones of an earlier ticket wait while the manifest is not
  *      ready. A running node finishes a scan by itself, but only a repeat finishes an import. That
- *      repeat needs --overwrite if another device has written to the table since the import began.
- *   4. For a table, save the hashes of the file and of the table. Then mark the manifest ready.
+ *      repeat first undoes the unfinished import, so that it is not taken for somebody's edits.
+ *   4. For a table, save the base and the file record. Then mark the manifest ready.
  *   5. For a file or a table, save the source's stamp, with which a running node detects edits.
  *      Until a repeat has done so, clones get a warning. Then clear the notice.
  *   6. Create the ticket, record the addresses for 'run --shares', and print the ticket.
@@ -131,6 +133,8 @@ int sharing_report(struct sharing *sharing, const char *action, meshsync_content
 void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_BYTES]);
 /* The same, but keeps the extension even if the rest is shortened. */
 void sharing_file_name(const char *path, char name[NAME_MAX + 1]);
+/* Derives the name of a copy from sharing->path. The copy of a table is not compressed. */
+void sharing_copy_name(const struct sharing *sharing, char name[SHARING_NAME_BYTES]);
 /* Derives a name that none of the node's spaces has. */
 void sharing_space_name(struct sharing *sharing, const char *path,
                         char name[MESHSYNC_NAME_BYTES_MAX + 1]);
@@ -164,6 +168,12 @@ int share_invite(struct sharing *sharing);
 int share_begin_serving(struct sharing *sharing, const char *ticket);
 /* Says how long the data is served. */
 void share_print_server(struct sharing *sharing);
+
+/* ---- share_table.c ---- */
+/* Applies the edits that sharing->fd has had since it was last shared. */
+int share_table(struct sharing *sharing);
+/* Applies the edits of a copy that was written from a data version. */
+int share_table_send(struct sharing *sharing, int fd, const char *version);
 
 /* ---- clone_table.c ---- */
 /* Writes the table or single file. Sets *written unless the sharer was changing the table. */

@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Several people edit a shared table. `share` and a writer's `clone` apply only the edits of their
+file, whatever has happened to the node since, and a damaged file deletes nothing."""
+
+import gzip
+import shutil
+import sys
+
+from sharers import Machine
+from support import Place, main, until
+
+SHARE = ("t.csv", "--key", "id", "--write")
+
+
+def refused(checks, answer, *says):
+    checks.that(answer.code > 0 and all(part in answer.err for part in says), says[0], answer)
+
+
+def table(machine):
+    return machine.must("export", "t", "t", "--format", "csv").out.split()
+
+
+def reshare(machine, *rows, options=()):
+    machine.write("t.csv", "\n".join(rows) + "\n")
+    return machine.run("share", *SHARE, *options)
+
+
+def patch(machine, key, cells):
+    machine.must("put", "t", "t", key, cells, "--json-value", "--update")
+
+
+def both_edit(checks, a, b):
+    a.write("t.csv", "id,x,y\n1,1,1\n2,2,2\n3,3,3\n4,4,4\n")
+    ticket = a.serve(*SHARE)[1]
+    b.must("clone", ticket, "t.csv")
+    patch(b, "1", '{"y":10}')
+    b.must("del", "t", "t", "2")
+    b.must("put", "t", "t", "5", '{"x":5,"y":5}', "--json-value")
+    b.must("clone", ticket, "t.csv")
+    checks.that(until(lambda: "5,5,5" in table(a), 30), "the colleague's edits arrive")
+    for x, counts in ((11, [1, 1, 1]), (12, [0, 1, 0])):
+        done = reshare(a, "id,x,y", f"1,{x},1", "2,2,2", "3,3,3", "6,6,6", options=("--json",))
+        update = done.one().get("update", {})
+        checks.equal([update.get(word) for word in ("added", "changed", "removed")], counts, "rows")
+        checks.equal(table(a), ["id,x,y", f"1,{x},10", "3,3,3", "5,5,5", "6,6,6"], "all edits")
+    before = table(a)
+    clash = ("id,x,y", "1,12,20", "2,2,2", "3,30,3", "6,6,6")
+    refused(checks, reshare(a, *clash), "line 2", "y", "--prefer file")
+    checks.equal(table(a), before, "a conflict changes nothing")
+    b.must("clone", ticket, "t.csv", "--anyway")
+    refused(checks, reshare(a, *clash, options=("--prefer", "table")), "only 'file'")
+    done = reshare(a, *clash, options=("--prefer", "file"))
+    checks.that("0 rows added, 2 changed, 0 removed" in done.err, "the report", done)
+    checks.equal(table(a), ["id,x,y", "1,12,20", "3,30,3", "5,5,5", "6,6,6"], "only the cell")
+
+    patch(a, "6", '{"y":60}')
+    done = reshare(a, "id,x,y,z", "1,0.5,20,a", "2,2,2,", "3,30,n.a.?,")
+    checks.that("'y' is now text" in done.err and "others have edited" in done.err, "told", done)
+    checks.equal(table(a), ["id,x,y,z", "1,0.5,20,a", "3,30.0,n.a.?,", "5,5.0,5,", "6,6.0,60,"],
+                 "edits survive new and wider columns, and the deletion of their row")
+    a.must("collection", "t", "t", "--add-column", "note:str")
+    patch(a, "3", '{"note":"n"}')
+    reshare(a, "id,x,y", "1,0.5,20", "2,2,2", "3,30,7")
+    checks.equal(table(a)[:3], ["id,x,y,note", "1,0.5,20,", "3,30.0,7,n"], "a colleague's column")
+    refused(checks, reshare(a, "id,x", "k,1"), "--overwrite")
+    reshare(a, "id,x", "1,1", options=("--overwrite",))
+    checks.equal(table(a), ["id,x", "1,1"], "the file wins on request")
+
+
+def edited_copy(checks, a, b):
+    a.write("t.csv", 'id,x,y\n1,1,a\n2,2,""\n3,3,\n')
+    ticket = a.serve(*SHARE)[1]
+    b.must("clone", ticket, "t.csv")
+    reshare(a, "id,x,y", "1,10,a", '2,2,""', "3,3,")
+    b.write("t.csv", b.text("t.csv").replace("1,1,a", "1,1,b").replace("3,3,", "4,4,d"))
+    done = b.must("clone", ticket, "t.csv")
+    wanted = ["id,x,y", "1,10,b", '2,2,""', "4,4,d"]
+    checks.that("1 row added, 1 changed, 1 removed" in done.err, "the report", done)
+    checks.equal([b.text("t.csv").split(), table(a)], [wanted] * 2, "both have all edits")
+    reshare(a, "id,x,y", "1,11,a", '2,2,""', "3,3,")
+    for text, says in ((b.text("t.csv").replace("1,10", "1,12"), "--prefer file"),
+                       ("id,x,y\n", "--mass"), ("notes\n", "not sent")):
+        b.write("t.csv", text)
+        refused(checks, b.run("clone", ticket, "t.csv"), says)
+        checks.equal((b.text("t.csv"), len(table(b))), (text, 4), "nothing changes")
+    b.write("t.csv", "\n".join(wanted).replace("1,10", "1,12"))
+    b.must("clone", ticket, "t.csv", "--prefer", "file")
+    checks.equal(table(a)[1], "1,12,b", "the copy wins on request")
+
+
+def lasting_base(checks, a, _):
+    def share_again(x):
+        a.write("t.csv", f"id,x,y\n1,{x},1\n2,2,secret\n")
+        a.serve(*SHARE)[0].stop()
+
+    share_again(1)
+    patch(a, "1", '{"y":"mine"}')
+    share_again(2)
+    a.must("space", "compact", "t")
+    share_again(3)
+    a.must("backup", a.home / "saved")
+    shutil.rmtree(a.home / "meshnode-data")
+    a.must("-d", "meshnode-data", "restore", a.home / "saved")
+    share_again(4)
+    checks.equal(table(a), ["id,x,y", "1,4,mine", "2,2,secret"], "after compaction and a restore")
+    a.run("erase", "t", "t", "2")
+    share_again(5)
+    checks.equal(table(a), ["id,x,y", "1,5,mine"], "an erased row does not return")
+    checks.that("t.csv may hold" in repr(vars(a.run("erase", "t"))), "the file is listed")
+    checks.that(a.must("scan", "_shares", "bases").out, "there is a base")
+    a.must("space", "leave", "t", "--erase", "--force")
+    checks.equal(a.must("scan", "_shares", "bases").out, "", "it ends with the share")
+
+
+def damaged_file(checks, a, b):
+    rows = ["id,code", *(f"{i},{i}" for i in range(299)), "299,x"]
+    a.write("t.csv.gz", gzip.compress("\n".join(rows).encode()))
+    share = ("t.csv.gz", "--key", "id")
+    ticket = a.serve(*share)[1]
+    whole = gzip.compress("\n".join(rows[:-1]).encode())
+    for data, options, says in (
+            (b"id,code\n", (), "--mass"), (b"", (), "missing"), (whole[:-20], (), "cut short"),
+            (b"id,code\n299,x\n", (), "--mass"), (b"id,code\n1,1\n", (), "--mass"),
+            (b"id,code\n1,1\n", ("--overwrite",), "--mass")):
+        a.write("t.csv.gz", data)
+        refused(checks, a.run("share", *share, *options), says)
+    b.must("clone", ticket, "--anyway")
+    checks.equal(b.text("t.csv").split(), rows, "the copy is complete, and not compressed")
+    refused(checks, b.run("clone", ticket, "u.csv.gz", "--anyway"), "change the extension")
+    a.must("share", *share, "--mass")
+    checks.equal(table(a), ["id,code", "1,1"], "the deletion on request")
+    a.write("p.parquet", b"PAR1\x15\x04")
+    refused(checks, a.run("share", "p.parquet", "--key", "id"), "Parquet file")
+
+
+def test(checks):
+    for case in (both_edit, edited_copy, lasting_base, damaged_file):
+        if case.__name__ in sys.argv or len(sys.argv) == 1:
+            with Place("share-edits") as place:
+                case(checks, Machine(place, "a"), Machine(place, "b"))
+
+
+if __name__ == "__main__":
+    main(test)
