@@ -8,6 +8,7 @@
 #include "base/path_encoding.h"
 #include "state/merge_missing.h"
 #include "table/cell_convert.h"
+#include "table/column_traits.h"
 #include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
@@ -95,15 +96,14 @@ meshsync_status meshsync_table_get_info(meshsync_table *table, meshsync_snapshot
     return msy_table_release(table, msy_read_release(snapshot, status));
 }
 
-meshsync_status meshsync_table_column_ordered(meshsync_table *table, meshsync_snapshot *snapshot,
-                                              const char *column, int32_t *ordered,
-                                              meshsync_error *error)
+meshsync_status msy_table_column_traits(meshsync_table *table, meshsync_snapshot *snapshot,
+                                        const char *column, struct msy_column_traits *traits,
+                                        meshsync_error *error)
 {
     meshsync_table_info info;
     struct msy_form *form = NULL;
-    meshsync_status status = msy_check_given(column, "column", error);
-    status = status == MESHSYNC_OK ? msy_check_given(ordered, "ordered", error) : status;
-    status = status == MESHSYNC_OK ? msy_table_enter(&table, &snapshot, error) : status;
+    meshsync_status status = msy_table_enter(&table, &snapshot, error);
+    *traits = (struct msy_column_traits){.ordered = false};
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -116,10 +116,25 @@ meshsync_status meshsync_table_column_ordered(meshsync_table *table, meshsync_sn
     }
     const struct msy_form_column *found =
         status == MESHSYNC_OK ? msy_form_find(form, column, NULL) : NULL;
-    *ordered =
+    traits->ordered =
         found != NULL && found->field->categories != NULL && found->field->categories->ordered;
+    traits->zoned = found != NULL && found->field->zoned;
     msy_form_free(form);
     return msy_table_release(table, msy_read_release(snapshot, status));
+}
+
+meshsync_status meshsync_table_column_ordered(meshsync_table *table, meshsync_snapshot *snapshot,
+                                              const char *column, int32_t *ordered,
+                                              meshsync_error *error)
+{
+    struct msy_column_traits traits;
+    meshsync_status status = msy_check_given(column, "column", error);
+    status = status == MESHSYNC_OK ? msy_check_given(ordered, "ordered", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_table_column_traits(table, snapshot, column, &traits, error);
+        *ordered = traits.ordered;
+    }
+    return status;
 }
 
 /* ---- Rows ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the columns that a plan uses in batches. The row reader of rows.c handles any other row
- * when the cursor reaches it, so warnings and errors do not depend on batches. */
+ * when the cursor reaches it, so errors do not depend on batches. */
 #include <math.h>
 #include <string.h>
 

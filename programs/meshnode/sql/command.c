@@ -138,11 +138,10 @@ int cmd_sql(struct cli_context *ctx, int argc, char **argv)
         /* The HTTP server has reported why it interrupted a request. */
         code = ctx->status != MESHSYNC_OK ? cli_exit_code(ctx->status)
                                           : cli_fail(ctx, query.status, "%s", query.message);
-    } else if (code == CLI_EXIT_DONE && query.warning[0] != '\0') {
-        cli_warn(ctx, "%s", query.warning);
     }
     io_flush(&ctx->io); /* The HTTP server may yet refuse the size. */
     sqlite3_free(query.result.data);
+    sqlite3_free(query.shapes.data);
     json_decref(request);
     free(input);
     return code;

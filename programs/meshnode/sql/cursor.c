@@ -6,7 +6,7 @@
 
 #include "base/buf.h"
 #include "reader/cells.h"
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
 enum {
     CURSOR_CHEAP_ROWS = 8,     /* An index does not pay for scans this short, or this few. */
@@ -50,7 +50,6 @@ static int cursor_connect(sqlite3 *db, void *table, int argc, const char *const 
         return SQLITE_ERROR;
     }
     *own = (struct cursor_table){.table = table};
-    own->table->address = (uintptr_t)own;
     *out = &own->base;
     return SQLITE_OK;
 }
@@ -318,7 +317,7 @@ static __attribute__((noinline)) bool cursor_pass_numeral(struct cursor *cursor,
                     cursor->at.tuple != NULL ? cursor_path(cursor) : query->row.stored.key, &text);
     return sql_fail(query, MESHSYNC_E_TYPE,
                     "table %s, key \"%s\", column \"%.100s\": SQL cannot compute with %s; use the "
-                    "column \"%.100s:text\" to read, compare or exclude it",
+                    "column \"%.100s:text\" to read, compare or CAST it",
                     table->name, cell_show((const char *)key.data, key.len, shown), column->label,
                     cursor->cells[place].room.data, column->label);
 }
@@ -333,7 +332,9 @@ static bool cursor_load(struct cursor *cursor, int place)
         return false;
     }
     cell->step = cursor->step;
-    sql_review_note(&cursor->table->columns[place], &cell->value);
+    if (cursor->table->columns[place].watched) {
+        sql_see(&cursor->table->columns[place].seen, &cell->value);
+    }
     return cell->value.type != SQL_NUMERAL || cursor_pass_numeral(cursor, place);
 }
 
@@ -360,17 +361,7 @@ static int cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, in
     if (cursor->cells[place].step != cursor->step && !cursor_load(cursor, place)) {
         return SQLITE_ERROR;
     }
-    const struct sql_value *value = &cursor->cells[place].value;
-    const char *data = (const char *)value->bytes.data;
-    switch (value->type) {
-    case SQLITE_NULL: break;
-    case SQLITE_INTEGER: sqlite3_result_int64(context, value->integer); break;
-    case SQLITE_FLOAT: sqlite3_result_double(context, value->real); break;
-    case SQLITE_BLOB:
-        sqlite3_result_blob(context, data, (int)value->bytes.len, SQLITE_TRANSIENT);
-        break;
-    default: sqlite3_result_text(context, data, (int)value->bytes.len, SQLITE_TRANSIENT);
-    }
+    sql_return(context, &cursor->cells[place].value);
     return SQLITE_OK;
 }
 

@@ -12,13 +12,13 @@ static const char *hints_for(struct sql_token token)
         {"extract date_part year month day hour minute",
          "for a part of a time, write CAST(strftime('%Y', x) AS INTEGER)"},
         {"date_trunc", "write date(x, 'start of month') or strftime('%Y-%m-%d %H:00', x)"},
-        {"date_diff datediff epoch age", "for seconds, write unixepoch(b) - unixepoch(a)"},
+        {"date_diff datediff epoch age", "b - a gives seconds, or days for two dates"},
         {"now today", "write datetime('now') or date('now')"},
         {"to_timestamp", "write datetime(x, 'unixepoch')"},
-        {"ilike", "write LIKE, which ignores the case of ASCII letters"},
+        {"ilike", "write lower(x) LIKE 'a%'"},
         {"string_agg", "write group_concat(x, ',')"},
         {"greatest least", "write max(a, b) or min(a, b), which give NULL if either is NULL"},
-        {":", "instead of ::, write CAST(x AS REAL) or date(x)"}};
+        {":", "instead of ::, write CAST(x AS DATE)"}};
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
         if (sql_token_is(token, hints[i][0])) {
             return hints[i][1];

@@ -11,14 +11,13 @@
 #include <string.h>
 
 #include "http/server.h"
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
 enum {
     SQL_RUNNING_MAX = 4,            /* Bounds the memory and the processors of all queries. */
     SQL_POLL_MS = 20,               /* How often a query checks its client, or its turn. */
     SQL_PROGRESS_STEPS = 200,       /* Makes reading the clock negligible. */
     SQL_LARGE_BYTES = 64 << 10,     /* Filling this much takes far longer than reading the clock. */
-    SQL_PATTERN_BYTES_MAX = 256,    /* LIKE and GLOB cannot be interrupted. */
     SQL_CALL_STEPS_MAX = 1 << 26,   /* Bounds a function that cannot be interrupted. */
     SQL_SORT_BYTES_MAX = 2000000000 /* Fits one allocation of SQLite. */
 };
@@ -39,14 +38,9 @@ bool sql_fail(struct sql_query *query, meshsync_status status, const char *forma
     return false;
 }
 
-void sql_warn(struct sql_query *query, const char *format, ...)
+struct sql_query *sql_current(void)
 {
-    if (query->warning[0] == '\0') {
-        va_list arguments;
-        va_start(arguments, format);
-        (void)vsnprintf(query->warning, sizeof query->warning, format, arguments);
-        va_end(arguments);
-    }
+    return limits_query;
 }
 
 bool sql_check(struct sql_query *query, meshsync_status status)
@@ -209,6 +203,14 @@ bool sql_append(struct sql_buffer *buffer, const void *data, size_t len)
     return true;
 }
 
+bool sql_may_search(struct sql_query *query, double steps)
+{
+    return steps > SQL_CALL_STEPS_MAX
+               ? sql_fail(query, MESHSYNC_E_INVALID,
+                          "a text is too long to search or to format; shorten it")
+               : steps <= SQL_LARGE_BYTES || sql_alive(query);
+}
+
 /* Calls a built-in function that cannot be interrupted, unless it could take too many steps. */
 static void limits_call(sqlite3_context *context, int count, sqlite3_value **values, double steps)
 {
@@ -217,10 +219,8 @@ static void limits_call(sqlite3_context *context, int count, sqlite3_value **val
     for (int i = 0; i < count && code == SQLITE_OK; i++) {
         code = sqlite3_bind_value(call, i + 1, values[i]);
     }
-    if (steps > SQL_CALL_STEPS_MAX) {
-        sqlite3_result_error(context, "a text is too long to search or to format; shorten it", -1);
-    } else if (steps > SQL_LARGE_BYTES && !sql_alive(limits_query)) {
-        sqlite3_result_error_code(context, SQLITE_INTERRUPT);
+    if (!sql_may_search(limits_query, steps)) {
+        sql_abort(context);
     } else if (code == SQLITE_OK && sqlite3_step(call) == SQLITE_ROW) {
         sqlite3_result_value(context, sqlite3_column_value(call, 0));
     } else {
@@ -239,6 +239,18 @@ static void limits_search(sqlite3_context *context, int count, sqlite3_value **v
     limits_call(context, count, values, limits_length(values[0]) * limits_length(values[1]));
 }
 
+static void limits_need_number(sqlite3_value *given, bool integer)
+{
+    struct sql_value value = sql_of_sqlite(given);
+    char room[SQL_SCALAR_BYTES];
+    if (value.type == SQLITE_TEXT && strcmp((const char *)value.bytes.data, SQL_NAN) == 0) {
+        integer = true; /* That fails, as SQLite would print 0. */
+    }
+    (void)(value.type == SQLITE_NULL || value.type <= SQLITE_FLOAT ||
+           sql_cast(limits_query, (struct sql_form){.kind = SQL_T_ANY},
+                    (struct sql_form){.kind = integer ? SQL_T_INT : SQL_T_REAL}, room, &value));
+}
+
 /* The precision of %c repeats the character, even once memory has run out. A width does not, but
  * one that is too large gives NULL. */
 static void limits_format(sqlite3_context *context, int count, sqlite3_value **values)
@@ -255,7 +267,7 @@ static void limits_format(sqlite3_context *context, int count, sqlite3_value **v
             }
         }
         if (next < count && strspn(at, "diuxXofeEgGr") > 0) {
-            sql_expect_number(limits_query, values[next]);
+            limits_need_number(values[next], strspn(at, "diuxXor") > 0);
         }
         next += *at != '%' && *at != 'n';
     }

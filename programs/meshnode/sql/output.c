@@ -43,6 +43,19 @@ static struct output_cell output_next(const char **at)
     return cell;
 }
 
+/* Reads a cell of a row for a format that can be loaded back. */
+static struct output_cell output_loadable(const struct sql_shape *shape, const char **at,
+                                          char room[SQL_TIME_TEXT_BYTES])
+{
+    struct output_cell cell = output_next(at);
+    if (shape->zoned && cell.type == SQLITE_TEXT) {
+        (void)snprintf(room, SQL_TIME_TEXT_BYTES, "%.*sZ", (int)cell.bytes.len, cell.text);
+        cell.text = room;
+        cell.bytes = meshsync_bytes_of(room);
+    }
+    return cell;
+}
+
 static bool output_json_cell(struct io *io, struct output_cell cell)
 {
     if (cell.number || cell.type == SQLITE_NULL) {
@@ -74,6 +87,22 @@ static bool output_json(const struct sql_query *query, struct io *io)
     return good;
 }
 
+/* Writes JSON as such, so that an import does not take it for a string. */
+static bool output_member(struct io *io, const struct sql_shape *shape, struct output_cell cell)
+{
+    if (cell.type != SQLITE_TEXT || cell.bytes.len == 0 ||
+        !(shape->json || (shape->nested && (*cell.text == '[' || *cell.text == '{')))) {
+        return output_json_cell(io, cell);
+    }
+    for (size_t at = 0, len = 0; at < cell.bytes.len; at += len + 1) { /* JSON may have lines. */
+        for (len = 0; at + len < cell.bytes.len && (uint8_t)cell.text[at + len] >= ' ';) {
+            len++;
+        }
+        io_textn(io, cell.text + at, len);
+    }
+    return true;
+}
+
 static bool output_jsonl(struct sql_query *query, struct io *io)
 {
     const char *at = query->result.data;
@@ -86,6 +115,11 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
                (json_object_get(seen, name) == NULL ||
                 sql_fail(query, MESHSYNC_E_INVALID,
                          "two columns are named \"%.100s\"; rename one with AS", name)) &&
+               (!sql_shape_at(query, i)->ambiguous ||
+                sql_fail(query, MESHSYNC_E_TYPE,
+                         "the column \"%.100s\" has JSON, and strings that look like JSON; use "
+                         "'export', or CAST it AS TEXT",
+                         name)) &&
                json_put(seen, name, json_null());
         free(name);
     }
@@ -93,10 +127,12 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
     for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
         const char *names = query->result.data;
         for (int i = 0; i < query->width && good; i++) {
+            const struct sql_shape *shape = sql_shape_at(query, i);
+            char room[SQL_TIME_TEXT_BYTES];
             io_text(io, i > 0 ? "," : "{");
             good = output_json_cell(io, output_next(&names));
             io_text(io, ":");
-            good = good && output_json_cell(io, output_next(&at));
+            good = good && output_member(io, shape, output_loadable(shape, &at, room));
         }
         io_text(io, good ? "}\n" : "");
     }
@@ -132,7 +168,9 @@ static bool output_csv(struct sql_query *query, struct io *io, struct export_run
     for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
         export_start_line(run);
         for (int i = 0; i < query->width && good; i++) {
-            const struct output_cell cell = output_next(&at);
+            char room[SQL_TIME_TEXT_BYTES];
+            const struct output_cell cell =
+                row == 0 ? output_next(&at) : output_loadable(sql_shape_at(query, i), &at, room);
             if (query->width == 1 && cell.type != SQLITE_BLOB && cell.bytes.len == 0) {
                 io_text(io, "\"\""); /* Readers skip a blank line. */
             } else {

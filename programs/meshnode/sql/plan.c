@@ -149,10 +149,6 @@ int sql_plan(struct sql_table *table, sqlite3_index_info *info)
     }
     info->orderByConsumed = plan_order(table, info, &plan, fixed);
     plan_estimate(table, &plan, fixed, info);
-    if (info->orderByConsumed && sqlite3_vtab_distinct(info) % 3 == 0) { /* 1 and 2 only group. */
-        info->idxStr = sqlite3_mprintf("order %d", info->aOrderBy[0].iColumn); /* For review.c. */
-        info->needToFreeIdxStr = 1;
-    }
     info->idxNum = (int)(plans->len / sizeof plan);
     return sql_alive(table->query) && sql_append(plans, &plan, sizeof plan) ? SQLITE_OK
                                                                             : SQLITE_ERROR;

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
 enum { SCHEMA_ROWS_GUESS = 100000 /* An earlier version has no count. */ };
 
@@ -49,6 +49,7 @@ static bool schema_fits(const struct sql_column *column, const meshsync_type *ty
     return column->class == SQL_ANY || memcmp(type, &column->type, sizeof *type) == 0 ||
            sql_class_of(type) == SQL_ANY ||
            (sql_class_of(type) == column->class &&
+            (column->varied || sql_same_form(type, &column->type)) &&
             (!sql_may_misfit(type) || sql_may_misfit(&column->type)));
 }
 
@@ -62,7 +63,8 @@ static bool schema_admit(struct sql_table *table, int place, const meshsync_type
     if (sql_class_of(type) != column->class) {
         column->class = SQL_ANY;
     } else {
-        column->type = *type;
+        column->varied |= !sql_same_form(type, &column->type);
+        column->type = sql_may_misfit(type) ? *type : column->type;
     }
     return schema_may_change(table);
 }
@@ -124,17 +126,10 @@ bool sql_table_learn(struct sql_table *table)
 static bool schema_sample(struct sql_table *table, bool descending)
 {
     meshsync_scan *scan = NULL;
-    struct sql_buffer room = {.data = NULL};
-    struct sql_value key;
     bool more = sql_scan(table, descending, NULL, NULL, &scan);
     while (more) {
-        more = sql_row_next(table, scan) && sql_row_value(table, 0, &room, &key);
-        if (more && key.type == SQLITE_TEXT) { /* max(key) reads too few to show their forms. */
-            sql_review_note(&table->columns[0], &key);
-        }
-        more = more && table->query->thorough && !descending;
+        more = sql_row_next(table, scan) && table->query->thorough && !descending;
     }
-    sqlite3_free(room.data);
     meshsync_scan_close(scan);
     return table->query->status == MESHSYNC_OK;
 }
@@ -445,6 +440,23 @@ bool sql_table_add(struct sql_query *query, const char *name)
     return table->declared &&
            (sqlite3_create_module(query->db, table->name, &sql_module, table) == SQLITE_OK ||
             sql_no_memory(query));
+}
+
+struct msy_column_traits sql_column_traits(struct sql_table *table, struct sql_column *column)
+{
+    struct sql_query *query = table->query;
+    for (uint32_t i = 0; i < table->parts_count && !column->has_traits && column->name != NULL; i++) {
+        const struct sql_part *part = &table->parts[i];
+        struct msy_column_traits traits = {.ordered = false};
+        if (part->handle != NULL) {
+            (void)sql_check(query, msy_table_column_traits(part->handle, part->snapshot, column->name,
+                                                           &traits, &query->reading.error));
+        }
+        column->traits.ordered |= traits.ordered;
+        column->traits.zoned |= traits.zoned;
+    }
+    column->has_traits = true;
+    return column->traits;
 }
 
 void sql_table_free(struct sql_table *table)

@@ -5,13 +5,15 @@
 #ifndef MESHNODE_SQL_SQL_H
 #define MESHNODE_SQL_SQL_H
 
+#include <locale.h>
 #include <sqlite3.h>
 
 #include "commands/read_snapshot.h"
+#include "table/column_traits.h"
 #include "table/row_batch.h"
 
-#if defined(SQLITE_VERSION_NUMBER) && SQLITE_VERSION_NUMBER < 3038000
-#error "meshnode needs SQLite 3.38 or later"
+#if defined(SQLITE_VERSION_NUMBER) && SQLITE_VERSION_NUMBER < 3039000
+#error "meshnode needs SQLite 3.39 or later"
 #endif
 
 enum {
@@ -19,6 +21,8 @@ enum {
     SQL_VALUE_BYTES_MAX = 16 << 20, /* Holds the largest vector as JSON. */
     SQL_COLUMNS_MAX = 2000,         /* SQLite's own limit. */
     SQL_TABLES_MAX = 64,            /* As many as SQLite can join. */
+    SQL_PATTERN_BYTES_MAX = 256,    /* LIKE and GLOB cannot be interrupted. */
+    SQL_TIME_TEXT_BYTES = 40,
     SQL_TERMS_MAX = 16              /* Conditions that narrow one scan. SQLite checks all. */
 };
 
@@ -36,6 +40,7 @@ enum { SQL_NUMERAL = 6 };
 
 struct sql_value {
     int type;
+    bool json; /* The text is that of a JSON value, a list, a struct or a map. */
     int64_t integer;
     double real;
     meshsync_bytes bytes; /* Borrowed. */
@@ -48,6 +53,24 @@ struct sql_class_info {
 };
 extern const struct sql_class_info sql_classes[SQL_DIGITS + 1];
 
+/* The forms of values that have no fixed type. */
+enum {
+    SQL_SAW_NUMBER = 1,
+    SQL_SAW_BYTES = 2,
+    SQL_SAW_DIGITS = 4,  /* Text that is a number. */
+    SQL_SAW_WORDS = 8,   /* Other text. */
+    SQL_SAW_UNEVEN = 16, /* Digits that sort differently as text and as numbers. */
+    SQL_SAW_TIME_T = 32, /* A time with a T after the date. */
+    SQL_SAW_TIME_SPACE = 64,
+    SQL_SAW_TRUTH = 128,  /* The text 'true' or 'false'. */
+    SQL_SAW_JSON = 256,   /* An object or an array. */
+    SQL_SAW_BRACKET = 512 /* A text that starts like one. */
+};
+struct sql_seen {
+    unsigned forms;
+    size_t digits; /* Those before the point, in the last text that was a number. */
+};
+
 struct sql_column {
     char *name;  /* As it is stored. */
     char *label; /* As SQL knows it. */
@@ -55,8 +78,29 @@ struct sql_column {
     enum sql_class class;
     int source;     /* The column itself, or the one whose exact text it is. */
     int uses;       /* References in the statement, other than as a plain result column. */
-    unsigned forms; /* The forms of the values that were read, for sql_review(). */
-    size_t digits;  /* Those before the point, in the last text that was a number. */
+    bool varied; /* Its cells have several kinds of one class, such as dates and times. */
+    bool watched; /* Cursors record its values in `seen`. */
+    bool has_traits;
+    struct msy_column_traits traits;
+    struct sql_seen seen;
+};
+
+/* A comparison, or a sort, of values that have no fixed type. A sort has only the first side. */
+struct sql_meeting {
+    bool ordered;
+    struct sql_seen sides[2];
+    const struct sql_column *columns[2]; /* Their values belong to the sides. */
+    const struct sql_column *named;      /* For the message, or NULL. */
+};
+
+/* What the values of a column of the result mean. */
+struct sql_shape {
+    int scale;  /* They are wide decimals, unless this is -1. */
+    bool zoned; /* They are times of a column that refuses one without an offset. */
+    bool json;
+    bool nested;    /* Only those that start with a bracket are JSON. */
+    bool ambiguous; /* Some of those are, and others are not. */
+    const struct sql_column *source; /* Has values of no fixed type. Valid while the query runs. */
 };
 
 /* A space that a query reads, or a table's part in that space. */
@@ -86,7 +130,6 @@ struct sql_table {
     bool by_column;    /* A part stores its rows as map fields. */
     bool mixed_keys;   /* Keys of several types, whose stored order is not that of SQL. */
     bool declared;     /* SQLite knows the columns, so changing them takes another attempt. */
-    uintptr_t address; /* Of the virtual table, by which EXPLAIN names it. */
     double rows;       /* An estimate. */
 };
 
@@ -162,7 +205,7 @@ struct sql_query {
     uint64_t timeout_ms, deadline_ms, polled_ms, steps;
     uint64_t bytes, bytes_max;
     meshsync_status status;
-    char message[640], warning[512];
+    char message[640];
     char described[MESHSYNC_NAME_BYTES_MAX + 1]; /* The table of a DESCRIBE, or empty. */
 
     /* An attempt assumes that the data is regular. Where it is not, one of the next flags is
@@ -172,27 +215,31 @@ struct sql_query {
     bool cautious;  /* Text is compared with numbers, so '7' and '07' both match 7. */
     bool numerals;  /* Columns that are only shown pass their numerals to SQLite, as text. */
     bool lengthy;   /* A value is so long that LIKE and GLOB need a limit. */
-    bool nonfinite; /* An operand is NaN or infinite, so an operation may give NaN. */
+    bool widens;    /* A decimal has too many digits, so the next attempt is `wide`. */
+    bool wide;
     bool by_row;    /* Take no shortcut: it was asked for, or batches used too much memory. */
 
     bool batched;   /* Batches have taken memory. */
     bool exhausted; /* The memory limit was reached. */
 
-    bool decimals; /* A decimal or a duration was read, so sums try to be exact. */
-    bool rounded;  /* A sum was not exact. */
+    /* Only a column's collation sorts times outside the years 0 to 9999. */
+    bool far_times;    /* There was such a time. */
+    bool orders_times; /* The query orders computed times, which have no collation. */
 
     sqlite3 *db;
     sqlite3 *plain; /* Has the built-in functions that `db` replaces. */
     sqlite3_stmt *to_number;
+    locale_t utf8; /* NULL until it is needed. */
     struct sql_table *tables[SQL_TABLES_MAX];
     int tables_count, selects;
     bool row_in;    /* The text may have the form (a, b) IN (...). */
-    bool checking;  /* SQLite is compiling the query with the checks of operands.c. */
+    bool checking;  /* SQLite is compiling the translated query. */
     bool declaring; /* SQLite is compiling the definition of a table, not the query. */
-    struct sql_buffer plans;
+    struct sql_buffer plans, meetings;
     struct sql_row row;
 
     struct sql_buffer result; /* The names of the columns, and then the rows. */
+    struct sql_buffer shapes;
     int width;
     uint64_t rows;
 };
@@ -204,9 +251,10 @@ bool sql_fail(struct sql_query *query, meshsync_status status, const char *forma
 /* Checks a library call that was given query->reading.error. */
 bool sql_check(struct sql_query *query, meshsync_status status);
 bool sql_no_memory(struct sql_query *query);
-/* Records a warning, unless there is one. */
-void sql_warn(struct sql_query *query, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
+/* Returns the query that this thread runs. */
+struct sql_query *sql_current(void);
+/* Fails if a search that cannot be interrupted could take too long. */
+bool sql_may_search(struct sql_query *query, double steps);
 bool sql_alive(struct sql_query *query);
 /* Waits for the query's turn, and applies its limits to this thread until sql_leave(). */
 bool sql_enter(struct sql_query *query);
@@ -244,6 +292,11 @@ struct sql_value sql_of_sqlite(sqlite3_value *value);
 void sql_narrow(struct sql_value *value, enum sql_class class);
 /* Returns the bytes of a value, or a number as text. */
 meshsync_bytes sql_text(const struct sql_value *value, char room[REAL_TEXT_BYTES]);
+/* `class` is SQL_TIME or SQL_CLOCK. */
+bool sql_parse_time(enum sql_class class, meshsync_bytes text, int64_t *days, int64_t *ns);
+/* Gives only the date if the nanoseconds since midnight are -1. */
+meshsync_bytes sql_time_text(struct sql_query *query, int64_t days, int64_t ns,
+                             char text[SQL_TIME_TEXT_BYTES]);
 int sql_add_collations(struct sql_query *query);
 /* Values that SQLite may find equal have the same hash. Text must be zero-terminated. */
 uint64_t sql_hash(struct sql_query *query, struct sql_value value, enum sql_class collation);
@@ -263,6 +316,7 @@ int sql_table_find(const struct sql_table *table, const meshsync_column *stored)
 /* Adapts the table's columns to query->row. */
 bool sql_table_learn(struct sql_table *table);
 int sql_table_declare(struct sql_table *table);
+struct msy_column_traits sql_column_traits(struct sql_table *table, struct sql_column *column);
 
 /* ---- rows.c ---- */
 /* The next two read query->row. They also return false if there is no such row. */
@@ -362,20 +416,9 @@ struct sql_token sql_token(const char *text);
 /* Spaces separate the words. Case is ignored. */
 bool sql_token_is(struct sql_token token, const char *words);
 
-/* ---- operands.c ---- */
-/* Appends the query with its checks. Returns false if it cannot. */
-bool sql_check_operands(const char *text, bool nonfinite, struct sql_buffer *out);
-
-/* ---- numbers.c ---- */
-/* Converts a value, and warns unless all of it is a number or NaN. */
-double sql_number(struct sql_query *query, sqlite3_value *value);
-/* Also warns of NaN. */
-void sql_expect_number(struct sql_query *query, sqlite3_value *value);
-void sql_return_real(sqlite3_context *context, double real);
-int sql_add_checks(struct sql_query *query);
-
-/* ---- times.c ---- */
-int sql_add_times(struct sql_query *query);
+/* ---- translate.c ---- */
+/* Appends the query that computes what `written` means, and fills query->shapes. */
+bool sql_translate(struct sql_query *query, sqlite3_stmt *written, struct sql_buffer *out);
 
 /* ---- hints.c ---- */
 /* Returns a remedy for SQLite's message about a query, or NULL. */
@@ -384,17 +427,12 @@ const char *sql_hint(const char *text, const char *message);
 /* ---- statistics.c ---- */
 int sql_add_statistics(struct sql_query *query);
 
-/* ---- sums.c ---- */
-int sql_add_sums(struct sql_query *query);
-
-/* ---- review.c ---- */
-/* Records a value that the query read. Text must be zero-terminated. */
-void sql_review_note(struct sql_column *column, const struct sql_value *value);
-void sql_review(struct sql_query *query, sqlite3_stmt *statement);
-
-/* ---- literals.c ---- */
-/* Replaces query->text with a copy in `out`, in which SQLite reads every number correctly. */
-bool sql_widen_literals(struct sql_query *query, struct sql_buffer *out);
+/* ---- meetings.c ---- */
+/* Text must be zero-terminated. */
+void sql_see(struct sql_seen *seen, const struct sql_value *value);
+struct sql_meeting *sql_meeting_at(const struct sql_query *query, int index);
+/* Call this after the last row. */
+bool sql_check_meetings(struct sql_query *query);
 
 /* ---- statement.c ---- */
 /* Returns the value for a parameter, counted from 1, or NULL. */
@@ -405,6 +443,10 @@ bool sql_run(struct sql_query *query);
 /* ---- output.c ---- */
 enum sql_format { SQL_AS_TABLE, SQL_AS_CSV, SQL_AS_JSON, SQL_AS_JSONL };
 struct export_run;
+static inline struct sql_shape *sql_shape_at(const struct sql_query *query, int column)
+{
+    return (struct sql_shape *)(void *)query->shapes.data + column;
+}
 bool sql_result_add(struct sql_query *query, const struct sql_value *value);
 bool sql_print(struct sql_query *query, enum sql_format format, struct export_run *csv);
 

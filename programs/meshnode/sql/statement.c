@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
 enum { STATEMENT_ATTEMPTS_MAX = 7 /* The first, and one for each flag that asks for another. */ };
 
@@ -70,9 +70,8 @@ static bool statement_open(struct sql_query *query)
     code = code == SQLITE_OK ? sqlite3_open_v2(":memory:", &query->plain, flags, NULL) : code;
     code = code == SQLITE_OK ? sql_confine(query) : code;
     code = code == SQLITE_OK ? sql_add_collations(query) : code;
-    code = code == SQLITE_OK ? sql_add_sums(query) : code;
-    code = code == SQLITE_OK ? sql_add_checks(query) : code;
-    code = code == SQLITE_OK ? sql_add_times(query) : code;
+    code = code == SQLITE_OK ? sql_add_sums(query, -1) : code;
+    code = code == SQLITE_OK ? sql_add_scalars(query) : code;
     code = code == SQLITE_OK ? sql_add_statistics(query) : code;
     code = code == SQLITE_OK ? sqlite3_set_authorizer(query->db, statement_authorize, query) : code;
     if (code == SQLITE_OK) {
@@ -97,6 +96,8 @@ static void statement_close(struct sql_query *query)
     statement_close_db(&query->db);
     statement_close_db(&query->plain);
     sql_plans_free(query);
+    sqlite3_free(query->meetings.data);
+    query->meetings = (struct sql_buffer){.data = NULL};
     ctx->queried[0] = '\0';
     for (int i = 0; i < query->tables_count; i++) {
         const size_t len = strlen(ctx->queried);
@@ -245,26 +246,6 @@ static bool statement_name_columns(struct sql_query *query, sqlite3_stmt *statem
     return good;
 }
 
-/* Replaces the statement with one that checks its operands. */
-static bool statement_add_checks(struct sql_query *query, sqlite3_stmt **statement)
-{
-    struct sql_buffer text = {.data = NULL};
-    bool checked = sql_check_operands(query->text, query->nonfinite, &text);
-    query->checking = true;
-    if (checked && strcmp(text.data, query->text) != 0) {
-        (void)sqlite3_finalize(*statement);
-        checked = statement_compile(query, text.data, statement, NULL);
-    }
-    sqlite3_free(text.data);
-    if (!checked) {
-        sql_warn(query,
-                 "cannot check that the query computes only with numbers; name computed "
-                 "columns with AS, put conditions in parentheses, and split large expressions");
-    }
-    return *statement != NULL || statement_compile(query, query->text, statement, NULL) ||
-           statement_fail(query);
-}
-
 static int statement_bind_one(sqlite3_stmt *statement, int place, const json_t *json)
 {
     const char *numeral = json_number_text(json);
@@ -309,13 +290,14 @@ const json_t *sql_parameter(const struct sql_query *query, sqlite3_stmt *stateme
                : json_array_get(query->params, (size_t)place - 1);
 }
 
-static bool statement_bind(struct sql_query *query, sqlite3_stmt *statement)
+/* A translation has the parameters of the written query by their numbers, but may lack some. */
+static bool statement_bind(struct sql_query *query, sqlite3_stmt *written, sqlite3_stmt *statement)
 {
-    const int count = sqlite3_bind_parameter_count(statement);
+    const int count = sqlite3_bind_parameter_count(written);
     const size_t given = json_array_size(query->params) + json_object_size(query->params);
-    for (int i = 1; i <= count; i++) {
-        const char *name = sqlite3_bind_parameter_name(statement, i);
-        const json_t *json = sql_parameter(query, statement, i);
+    for (int i = 1; i <= sqlite3_bind_parameter_count(statement); i++) {
+        const char *name = sqlite3_bind_parameter_name(written, i);
+        const json_t *json = sql_parameter(query, written, i);
         if (json == NULL || statement_bind_one(statement, i, json) != SQLITE_OK) {
             return sql_fail(query, MESHSYNC_E_INVALID,
                             "parameter %d (%s) has no valid value; give one in params", i,
@@ -326,6 +308,17 @@ static bool statement_bind(struct sql_query *query, sqlite3_stmt *statement)
            sql_fail(query, MESHSYNC_E_INVALID,
                     "params has %zu values, but the query takes %d; remove the others", given,
                     count);
+}
+
+static bool statement_translate(struct sql_query *query, sqlite3_stmt *written,
+                                sqlite3_stmt **statement)
+{
+    struct sql_buffer text = {.data = NULL};
+    bool good = statement_bind(query, written, written) && sql_translate(query, written, &text);
+    query->checking = true;
+    good = good && (statement_compile(query, text.data, statement, NULL) || statement_fail(query));
+    sqlite3_free(text.data);
+    return good && statement_bind(query, written, *statement);
 }
 
 /* Finds the columns that are only shown. Their numerals can pass through SQLite as text,
@@ -352,6 +345,21 @@ static void statement_find_shown(struct sql_query *query, sqlite3_stmt *statemen
     }
 }
 
+static bool statement_add(struct sql_query *query, int column, struct sql_value value)
+{
+    const int scale = sql_shape_at(query, column)->scale;
+    char room[SQL_SCALAR_BYTES];
+    sql_units units = 0;
+    int lost = 0;
+    if (scale >= 0 && value.type == SQLITE_BLOB && sql_as_units(value, scale, &units, &lost)) {
+        value = (struct sql_value){SQL_NUMERAL, .bytes = sql_units_text(units, scale, room)};
+        for (int i = 1; i < scale && value.bytes.data[value.bytes.len - 1] == '0'; i++) {
+            value.bytes.len--; /* As for a decimal that is not wide. */
+        }
+    }
+    return sql_result_add(query, &value);
+}
+
 static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
 {
     bool numeric[SQL_COLUMNS_MAX] = {false};
@@ -363,26 +371,29 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
         for (int i = 0; i < query->width && good; i++) {
             struct sql_value value = sql_of_sqlite(sqlite3_column_value(statement, i));
             value.type = numeric[i] && value.type == SQLITE_TEXT ? SQL_NUMERAL : value.type;
-            good = sql_result_add(query, &value);
+            good = statement_add(query, i, value);
         }
         query->rows++;
     }
     if (code != SQLITE_DONE) {
         return statement_fail(query);
     }
-    (void)sqlite3_limit(query->db, SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX);
-    sql_review(query, statement);
-    return true;
+    for (int i = 0; i < query->width; i++) {
+        struct sql_shape *shape = sql_shape_at(query, i);
+        const unsigned forms = shape->source != NULL ? shape->source->seen.forms : 0;
+        shape->nested = (forms & SQL_SAW_JSON) != 0;
+        shape->ambiguous = shape->nested && (forms & SQL_SAW_BRACKET) != 0;
+    }
+    return sql_check_meetings(query);
 }
 
 /* Speed must not cost a query its result, so one that batches have left without memory starts
- * again without them. `decimals` is the flag from before the attempt. */
-static void statement_economize(struct sql_query *query, bool decimals)
+ * again without them. */
+static void statement_economize(struct sql_query *query)
 {
     if (query->exhausted && query->batched && !query->by_row) {
         query->status = MESHSYNC_OK;
         query->again = query->by_row = true;
-        query->decimals = decimals;
         sqlite3_free(query->result.data);
         query->result = (struct sql_buffer){.data = NULL};
     }
@@ -391,28 +402,29 @@ static void statement_economize(struct sql_query *query, bool decimals)
 bool sql_run(struct sql_query *query)
 {
     const char *given = query->text;
-    struct sql_buffer widened = {.data = NULL};
     bool done = false;
     sql_catalog_translate(query);
     query->row_in = sql_may_have_row_in(query->text);
     query->again = true;
     for (int i = 0; i < STATEMENT_ATTEMPTS_MAX && query->again && query->status == MESHSYNC_OK;
          i++) {
+        sqlite3_stmt *written = NULL;
         sqlite3_stmt *statement = NULL;
-        const bool decimals = query->decimals;
         query->again = query->checking = false;
-        query->result.len = 0;
+        query->wide = query->widens;
+        query->result.len = query->shapes.len = 0;
         query->rows = 0;
-        done = statement_open(query) && (i > 0 || sql_widen_literals(query, &widened)) &&
-               statement_prepare(query, &statement) && statement_name_columns(query, statement) &&
-               statement_add_checks(query, &statement) && statement_bind(query, statement) &&
+        done = statement_open(query) && statement_prepare(query, &written) &&
+               statement_name_columns(query, written) &&
+               statement_translate(query, written, &statement) &&
                statement_collect(query, statement) && sql_alive(query);
-        (void)sqlite3_finalize(statement);
         statement_close(query);
-        statement_economize(query, decimals);
+        statement_economize(query);
     }
     owned_bytes_fini(&query->row.field_text);
     query->text = given;
-    sqlite3_free(widened.data);
+    if (query->utf8 != NULL) {
+        freelocale(query->utf8);
+    }
     return done || sql_fail(query, MESHSYNC_E_STATE, "cannot determine the columns; use 'export'");
 }

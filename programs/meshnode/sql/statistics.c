@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
 enum statistic_kind {
     STATISTIC_SAMPLE = 1,
@@ -74,8 +74,8 @@ static void spread_step(sqlite3_context *context, int count, sqlite3_value **val
     const struct statistic *own = sqlite3_user_data(context);
     struct spread *spread = spread_for(context, count, values);
     if (spread != NULL) {
-        const double pair[] = {sql_number(own->query, values[0]),
-                               sql_number(own->query, values[count - 1])};
+        const double pair[] = {sql_number(values[0]),
+                               sql_number(values[count - 1])};
         spread->recent = moments_merge(spread->recent, moments_of(pair));
         if (own->windows && !sql_append(&spread->rows, pair, sizeof pair)) {
             sqlite3_result_error_nomem(context);
@@ -179,18 +179,16 @@ static size_t quantile_rank(const double *values, size_t count, double value)
 
 static void quantile_step(sqlite3_context *context, int count, sqlite3_value **values)
 {
-    const struct statistic *own = sqlite3_user_data(context);
     struct quantile *quantile = sqlite3_aggregate_context(context, sizeof *quantile);
     if (quantile == NULL || sqlite3_value_type(values[0]) == SQLITE_NULL) {
         return;
     }
     const size_t before = quantile->values.len / sizeof(double);
-    const double value = sql_number(own->query, values[0]);
-    const double fraction = count == 1 ? 0.5
-                            : sqlite3_value_numeric_type(values[1]) <= SQLITE_FLOAT
-                                ? sqlite3_value_double(values[1])
-                                : -1;
-    if (fraction < 0 || fraction > 1 || (before > 0 && fraction != quantile->fraction)) {
+    const double value = sql_number(values[0]);
+    const double fraction = count == 1                                     ? 0.5
+                            : sqlite3_value_type(values[1]) != SQLITE_NULL ? sql_number(values[1])
+                                                                           : -1;
+    if (!(fraction >= 0 && fraction <= 1) || (before > 0 && fraction != quantile->fraction)) {
         sqlite3_result_error(context, "invalid quantile; give one constant from 0 to 1", -1);
         return;
     }
@@ -209,7 +207,6 @@ static void quantile_step(sqlite3_context *context, int count, sqlite3_value **v
 
 static void quantile_inverse(sqlite3_context *context, int count, sqlite3_value **values)
 {
-    const struct statistic *own = sqlite3_user_data(context);
     struct quantile *quantile = sqlite3_aggregate_context(context, 0);
     (void)count;
     if (quantile != NULL && quantile->values.len > 0 &&
@@ -217,7 +214,7 @@ static void quantile_inverse(sqlite3_context *context, int count, sqlite3_value 
         double *sorted = quantile_sorted(quantile);
         quantile->values.len -= sizeof *sorted;
         const size_t left = quantile->values.len / sizeof *sorted;
-        const size_t at = quantile_rank(sorted + 1, left, sql_number(own->query, values[0]));
+        const size_t at = quantile_rank(sorted + 1, left, sql_number(values[0]));
         memmove(sorted + at, sorted + at + 1, (left - at) * sizeof *sorted);
     }
 }

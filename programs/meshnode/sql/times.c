@@ -1,125 +1,84 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls SQLite's date functions, and names the argument for which they silently return NULL.
- * operands.c turns date(x) into ":date"('date', x). */
+/* Adds to times and subtracts them, to the nanosecond. */
 #include <string.h>
 
-#include "reader/cells.h"
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
-enum { TIMES_YEAR_1 = 1721426 /* As a Julian day. */ };
+enum { TIMES_DAYS_MAX = 100000000 /* About the range of a "time" column. */ };
 
-#define TIMES_NUMBER_REMEDY "for seconds since 1970, write datetime(x, 'unixepoch')"
-
-/* Leaves the result in *call, which it compiles if that is NULL. */
-static bool times_run(struct sql_query *query, sqlite3_stmt **call, const char *name, int count,
-                      sqlite3_value **values)
+bool sql_as_time(struct sql_value value, int kind, sql_units *ns)
 {
-    int code = SQLITE_OK;
-    if (*call == NULL) {
-        sqlite3_str *text = sqlite3_str_new(NULL);
-        sqlite3_str_appendf(text, "SELECT %s(", name);
-        for (int left = count; left > 0; left--) {
-            sqlite3_str_appendall(text, left > 1 ? "?," : "?)");
-        }
-        char *whole = sqlite3_str_finish(text);
-        code =
-            whole != NULL ? sqlite3_prepare_v2(query->plain, whole, -1, call, NULL) : SQLITE_NOMEM;
-        sqlite3_free(whole);
-    }
-    for (int i = 0; i < count && code == SQLITE_OK; i++) {
-        code = sqlite3_bind_value(*call, i + 1, values[i]);
-    }
-    return code == SQLITE_OK && sqlite3_step(*call) == SQLITE_ROW;
+    int64_t days = 0;
+    int64_t rest = 0;
+    const bool good =
+        value.type == SQLITE_TEXT &&
+        sql_parse_time(kind == SQL_T_CLOCK ? SQL_CLOCK : SQL_TIME, value.bytes, &days, &rest);
+    *ns = (sql_units)days * SQL_DAY_NS + rest;
+    return good;
 }
 
-static bool times_is_valid(struct sql_query *query, int count, sqlite3_value **values)
+static bool times_out_of_range(struct sql_query *query)
 {
-    sqlite3_stmt *call = NULL;
-    const bool valid = times_run(query, &call, "julianday", count, values) &&
-                       sqlite3_column_type(call, 0) != SQLITE_NULL;
-    (void)sqlite3_finalize(call);
-    return valid;
+    return sql_fail(query, MESHSYNC_E_TYPE,
+                    "a time is more than 270,000 years from now; check the unit of its numbers");
 }
 
-static const char *times_remedy(sqlite3_value *time)
+bool sql_of_time(struct sql_query *query, sql_units ns, int kind, char room[SQL_SCALAR_BYTES],
+                 struct sql_value *out)
 {
-    if (sqlite3_value_type(time) <= SQLITE_FLOAT) {
-        return TIMES_NUMBER_REMEDY ", and divide milliseconds by 1000";
+    const sql_units days = ns / SQL_DAY_NS - (ns % SQL_DAY_NS < 0);
+    if (days > TIMES_DAYS_MAX || days < -TIMES_DAYS_MAX) {
+        return times_out_of_range(query);
     }
-    const char *text = (const char *)sql_of_sqlite(time).bytes.data;
-    return sqlite3_stricmp(text, SQL_NAN) == 0 ? "exclude it with WHERE NOT isnan(x)"
-           : strchr(text, '%') != NULL
-               ? "the format comes first, as in strftime('%Y-%m', x)"
-               : "write it as 2026-07-01 12:00:00, or exclude it with WHERE date(x) IS NOT NULL";
+    const int64_t rest = kind == SQL_T_DATE ? -1 : (int64_t)(ns - days * SQL_DAY_NS);
+    const meshsync_bytes text = sql_time_text(query, (int64_t)days, rest, room);
+    *out = (struct sql_value){
+        .type = SQLITE_TEXT,
+        .bytes = kind == SQL_T_CLOCK ? meshsync_bytes_of(strchr(room, ' ') + 1) : text};
+    return true;
 }
 
-/* The time is values[first]. A format precedes it, and modifiers follow it. */
-static void times_explain(struct sql_query *query, const char *name, int first, int count,
-                          sqlite3_value **values)
+static bool times_at(struct sql_call *call, int place, sql_units *ns)
 {
-    for (int i = 0; i < count; i++) {
-        if (sqlite3_value_type(values[i]) == SQLITE_NULL) {
-            return;
-        }
-    }
-    int bad = count; /* A number may be valid only with its modifier, so search backwards. */
-    while (bad > first && !times_is_valid(query, bad - first, values + first)) {
-        bad--;
-    }
-    bad = bad == count ? 0 : bad;
-    const char *remedy = bad < first ? "use %Y, %m, %d, %H, %M, %S, %f, %j, %s, %w and %W"
-                         : bad > first
-                             ? "write '+7 days', '-1 hour', 'start of month' or 'weekday 1'"
-                             : times_remedy(values[bad]);
-    const char *role = bad < first ? "format" : bad > first ? "modifier" : "time";
-    const struct sql_value value = sql_of_sqlite(values[bad]);
-    char digits[REAL_TEXT_BYTES], room[CELL_SHOWN_BYTES];
-    const meshsync_bytes text = sql_text(&value, digits);
-    sql_warn(query, "%s() gives NULL for the %s '%s'; %s", name, role,
-             cell_show((const char *)text.data, text.len, room), remedy);
+    const struct sql_value value = sql_of_sqlite(call->values[place]);
+    return sql_as_time(value, SQL_T_TIME, ns) ||
+           sql_misfit(call->query, value, "a time", "write '2026-07-01 12:00:00'");
 }
 
-static void times_finalize(void *statement)
+/* Takes a time, an amount, 1 or -1, and the kind of the result. A date moves by days, and any other
+ * time by seconds. */
+static bool times_shift(struct sql_call *call)
 {
-    (void)sqlite3_finalize(statement);
+    const int kind = sqlite3_value_int(call->values[3]);
+    const int64_t unit = kind == SQL_T_DATE ? SQL_DAY_NS : 1;
+    const sql_units most = (sql_units)TIMES_DAYS_MAX * (SQL_DAY_NS / unit);
+    sql_units ns = 0;
+    sql_units amount = 0;
+    int lost = 0;
+    if (!times_at(call, 0, &ns)) {
+        return false;
+    }
+    if (!sql_as_units(sql_of_sqlite(call->values[1]), unit == 1 ? SQL_NS_SCALE : 0, &amount,
+                      &lost) ||
+        amount > most || amount < -most) {
+        return times_out_of_range(call->query);
+    }
+    return sql_of_time(call->query, ns + amount * unit * sqlite3_value_int(call->values[2]), kind,
+                       call->room, &call->result);
 }
 
-static void times_call(sqlite3_context *context, int count, sqlite3_value **values)
+/* Takes two times, and 1 for days or 0 for seconds. Gives the first minus the second. */
+static bool times_between(struct sql_call *call)
 {
-    struct sql_query *query = sqlite3_user_data(context);
-    const char *name = (const char *)sql_of_sqlite(values[0]).bytes.data;
-    const int first = sqlite3_stricmp(name, "strftime") == 0;
-    sqlite3_stmt *call = sqlite3_get_auxdata(context, 0);
-    const bool cached = call != NULL;
-    values++;
-    count--;
-    if (!times_run(query, &call, name, count, values)) {
-        sqlite3_result_error(context, sqlite3_errmsg(query->plain), -1);
-    } else if (sqlite3_column_type(call, 0) != SQLITE_NULL) {
-        sqlite3_result_value(context, sqlite3_column_value(call, 0));
-        if (count == first + 1 && sqlite3_value_type(values[first]) == SQLITE_INTEGER &&
-            sqlite3_value_int64(values[first]) < TIMES_YEAR_1) {
-            sql_warn(query, "%s() counts %lld as days since 4714 BC; " TIMES_NUMBER_REMEDY, name,
-                     sqlite3_value_int64(values[first]));
-        }
-    } else if (query->warning[0] == '\0') {
-        times_explain(query, name, first, count, values);
+    sql_units a = 0;
+    sql_units b = 0;
+    if (!times_at(call, 0, &a) || !times_at(call, 1, &b)) {
+        return false;
     }
-    (void)sqlite3_reset(call);
-    if (!cached) {
-        sqlite3_set_auxdata(context, 0, call, times_finalize);
-    }
+    call->result = sql_of_integer((int64_t)((a - b) / SQL_DAY_NS));
+    return sqlite3_value_int(call->values[2]) != 0 ||
+           sql_of_units(call->query, a - b, SQL_NS_SCALE, call->room, &call->result);
 }
 
-int sql_add_times(struct sql_query *query)
-{
-    /* review.c knows the form of a result by the function's name. */
-    static const char *const names[] = {":date",      ":time",      ":datetime",
-                                        ":julianday", ":unixepoch", ":strftime"};
-    int code = SQLITE_OK;
-    for (size_t i = 0; i < sizeof names / sizeof names[0] && code == SQLITE_OK; i++) {
-        code = sqlite3_create_function(query->db, names[i], -1, SQLITE_UTF8 | SQLITE_DETERMINISTIC,
-                                       query, times_call, NULL, NULL);
-    }
-    return code;
-}
+const struct sql_scalar sql_time_functions[] = {
+    {":shift", 4, times_shift}, {":between", 3, times_between}, {NULL, 0, NULL}};

@@ -67,8 +67,8 @@ struct sql_token sql_token(const char *text)
     if (word > at) {
         return (struct sql_token){SQL_TOKEN_WORD, at, word};
     }
-    const int len = strncmp(at, "->", 2) == 0 ? 2 + (at[2] == '>')
-                                              : 1 + (strchr("|<>", *at) != NULL && at[1] == *at);
+    const struct sql_token two = {SQL_TOKEN_SYMBOL, at, at + 2};
+    const int len = strncmp(at, "->>", 3) == 0 ? 3 : 1 + sql_token_is(two, "-> || << >> <= >= <> != ==");
     return (struct sql_token){SQL_TOKEN_SYMBOL, at, at + len};
 }
 

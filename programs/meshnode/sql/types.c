@@ -18,7 +18,8 @@ enum {
     TYPES_TIME_BYTES = sizeof "2026-07-01 12:00:00" - 1,
     TYPES_FIRST_DAY = -719528, /* 0000-01-01. */
     TYPES_LAST_DAY = 2932896,  /* 9999-12-31. */
-    TYPES_DAY_SECONDS = 86400
+    TYPES_DAY_SECONDS = 86400,
+    TYPES_SECOND_NS = 1000000000
 };
 
 const struct sql_class_info sql_classes[] = {
@@ -74,7 +75,7 @@ static bool types_formatted(struct sql_query *query, const meshsync_cell *cell,
     if (text == NULL) {
         return sql_no_memory(query);
     }
-    query->decimals |= number && cell->type.kind > MESHSYNC_KIND_F8;
+    query->far_times |= class == SQL_TIME && !isdigit((uint8_t)text[*text == '"']);
     if (class != SQL_TEXT) { /* "PT1.5S" gives 1.5, and a time gets the form of datetime(). */
         len = 0;
         for (const char *at = text; *at != '\0'; at++) {
@@ -85,6 +86,7 @@ static bool types_formatted(struct sql_query *query, const meshsync_cell *cell,
     }
     const bool good = types_copy(number ? SQL_NUMERAL : SQLITE_TEXT,
                                  (meshsync_bytes){(const uint8_t *)text, len}, room, out);
+    out->json = class == SQL_TEXT;
     free(text);
     return good;
 }
@@ -98,41 +100,50 @@ static void types_put_pairs(char *out, char separator, unsigned a, unsigned b, u
     memcpy(out, text, sizeof text);
 }
 
-/* Gives the text that types_formatted() would, if the year has four digits. */
-static bool types_time(struct sql_query *query, const meshsync_cell *cell, struct sql_buffer *room,
-                       struct sql_value *out)
+meshsync_bytes sql_time_text(struct sql_query *query, int64_t days, int64_t ns,
+                             char text[SQL_TIME_TEXT_BYTES])
 {
-    const int32_t kind = cell->type.kind;
-    const int64_t per_second = msy_kind_counts_ns(kind) ? 1000000000 : 1000000;
-    const int64_t per_day = per_second * TYPES_DAY_SECONDS;
-    const int64_t days =
-        kind == MESHSYNC_KIND_DATE ? cell->integer : msy_floor_div(cell->integer, per_day);
-    char text[TYPES_TIME_BYTES + sizeof ".123456789"];
+    const struct msy_calendar_date date = msy_calendar_date_of(days);
     size_t len = TYPES_DATE_BYTES;
     if (days < TYPES_FIRST_DAY || days > TYPES_LAST_DAY) {
-        return types_formatted(query, cell, room, out);
+        query->far_times = true;
+        len = (size_t)snprintf(text, SQL_TIME_TEXT_BYTES, "%+05d-%02d-%02d", date.year, date.month,
+                               date.day);
+    } else {
+        text[0] = (char)('0' + date.year / 1000);
+        text[1] = (char)('0' + date.year / 100 % 10);
+        types_put_pairs(text + 2, '-', (unsigned)date.year % 100, (unsigned)date.month,
+                        (unsigned)date.day);
     }
-    const struct msy_calendar_date date = msy_calendar_date_of(days);
-    text[0] = (char)('0' + date.year / 1000);
-    text[1] = (char)('0' + date.year / 100 % 10);
-    types_put_pairs(text + 2, '-', (unsigned)date.year % 100, (unsigned)date.month,
-                    (unsigned)date.day);
-    if (kind != MESHSYNC_KIND_DATE) {
-        const int64_t rest = (cell->integer % per_day + per_day) % per_day;
-        const unsigned clock = (unsigned)(rest / per_second);
+    if (ns >= 0) {
+        const unsigned clock = (unsigned)(ns / TYPES_SECOND_NS);
         text[len] = ' ';
         types_put_pairs(text + len + 1, ':', clock / 3600, clock / 60 % 60, clock % 60);
-        len = TYPES_TIME_BYTES;
+        len += TYPES_TIME_BYTES - TYPES_DATE_BYTES;
         text[len] = '.';
-        len += rest % per_second != 0;
-        for (int64_t left = rest % per_second; left != 0;) { /* Three digits at a time. */
+        len += ns % TYPES_SECOND_NS != 0;
+        for (int64_t left = ns % TYPES_SECOND_NS; left != 0;) { /* Three digits at a time. */
             for (int i = 0; i < 3; i++) {
-                text[len++] = (char)('0' + left * 10 / per_second);
-                left = left * 10 % per_second;
+                text[len++] = (char)('0' + left * 10 / TYPES_SECOND_NS);
+                left = left * 10 % TYPES_SECOND_NS;
             }
         }
     }
-    return types_copy(SQLITE_TEXT, (meshsync_bytes){(const uint8_t *)text, len}, room, out);
+    text[len] = '\0';
+    return (meshsync_bytes){(const uint8_t *)text, len};
+}
+
+/* Gives the text that types_formatted() would. */
+static bool types_time(struct sql_query *query, const meshsync_cell *cell, struct sql_buffer *room,
+                       struct sql_value *out)
+{
+    const int64_t unit_ns = msy_kind_counts_ns(cell->type.kind) ? 1 : 1000;
+    const int64_t per_day = TYPES_SECOND_NS / unit_ns * TYPES_DAY_SECONDS;
+    const bool date = cell->type.kind == MESHSYNC_KIND_DATE;
+    const int64_t days = date ? cell->integer : msy_floor_div(cell->integer, per_day);
+    const int64_t ns = date ? -1 : (cell->integer % per_day + per_day) % per_day * unit_ns;
+    char text[SQL_TIME_TEXT_BYTES];
+    return types_copy(SQLITE_TEXT, sql_time_text(query, days, ns, text), room, out);
 }
 
 bool sql_of_decimal(struct sql_query *query, const meshsync_cell *cell, enum sql_class class,
@@ -156,7 +167,6 @@ bool sql_of_decimal(struct sql_query *query, const meshsync_cell *cell, enum sql
     } else {
         return false;
     }
-    query->decimals = true;
     return true;
 }
 
@@ -204,7 +214,9 @@ bool sql_of_value(struct sql_query *query, const meshsync_value *value, struct s
                                     .integer = value->integer,
                                     .real = value->real,
                                     .bytes = value->bytes};
-        return sql_of_cell(query, &cell, room, out);
+        const bool good = sql_of_cell(query, &cell, room, out);
+        out->json = value->type == MESHSYNC_VALUE_JSON;
+        return good;
     }
     const char *type = NULL;
     json_t *json =
@@ -213,6 +225,7 @@ bool sql_of_value(struct sql_query *query, const meshsync_value *value, struct s
     char *text = json != NULL ? json_text(json, JSON_ONE_LINE) : NULL;
     const bool good = text != NULL ? types_copy(SQLITE_TEXT, meshsync_bytes_of(text), room, out)
                                    : sql_no_memory(query);
+    out->json = true;
     free(text);
     json_decref(json);
     return good;
@@ -310,6 +323,15 @@ static bool rank_of(enum sql_class class, meshsync_bytes text, struct rank *rank
         }
     }
     return class == SQL_DIGITS && text.len > 0 && rank_number(text, rank);
+}
+
+bool sql_parse_time(enum sql_class class, meshsync_bytes text, int64_t *days, int64_t *ns)
+{
+    struct rank rank;
+    const bool good = rank_of(class, text, &rank);
+    *days = rank.major;
+    *ns = rank.minor;
+    return good;
 }
 
 static int rank_compare(const struct rank *a, const struct rank *b)
