@@ -147,10 +147,10 @@ def _absent(part: Slice, columns: Sequence[str]) -> list[bytes]:
 
 
 def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
-                 zones: Mapping[str, str] | None = None) -> Source:
+                 zones: Mapping[str, str | None] | None = None) -> Source:
     """Infer the types from all slices, and return a source that converts them.
 
-    `zones` has the time zones that columns had before they became numpy arrays.
+    `zones` has the time zone, or None, that pandas columns had before they became numpy arrays.
     """
     columns: dict[str, Column] = {}
     keys: list[dict[str, list[Any]]] = []
@@ -165,7 +165,8 @@ def _from_slices(slices: Callable[[], Iterator[Slice]], target: Target,
         for name, part in values.items():
             if name not in columns:
                 columns[name] = _column(name, target)
-                columns[name].gaps, columns[name].zone = total > 0, (zones or {}).get(name, "")
+                columns[name].gaps = total > 0
+                columns[name].zone = (zones or {}).get(name, columns[name].zone)
             columns[name].observe(part, range(total, total + count))
         for name in columns.keys() - values.keys():
             columns[name].gaps = True
@@ -286,8 +287,9 @@ def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
                 name: _pandas_values(column.iloc[start:start + step]) if hasattr(column, "iloc")
                 else column[start:start + step] for name, column in columns.items()})
     return _from_slices(slices, target, {
-        name: zone_name(zone) for name, column in columns.items()
-        if (zone := getattr(getattr(column, "dtype", None), "tz", None))})
+        name: zone_name(zone) if (zone := getattr(column.dtype, "tz", None)) else None
+        for name, column in columns.items()
+        if hasattr(column, "iloc") and column.dtype.kind == "M"})
 
 
 def _row_slices(rows: Iterable[Any]) -> Iterator[Slice]:

@@ -41,7 +41,8 @@ def from_polars(frame: Any, target: Target) -> Source:
             raise TypeError(f"column {name!r} holds Python objects: convert it to a polars type")
         if dtype == polars.Boolean and is_number(target.columns.get(name, "")):
             frame = frame.with_columns(frame[name].cast(polars.UInt8))
-    if installed("pyarrow") or not hasattr(frame, "__arrow_c_stream__"):
+    is_portable = "Int128" not in str(frame.schema)  # Only the loader reads that format of polars.
+    if installed("pyarrow") and is_portable or not hasattr(frame, "__arrow_c_stream__"):
         require("pyarrow", "this release of polars")
         return from_arrow(frame.to_arrow(), target)
     target.check_names(frame.columns)

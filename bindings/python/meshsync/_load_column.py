@@ -172,7 +172,8 @@ class Column:
         self.is_map = declared.startswith("map")
         self.zones: dict[str, tuple[int, Any]] = {}  # The first "local" and "zoned" time.
         self.zone_names: set[str] = set()
-        self.zone = ""  # The zone that times had before they became numpy's.
+        # The zone of numpy's times, which have none. A read gives those of any column in UTC.
+        self.zone: str | None = "UTC" if declared.startswith("time") else None
         self.dates = "date" in declared
         self.first: dict[str, tuple[int, Any]] = {}  # The first row and value of each kind.
         self.dtypes: set[str] = set()  # numpy's type of each number, or "" for Python's.
@@ -278,7 +279,7 @@ class Column:
             self.members[name].observe([value.get(name) for value in values], rows)
 
     def _observe_zones(self, values: Sequence[Any], rows: Sequence[int]) -> None:
-        zones = [getattr(value, "tzinfo", self.zone or None) for value in values]
+        zones = [getattr(value, "tzinfo", self.zone) for value in values]
         # Some libraries' zones cannot be hashed.
         for zone in dict(zip(map(id, zones), zones)).values():
             at = zones.index(zone)
@@ -497,9 +498,7 @@ class Column:
             if type(self.zones["local"][1]) is datetime and self.declared in ("time", "time_ns"):
                 raise self.error(*self.zones["local"], "has no time zone: use value.replace(tzinfo="
                                  "timezone.utc), or value.astimezone() for local time", Invalid)
-            # numpy has no zones, and a read gives the times of any column in UTC.
-            from_numpy = not isinstance(self.zones["local"][1], datetime)
-            return "UTC" if from_numpy and self.declared.startswith("time") else ""
+            return ""
         return min(self.zone_names) if len(self.zone_names) == 1 else "UTC"
 
     def leaf(self) -> Column:

@@ -35,9 +35,16 @@ def _has_arrow_type(column: Any) -> bool:
     return hasattr(column, "to_pylist") or hasattr(column, "to_arrow")
 
 
+def _is_empty_floats(column: Any) -> bool:
+    """Return whether a pandas column is only NaN, which it may be whatever its real type is."""
+    return bool(hasattr(column, "iloc") and str(column.dtype) == "float64" and len(column) and
+                not column.count())
+
+
 def _column(pyarrow: Any, name: str, values: Any, target: Target) -> Any:
     """Return a table of one column."""
-    if not _has_arrow_type(values):
+    if not _has_arrow_type(values) or (name not in (*target.columns, *target.key) and
+                                       _is_empty_floats(values)):
         alone = replace(target, function=None, records=False,
                         key=() if target.function else target.key)
         _, batches = from_columns({name: values}, alone).open()

@@ -49,7 +49,7 @@ class LoadResult(int):
     added: int
     """How many of the loaded rows the table lacked."""
     changed: int
-    """How many of the loaded rows were written over stored ones."""
+    """How many of the loaded rows overwrote stored ones."""
     removed: int
     """The number of rows that mode="mirror" deleted."""
 

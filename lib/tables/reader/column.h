@@ -110,6 +110,8 @@ bool column_has_serials(const struct column *column);
 int32_t column_convert(struct column *column, const struct notation *notation,
                        const struct field *field, meshsync_cell *cell,
                        char message[COLUMN_MESSAGE_BYTES]);
+/* Returns true if a field is a key that export has written in base64. */
+bool column_is_escaped_key(struct column *column, const struct field *field);
 /* Returns the meshsync_kind of the cells that column_convert() makes. */
 int32_t column_cell_kind(const struct column *column);
 

@@ -127,8 +127,8 @@ static bool convert_parse(struct column *column, const char *text, size_t len, m
 static const char convert_rounding_hint[] = "a float would lose some of its digits, so round it, "
                                             "or declare the column as str and set widen";
 
-/* Returns the remedy if a number would lose a part of what the field says, or else NULL. A type that
- * the caller has just chosen is meant to do that. */
+/* Returns the remedy if a number would lose a part of what the field says, or else NULL. A type
+ * that the caller has just chosen is meant to do that. */
 static const char *convert_loss(const struct column *column, const struct field *field,
                                 const char *number)
 {
@@ -382,6 +382,13 @@ static bool convert_escaped_key(struct column *column, const struct field *field
         *cell = decoded;
     }
     return true;
+}
+
+bool column_is_escaped_key(struct column *column, const struct field *field)
+{
+    meshsync_cell cell = {.name = NULL};
+    return (field->form == FIELD_TEXT || field->form == FIELD_OBJECT) &&
+           convert_escaped_key(column, field, &cell) && cell.bytes.data != NULL;
 }
 
 /* Returns true for a JSON float of 2^53 or more, to which several ids round. */

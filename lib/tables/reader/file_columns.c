@@ -224,6 +224,21 @@ static bool load_note_example(const struct load *load, struct column *column,
            example_add(&column->example, type, field->text, field->len);
 }
 
+/* Only text keys can be any bytes, so an export that has encoded some gives a new table text keys.
+ * A caller that asks for the columns' types declares the key by itself. */
+static void load_note_key(struct load *load, struct column *column, const struct field *field)
+{
+    static const meshsync_type bytes = {.kind = MESHSYNC_KIND_BYTES};
+    if (column->key && !column->declared && load->wanted_count == 1 &&
+        load->file->column_fn == NULL && strcmp(column->name, "key") == 0 &&
+        column_is_escaped_key(column, field)) {
+        column_fini(column);
+        column_init(column, MSY_LOAD_TEXT_KEY_NAME, &bytes);
+        column->key = column->escaped = true;
+        load->key[0] = column->name;
+    }
+}
+
 static bool load_observe(struct load *load)
 {
     struct notation *notation = &load->file->notation;
@@ -237,6 +252,7 @@ static bool load_observe(struct load *load)
             const struct field *field = file_field(load, i);
             notation->empty_strings |=
                 field->form == FIELD_ABSENT && !field->omitted && column->name[0] != '\0';
+            load_note_key(load, column, field);
             column_observe(column, notation, field, file_place(load));
             if (!load_note_example(load, column, field)) {
                 return file_fail(load, file_place(load), NULL, LOAD_NO_MEMORY);
@@ -261,6 +277,7 @@ static void load_count_file(struct load *load)
     }
     file->bytes += load->rows.cursor.offset;
     file->marked |= load->rows.bytes.source.marked || load->rows.lines.lines.source.marked;
+    file->list_unused |= load->rows.items.list != NULL && !load->rows.items.list_found;
     load->has_absent |= load->part > 0 || file->input.format != FILE_CSV;
 }
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs the passes that load files into a table. See file_load.h. */
+#include "reader/file_load.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

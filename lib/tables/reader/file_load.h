@@ -54,6 +54,7 @@ struct file_load {
     uint64_t bytes;
     uint64_t rows;
     bool marked;       /* True if the input has a byte order mark. */
+    bool list_unused;  /* True if input.list is set, but the file is a single array. */
     bool plain_values; /* True if `exported` is set and the file holds keys with values that are not
                           simply rows. The load then fails without writing. */
     bool wrapped;      /* True if `exported` is set and some row has an object as its value. */
@@ -66,7 +67,6 @@ struct file_load {
  * the table's typed key, or the column "key". */
 meshsync_status file_load(struct file_load *load, meshsync_table *table,
                           const meshsync_load_options *options, meshsync_load_report *report);
-bool file_infer_key(const struct file_input *file, meshsync_column *key, size_t count);
 /* Passes the warnings in the report of any load to `warn`. */
 void load_report_warn(const meshsync_load_report *report,
                       void (*warn)(void *user, const char *message), void *user);

@@ -103,7 +103,9 @@ static void load_note_doubts(struct load *load, const struct column *column)
 
 void file_note_column(struct load *load, const struct column *column)
 {
-    load_note_stray(load, column);
+    if (!column->key) { /* A key has no markers of missing values. */
+        load_note_stray(load, column);
+    }
     load_note_notation(load, column);
     load_note_empty(load, column);
     load_note_doubts(load, column);

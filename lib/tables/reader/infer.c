@@ -362,7 +362,9 @@ void column_observe(struct column *column, const struct notation *notation,
         column->readings &= infer_spelling(field);
         column->has_text = true;
     }
-    if ((column->readings == 0 && column->declared) || field_is_missing(field, notation, true)) {
+    /* In a key, a word such as NA is a value. */
+    if ((column->readings == 0 && column->declared) ||
+        field_is_missing(field, notation, !column->key)) {
         return;
     }
     if (!column->declared) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the columns that a file's folders name, such as year=2024/, as Hive and Spark write them. */
+/* Reads the columns that a file's folders name, such as year=2024/ from Hive or Spark. */
 #ifndef READER_PARTITION_H
 #define READER_PARTITION_H
 

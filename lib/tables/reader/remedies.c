@@ -25,6 +25,8 @@ static const struct remedy {
     {"load", "set skip_missing_keys", "add --skip-missing-keys", "pass missing_keys='skip'"},
     {"load", "set duplicates", "add --duplicates first or --duplicates last",
      "pass duplicates='first' or duplicates='last'"},
+    {"load", "or set overwrite", "or add --prefer file", REMEDY_UNREACHED},
+    {"load", "set rewrite", "add --rewrite", "pass rewrite=True"},
     {"load", "set mode to update", "add --update", "pass mode='update'"},
     {"load", "undo load ", "revert them with meshnode undo SPACE --load ",
      "revert them with space.undo(load=error.load), whose id is "},

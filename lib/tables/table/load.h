@@ -189,8 +189,8 @@ meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, u
                               bool again);
 /* Reads all cells of a row that was checked. */
 meshsync_status msy_load_cells(struct msy_load *load, struct msy_load_place at);
-/* Sets *absent to a flag for each stored column, or to NULL if the row lacks none of them. The flags
- * last until the next call (load_absent.c). */
+/* Sets *absent to a flag for each stored column, or to NULL if the row lacks none of them. The
+ * flags last until the next call (load_absent.c). */
 meshsync_status msy_load_absent(struct msy_load *load, struct msy_load_place at,
                                 const bool **absent);
 /* Gets the row's own expiry time, or 0. */

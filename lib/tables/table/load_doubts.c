@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Refuses the rows of a load that fit their columns, but are probably damaged copies of stored ones:
- * another spelling of a key, a rounded value, or JSON that has become text. `rewrite` allows them. */
+/* Refuses the rows of a load that fit their columns, but are probably damaged copies of stored
+ * ones: another spelling of a key, a rounded value, or JSON that has become text. `rewrite` allows
+ * them. */
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
 #include "table/handle.h"
@@ -34,8 +35,8 @@ static size_t doubt_integer_len(meshsync_bytes text)
     return len > sign ? len : 0;
 }
 
-/* Appends a part of a key as a load spells its value, or as a file does if `model` shows that. Other
- * differences, as between 007 and 7 or 1.10 and 1.1, usually tell ids apart. */
+/* Appends a part of a key as a load spells its value, or as a file does if `model` shows that.
+ * Other differences, as between 007 and 7 or 1.10 and 1.1, usually tell ids apart. */
 static void doubt_respell(meshsync_bytes part, meshsync_bytes model, struct msy_buf *out)
 {
     enum { DATE_BYTES = 10 };
@@ -163,8 +164,8 @@ static meshsync_status doubt_cell(struct msy_load *load, const meshsync_cell *st
     }
     const struct msy_arrow_field *field = &load->input.children[load->sources[i].input];
     const bool restores = load->options.keep_nan != 0 && load->form != NULL;
-    if (field->own.kind == MESHSYNC_KIND_DECIMAL || /* No float has come between. */
-        !msy_cell_is_less_exact(stored, &load->cells[i], restores)) {
+    if (!msy_cell_is_less_exact(stored, &load->cells[i], restores,
+                                msy_kind_is_float(field->own.kind))) {
         return MESHSYNC_OK;
     }
     return msy_fail(

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Adapts the reading of a load's input to its columns, where other tools had to replace their types,
- * and chooses the checks of load_doubts.c. */
+/* Adapts the reading of a load's input to its columns, where other tools had to replace their
+ * types, and chooses the checks of load_doubts.c. */
 #include "table/handle.h"
 #include "table/load.h"
 #include "table/survey.h"

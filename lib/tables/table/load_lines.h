@@ -8,6 +8,8 @@
 /* This metadata of the line column has the names of the files, each followed by a line feed. The
  * column's values then hold the number of a file above the bits of the line. */
 #define MSY_LOAD_FILES_KEY "meshsync.files"
+/* A key column of this name gives a new table text keys instead of a typed key. */
+#define MSY_LOAD_TEXT_KEY_NAME "meshsync.key"
 enum { MSY_LOAD_LINE_BITS = 40, MSY_LOAD_WHERE_BYTES = 96 };
 
 struct msy_load;

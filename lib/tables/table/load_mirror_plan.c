@@ -79,7 +79,7 @@ static meshsync_status mirror_read_version(struct msy_load *load, const char *na
                : status;
 }
 
-/* If no base fits the table, the empty one keeps the rows of others, and adds those of the input. */
+/* If no base fits the table, the empty one keeps the rows of others, and adds the input's. */
 static meshsync_status mirror_plan_base(struct msy_load *load, const meshsync_table *table)
 {
     struct msy_base *base = &load->mirror->base;

@@ -105,6 +105,10 @@ static meshsync_status plan_new_key(struct msy_load *load, meshsync_table_info *
         return msy_fail(&load->error, MESHSYNC_E_LIMIT, "%u key columns are over the limit of %d",
                         (unsigned)load->key_count, MESHSYNC_KEY_COLUMNS_MAX);
     }
+    if (load->key_count == 1 &&
+        strcmp(load->input.children[load->key_inputs[0]].name, MSY_LOAD_TEXT_KEY_NAME) == 0) {
+        return MESHSYNC_OK;
+    }
     for (uint32_t i = 0; i < load->key_count; i++) {
         const struct msy_arrow_field *field = &load->input.children[load->key_inputs[i]];
         load->typed_key[i] = (meshsync_column){field->name, field->type};
@@ -232,7 +236,7 @@ static meshsync_status plan_new_columns(struct msy_load *load, struct plan_input
             meshsync_type type = field->type;
             inputs[i].tentative =
                 field->valueless && (load->form == NULL || !msy_type_equal(&type, &field->own));
-            type.kind = inputs[i].tentative ? MESHSYNC_KIND_JSON : type.kind;
+            type.kind = inputs[i].tentative && type.lists > 0 ? MESHSYNC_KIND_JSON : type.kind;
             plan_store(load, inputs, i, &type);
         }
     }

@@ -105,7 +105,8 @@ static bool unchanged_but_for_gaps(const meshsync_cell *stored, const meshsync_c
 }
 
 /* Returns true if some part of `given` is what a less exact tool makes of the stored one. */
-static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cell *given)
+static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cell *given,
+                                 bool floats)
 {
     const int32_t kind = given->type.kind;
     bool rounded = false;
@@ -118,12 +119,12 @@ static bool unchanged_is_rounded(const meshsync_cell *stored, const meshsync_cel
             const meshsync_cell *item = &given->items[i];
             rounded = msy_cell_is_null(&stored->items[i])
                           ? unchanged_is_nan(item)
-                          : unchanged_is_rounded(&stored->items[i], item);
+                          : unchanged_is_rounded(&stored->items[i], item, floats);
         }
     } else if (kind == MESHSYNC_KIND_DECIMAL && !msy_bytes_equal(stored->bytes, given->bytes)) {
         const double digits = unchanged_digits(stored->bytes);
         rounded = fabs(digits - unchanged_digits(given->bytes)) <= 4 * DBL_EPSILON * fabs(digits) &&
-                  unchanged_is_short(given->bytes);
+                  (floats || unchanged_is_short(given->bytes));
     } else if (msy_kind_has_nanoseconds(kind)) {
         const int64_t rest = stored->integer % 1000;
         const int64_t step = given->integer / 1000 - stored->integer / 1000;
@@ -148,9 +149,10 @@ bool msy_cell_may_be_less_exact(const meshsync_cell *given)
     return may;
 }
 
-bool msy_cell_is_less_exact(const meshsync_cell *stored, const meshsync_cell *given, bool restores)
+bool msy_cell_is_less_exact(const meshsync_cell *stored, const meshsync_cell *given, bool restores,
+                            bool floats)
 {
-    return unchanged_is_rounded(stored, given) &&
+    return unchanged_is_rounded(stored, given, floats) &&
            !(restores && unchanged_but_for_gaps(stored, given));
 }
 

@@ -51,8 +51,10 @@ bool msy_row_write_expires(const struct msy_row_write *write);
 /* Returns true if two cells have the same bytes and items, whatever their types. */
 bool msy_cell_has_bytes_of(const meshsync_cell *a, const meshsync_cell *b);
 /* Returns true if `given` is what a tool with floats or microseconds makes of the stored cell.
- * `restores` is true if the write takes NaN for the stored cell's missing items. */
-bool msy_cell_is_less_exact(const meshsync_cell *stored, const meshsync_cell *given, bool restores);
+ * `restores` is true if the write takes NaN for the stored cell's missing items, and `floats` if
+ * the input had floats, whose decimals show all their binary digits. */
+bool msy_cell_is_less_exact(const meshsync_cell *stored, const meshsync_cell *given, bool restores,
+                            bool floats);
 /* Returns false if that holds for no stored cell. */
 bool msy_cell_may_be_less_exact(const meshsync_cell *given);
 /* Sets *same if a load can skip the row in table->stored, which was just read from `entry`.
