@@ -41,12 +41,12 @@ class Sql(Api):
         self.checks.equal(outcome(oracle), outcome(reply), "row by row: " + query[:200])
         return reply
 
-    def warns(self, query, words, *params):
-        """With words of None, the query must not warn."""
+    def judges(self, query, words, *params):
+        """The query must fail with these words, or with None succeed. It never warns."""
         reply = self.post(json.dumps({"query": query, "params": params}))
-        warning = reply.headers.get("Meshsync-Warning", "")
-        self.checks.that(reply.status == 200 and (words in warning if words else not warning),
-                         query, (reply, warning))
+        self.checks.that("Meshsync-Warning" not in reply.headers and (
+            reply.status == 400 and words in reply.json()["error"]["message"] if words
+            else reply.status == 200), query[:200], reply)
 
     def fails(self, query, words, status=400, options=""):
         reply = self.post(query, options)
@@ -71,8 +71,10 @@ def collections(sql):
         ("twin", {"b64": "_w"}, "binary"), ("a.b", "k", 1))))
     sql.gives("SELECT * FROM docs", ["a", 1, None], ["b", "2", '{"x":3}'], ["c", 3, None])
     sql.gives("SELECT rare ->> 'x', value ->> 'n' FROM docs WHERE key = 'b'", [3, "2"])
-    reply = sql.gives("SELECT key FROM docs WHERE n > 5", ["b"])
-    sql.checks.that("CAST" in reply.headers["Meshsync-Warning"], "text against a number warns")
+    sql.fails("SELECT key FROM docs WHERE n > 5", "text with a number")
+    sql.gives("SELECT key FROM docs WHERE CAST(n AS REAL) > 1", ["b"], ["c"])
+    sql.checks.equal(sql.do("sql s 'SELECT rare FROM docs ORDER BY key DESC' --format jsonl"),
+                     '{"rare":null}\n{"rare":{"x":3}}\n{"rare":null}\n', "JSON stays JSON")
     sql.gives('SELECT key, "a:2", "A:3", "key:4" FROM Twin', ["k", 1, 2, 3])
     sql.gives("SELECT * FROM twin WHERE key > 'z'", [{"b64": "_w"}, "binary"])
     sql.gives('SELECT value FROM "a.b"', [1])
@@ -106,7 +108,8 @@ def types(sql):
             ("bytes", ["_w"], [{"b64": "_w"}]))):
         sql.table(f"v{number}", f"--key id:i8 --columns v:{kind}",
                   [{"id": -i, "v": value} for i, value in enumerate(stored)])
-        sql.gives(f"SELECT v FROM v{number} ORDER BY 1", *([value] for value in shown or stored))
+        sql.gives(f"SELECT v FROM v{number} ORDER BY {'id' if '[' in kind else 1}",
+                  *([value] for value in shown or stored))
     for table in ("v1", "v3"):
         for query in ("SELECT avg(v) FROM {}", "SELECT v FROM {} WHERE v > 0",
                       "SELECT v AS w FROM {} WHERE w > 0",
@@ -118,22 +121,28 @@ def types(sql):
     sql.gives('SELECT sum(v), min(v) / 4 FROM v3 WHERE "v:text" < 10', [-9.5, -2.5])
     for time in ("2024-01-02", "2024-01-02T00:00:00Z", "2024-01-02 01:00+01:00"):
         sql.gives(f"SELECT id, strftime('%Y', v) FROM v4 WHERE v = '{time}'", [-1, "2024"])
-    sql.fails("SELECT * FROM v5 WHERE v > 2024-01-01", "cannot compare '2022'")
+    sql.fails("SELECT * FROM v5 WHERE v > 2024-01-01", "compares a date with a number")
+    sql.fails("SELECT max(coalesce(v, v)) FROM v5", "COLLATE time")
+    sql.gives("SELECT max(coalesce(v, v) COLLATE time) FROM v5", ["+10000-01-01"])
+    sql.gives('SELECT sum(CAST("v:text" AS DECIMAL(38,2))) FROM v3', [Decimal(big) - Decimal("9.5")])
     sql.gives("SELECT id FROM v6 WHERE v <= '09:30'", [0])
     sql.gives("SELECT sum(v) FROM v7 WHERE v > 0", [69])
     sql.gives("SELECT sum(value) FROM v8, json_each(v)", [Decimal("2.1")])
     days = [f"2024-01-{day:02}" for day in range(1, 31)]
     sql.table("days", "--key day:date --columns at:time", [{"day": d, "at": d} for d in days])
-    sql.gives("SELECT day FROM days WHERE day < '2024-01-02 12:00' ORDER BY day DESC",
-              [days[1]], [days[0]])
+    sql.fails("SELECT day FROM days WHERE day < '2024-01-02 12:00'", "AS TIMESTAMP")
+    sql.gives("SELECT day FROM days WHERE day < CAST('2024-01-02 12:00' AS TIMESTAMP) "
+              "ORDER BY day DESC", [days[1]], [days[0]])
     for other in ("days", "(SELECT DISTINCT * FROM days)"):
         for on in ("a.day = b.at", "a.at = b.day"):
             sql.gives(f"SELECT count(b.at) FROM days a LEFT JOIN {other} b ON {on}", [30])
 
 
 def mistaken_types(sql):
-    sql.do("import s raw - --format csv --key id", "id,n,gap,at\n" + "".join(
-        f"{n},{n},{gap},2024-01-02T06:00:00Z\n" for n, gap in ((9, 1), (10, "NA"))))
+    sql.put(f"{C}/raw?type=register")
+    sql.txn(200, *({"op": "put", "collection": "raw", "key": n,
+                    "value": {"n": n, "gap": gap, "at": "2024-01-02T06:00:00Z"}}
+                   for n, gap in (("9", "1"), ("10", "NA"))))
     sql.table("typed", "--key id:i8 --columns n:i8,s:str,at:time",
               [{"id": n, "n": n, "s": str(n), "at": "2024-01-02"} for n in (9, 10)])
     for query in ("SELECT 1 FROM {} WHERE n <> 9", "SELECT 1 FROM {} WHERE n IN (1, 9)",
@@ -147,18 +156,20 @@ def mistaken_types(sql):
                   "SELECT n FROM {} GROUP BY n HAVING n > count(*)",
                   "WITH w AS MATERIALIZED (SELECT n FROM {}) SELECT n > 9 FROM w"):
         for table, words in (("raw", "text with a number"), ("typed", None)):
-            sql.warns(query.format(table), words, *[9] * query.count("?"))
+            sql.judges(query.format(table), words, *[9] * query.count("?"))
     for query in ("SELECT max({}) FROM raw", "SELECT 1 FROM raw ORDER BY {}",
                   "SELECT 1 FROM raw ORDER BY {} DESC LIMIT 1", "SELECT {} > '5' FROM raw"):
-        for column in ("n", "key"):
-            sql.warns(query.format(column), "orders numbers as text")
-        sql.warns(query.format("CAST(n AS TEXT)"), None)
-    for condition in ("s > 9", "n = 'NA'", "strftime('%Y', at) = 2024"):
-        sql.warns(f"SELECT 1 FROM typed WHERE {condition}", "text with a number")
-    sql.warns("SELECT 1 FROM c WHERE value = ?", "text with a number", "5")
-    sql.warns("SELECT 1 FROM typed WHERE s = ?", "bytes", {"b64": "OQ"})
-    sql.warns("SELECT 1 FROM raw WHERE at < '2024-01-02 12:00'", "COLLATE time")
-    sql.warns("SELECT avg(gap) FROM raw", "counts 'NA' as 0")
+        sql.judges(query.format("n"), "orders numbers as text")
+        for text in ("CAST(n AS TEXT)", "key"):
+            sql.judges(query.format(text), None)
+    for condition, words in (("s > 9", "text with a number"), ("n = 'NA'", "'NA' as a number")):
+        sql.judges(f"SELECT 1 FROM typed WHERE {condition}", words)
+    sql.gives("SELECT strftime('%Y', at) = 2024, '0' || s = 9 FROM typed", [1, 1], [1, 0])
+    sql.judges("""SELECT '{"a":true}' ->> 'a' = 'true'""", "text with a number")
+    sql.judges("SELECT 1 FROM c WHERE value = ?", "text with a number", "5")
+    sql.judges("SELECT 1 FROM typed WHERE s = ?", "bytes", {"b64": "OQ"})
+    sql.judges("SELECT 1 FROM raw WHERE at < '2024-01-02 12:00'", "two formats")
+    sql.judges("SELECT avg(gap) FROM raw", "'NA' as a number")
     for query in ("SELECT avg(gap) FROM raw WHERE gap <> 'NA'", "SELECT DISTINCT n FROM docs",
                   "SELECT 1 FROM raw WHERE CAST(n AS REAL) > 9", "SELECT n FROM raw GROUP BY n",
                   "SELECT 1 FROM raw JOIN typed USING (n)", "EXPLAIN SELECT 1",
@@ -168,7 +179,7 @@ def mistaken_types(sql):
                   "SELECT 1 FROM typed WHERE id IN ('9', '10', '11')",
                   "SELECT lag(gap) OVER (PARTITION BY n ORDER BY at), ntile(2) OVER () FROM raw",
                   'SELECT 1 FROM v3 WHERE "v:text" < 10 ORDER BY "v:text"'):
-        sql.warns(query, None)
+        sql.judges(query, None)
 
 
 def partial_values(sql):
@@ -177,33 +188,41 @@ def partial_values(sql):
            "end": " 12 ", "took": "PT90S"}
     sql.table("parts", "--key id:i8 --columns day:date,at:time,clock:time_of_day,v:f4[2],j:json,"
               "s:str,comma:str,b:bytes,end:str,took:duration", [row])
-    values = {"day": "julianday", "at": "unixepoch", "date(at)": "date(x", "clock": "time(x",
+    values = {"day": "julianday", "at": "unixepoch", "date(at, '+0 days') || ''": "date(x", "clock": "time(x",
               "v": "->>", "(j ->> 's')": "substr", "s": "substr", "comma": "replace", "b": "hex",
-              "end": None, "took": None, "(j ->> 'n')": None, "strftime('%Y', at)": None,
-              "julianday(day)": None, "nullif(s, '12abc')": None, "iif(id, 2, day)": None}
-    for form in ("@ + 1", "2 * @", "-@", "~@", "abs(@)", "round(@, 1)", "sqrt(@)", "avg(@)",
-                 "median(@)", "stddev(@) OVER ()", "CAST(@ AS DATE)", "CAST(@ AS INT)",
-                 "max(@) - min(@)", "first_value(@) OVER () / 2", "coalesce(NULL, @, 0) - 1",
+              "end": None, "(j ->> 'n')": None, "strftime('%Y', at)": None,
+              "unixepoch(day)": None, "nullif(s, '12abc')": None, "iif(id, 2, day)": None}
+    for form in ("@ + 0.5", "2 * @", "-@", "~@", "abs(@)", "round(@, 1)", "sqrt(@)", "avg(@)",
+                 "median(@)", "stddev(@) OVER ()", "CAST(@ AS REAL)", "CAST(@ AS INT)",
+                 "count(*) * @", "first_value(@) OVER () / 2", "coalesce(NULL, @, 0) - 1",
                  "CASE WHEN id THEN @ ELSE 0 END + 1", "printf('%d', @)", "substr('a', @)",
-                 "(WITH log(x) AS (SELECT @ UNION SELECT 1) SELECT sum(x + 1) FROM log)"):
+                 "(WITH log(x) AS (SELECT @ UNION SELECT 1) SELECT sum(x) FROM log)"):
         for value, words in values.items():
-            sql.warns(f"SELECT {form.replace('@', value)} FROM parts", words)
+            sql.judges(f"SELECT {form.replace('@', f'({value})')} FROM parts", words)
     for value, words in (
-            ("0.7 * 2 % 3", "mod("), ("2 * 1.5 % 2", None), ("CAST('1e3' AS INT)", "AS REAL"),
+            ("1.5 & 1", "trunc(x)"), ("CAST(2.5 AS INT)", "trunc(x)"), ("CAST(s AS UUID)", "no such"),
             ("CAST(day AS VARCHAR(9))", None), ("NOT s", "condition"), ("NOT id", None),
+            ("1.0 / 0", "nullif"), ("sqrt(-1)", "no value"), ("ln(0)", "no value"),
+            (f"{2 ** 62} * 2", "overflow"), ("length(v)", "json_array_length"), ("v < v", "->>"),
             ("count(*) OVER (ORDER BY day RANGE 7 PRECEDING)", "julianday"),
             ("count(*) OVER (ORDER BY unixepoch(day) RANGE 7 * 86400 PRECEDING)", None),
             ("count(*) OVER (ORDER BY id RANGE BETWEEN 1 PRECEDING AND 1 FOLLOWING)", None),
             ("CAST('NaN' AS INT)", "isnan"), ("printf('%f', 'NaN')", "isnan"),
             ("date('NaN' / 1000, 'unixepoch')", "isnan"), ("date()", None),
-            ("'NaN'" + " + id" * 300, None), ("id IN (1, 2) * day", "cannot check"),
-            ('(SELECT "id + 1" FROM (SELECT id + 1))', "cannot check")):
-        sql.warns(f"SELECT {value} FROM parts", words)
-    sql.warns("SELECT day AS d FROM parts WHERE d - ? > 0", "julianday", 1)
+            ("'NaN'" + " + id" * 300, None), ("id IN (1, 2) * day", "julianday"),
+            ('(SELECT "id + 1" FROM (SELECT id + 1))', None)):
+        sql.judges(f"SELECT {value} FROM parts", words)
+    sql.judges("SELECT at AS d FROM parts WHERE d - ? > 0", "julianday", 1)
+    sql.gives("SELECT 0.7 * 2 % 3, CAST('1e3' AS INT), round(1234.5, -2), 7 / 2, 1 / 0, upper('é')",
+              [Decimal("1.4"), 1000, 1200, 3, None, "É"])
+    sql.gives("SELECT at - day, day - '2026-06-01', day + 31, CAST(at AS DATE), at + took, took * 2, "
+              "v ->> -1, json_object('j', j, 'b', id = 1) FROM parts",
+              [36000, 30, "2026-08-01", "2026-07-01", "2026-07-01 10:01:30", 180, 2,
+               '{"j":{"n":1,"s":"3kg"},"b":true}'])
     sql.gives("SELECT v - v FROM v2 ORDER BY v", ["NaN"], [0], ["NaN"], ["NaN"])
     sql.gives("SELECT stddev(v) OVER (ORDER BY id ROWS 0 PRECEDING), var_pop(v) OVER (ORDER BY id "
               "ROWS 0 PRECEDING) FROM v2", *([None, v] for v in ("NaN", "NaN", 0, "NaN")))
-    sql.fails("""SELECT ":apply"('1')""", "no such function")
+    sql.fails("""SELECT ":cast"('1', 0, 0)""", "no such function")
     sql.fails("SELECT quantile_cont(id, 95) FROM parts", "0 to 1")
     sql.fails("SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY id) FROM parts", "(x, 0.5)")
 
@@ -214,16 +233,38 @@ def dialect(sql):
             ("strftime(at, '%Y')", "format comes first"), ("strftime('%b', at)", "format '%b'"),
             ("time(1782900000)", "'unixepoch'"), ("datetime(1e15, 'unixepoch')", "milliseconds"),
             ("unixepoch(1782900000, 'unixepoch', s)", "modifier"), ("date(2026)", "4714 BC"),
-            ("avg(julianday(date(s)))", "date() gives NULL"), ("round(id, -2)", "hundreds"),
+            ("avg(julianday(date(s)))", "date() cannot read"),
             ("date(NULL), date(at, NULL), date(2460000), time(id, 'unixepoch')", None),
             ("date(s) IS NULL, iif(date(s) NOTNULL, date(s), 0), strftime('%Y')", None),
             ("(WITH time(x) AS (SELECT 1) SELECT x FROM time)", None)):
-        sql.warns(f"SELECT {value} FROM parts", words)
-    sql.warns("SELECT date(s) FROM parts WHERE date(s) IS NOT NULL GROUP BY 1", None)
+        sql.judges(f"SELECT {value} FROM parts", words)
+    sql.judges("SELECT date(s) FROM parts WHERE date(s) IS NOT NULL GROUP BY 1", None)
     for value, words in (("at + INTERVAL 1 DAY", "'+1 day'"), ("at - interval '1 day'", "'+1 day'"),
-                         ("extract(year FROM at)", "strftime"), ("at::date", "date(x)"),
+                         ("extract(year FROM at)", "strftime"), ("at::date", "AS DATE"),
                          ("date_trunc('month', at)", "start of month")):
         sql.fails(f"SELECT {value} FROM parts", words)
+
+
+def read_differently(sql):
+    """Syntax to which SQLite gives another meaning than DuckDB and PostgreSQL."""
+    for query, words in (
+            ("v[1] FROM parts", "->> 0"), ("day '2026-07-01' FROM parts", "AS name"),
+            ("'a' || 1 + 2", "parentheses"), ("v ->> 0 + 1 FROM parts", "parentheses"),
+            ("~1 + 1", "parentheses"), ("1 < 2 < 3", "parentheses"), ("1 = 1 IN (1)", "parentheses"),
+            ("1 UNION SELECT 2 INTERSECT SELECT 2", "subquery"), ("'Ab' LIKE 'a%'", "lower(x)"),
+            ("1 FROM c ANTI JOIN e USING (key)", "NOT EXISTS"),
+            ("1 FROM c, e RIGHT JOIN m ON true", "CROSS JOIN"), ("(SELECT n FROM typed)", "several"),
+            ("n, count(*) FROM typed", "n has several"), ("n - avg(n) FROM typed", "GROUP BY"),
+            ("* FROM typed GROUP BY at", "GROUP BY"), ("at FROM typed GROUP BY 1 ORDER BY n", "n has"),
+            ("j ->> 'n' + 1, 1 = 1 IS NULL, 'a*_' LIKE 'a*!_' ESCAPE '!' FROM parts", None),
+            ("s, count(*), (SELECT at FROM typed) FROM typed GROUP BY id", None),
+            ("n / 100 + count(*) AS x FROM typed GROUP BY n / 100 ORDER BY -x", None)):
+        sql.judges("SELECT " + query, words)
+    sql.gives("SELECT s, max(n) FROM typed", ["10", 10])
+    sql.gives("SELECT * FROM (VALUES (NULL), (2), (1)) ORDER BY 1", [1], [2], [None])
+    sql.gives("WITH RECURSIVE d(day, x) AS (SELECT '2026-02-28', 0 UNION ALL SELECT date(day, "
+              "'+1 day'), x + 0.1 FROM d WHERE x < 0.3) SELECT max(day) - min(day), max(x) FROM d",
+              [3, Decimal("0.3")])
 
 
 def catalog(sql):
@@ -256,9 +297,11 @@ def sums(sql):
     sql.gives("SELECT sum(1e999), sum(-1e308), sum(DISTINCT id / 2) FROM sales",
               ["Infinity", "-Infinity", 3])
     sql.fails(f"SELECT sum({2 ** 62}) FROM sales", "overflow")
-    sql.warns("SELECT sum(price), max(CAST(price AS REAL) * 3) FROM sales", None)
-    for value in ("sum(large)", "price * 3", "sum(price) - 1"):
-        sql.warns(f"SELECT {value} FROM sales", "floating point")
+    sql.judges("SELECT sum(price), max(CAST(price AS REAL) * 3) FROM sales", None)
+    sql.gives("SELECT min(price * 3 = 0.3 OR id > 0), sum(price) - 1 FROM sales",
+              [1, sum(prices) - 1])
+    sql.gives("SELECT sum(large * 0.123 + id) AS s FROM sales GROUP BY id < 2 ORDER BY s DESC",
+              [Decimal("3690000000008.99631")], [Decimal("2460000000000.99754")])
 
 
 def formats(sql):
@@ -388,11 +431,12 @@ def hidden_rows(sql):
     assert converged([sql.node, other.node], "s")
     winner = sql.get(C + "/p/keys/0").json()
     assert winner["conflict"]
-    sql.warns("SELECT * FROM p", None)
+    sql.judges("SELECT * FROM p", None)
     for site in (sql, other):
         for where in ("", "WHERE id IN (0, 1, 2, 3, 4)"):
             site.gives(f"SELECT * FROM p {where}", [0, winner["value"]["n"]], [4, 4])
-        site.gives("SELECT * FROM clash WHERE id IN (7, 'x') ORDER BY id", [7, 1], ["x", "y"])
+        site.gives("SELECT * FROM clash WHERE id IN (7, 'x') ORDER BY CAST(id AS TEXT)", [7, 1],
+                   ["x", "y"])
     other.node.stop()
     sql.checks.equal(other.node.json("sql", "s", "SELECT * FROM p").one(),
                      sql.post("SELECT * FROM p").json(), "without a running node")
@@ -469,9 +513,9 @@ def many_spaces(sql):
         sql.do(f"collection {name} c --type register")
         sql.do(f"put {name} c k '{value}' --json-value")
     for query in "SELECT max(value) FROM c", "SELECT * FROM c ORDER BY value":
-        for pattern, warns in ("m?", True), ("m1", False):
+        for pattern, fails in ("m?", True), ("m1", False):
             answer = sql.node.run("sql", "--spaces", pattern, query)
-            checks.equal((answer.code, "text after its numbers" in answer.err), (0, warns),
+            checks.equal((answer.code, "text with a number" in answer.err), (2 * fails, fails),
                          f"{query} in {pattern}")
     sql.do("space create d3")
     sql.do("collection d3 c --key id:i8 --columns a:i8")
@@ -483,8 +527,9 @@ def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
         sql = Sql(checks, place)
-        for step in (collections, types, literals, mistaken_types, partial_values, dialect, catalog,
-                     sums, formats, read_only, limits, tokens, many_spaces, hidden_rows, large):
+        for step in (collections, types, literals, mistaken_types, partial_values, dialect,
+                     read_differently, catalog, sums, formats, read_only, limits, tokens,
+                     many_spaces, hidden_rows, large):
             step(sql)
         abandoned(sql)
 

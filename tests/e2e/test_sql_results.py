@@ -59,8 +59,7 @@ def round_trips(site):
         that("has no unit" in load_back(site, "spans", form)[0], "a unit is not guessed")
         equal(load_back(site, "spans", form, """id, "c0:text" || 's' AS c0"""), ("", set()),
               "the remedy for durations")
-    that("stored as a string" in load_back(site, "docs", "jsonl")[0], "JSON text warns")
-    equal(load_back(site, "docs", "csv"), ("", set()), "the remedy for JSON")
+        equal(load_back(site, "docs", form), ("", set()), f"JSON in {form}")
     exported = site.run("export", "s", "docsjsonl").raw
     for rows in (exported, '{"id":1,"c0":"1"}\n{"id":2,"c0":"one"}'):
         equal(site.run("import", "s", "docs", "-", "--format", "jsonl", data=rows).err, "",
@@ -88,8 +87,7 @@ def nested(site, api):
         equal((answer.one()["rows"], answer.err), (rows, ""), query)
         equal(api.expect(200, "POST", S + "/sql", query).json()["rows"], rows, "over HTTP")
     for other in ("utc", "'2026-07-01T02:00+02:00'"):
-        answer = site.run("sql", "s", f"SELECT 1 FROM chats WHERE at > {other}")
-        site.checks.that("without a zone" in answer.err, f"a comparison with {other}", answer)
+        site.fails("without a zone", "sql", "s", f"SELECT 1 FROM chats WHERE at > {other}")
     for says, line in (("remove the offset", "2026-07-03 01:00Z,[]"),
                        ("write it as JSON", "2026-07-03,[{'role': 'user'}]"),
                        ("rol", '2026-07-03,"[{""rol"":1}]"')):

@@ -22,7 +22,7 @@ LINES = {
     "list": "s m list", "text": "s m text",
     "watch": "s --from start --limit 1", "conflicts": "s", "wait": "s", "sync": "", "run": "",
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
-    "lineage": "s r", "profile": "s r", "sql": "s SELECT*FROM[r]",
+    "lineage": "s r", "profile": "s r", "sql": "s SELECT*FROM\"r\"",
     "share": "no-such-folder", "clone": "no-ticket copy",
     "push": "absent/x", "pull": "absent/x", "log": "absent/x", "prune": "absent/x --keep 1",
     "rules": "s r", "quarantine": "s r",

@@ -628,8 +628,10 @@ def sql(scene):
         box.value = text;
         box.dispatchEvent(new Event("input"));
         box.dispatchEvent(new KeyboardEvent("keydown", {key: "Enter", ctrlKey: true}));
-    }""", "SELECT name FROM items WHERE name > 5")
-    scene.shows("tea", "text with a number")
+    }""", "SELECT name FROM items WHERE price > 3")
+    scene.shows("tea")
+    run("SELECT name FROM items WHERE name > 5")
+    scene.shows("text with a number")
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     run(endless + "SELECT max(i) FROM n")
     scene.press("Cancel", "button")

@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""'meshnode sql' agrees with DuckDB on statistics and NaN, and warns where it would not."""
+"""'meshnode sql' agrees with DuckDB on statistics and NaN, and fails where it would not."""
 
 import json
 import random
+import subprocess
 
 import duckdb
 import pytest
@@ -33,7 +34,11 @@ def check(tmp_path_factory):
         assert not answer.stderr, query
         assert rows == [[pytest.approx(v, rel=1e-9, nan_ok=True) if isinstance(v, float) else v
                          for v in row] for row in db.execute(theirs or query).fetchall()], query
-        return meshnode(node, "sql", "s", mistake).stderr.decode() if mistake else ""
+        if not mistake:
+            return ""
+        with pytest.raises(subprocess.CalledProcessError) as refusal:
+            meshnode(node, "sql", "s", mistake)
+        return refusal.value.stderr.decode()
     with db:
         yield compare
 
@@ -61,6 +66,7 @@ def test_aggregates(check, column):
     "SELECT avg(loss), stddev(loss) FROM t WHERE isfinite(loss)",
     "SELECT id FROM t WHERE loss = (SELECT min(loss) FROM t)",
     "SELECT count(*), count(DISTINCT loss) FROM t a JOIN t b USING (loss)",
+    "SELECT round(id, -1), x % 0.25, CAST(CAST(ended AS DATE) + 1 AS TEXT) FROM t WHERE id <> 5",
     "SHOW TABLES",
     "SELECT table_schema, table_name, column_name, ordinal_position "
     "FROM information_schema.columns ORDER BY 4"])
@@ -70,11 +76,10 @@ def test_same_answer(check, query):
 
 @pytest.mark.parametrize(("function", "forms"), [
     ("unixepoch(x)", ("avg(unixepoch(ended) - unixepoch(started))", "avg(epoch(ended - started))",
-                      "avg(ended - started)")),
-    ("'+1 day'", ("date(ended, '+1 day')", "(ended::DATE + 1)::TEXT", "date(ended) + 1")),
+                      "avg(ended) - avg(started)")),
+    ("'+1 day'", ("date(ended, '+1 day')", "(ended::DATE + 1)::TEXT", "ended + 1")),
     ("'+7 days'", ("date(ended, '+7 days')", "(ended::DATE + 7)::TEXT", "date(ended, '+1 week')")),
     ("comes first", ("strftime('%m-%d', ended)", *["strftime(ended, '%m-%d')"] * 2)),
-    ("x / 100.0", ("round(id / 100.0) * 100", *["round(id, -2)"] * 2)),
-    ("date(x)", ("date(ended)", "ended::DATE::TEXT", "CAST(ended AS DATE)"))])
+    ("trunc(x)", ("CAST(trunc(id / 4.0) AS INT)", "id // 4", "CAST(id / 4.0 AS INT)"))])
 def test_remedies(check, function, forms):
     assert function in check(*(f"SELECT {form} FROM t" for form in forms))

@@ -38,8 +38,8 @@ static struct sql_form casts_form_of(const meshsync_type *type)
 struct sql_form sql_column_form(const struct sql_column *column)
 {
     static const uint8_t kinds[] = {
-        [SQL_ANY] = SQL_T_ANY,   [SQL_INT] = SQL_T_INT,   [SQL_REAL] = SQL_T_REAL,
-        [SQL_BLOB] = SQL_T_BLOB, [SQL_TEXT] = SQL_T_TEXT, [SQL_TIME] = SQL_T_TIME,
+        [SQL_ANY] = SQL_T_ANY,     [SQL_INT] = SQL_T_INT,    [SQL_REAL] = SQL_T_REAL,
+        [SQL_BLOB] = SQL_T_BLOB,   [SQL_TEXT] = SQL_T_TEXT,  [SQL_TIME] = SQL_T_TIME,
         [SQL_CLOCK] = SQL_T_CLOCK, [SQL_DIGITS] = SQL_T_TEXT};
     return column->varied || column->name == NULL || column->class == SQL_ANY
                ? (struct sql_form){.kind = kinds[column->class]}
@@ -166,8 +166,9 @@ static bool casts_to_time(struct sql_query *query, struct sql_form from, struct 
     /* Databases disagree whether a local time or a day follows an offset, or drops it. */
     const char *clock = strchr((const char *)value->bytes.data, ':');
     const char *offset = clock != NULL ? strpbrk(clock, "Zz+-") : NULL;
-    if (offset != NULL && (exact ? to.kind == SQL_T_LOCAL
-                                 : to.kind != SQL_T_ZONED && strpbrk(offset, "123456789") != NULL)) {
+    if (offset != NULL &&
+        (exact ? to.kind == SQL_T_LOCAL
+               : to.kind != SQL_T_ZONED && strpbrk(offset, "123456789") != NULL)) {
         return false;
     }
     return !(exact && to.kind == SQL_T_DATE && ns % SQL_DAY_NS != 0) &&

@@ -58,8 +58,8 @@ static void functions_take(struct sql_parser *in, struct call *call, const char 
 /* Calls the function by another name, unless that is NULL. */
 static const char *functions_text(struct sql_parser *in, const struct call *call, const char *name)
 {
-    return sql_write(in, "\"%w\"(%s %s%s)%s", name != NULL ? name : call->name.start, call->distinct,
-                     sql_join(in, call->arguments, ","), call->order, call->after);
+    return sql_write(in, "\"%w\"(%s %s%s)%s", name != NULL ? name : call->name.start,
+                     call->distinct, sql_join(in, call->arguments, ","), call->order, call->after);
 }
 
 static struct sql_expr functions_sum(struct sql_parser *in, struct call *call)
@@ -70,7 +70,8 @@ static struct sql_expr functions_sum(struct sql_parser *in, struct call *call)
     call->aggregate = true;
     if (sql_is_exact(type.kind)) {
         name = sql_write(in, ":%s%d", call->name.start, type.scale);
-        if ((in->summed >> type.scale & 1) == 0 && sql_add_sums(in->query, type.scale) != SQLITE_OK) {
+        if ((in->summed >> type.scale & 1) == 0 &&
+            sql_add_sums(in->query, type.scale) != SQLITE_OK) {
             (void)sql_no_memory(in->query);
         }
         in->summed |= UINT64_C(1) << type.scale;
@@ -155,7 +156,8 @@ static struct sql_expr functions_math(struct sql_parser *in, struct call *call)
         return sql_computed(
             in, sql_write(in, "\":abs\"(%s,%d)", all.at[0].text, sql_form_pack(step)), step);
     }
-    if (rounds || (type.kind < SQL_T_NUMBER && sql_token_is(call->name, "ceil ceiling floor trunc"))) {
+    if (rounds ||
+        (type.kind < SQL_T_NUMBER && sql_token_is(call->name, "ceil ceiling floor trunc"))) {
         return functions_round(in, call);
     }
     return sql_typed(sql_write(in, "\":math\"(%d,%s)", sql_math_find(call->name.start, all.count),
@@ -222,9 +224,9 @@ static struct sql_expr functions_translate(struct sql_parser *in, struct call *c
         return sql_typed(functions_text(in, call, NULL), SQL_T_ANY);
     }
     if (sql_token_is(name, "upper lower")) {
-        return sql_typed(sql_write(in, "\":case\"(%s,%d)", sql_for(in, 't', all.at[0]).text,
-                                   *name.start == 'u'),
-                         SQL_T_TEXT);
+        return sql_typed(
+            sql_write(in, "\":case\"(%s,%d)", sql_for(in, 't', all.at[0]).text, *name.start == 'u'),
+            SQL_T_TEXT);
     }
     if (sql_token_is(name, "sum total avg")) {
         return functions_sum(in, call);
@@ -232,7 +234,8 @@ static struct sql_expr functions_translate(struct sql_parser *in, struct call *c
     if (sql_token_is(name, "min max")) {
         return functions_extreme(in, call);
     }
-    if (sql_token_is(name, "coalesce ifnull iif nullif lag lead first_value last_value nth_value")) {
+    if (sql_token_is(name,
+                     "coalesce ifnull iif nullif lag lead first_value last_value nth_value")) {
         return functions_choice(in, call);
     }
     if (sql_token_is(name, "abs round mod") || sql_math_find(name.start, all.count) >= 0) {
@@ -251,7 +254,8 @@ static bool functions_clauses(struct sql_parser *in, struct call *call)
     if (sql_at(in, "filter") && sql_token_is(sql_peek(in, 1), "(")) {
         in->next += 2;
         sql_expect(in, "where");
-        call->after = sql_write(in, " FILTER (WHERE %s)", sql_for(in, 'c', sql_expression(in)).text);
+        call->after =
+            sql_write(in, " FILTER (WHERE %s)", sql_for(in, 'c', sql_expression(in)).text);
         sql_expect(in, ")");
     }
     const struct sql_token window = sql_peek(in, 1);
@@ -295,8 +299,8 @@ struct sql_expr sql_function(struct sql_parser *in)
     const struct sql_expr expr = functions_translate(in, &call);
     scope->barriers += call.aggregate || windowed;
     if (windowed) {
-        scope->extremes -= call.aggregate && scope->extremes > extremes &&
-                           sql_token_is(call.name, "min max");
+        scope->extremes -=
+            call.aggregate && scope->extremes > extremes && sql_token_is(call.name, "min max");
     } else if (call.aggregate) {
         scope->aggregates++;
         scope->bare.count = bare;
@@ -359,7 +363,8 @@ struct sql_expr sql_cast_expression(struct sql_parser *in)
     const struct sql_form form = functions_type(in);
     sql_expect(in, ")");
     if (form.kind == SQL_T_BLOB) {
-        return sql_typed(sql_write(in, "CAST(%s AS BLOB)", sql_for(in, 't', value).text), form.kind);
+        return sql_typed(sql_write(in, "CAST(%s AS BLOB)", sql_for(in, 't', value).text),
+                         form.kind);
     }
     if (form.kind == SQL_T_NUMBER && sql_is_number(value.type.kind)) {
         return sql_derived(sql_write(in, "(%s)", value.text), value.type);

@@ -40,6 +40,9 @@ const char *sql_hint(const char *text, const char *message)
         strstr(message, "syntax error") != NULL || strstr(message, "unrecognized token") != NULL;
     for (struct sql_token token = sql_token(text); syntax && token.kind != SQL_TOKEN_END;
          token = sql_token(token.end)) {
+        if (*token.start == '[') {
+            return "for the first item of a list, write x ->> 0";
+        }
         if (sql_token_is(token, "within interval extract ilike :")) {
             return hints_for(token);
         }

@@ -44,7 +44,8 @@ void sql_see(struct sql_seen *seen, const struct sql_value *value)
         }
         seen->digits = digits;
     }
-    seen->forms |= value->json && (form & SQL_SAW_BRACKET) != 0 ? SQL_SAW_WORDS | SQL_SAW_JSON : form;
+    seen->forms |=
+        value->json && (form & SQL_SAW_BRACKET) != 0 ? SQL_SAW_WORDS | SQL_SAW_JSON : form;
 }
 
 struct sql_meeting *sql_meeting_at(const struct sql_query *query, int index)
@@ -66,7 +67,8 @@ static const char *meetings_problem(const struct sql_meeting *meeting)
     unsigned forms[2];
     for (int i = 0; i < 2; i++) {
         const struct sql_column *column = meeting->columns[i];
-        forms[i] = meeting->sides[ordered ? 0 : i].forms | (column != NULL ? column->seen.forms : 0);
+        forms[i] =
+            meeting->sides[ordered ? 0 : i].forms | (column != NULL ? column->seen.forms : 0);
     }
     if (meetings_meet(forms, SQL_SAW_NUMBER, ordered ? text : SQL_SAW_DIGITS | SQL_SAW_TRUTH)) {
         return "compares text with a number; CAST one to the other's type";

@@ -54,7 +54,7 @@ static const char *modifiers_remedy(sqlite3_value *time)
 
 /* The time is values[first]. A format precedes it, and modifiers follow it. */
 static bool modifiers_explain(struct sql_query *query, const char *name, int first, int count,
-                          sqlite3_value **values)
+                              sqlite3_value **values)
 {
     int bad = count; /* A number may be valid only with its modifier, so search backwards. */
     while (bad > first && !modifiers_is_valid(query, bad - first, values + first)) {
@@ -70,7 +70,7 @@ static bool modifiers_explain(struct sql_query *query, const char *name, int fir
     char digits[REAL_TEXT_BYTES], room[CELL_SHOWN_BYTES];
     const meshsync_bytes text = sql_text(&value, digits);
     return sql_fail(query, MESHSYNC_E_TYPE, "%s() cannot read the %s '%s'; %s", name, role,
-             cell_show((const char *)text.data, text.len, room), remedy);
+                    cell_show((const char *)text.data, text.len, room), remedy);
 }
 
 static void modifiers_finalize(void *statement)

@@ -392,20 +392,16 @@ static const struct {
     const char *name;
     double (*one)(double);
     double (*two)(double, double);
-} numbers_math_functions[] = {{"acos", acos, NULL},        {"acosh", acosh, NULL},
-                              {"asin", asin, NULL},        {"asinh", asinh, NULL},
-                              {"atan", atan, NULL},        {"atan2", NULL, atan2},
-                              {"atanh", atanh, NULL},      {"ceil", ceil, NULL},
-                              {"ceiling", ceil, NULL},     {"cos", cos, NULL},
-                              {"cosh", cosh, NULL},        {"degrees", numbers_degrees, NULL},
-                              {"exp", exp, NULL},          {"floor", floor, NULL},
-                              {"ln", log, NULL},           {"log", log10, numbers_log},
-                              {"log10", log10, NULL},      {"log2", log2, NULL},
-                              {"pow", NULL, pow},          {"power", NULL, pow},
-                              {"radians", numbers_radians, NULL},
-                              {"sin", sin, NULL},          {"sinh", sinh, NULL},
-                              {"sqrt", sqrt, NULL},        {"tan", tan, NULL},
-                              {"tanh", tanh, NULL},        {"trunc", trunc, NULL}};
+} numbers_math_functions[] = {
+    {"acos", acos, NULL},        {"acosh", acosh, NULL}, {"asin", asin, NULL},
+    {"asinh", asinh, NULL},      {"atan", atan, NULL},   {"atan2", NULL, atan2},
+    {"atanh", atanh, NULL},      {"ceil", ceil, NULL},   {"ceiling", ceil, NULL},
+    {"cos", cos, NULL},          {"cosh", cosh, NULL},   {"degrees", numbers_degrees, NULL},
+    {"exp", exp, NULL},          {"floor", floor, NULL}, {"ln", log, NULL},
+    {"log", log10, numbers_log}, {"log10", log10, NULL}, {"log2", log2, NULL},
+    {"pow", NULL, pow},          {"power", NULL, pow},   {"radians", numbers_radians, NULL},
+    {"sin", sin, NULL},          {"sinh", sinh, NULL},   {"sqrt", sqrt, NULL},
+    {"tan", tan, NULL},          {"tanh", tanh, NULL},   {"trunc", trunc, NULL}};
 
 int sql_math_find(const char *name, int count)
 {
@@ -458,7 +454,12 @@ static bool numbers_isfinite(struct sql_call *call)
     return true;
 }
 
-const struct sql_scalar sql_number_functions[] = {
-    {":compute", -1, numbers_compute}, {":round", 3, numbers_round},    {":abs", 2, numbers_abs},
-    {":math", -1, numbers_math},       {"sign", 1, numbers_sign},       {"isnan", 1, numbers_isnan},
-    {"isinf", 1, numbers_isinf},       {"isfinite", 1, numbers_isfinite}, {NULL, 0, NULL}};
+const struct sql_scalar sql_number_functions[] = {{":compute", -1, numbers_compute},
+                                                  {":round", 3, numbers_round},
+                                                  {":abs", 2, numbers_abs},
+                                                  {":math", -1, numbers_math},
+                                                  {"sign", 1, numbers_sign},
+                                                  {"isnan", 1, numbers_isnan},
+                                                  {"isinf", 1, numbers_isinf},
+                                                  {"isfinite", 1, numbers_isfinite},
+                                                  {NULL, 0, NULL}};

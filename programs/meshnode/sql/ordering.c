@@ -38,7 +38,7 @@ const char *sql_direction(struct sql_parser *in, struct sql_type type)
 {
     const bool descends = sql_at(in, "desc");
     (void)sql_take(in, "asc desc");
-    const char *nulls = sql_at(in, "nulls")            ? sql_copy(in, in->next + 2)
+    const char *nulls = sql_at(in, "nulls")           ? sql_copy(in, in->next + 2)
                         : descends || type.never_null ? ""
                                                       : "NULLS LAST";
     return sql_write(in, "%s %s", descends ? " DESC" : "", nulls);
@@ -96,10 +96,9 @@ struct sql_expr sql_window(struct sql_parser *in)
     const bool measured = ordering_is_measured(in, end);
     if (!sql_at(in, "partition order rows range groups )")) {
         const struct sql_list windows = in->scope->windows;
-        const char *base = sql_name(in);
-        text = sql_write(in, "\"%w\"", base);
+        text = sql_copy(in, in->next + 1);
         for (int i = 0; i < windows.count; i++) {
-            key = sqlite3_stricmp(windows.at[i].name, base) == 0 ? windows.at[i].type : key;
+            key = sqlite3_stricmp(windows.at[i].name, text) == 0 ? windows.at[i].type : key;
         }
     }
     if (sql_take(in, "partition")) {

@@ -445,12 +445,14 @@ bool sql_table_add(struct sql_query *query, const char *name)
 struct msy_column_traits sql_column_traits(struct sql_table *table, struct sql_column *column)
 {
     struct sql_query *query = table->query;
-    for (uint32_t i = 0; i < table->parts_count && !column->has_traits && column->name != NULL; i++) {
+    for (uint32_t i = 0; i < table->parts_count && !column->has_traits && column->name != NULL;
+         i++) {
         const struct sql_part *part = &table->parts[i];
         struct msy_column_traits traits = {.ordered = false};
         if (part->handle != NULL) {
-            (void)sql_check(query, msy_table_column_traits(part->handle, part->snapshot, column->name,
-                                                           &traits, &query->reading.error));
+            (void)sql_check(query,
+                            msy_table_column_traits(part->handle, part->snapshot, column->name,
+                                                    &traits, &query->reading.error));
         }
         column->traits.ordered |= traits.ordered;
         column->traits.zoned |= traits.zoned;

@@ -180,11 +180,11 @@ static const char *selects_windows(struct sql_parser *in)
         return "";
     }
     do {
-        const char *name = sql_name(in);
+        const char *name = sql_copy(in, in->next + 1); /* SQLite keeps the quotes of this name. */
         sql_expect(in, "as");
         struct sql_expr window = sql_window(in);
         window.name = name;
-        window.text = sql_write(in, "\"%w\" AS %s", name, window.text);
+        window.text = sql_write(in, "%s AS %s", name, window.text);
         sql_push(in, windows, window);
     } while (sql_take(in, ","));
     return sql_write(in, " WINDOW %s", sql_join(in, *windows, ","));
@@ -339,8 +339,8 @@ static struct sql_select selects_compound(struct sql_parser *in, struct sql_cte 
         const struct sql_select select = selects_core(in, false);
         const int start = in->next;
         sql_push(in, &arms,
-                 (struct sql_expr){.text = "", .items = select.columns, .select = select.text,
-                                   .name = op});
+                 (struct sql_expr){
+                     .text = "", .items = select.columns, .select = select.text, .name = op});
         if (defined != NULL && !defined->recursive && arms.count == 1) {
             defined->columns = selects_outside(in, select.columns);
             for (int i = 0; i < defined->columns.count; i++) {

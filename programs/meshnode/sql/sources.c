@@ -52,7 +52,7 @@ static void sources_add_builtin(struct sql_parser *in, const char *written, bool
     }
     for (int i = 0; i < sqlite3_column_count(all); i++) {
         const struct sql_type type = {
-            .kind = call                                                    ? SQL_T_ANY
+            .kind = call                                                     ? SQL_T_ANY
                     : sources_is(sqlite3_column_decltype(all, i), "INTEGER") ? SQL_T_INT
                                                                              : SQL_T_TEXT};
         sources_add(in, sql_write(in, "%s", sqlite3_column_name(all, i)), type, false);
@@ -197,8 +197,10 @@ static void sources_share(struct sql_parser *in, int first, struct sql_expr *col
             const struct sql_type type = (i == 0 ? earlier : column)->type;
             if (pair[i].type.kind != type.kind || pair[i].type.scale != type.scale ||
                 pair[i].type.wide != type.wide) {
-                (void)sql_refuse(in, sql_write(in, "the columns \"%.100s\" have different types; "
-                                                   "join them with ON", column->name));
+                (void)sql_refuse(in, sql_write(in,
+                                               "the columns \"%.100s\" have different types; "
+                                               "join them with ON",
+                                               column->name));
             }
         }
         if (earlier->type.kind == column->type.kind && earlier->type.scale < column->type.scale) {
@@ -209,7 +211,8 @@ static void sources_share(struct sql_parser *in, int first, struct sql_expr *col
     }
 }
 
-static void sources_constrain(struct sql_parser *in, struct sql_list *parts, int first, bool natural)
+static void sources_constrain(struct sql_parser *in, struct sql_list *parts, int first,
+                              bool natural)
 {
     const struct sql_list columns = in->scope->columns;
     const int start = in->next;
@@ -255,8 +258,9 @@ static void sources_joined(struct sql_parser *in, struct sql_list *parts)
             right |= sql_at(in, "right full");
         }
         if (listed && right) {
-            (void)sql_refuse(in, "SQLite joins the tables before a comma first, and other databases "
-                                 "last; write CROSS JOIN, or add parentheses");
+            (void)sql_refuse(in,
+                             "SQLite joins the tables before a comma first, and other databases "
+                             "last; write CROSS JOIN, or add parentheses");
         }
         sources_put(in, parts, sql_span(in, start));
         sources_one(in, parts);

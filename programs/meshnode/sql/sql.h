@@ -23,7 +23,7 @@ enum {
     SQL_TABLES_MAX = 64,            /* As many as SQLite can join. */
     SQL_PATTERN_BYTES_MAX = 256,    /* LIKE and GLOB cannot be interrupted. */
     SQL_TIME_TEXT_BYTES = 40,
-    SQL_TERMS_MAX = 16              /* Conditions that narrow one scan. SQLite checks all. */
+    SQL_TERMS_MAX = 16 /* Conditions that narrow one scan. SQLite checks all. */
 };
 
 struct sql_buffer {
@@ -76,9 +76,9 @@ struct sql_column {
     char *label; /* As SQL knows it. */
     meshsync_type type;
     enum sql_class class;
-    int source;     /* The column itself, or the one whose exact text it is. */
-    int uses;       /* References in the statement, other than as a plain result column. */
-    bool varied; /* Its cells have several kinds of one class, such as dates and times. */
+    int source;   /* The column itself, or the one whose exact text it is. */
+    int uses;     /* References in the statement, other than as a plain result column. */
+    bool varied;  /* Its cells have several kinds of one class, such as dates and times. */
     bool watched; /* Cursors record its values in `seen`. */
     bool has_traits;
     struct msy_column_traits traits;
@@ -98,8 +98,8 @@ struct sql_shape {
     int scale;  /* They are wide decimals, unless this is -1. */
     bool zoned; /* They are times of a column that refuses one without an offset. */
     bool json;
-    bool nested;    /* Only those that start with a bracket are JSON. */
-    bool ambiguous; /* Some of those are, and others are not. */
+    bool nested;                     /* Only those that start with a bracket are JSON. */
+    bool ambiguous;                  /* Some of those are, and others are not. */
     const struct sql_column *source; /* Has values of no fixed type. Valid while the query runs. */
 };
 
@@ -127,10 +127,10 @@ struct sql_table {
     int cell_of[SQL_COLUMNS_MAX];
     uint64_t revision;
     bool mapped, typed_key, has_columns, has_values;
-    bool by_column;    /* A part stores its rows as map fields. */
-    bool mixed_keys;   /* Keys of several types, whose stored order is not that of SQL. */
-    bool declared;     /* SQLite knows the columns, so changing them takes another attempt. */
-    double rows;       /* An estimate. */
+    bool by_column;  /* A part stores its rows as map fields. */
+    bool mixed_keys; /* Keys of several types, whose stored order is not that of SQL. */
+    bool declared;   /* SQLite knows the columns, so changing them takes another attempt. */
+    double rows;     /* An estimate. */
 };
 
 struct sql_path {
@@ -211,13 +211,13 @@ struct sql_query {
     /* An attempt assumes that the data is regular. Where it is not, one of the next flags is
      * set, and the query starts again. */
     bool again;
-    bool thorough;  /* Find the columns in all rows, not only in the first and the last. */
-    bool cautious;  /* Text is compared with numbers, so '7' and '07' both match 7. */
-    bool numerals;  /* Columns that are only shown pass their numerals to SQLite, as text. */
-    bool lengthy;   /* A value is so long that LIKE and GLOB need a limit. */
-    bool widens;    /* A decimal has too many digits, so the next attempt is `wide`. */
+    bool thorough; /* Find the columns in all rows, not only in the first and the last. */
+    bool cautious; /* Text is compared with numbers, so '7' and '07' both match 7. */
+    bool numerals; /* Columns that are only shown pass their numerals to SQLite, as text. */
+    bool lengthy;  /* A value is so long that LIKE and GLOB need a limit. */
+    bool widens;   /* A decimal has too many digits, so the next attempt is `wide`. */
     bool wide;
-    bool by_row;    /* Take no shortcut: it was asked for, or batches used too much memory. */
+    bool by_row; /* Take no shortcut: it was asked for, or batches used too much memory. */
 
     bool batched;   /* Batches have taken memory. */
     bool exhausted; /* The memory limit was reached. */

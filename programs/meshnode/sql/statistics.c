@@ -74,8 +74,7 @@ static void spread_step(sqlite3_context *context, int count, sqlite3_value **val
     const struct statistic *own = sqlite3_user_data(context);
     struct spread *spread = spread_for(context, count, values);
     if (spread != NULL) {
-        const double pair[] = {sql_number(values[0]),
-                               sql_number(values[count - 1])};
+        const double pair[] = {sql_number(values[0]), sql_number(values[count - 1])};
         spread->recent = moments_merge(spread->recent, moments_of(pair));
         if (own->windows && !sql_append(&spread->rows, pair, sizeof pair)) {
             sqlite3_result_error_nomem(context);

@@ -68,7 +68,8 @@ struct sql_token sql_token(const char *text)
         return (struct sql_token){SQL_TOKEN_WORD, at, word};
     }
     const struct sql_token two = {SQL_TOKEN_SYMBOL, at, at + 2};
-    const int len = strncmp(at, "->>", 3) == 0 ? 3 : 1 + sql_token_is(two, "-> || << >> <= >= <> != ==");
+    const int len =
+        strncmp(at, "->>", 3) == 0 ? 3 : 1 + sql_token_is(two, "-> || << >> <= >= <> != ==");
     return (struct sql_token){SQL_TOKEN_SYMBOL, at, at + len};
 }
 

@@ -47,8 +47,9 @@ bool sql_refuse(struct sql_parser *in, const char *message)
 
 static void translate_unexpected(struct sql_parser *in)
 {
-    (void)sql_refuse(in, sql_write(in, "cannot check the query near \"%.40s\"; write it another way",
-                                   sql_peek(in, 0).start));
+    (void)sql_refuse(in,
+                     sql_write(in, "cannot check the query near \"%.40s\"; write it another way",
+                               sql_peek(in, 0).start));
 }
 
 void sql_expect(struct sql_parser *in, const char *words)

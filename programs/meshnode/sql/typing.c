@@ -336,7 +336,8 @@ static struct sql_type typing_firm(struct sql_parser *in, struct sql_list items)
     struct sql_type firm = {.kind = SQL_T_NULL};
     for (int i = 0; i < items.count; i++) {
         const struct sql_type type = items.at[i].type;
-        const struct sql_type both = typing_is_loose(type.kind) ? firm : typing_common(in, firm, type);
+        const struct sql_type both =
+            typing_is_loose(type.kind) ? firm : typing_common(in, firm, type);
         if (type.kind == SQL_T_NESTED) {
             typing_refuse_nested(in);
         } else if (both.kind == SQL_T_ANY) {
@@ -367,13 +368,18 @@ void sql_compare(struct sql_parser *in, struct sql_list items, bool ordered)
     if (values < 2 || collated) {
         return;
     }
+    /* In `x IN (7, 'a')`, the values do not meet each other. */
+    const bool open =
+        !ordered && typing_is_loose(items.at[0].type.kind) && items.at[0].literal.data == NULL;
     const bool paired = items.count == 2 && items.at[0].type.plain && items.at[1].type.plain;
     struct sql_type firm = typing_firm(in, items);
     for (int i = 0; i < items.count; i++) {
-        if (typing_is_loose(items.at[i].type.kind)) {
+        if (open && items.at[i].literal.data != NULL && sql_is_number(firm.kind)) {
+            typing_adapt(in, &items.at[i], firm, false);
+        } else if (typing_is_loose(items.at[i].type.kind)) {
             watched |= typing_tighten(in, &items.at[i], firm, ordered, paired);
-            loose |= typing_is_loose(items.at[i].type.kind);
         }
+        loose |= typing_is_loose(items.at[i].type.kind);
     }
     firm = typing_firm(in, items);
     firm.wide &= !loose;
@@ -428,7 +434,8 @@ static struct sql_form typing_step(struct sql_parser *in, struct sql_type a, cha
     } else if (sql_is_exact(both.kind) && op == '*') {
         step.scale = (uint8_t)(a.scale + b.scale);
         if (step.scale > SQL_DIGITS_MAX) {
-            (void)sql_refuse(in, "a product has more than 38 decimal places; CAST a factor AS REAL");
+            (void)sql_refuse(in,
+                             "a product has more than 38 decimal places; CAST a factor AS REAL");
             step.scale = 0;
         }
     }
