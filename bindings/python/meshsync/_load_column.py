@@ -258,7 +258,9 @@ class Column:
         names = {} if self.is_map else dict.fromkeys(chain.from_iterable(values))
         if not all(isinstance(name, str) for name in names):
             if self.members or any(isinstance(name, str) for name in names):
-                raise self.error(rows[0], values[0], "is among dicts whose keys are only partly "
+                at = next(at for at, value in enumerate(values)
+                          if not all(isinstance(name, str) for name in value))
+                raise self.error(rows[at], values[at], "is among dicts whose keys are only partly "
                                  "str: convert the keys to one type")
             self.is_map = True
         if self.is_map:

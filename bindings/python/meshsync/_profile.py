@@ -248,7 +248,7 @@ class Profile(Mapping[str, ColumnProfile]):
 
 
 def _zoned(value: Any) -> Any:
-    """As in Table.load(), a frame's times without a zone are in UTC."""
+    """As in a declared time column, a frame's times without a zone are in UTC."""
     naive = isinstance(value, datetime) and value.tzinfo is None
     return value.replace(tzinfo=UTC) if naive else value
 

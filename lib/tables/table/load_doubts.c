@@ -35,12 +35,30 @@ static size_t doubt_integer_len(meshsync_bytes text)
     return len > sign ? len : 0;
 }
 
+/* Parses a truth value, or a float that tools write with or without an exponent. Codes such as 12e3
+ * lack the exponent's sign. */
+static bool doubt_parse(meshsync_bytes part, meshsync_cell *cell)
+{
+    uint8_t decimal[MSY_DECIMAL_BYTES];
+    meshsync_error ignored;
+    if (part.len < 4) {
+        return false;
+    }
+    const bool is_float = memmem(part.data, part.len, "0.0000", 6) != NULL ||
+                          memmem(part.data, part.len, "e-", 2) != NULL ||
+                          memmem(part.data, part.len, "e+", 2) != NULL;
+    const meshsync_type type = msy_type_of(is_float ? MESHSYNC_KIND_F8 : MESHSYNC_KIND_BOOL);
+    return (is_float || (part.len <= 5 && part.data[0] > '9')) &&
+           msy_cell_parse(part, &type, decimal, cell, &ignored) == MESHSYNC_OK;
+}
+
 /* Appends a part of a key as a load spells its value, or as a file does if `model` shows that.
  * Other differences, as between 007 and 7 or 1.10 and 1.1, usually tell ids apart. */
 static void doubt_respell(meshsync_bytes part, meshsync_bytes model, struct msy_buf *out)
 {
     enum { DATE_BYTES = 10 };
     const size_t whole = doubt_integer_len(part), model_whole = doubt_integer_len(model);
+    meshsync_cell value;
     meshsync_cell time = {.type.kind = MESHSYNC_KIND_TIME};
     size_t end = whole + (whole + 1 < part.len && part.data[whole] == '.');
     while (end > whole && end < part.len && part.data[end] == '0') {
@@ -59,7 +77,7 @@ static void doubt_respell(meshsync_bytes part, meshsync_bytes model, struct msy_
             text[DATE_BYTES] = (char)model.data[DATE_BYTES];
         }
         (void)msy_buf_append(out, text, len - (clock && model.data[model.len - 1] != 'Z'));
-    } else {
+    } else if (!doubt_parse(part, &value) || msy_cell_text(&value, out) != MESHSYNC_OK) {
         (void)msy_buf_append(out, part.data, part.len);
     }
 }
