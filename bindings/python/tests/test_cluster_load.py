@@ -72,14 +72,15 @@ def test_one_file_and_urls_without_data(space, site):
     with pytest.raises(ms.Invalid, match="version does not apply"):
         results(space).load(url, version=0)
     site.put("_temporary/0/part-1.parquet", b"unfinished")
-    with pytest.warns(ms.ArgumentWarning, match="rows may be missing"):
+    with pytest.raises(ms.Invalid, match="_temporary shows that"):
         results(space).load(url)
+    site.system.delete_dir(f"{site.path}/_temporary")
     sink = pa.BufferOutputStream()
     pq.write_table(pa.Table.from_pylist(ROWS).drop_columns("site"), sink)
     site.put("site=a/b/two.parquet", sink.getvalue())
-    with pytest.warns(ms.ArgumentWarning) as warned:
+    with pytest.raises(ms.Invalid, match="site=a/b/two.parquet has a plain folder"):
         results(space).load(url, duplicates="first")
-    assert "site=a/b/two.parquet has a plain folder" in str(warned[0].message)
+    site.system.delete_dir(f"{site.path}/site=a")
     site.put("two.parquet", b"damaged")
     with pytest.raises(ValueError) as caught:
         results(space).load(url)
@@ -109,7 +110,10 @@ def test_sparks_legacy_times_do_not_wrap_around(space, tmp_path):
         writer.write_table(rows)
         writer.add_key_value_metadata({"org.apache.spark.version": "4.0.0"})
     results(space).load(tmp_path / "spark.parquet")
-    assert [row["at"] for row in results(space).values()] == times
+    assert [row["at"].replace(tzinfo=UTC) for row in results(space).values()] == times
+    declared = space.table("declared", {"at": "time"}, key={"id": "i8"})
+    declared.load(tmp_path / "spark.parquet")
+    assert [row["at"] for row in declared.values()] == times
 
 
 def test_a_changed_column_is_checked_against_its_original_type(space, directory):
@@ -139,7 +143,9 @@ NEVER, BIRTH = datetime(9999, 12, 31, tzinfo=UTC), datetime(1960, 5, 6, 7, 8, 9,
     [[datetime(2024, 1, 1, tzinfo=UTC)], [NEVER]]))
 def test_int96_times_of_any_writer_are_exact(space, tmp_path, files):
     folder = write_parts(tmp_path / "hive", *files, **INT96)
-    results(space).load(folder if len(files) > 1 else folder / "0.parquet")
+    kind = "list[time]" if isinstance(files[0][0], list) else "time"  # INT96 records no zone.
+    space.create_table("results", folder if len(files) > 1 else folder / "0.parquet", key="id",
+                       schema={"x": kind})
     assert [row["x"] for row in results(space).values()] == sum(files, [])
 
 
@@ -192,16 +198,17 @@ def test_the_files_of_a_delta_table_are_not_taken_for_its_rows(space, site):
     deltalake.write_deltalake(f"{site.url}/t", pa.Table.from_pylist(ROWS), partition_by=["year"],
                               storage_options=site.options)
     for name, url in (("around", site.url), ("inside", f"{site.url}/t/year=2020")):
-        with pytest.warns(ms.ArgumentWarning, match="/t/_delta_log shows.*deleted rows"):
+        with pytest.raises(ms.Invalid, match="/t/_delta_log shows.*deleted rows"):
             space.table(name).load(url, key="id")
 
 
 @pytest.mark.parametrize("marker", ("_temporary", "_spark_metadata", ".hoodie"))
-def test_a_marker_at_any_depth_causes_a_warning(space, site, tmp_path, marker):
+def test_a_marker_at_any_depth_refuses_the_folder(space, site, tmp_path, marker):
     site.put("day=1/0.parquet", (write_parts(tmp_path / "one", [1]) / "0.parquet").read_bytes())
     site.put(f"day=1/{marker}/0/x", b"x")
-    with pytest.warns(ms.ArgumentWarning, match=f"/day=1/{marker} shows that"):
-        assert results(space).load(site.url) == 1
+    with pytest.raises(ms.Invalid, match=f"/day=1/{marker} shows that"):
+        results(space).load(site.url)
+    assert not results(space)
 
 
 def test_a_delta_version_whose_files_are_gone(space, site):
@@ -284,7 +291,7 @@ def test_each_file_has_its_own_range_index(space, tmp_path, monkeypatch):
     results(space).load(tmp_path / "parts")
     assert {key: row["x"] for key, row in results(space).items()} == frame.x.to_dict()
     space.table("blank").load(tmp_path / "parts" / "p=2", key="x")
-    assert dict(space.table("blank")) == {"3": {"id": 16}, "4": {"id": 18}, "5": {"id": 20}}
+    assert dict(space.table("blank")) == {3: {"id": 16}, 4: {"id": 18}, 5: {"id": 20}}
 
 
 @pytest.mark.parametrize("parts", ([1, 2, 1], [1, 1, 1]))

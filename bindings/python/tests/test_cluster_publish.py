@@ -399,8 +399,12 @@ def test_unusual_tables(space, tmp_path, format):
     assert Site(tmp_path / "empty").rows(format) == [] and not space.table("empty back")
     assert dict(space.table("loose back")) == {"a": {"x": 1.0, "y": None},
                                                "b": {"x": 2.5, "y": "text"}}
+    assert dict(space.table("raw back")) == {b"b64:AA": {"x": 1}, b"\xff": {"x": 2}}
     for name in ("raw", "text", "by_column"):
-        assert_same_table(space.table(f"{name} back"), space.table(name))
+        assert list(space.table(f"{name} back").values()) == list(space.table(name).values())
+        with_text_keys = space.table(f"{name} again", dict(space.table(name).columns_kinds))
+        with_text_keys.load(tmp_path / name)
+        assert_same_table(with_text_keys, space.table(name))
 
 
 def test_what_cannot_be_published(space, directory):

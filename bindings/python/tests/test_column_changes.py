@@ -252,7 +252,7 @@ def test_mistakes_change_nothing(space):
                         (lambda: table.drop_column("nope"), ms.NotFound),
                         (lambda: table.rename_column("n", "old"), ms.Exists),
                         (lambda: table.rename_column("n", "id"), ms.Exists),
-                        (lambda: table.rename_column("n", "key"), ms.Invalid),
+                        (lambda: only.rename_column("x", "key"), ms.Exists),
                         (lambda: table.add_column("n", int), ms.Exists),
                         (lambda: only.drop_column("x"), ms.Invalid),
                         (lambda: space.snapshot()["t"].drop_column("n"), ms.ReadOnly)):

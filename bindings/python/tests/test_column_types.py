@@ -86,7 +86,8 @@ def test_wider_types(space, by_column, narrow, first, wide, expected):
 def test_widening_changes_no_value(sites, by_column):
     table = sites.spaces[0].table("t", {"x": int, "y": int}, by_column=by_column)
     table["a"] = {"x": 1, "y": 2**53 + 1}
-    for kind, words in (float, 'key "a", column "y"'), (bytes, "type is i8;"), ("i4", "type is i8;"):
+    for kind, words in ((float, 'key "a", column "y"'), (bytes, "type is i8;"),
+                        ("i4", "type is i8;")):
         with pytest.raises(ms.WrongType, match=words):
             sites.spaces[0].table("t", {"x": float, "y": kind}, widen=True)
     assert sites.spaces[0].table("t").columns_kinds == (("x", "i8"), ("y", "i8"))
@@ -116,7 +117,7 @@ def test_widening_resolves_a_clash_and_works_in_a_transaction(sites):
 def test_a_vector_of_another_length_suggests_a_list(space):
     table = space.table("t")
     table["plain"] = 5
-    load(table, "id,x\na,[0.5 1]\n")
+    load(table, [{"id": "a", "x": numpy.array([0.5, 1])}])
     with pytest.raises(ms.WrongType, match=r"as list\[f8\] with"):
         load(table, "id,x\nb,[0.5]\n")
     load(space.table("t", {"x": "list[f8]"}, widen=True), "id,x\nb,[0.5]\n")
@@ -125,7 +126,7 @@ def test_a_vector_of_another_length_suggests_a_list(space):
 
 def test_meshnode_widens_a_column(space, tmp_path):
     load(space.table("t"), "id,x\na,1\n")
-    (tmp_path / "t.csv").write_text("key,x\nb,2.5\n")
+    (tmp_path / "t.csv").write_text("id,x\nb,2.5\n")
     command = (space.node.path, "import", "lab", "t", tmp_path / "t.csv")
     with pytest.raises(subprocess.CalledProcessError) as failed:
         meshnode(*command)
@@ -180,7 +181,7 @@ def test_a_column_of_nan_does_not_narrow_the_floats_of_another_site(tmp_path):
 @both_storages
 @pytest.mark.parametrize("form", [json.dumps, list])
 @pytest.mark.parametrize("items, kind", [([1], "i8"), ([0.5, 1.5], "f8"), (["a"], "str"),
-                                         ([{"a": 1}], "json")])
+                                         ([{"a": 1}], "struct[a:i8]")])
 def test_empty_lists_leave_the_type_of_their_items_open(space, by_column, form, items, kind):
     space.table("t", {"w": int}, by_column=by_column)
     table = space.table("t")

@@ -108,11 +108,11 @@ def test_load(space, tmp_path):
     table = space.table("flights")
     told = []
     assert table.load(file, key=["origin", "flight"], progress=lambda *one: told.append(one)) == 2
-    assert table["EWR/UA1"] == {"delay": 2.5, "at": datetime(2013, 1, 1, 10, tzinfo=UTC)}
-    assert table["JFK/AA2"] == {"delay": None, "at": None} and told == [(2, None)]
+    assert table["EWR", "UA1"] == {"delay": 2.5, "at": datetime(2013, 1, 1, 10)}
+    assert table["JFK", "AA2"] == {"delay": None, "at": None} and told == [(2, None)]
     dicts = space.table("dicts")
     assert dicts.load([{"id": 1, "x": 0.5}, {"id": 2}], key="id") == 2
-    assert dict(dicts) == {"1": {"x": 0.5}, "2": {"x": None}}
+    assert dict(dicts) == {1: {"x": 0.5}, 2: {"x": None}}
     with pytest.raises(ms.Invalid, match="no columns for"):
         dicts.load([{"id": 1, "y": 0.5}], key="id")
     with pytest.raises(ms.Invalid, match="no column"):
@@ -125,7 +125,7 @@ def test_load(space, tmp_path):
 def test_a_refused_load_leaves_no_schema(space):
     table = space.table("notes")
     table["a"] = 1
-    for frame in ([{"id": 1}], [{"id": 1, "x": {1}}], {"id": [1], "c": np.array([1j])}):
+    for frame in ([{"id": "a"}], [{"id": 1, "x": {1}}], {"id": [1], "c": np.array([1j])}):
         with pytest.raises((TypeError, ValueError)):
             table.load(frame, key="id")
     with pytest.raises(ms.ReadOnly):

@@ -249,7 +249,7 @@ def test_calls_of_a_table(space, press):
     empty = space.version
     for owner, function, call in (
             (_core, "load", lambda: table.load(rows, key="id")), (_core, "columns", table.columns),
-            (_core, "columns", lambda: table.gather(map(str, rows["id"]))),
+            (_core, "columns", lambda: table.gather(iter(rows["id"]))),
             (_core, "undo", lambda: space.undo(to=empty, dry_run=True))):
         results, version = press(owner, function), space.version
         with pytest.raises(KeyboardInterrupt):

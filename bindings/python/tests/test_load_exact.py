@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""create_table() keeps the types of every source, and load() says once where it does not."""
+"""create_table() and a first load() keep the types of every source."""
 
 import io
 import json
-import warnings
 from datetime import UTC, date, datetime
 from decimal import Decimal
 from zoneinfo import ZoneInfo
@@ -129,9 +128,8 @@ def test_the_key_of_a_csv_file(space, text, key):
 
 
 def test_a_key_whose_type_a_csv_file_leaves_open(space):
-    with pytest.warns(ms.ArgumentWarning, match="'id' was kept as text"):
-        assert list(space.create_table("t", io.StringIO("id\n2301.100\n"), "id")) == ["2301.100"]
-    with pytest.raises(ms.Invalid, match="'id' has no values"):
+    assert list(space.create_table("t", io.StringIO("id\n2301.100\n"), "id")) == ["2301.100"]
+    with pytest.raises(ms.Invalid, match="'id': the key has no values"):
         space.create_table("u", io.StringIO("id,v\n"), "id")
     assert space.create_table("u", io.StringIO("id,v\n"), "id", schema={"id": int}).key_kinds
 
@@ -153,8 +151,7 @@ def test_several_text_files_get_the_types_of_all_their_rows(space, tmp_path):
     for name, text in {"a": "id,n,zip,at,e\n1,1,123,2026-07-01,\n", "c": "id,n\n",
                        "b": "n,id,zip,at,e,x\n1.5,2,007,2026-07-01 12:00,[1],true\n"}.items():
         (tmp_path / f"{name}.csv").write_text(text)
-    with pytest.warns(ms.ArgumentWarning, match="'zip' was kept as text"):
-        table = space.create_table("t", tmp_path / "*.csv", key="id")
+    table = space.create_table("t", tmp_path / "*.csv", key="id")
     assert dict(table) == {
         1: {"n": 1, "zip": "123", "at": datetime(2026, 7, 1), "e": None, "x": None},
         2: {"n": 1.5, "zip": "007", "at": NOON, "e": [1], "x": True}}
@@ -178,7 +175,7 @@ def test_json_numbers_that_no_type_holds_stay_json(space):
     table = space.create_table("t", io.StringIO(text), key="id", format="jsonl")
     assert table.to_arrow()["a"][0].as_py() == '{"n":0.12345678901234567890123}'
     listed = space.create_table("u", io.StringIO("id,v\n1,[0.12345678901234567890123]\n"), "id")
-    assert listed.columns_kinds == (("v", "json"),)
+    assert listed[1] == {"v": "[0.12345678901234567890123]"}
     assert table[1]["b"] == [123456789012345678901234567890]
 
 
@@ -187,19 +184,16 @@ def test_nan_in_a_json_list_stays_a_number(space):
     assert repr(table[1]) == "{'v': [nan, -inf]}"
 
 
-def test_text_without_an_offset_warns_in_a_column_with_a_zone(space):
+def test_text_without_an_offset_is_refused_in_a_column_with_a_zone(space):
     table = space.create_table("t", [{"id": 1, "at": NOON.astimezone(UTC)}], key="id")
-    with pytest.warns(ms.ArgumentWarning, match="taken for UTC"):
+    with pytest.raises(ms.WrongType, match='line 1.*column "at".*no time zone'):
         table.load(json_lines([{"id": 2, "at": NOON}]))
-    with warnings.catch_warnings(action="error"):
-        assert table.load(json_lines([{"id": 2, "at": NOON}])).unchanged == 1
+    assert list(table) == [1]
 
 
 @pytest.mark.parametrize("source", ["arrow", "pandas", "polars", "jsonl"])
-def test_load_warns_once_of_what_it_changes(space, source):
-    with pytest.warns(ms.ConversionWarning, match="create_table") as caught:
-        space.table("t").load(SOURCES[source](CHATS), key="id")
-    message, = (str(one.message) for one in caught)
-    assert all(part in message for part in ("'id' became text", "'turns' became JSON", "'at' have"))
+def test_a_first_load_equals_create_table(space, source):
     space.table("t").load(SOURCES[source](CHATS), key="id")
-    space.table("u").load(SOURCES[source]([{"id": "a", "at": NOON.astimezone(UTC)}]), key="id")
+    created = space.create_table("u", SOURCES[source](CHATS), key="id").to_arrow()
+    assert space.table("t").to_arrow().equals(created, check_metadata=True)
+    assert created.to_pylist() == CHATS

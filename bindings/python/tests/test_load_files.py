@@ -49,16 +49,18 @@ def test_types_are_inferred_from_everyday_forms(space):
         (["2024-01-05", "5 Feb 2024"], ",", "date", [date(2024, 1, 5), date(2024, 2, 5)]),
         (["01.02.2024"], ";", "date", [date(2024, 2, 1)]),
         (["01/02/2024", "13/02/2024"], ",", "date", [date(2024, 2, 1), date(2024, 2, 13)]),
-        (["1/2/2024 9:30 PM", "2/13/2024"], ",", "time", [at(2024, 1, 2, 21, 30), at(2024, 2, 13)]),
+        (["1/2/2024 9:30 PM", "2/13/2024"], ",", "local_time",
+         [datetime(2024, 1, 2, 21, 30), datetime(2024, 2, 13)]),
         (["2024-01-05 10:00:00-05:00", "2024-01-05T10:00:00.123456000Z"], ",", "time",
          [at(2024, 1, 5, 15), at(2024, 1, 5, 10, 0, 0, 123456)]),
-        (['"[0.1, 0.2]"', "[ 1.  -2.5e-01]", ""], ",", "f8[2]", [[0.1, 0.2], [1.0, -0.25], None]),
+        (['"[0.1, 0.2]"', "[ 1.  -2.5e-01]", ""], ",", "list[f8]",
+         [[0.1, 0.2], [1.0, -0.25], None]),
         (["[0.5]", "[1.5 2]", "[]"], ",", "list[f8]", [[0.5], [1.5, 2.0], []]),
         (["[1 2]", "[3 4]"], ",", "list[i8]", [[1, 2], [3, 4]]),
         (["NA", "x", '""', ""], ",", "str", ["NA", "x", "", None]),
     ]:
         assert column(space, fields, separator=separator) == (kind, values), fields
-    assert column(space, ["2024-01-05T10:00:00.000000001"])[0] == "time_ns"
+    assert column(space, ["2024-01-05T10:00:00.000000001"])[0] == "local_time_ns"
 
 
 def test_a_column_stays_text_if_a_type_would_alter_it(space):
@@ -191,7 +193,9 @@ def test_a_boolean_column_refuses_the_words_of_other_languages(space, word):
 def test_json_keeps_its_own_types(space):
     rows = [{"id": 7.0, "s": "1", "day": "2024-01-05", "tags": ["a"], "more": {"a": 1}},
             {"id": "x", "n": 2**63}]
-    table = space.table("t")
+    with pytest.raises(ms.Invalid, match="column 'id': the value 'x' has another JSON type"):
+        space.table("t").load(io.StringIO(json.dumps(rows)), key="id")
+    table = space.table("t", key={"id": str})
     table.load(io.StringIO(json.dumps(rows)), key="id")
     assert table["7"] == {"s": "1", "day": date(2024, 1, 5), "tags": ["a"], "more": {"a": 1},
                           "n": None}
@@ -249,8 +253,8 @@ def test_parquet(space, tmp_path):
         "t": pyarrow.array([1000, None, 0], "timestamp[ns]")}), tmp_path / "a", row_group_size=1)
     table = space.table("t")
     assert table.load(tmp_path / "a", key="id") == 3
-    assert dict(table.columns_kinds) == {"v": "f8[2]", "r": "list[f8]", "t": "time"}
-    assert table["2"]["v"] is None and list(table["3"]["v"]) == [2.0, 3.0]
+    assert dict(table.columns_kinds) == {"v": "list[f8]", "r": "list[f8]", "t": "local_time_ns"}
+    assert table[2]["v"] is None and list(table[3]["v"]) == [2.0, 3.0]
 
 
 @pytest.mark.parametrize("block", [0, 1])

@@ -175,29 +175,34 @@ def test_what_cannot_return_is_refused_by_column(space, pa):
     for _ in range(15):
         deep = [deep]
     assert read(pa, space.create_table("deep", frame(pa, [deep]), key="id"))["x"][0].as_py() == deep
-    for values in ([[deep]], [{"a": deep}], pa.array([1], pa.decimal256(39, 0)),
-                   pa.array([(0, 1, 0)], pa.month_day_nano_interval()),
-                   pa.RunEndEncodedArray.from_arrays([1], [1]), [[0.5] * 530_000],
+    for values in ([[deep]], [{"a": deep}], pa.array([10**38], pa.decimal256(39, 0)),
+                   pa.array([(1, 0, 0)], pa.month_day_nano_interval()), [[0.5] * 530_000],
                    pa.array([[(1, 1), (1, 2)]], pa.map_(pa.int8(), pa.int8())),
                    categories(pa, [0], ["a" * 2**21, "b" * 2**21])):
         with pytest.raises(ms.Error, match='column "x".*nothing was written'):
             space.create_table("t", frame(pa, values), key="id")
+    for at, (values, plain) in enumerate([
+            (pa.array([(0, 1, 0)], pa.month_day_nano_interval()), timedelta(days=1)),
+            (pa.RunEndEncodedArray.from_arrays([1], [1]), 1),
+            (pa.array([1], pa.decimal256(39, 0)), 1)]):
+        assert space.create_table(f"t{at}", frame(pa, values), key="id")[0] == {"x": plain}
 
 
 @pytest.mark.parametrize("by_column", [False, True])
-def test_loading_rounded_copies_warns(space, pa, caplog, by_column):
+def test_rounded_copies_are_refused(space, pa, by_column):
     long, short = Decimal("-1.123456789012345678"), Decimal("-1.1234567890123457")
     cases = [(pa.duration("ns"), 1001, 1000, True), (pa.duration("ns"), 1001, 5000, False),
              (pa.decimal128(38, 18), long, short, True), (pa.decimal128(38, 18), long, -1, False),
              (pa.struct({"t": pa.timestamp("ns")}), {"t": -1}, {"t": -1000}, True),
              (pa.list_(pa.float64()), [None], [float("nan")], True)]
-    for at, (kind, stored, given, _) in enumerate(cases):
+    for at, (kind, stored, given, is_copy) in enumerate(cases):
         table = space.create_table(f"t{at}", frame(pa, pa.array([stored], kind)), key="id",
                                    by_column=by_column)
-        table.load(frame(pa, pa.array([given], kind)))
-    space.node.close()
-    for at, case in enumerate(cases):
-        assert (f'"t{at}" is loaded with less exact' in caplog.text) == case[-1], case
+        later = frame(pa, pa.array([given], kind))
+        if is_copy:
+            with pytest.raises(ms.WrongType, match="less exact copy.*nothing was written"):
+                table.load(later)
+        assert table.load(later, rewrite=is_copy).changed == 1
 
 
 def test_masked_items_are_missing(space, pa):
@@ -214,11 +219,15 @@ def test_missing_items_survive_pandas(space, pa):
     assert repr(table[0]) == "{'x': {'v': [nan, None]}}"
 
 
-def test_json_text_from_python_warns(space, pa):
+def test_json_text_from_python_is_unchanged_or_refused(space, pa):
     for name, kind, value in ("a", "json", {"n": 1}), ("b", "list[struct[m:json]]", [{"m": [1]}]):
         table = space.create_table(name, [{"id": 0, "x": value}], key="id", schema={"x": kind})
-        with pytest.warns(ms.ArgumentWarning, match="json.loads"):
-            table.load(table.to_arrow().to_pylist())
+        rows = table.to_arrow().to_pylist()
+        if kind == "json":
+            assert table.load(rows).unchanged == 1
+        with pytest.raises(ms.WrongType, match="would become a string"):
+            table.load([rows[0] | {"id": 1}] if kind == "json" else rows)
+        assert dict(table) == {0: {"x": value}}
 
 
 def test_a_null_type_stays_until_it_gets_a_value(space, pa):
@@ -231,15 +240,15 @@ def test_a_null_type_stays_until_it_gets_a_value(space, pa):
     assert read(pa, space.table("a")).equals(frame(pa, [None, 5]))
 
 
-def test_a_script_shows_a_warning_of_its_last_statement(tmp_path):
+def test_a_script_fails_at_a_rounded_copy_in_its_last_statement(tmp_path):
     script = """if True:
         import decimal, sys, meshsync
         rows = [{"id": 1, "x": decimal.Decimal("1.1234567890123456" + end)} for end in ("78", "")]
         space = meshsync.open(sys.argv[1], network=False).space("lab")
         space.create_table("t", rows[:1], key="id").load(rows[1:])"""
     done = subprocess.run([sys.executable, "-c", script, tmp_path], capture_output=True, text=True,
-                          timeout=120, check=True)
-    assert "less exact copies" in done.stderr
+                          timeout=120)
+    assert done.returncode == 1 and "less exact copy" in done.stderr
 
 
 def test_a_plain_load_of_only_keys_gives_empty_rows(space):
@@ -309,8 +318,8 @@ def test_the_intervals_of_a_cut_return_to_pandas(space, pa):
     assert space.create_table("t", source, key="id").to_pandas().equals(source.set_index("id"))
 
 
-def test_escaped_bytes_in_a_csv_file_warn(space, tmp_path):
+def test_escaped_bytes_in_a_csv_file_are_refused(space, tmp_path):
     table = space.create_table("t", [{"id": 1, "x": b"\x89PNG"}], key="id")
     (tmp_path / "t.csv").write_text("id,x\n1,\\x89PNG\n")
-    with pytest.warns(ms.ArgumentWarning, match="stored as its four characters"):
+    with pytest.raises(ms.Invalid, match="line 2, column 'x'.*escapes"):
         table.load(tmp_path / "t.csv")

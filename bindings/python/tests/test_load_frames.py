@@ -43,7 +43,7 @@ def test_python_values_keep_their_types(space):
     assert dict(table) == {"a": dict.fromkeys(ROW), "b": ROW}
     assert [kind for _, kind in table.columns_kinds] == [
         "bool", "i8", "u8", "f8", "str", "bytes", "time", "date", "time_of_day", "duration",
-        "decimal(38,2)", "list[str]", "list[list[i8]]", "json"]
+        "decimal(38,2)", "list[str]", "list[list[i8]]", "struct[a:list[i8]]"]
 
 
 @pytest.mark.optional
@@ -55,10 +55,10 @@ def test_one_record_gets_one_key_and_one_row(space):
     for number, source in enumerate([*sources(rows), *files]):
         table = space.table(f"t{number}")
         table.load(source, key=["n", "day", "s"])
-        assert table.columns_kinds == (("v", "f8[2]"), ("x", "f8")), source
+        assert table.columns_kinds == (("v", "list[f8]"), ("x", "f8")), source
         assert {key: plain(row) for key, row in table.items()} == {
-            "7/2024-01-05/007": {"v": [0.5, 1.5], "x": None},
-            "8/2024-01-06/a": {"v": [2.5, 3.5], "x": 1.5}}
+            (7, date(2024, 1, 5), "007"): {"v": [0.5, 1.5], "x": None},
+            (8, date(2024, 1, 6), "a"): {"v": [2.5, 3.5], "x": 1.5}}
     for number, source in enumerate(sources(rows)):
         table = space.table(f"f{number}", key={"a": "i8", "b": "date"})
         table.load(source, key=lambda row: (row["n"] * 2, row["day"]))
@@ -79,11 +79,11 @@ def test_numpy_columns(space):
                 "m": np.ma.array([1, 2], "i2", mask=[0, 1]), "h": np.ones(2, "f2"),
                 "t": np.array(["2024-01-05T10", "NaT"], "M8[ns]"), "ns": np.array([1, 2], "m8[ns]"),
                 "a": [np.zeros(3, "u1"), None], "r": [np.ones(1, "f4"), np.ones(2, "f4")]}, key="k")
-    assert dict(table.columns_kinds) == {"v": "f4[2,2]", "m": "i2", "h": "f2", "t": "time",
+    assert dict(table.columns_kinds) == {"v": "f4[2,2]", "m": "i2", "h": "f2", "t": "local_time",
                                          "ns": "duration_ns", "a": "u1[3]", "r": "list[f4]"}
-    row = plain(table["2"])
+    row = plain(table[2])
     assert [row[name] for name in "vmtar"] == [[[4, 5], [6, 7]], None, None, None, [1, 1]]
-    assert table["1"]["t"] == AT
+    assert table[1]["t"] == AT.replace(tzinfo=None)
 
 
 @pytest.mark.optional
@@ -104,12 +104,12 @@ def test_pandas_columns(space):
 
 
 @pytest.mark.optional
-def test_nanoseconds_are_kept_only_if_there_are_any(space):
+def test_typed_sources_keep_their_unit_of_time(space):
     columns = {"id": [1, 2], "us": np.array([1000, 0], "M8[ns]"), "ns": np.array([0, 1], "M8[ns]")}
     for module, make in (("pandas", "DataFrame"), ("pyarrow", "table"), ("polars", "DataFrame")):
         table = space.table(module)
         table.load(getattr(pytest.importorskip(module), make)(columns), key="id")
-        assert table.columns_kinds == (("us", "time"), ("ns", "time_ns"))
+        assert table.columns_kinds == (("us", "local_time_ns"), ("ns", "local_time_ns"))
 
 
 def test_types_come_from_all_rows(space):
@@ -117,7 +117,7 @@ def test_types_come_from_all_rows(space):
     rows = ({"id": i, "x": 1} if i < 20_000 else {"id": i, "x": 0.5, "y": "a"}
             for i in range(20_001))
     assert table.load(rows, key="id") == 20_001
-    assert (table["0"], table["20000"]) == ({"x": 1.0, "y": None}, {"x": 0.5, "y": "a"})
+    assert (table[0], table[20000]) == ({"x": 1.0, "y": None}, {"x": 0.5, "y": "a"})
 
 
 def test_what_no_type_holds_is_refused_with_its_place(space):
@@ -125,13 +125,16 @@ def test_what_no_type_holds_is_refused_with_its_place(space):
     for values, error in (([1, "n/a"], TypeError), ([1, True], TypeError), ([1, {1}], TypeError),
                           ([0.5, 2**53 + 1], TypeError), ([AT.date(), AT], TypeError),
                           ([AT, datetime(2024, 1, 5)], ValueError), (["a", "\ud800"], ValueError),
-                          ([{}, {1: 2}], TypeError), ([[1], ["a"]], TypeError)):
+                          ([{"a": 1}, {1: 2}], TypeError)):
         with pytest.raises(error, match="row 1, column 'x'"):
             table.load({"id": ["a", "b"], "x": values}, key="id")
     assert table.columns_kinds is None
+    for at, values in enumerate(([{}, {1: 2}], [[1], ["a"]])):
+        space.table(f"held{at}").load({"id": ["a", "b"], "x": values}, key="id")
+        assert [row["x"] for row in space.table(f"held{at}").values()] == values
     with pytest.raises(OverflowError):
         space.table("small", {"x": "i1"}).load({"id": ["a"], "x": [128]}, key="id")
-    table.load({"id": ["a"], "v": [[0.5, 1.5]]}, key="id")
+    table.load({"id": ["a"], "v": [np.array([0.5, 1.5])]}, key="id")
     with pytest.raises(TypeError, match=r"f8\[2\]"):
         table.load({"id": ["b"], "v": [[0.5]]}, key="id")
 

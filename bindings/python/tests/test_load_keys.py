@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Loads keep the keys of exported files, and warn where a key, a type or a value is at risk."""
+"""Loads keep the keys of exported files, and tell where a key, a type or a value is at risk."""
 
 import io
 import json
@@ -48,8 +48,8 @@ def test_value_is_a_column_unless_it_holds_exported_rows(space):
     assert space.table("a")["k"] == {"value": 5}
     space.table("b").load(io.StringIO('{"key":"k","value":{"x":1}}\n'), key="key")
     assert space.table("b")["k"] == {"value": {"x": 1}}
-    with pytest.raises(ms.Invalid, match="meshnode import"):
-        space.table("c").load(io.StringIO('{"key":"k","value":{"x":1},"due_ms":9}\n'))
+    space.table("c").load(io.StringIO('{"key":"k","value":{"x":1},"due_ms":99999999999000}\n'))
+    assert space.table("c")["k"] == {"x": 1} and space.table("c").due("k") is not None
 
 
 @pytest.mark.filterwarnings("error")
@@ -73,10 +73,10 @@ def test_a_column_without_values_gets_its_type_later(space, by_column, empty, la
 def test_a_declaration_or_a_row_also_gives_the_type(space):
     for name in "ab":
         space.table(name).load([{"id": 1, "v": None}], key="id")
-        assert dict(space.table(name)) == {"1": {"v": None}}
+        assert dict(space.table(name)) == {1: {"v": None}}
     space.table("a", {"v": "f4"})
     assert space.table("a").columns_kinds == (("v", "f4"),)
-    space.table("b")["2"] = {"v": "x"}
+    space.table("b")[2] = {"v": "x"}
     with pytest.raises(ms.WrongType):
         space.table("b").load([{"id": 3, "v": 1}], key="id")
 
@@ -86,13 +86,15 @@ def test_a_column_of_missing_value_markers_warns(space):
         space.table("a").load(io.StringIO("id,v\n1,NA\n"), key="id")
     space.table("b").load(io.StringIO("id,v\n1,NA\n"), key="id", missing="NA")
     space.table("b").load(io.StringIO("id,v\n2,3\n"), key="id")
-    assert (space.table("a")["1"], space.table("b")["2"]) == ({"v": "NA"}, {"v": 3})
+    assert (space.table("a")[1], space.table("b")[2]) == ({"v": "NA"}, {"v": 3})
 
 
-def test_a_whole_float_as_a_csv_key_warns(space):
-    with pytest.warns(ms.ArgumentWarning, match="'1.0' in line 3.*typed key"):
-        space.table("t").load(io.StringIO("id,v\n2.5,1\n1.0,2\n"), key="id")
-    assert set(space.table("t")) == {"1.0", "2.5"}
+def test_a_whole_float_as_a_csv_key_does_not_double_a_row(space):
+    table = space.table("t", {"v": int})
+    table.load([{"id": 2.5, "v": 1}, {"id": 1.0, "v": 2}], key="id")
+    with pytest.raises(ms.Invalid, match='line 3.*spells this one "1"'):
+        table.load(io.StringIO("id,v\n2.5,1\n1.0,2\n"), key="id")
+    assert set(table) == {"1", "2.5"}
 
 
 def test_a_typed_key_may_hold_an_empty_string(space):
@@ -113,7 +115,7 @@ def test_a_named_range_index_is_read_from_files(space, tmp_path):
     feather.write_feather(frame, tmp_path / "b")
     for name in "ab":
         space.table(name).load(tmp_path / name, key="id")
-        assert dict(space.table(name)) == {"5": {"v": 1}, "7": {"v": 2}}
+        assert dict(space.table(name)) == {5: {"v": 1}, 7: {"v": 2}}
 
 
 def test_replace_protects_the_members_of_dict_rows(space):
@@ -126,15 +128,14 @@ def test_replace_protects_the_members_of_dict_rows(space):
 
 @pytest.mark.filterwarnings("error")
 def test_joined_keys_cannot_collide_across_loads(space):
-    table = space.table("t")
+    table = space.table("t", {"v": int})
     table.load([{"a": "x", "b": "y/z", "v": 1}], key=["a", "b"])
     table.load([{"a": "x/y", "b": 1, "v": 1}], key=["a", "b"])
-    for source in [{"a": "x/y", "b": "z", "v": 2}], io.StringIO("a,b,v\nx/y,z,2\n"):
+    for source in ([{"a": "x/y", "b": "z", "v": 2}], io.StringIO("a,b,v\nx/y,z,2\n"),
+                   io.StringIO("a,b,v\nx/y,1,3\n")):
         with pytest.raises(ms.Invalid, match="use a typed key.*nothing was written"):
             table.load(source, key=["a", "b"])
-    with pytest.warns(ms.ArgumentWarning, match="typed key"):
-        table.load(io.StringIO("a,b,v\nx/y,1,3\n"), key=["a", "b"])
-    assert dict(table) == {"x/y/1": {"v": 3}, "x/y/z": {"v": 1}}
+    assert dict(table) == {"x/y/1": {"v": 1}, "x/y/z": {"v": 1}}
 
 
 def test_import_refuses_an_ambiguous_key(tmp_path):
@@ -146,31 +147,34 @@ def test_import_refuses_an_ambiguous_key(tmp_path):
     assert b"line 2" in failed.value.stderr and b"typed key" in failed.value.stderr
 
 
-def test_replacing_a_plain_value_warns(space):
+def test_only_a_table_with_columns_replaces_plain_values(space):
     table = space.table("t")
     table.update({"2": 5, "3": 6})
-    for key in 2, 3:  # The table has columns only in the second load.
-        with pytest.warns(ms.ArgumentWarning, match="plain values"):
-            table.load([{"id": key, "b": 3}], key="id")
-        assert table[str(key)] == {"b": 3}
+    with pytest.raises(ms.WrongType, match="not a row.*rewrite"):
+        table.load([{"id": 2, "b": 3}], key="id")
+    table.load([{"id": 2, "b": 3}], key="id", rewrite=True)
+    table.load([{"id": 3, "b": 3}], key="id")
+    assert dict(table) == {"2": {"b": 3}, "3": {"b": 3}}
 
 
 @pytest.mark.optional
-def test_decimals_and_embeddings_get_one_type_from_any_source(space, tmp_path):
+def test_decimals_and_embeddings_from_any_source(space, tmp_path):
     pandas, pyarrow = pytest.importorskip("pandas"), pytest.importorskip("pyarrow")
     numpy = pytest.importorskip("numpy")
     vectors = [numpy.array([0.5, numpy.nan], "f4"), None, numpy.array([1, 2], "f4")]
     frame = pandas.DataFrame({"id": [1, 2, 3], "d": [Decimal("1.10")] * 3, "e": vectors})
     frame.to_parquet(tmp_path / "t")
+    space.table("frame").load(frame, key="id")
+    assert dict(space.table("frame").columns_kinds) == {"d": "decimal(38,2)", "e": "f4[2]"}
     for name, source in zip("abc", (frame, tmp_path / "t", pyarrow.Table.from_pandas(frame))):
-        space.table(name).load(source, key="id")
-        assert dict(space.table(name).columns_kinds) == {"d": "decimal(38,2)", "e": "f4[2]"}
-        assert numpy.isnan(space.table(name)["1"]["e"][1]) and space.table(name)["2"]["e"] is None
+        table = space.create_table(name, source, key="id", schema={"e": "f4[2]"})
+        assert numpy.isnan(table[1]["e"][1]) and table[2] == {"d": Decimal("1.10"), "e": None}
+        assert space.table("frame").load(source).unchanged == 3
 
     # In a list of doubles, a missing item may also have been None.
     pandas.DataFrame({"id": [1], "e": [numpy.array([0.5, numpy.nan])]}).to_parquet(tmp_path / "t")
-    with pytest.warns(ms.ArgumentWarning, match=r"declare the column as f8\[2\]"):
-        space.table("list").load(tmp_path / "t", key="id")
+    space.table("list").load(tmp_path / "t", key="id")
+    assert space.table("list")[1] == {"e": [0.5, None]}
     space.table("vector", {"e": "f8[2]"}).load(tmp_path / "t", key="id")
     assert numpy.isnan(space.table("vector")["1"]["e"][1])
 
@@ -180,7 +184,7 @@ def test_the_loads_of_a_transaction_share_an_id(space):
     with space.txn(why="both"):
         results = [table.load([{"id": 1, "v": 1}], key="id") for table in tables]
     assert results[0].id == results[1].id != ""
-    assert next(space.table("a").history("1")).why == "both"
+    assert next(space.table("a").history(1)).why == "both"
     space.undo(load=results[0])
     assert len(space.table("a")) == len(space.table("b")) == 0
 
@@ -212,7 +216,7 @@ def test_a_dropped_table_keeps_its_history(space):
 def test_amounts_that_stay_text_warn(space, value):
     with pytest.warns(ms.ArgumentWarning, match="'v' was loaded as text because of .* in line 3"):
         space.table("t").load(io.StringIO(f"id;v\n1;7\n2;{value}\n"), key="id")
-    assert space.table("t")["2"] == {"v": value}
+    assert space.table("t")[2] == {"v": value}
 
 
 def test_numbers_in_json_strings_warn(space):
@@ -237,11 +241,13 @@ def test_ordinary_codes_and_numbers_do_not_warn(space):
 
 
 @pytest.mark.filterwarnings("error")
-def test_a_time_key_that_a_frame_would_spell_differently_warns(space):
-    space.table("t").load(io.StringIO("id,v\n2024-01-31 10:00:00,1\n2024-02-01,1\n"), key="id")
+def test_a_time_key_in_another_spelling_does_not_double_a_row(space):
+    for table in space.table("t", {"v": int}), space.table("typed"):
+        table.load(io.StringIO("id,v\n2024-01-31 10:00:00,1\n2024-02-01,1\n"), key="id")
     for text in "id,v\n2024-02-01 00:00:00,1\n", '{"id":"2024-02-01T00:00:00.000","v":1}':
-        with pytest.warns(ms.ArgumentWarning, match="gives the key '2024-02-01'.*typed key"):
+        with pytest.raises(ms.Invalid, match='spells this one "2024-02-01"'):
             space.table("t").load(io.StringIO(text), key="id")
+        assert space.table("typed").load(io.StringIO(text), key="id").unchanged == 1
 
 
 @pytest.mark.parametrize("wrap", ["{}", "[{}]"])
@@ -251,11 +257,14 @@ def test_json_may_have_the_nan_and_infinity_that_python_writes(space, wrap):
 
     nan, inf = float("nan"), float("inf")
     load("t", id=1, a=nan, b=-inf, c=[inf, -inf, nan, None])
-    assert repr(space.table("t")["1"]) == "{'a': nan, 'b': -inf, 'c': [inf, -inf, nan, None]}"
+    assert repr(space.table("t")[1]) == "{'a': nan, 'b': -inf, 'c': [inf, -inf, nan, None]}"
     with pytest.raises(ms.Invalid, match="the key is missing"):
         load("t", id=nan, a=1)
-    with pytest.raises(ms.Error, match='line 1.*column "a"'):
-        load("u", id=1, a={"nested": nan})
+    load("u", id=1, a={"nested": nan})
+    assert repr(space.table("u")[1]) == "{'a': {'nested': nan}}"
+    space.table("v", {"a": "json"})
+    with pytest.raises(ms.Error, match="line 1.*column .a."):
+        load("v", id=1, a={"nested": nan})
 
 
 def test_lists_and_durations_as_python_prints_them(space):
@@ -290,7 +299,7 @@ def test_a_folder_of_parquet_files(space, tmp_path):
 
 def test_a_decimal_key_does_not_depend_on_other_rows(space):
     keys = [Decimal(text) for text in ("2", "1.50", "NaN")]
-    space.table("t").load({"id": keys, "v": [1, 2, 3]}, key="id", missing_keys="skip")
+    space.table("t", {"v": int}).load({"id": keys, "v": [1, 2, 3]}, key="id", missing_keys="skip")
     assert set(space.table("t")) == {"2", "1.50"}
 
 

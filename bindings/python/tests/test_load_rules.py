@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import subprocess
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -28,8 +29,8 @@ def test_a_column_named_key_is_an_ordinary_column(space, tmp_path, by_column):
     assert table.to_arrow().to_pylist() == table.to_polars().to_dicts() == SONGS
     assert table[1] == {"key": "C", "tempo": 120} and table.to_pandas()["key"][1] == "C"
     assert list(table.columns()["key"]) == ["C", None]
-    frozen = space.freeze("songs", tmp_path / "frozen")
-    assert (frozen[0]["id"], frozen[0]["key"]) == (1, "C")
+    frozen = space.snapshot().freeze("songs", tmp_path / "frozen")
+    assert (frozen["id"][0], frozen["key"][0]) == (1, "C")
     table.publish(tmp_path / "out")
     assert polars.from_arrow(parquet.read_table(tmp_path / "out")).to_dicts() == SONGS
     assert space.create_table("copy", tmp_path / "out").to_arrow().to_pylist() == SONGS
@@ -88,12 +89,22 @@ def test_commands_refuse_a_time_without_an_offset(tmp_path):
                   ("import", "lab", "t", tmp_path / "t.jsonl"),
                   ("import", "lab", "series", tmp_path / "series.csv")):
         done = cli(tmp_path / "a", *words)
-        assert done.returncode != 0 and "zone" in done.stderr, (words, done.stderr)
+        assert done.returncode != 0 and re.search("zone|offset", done.stderr), (words, done.stderr)
     key = json.loads(cli(tmp_path / "a", "scan", "lab", "series", "--json").stdout)["key"]
     assert key == "2026-07-01T13:00:00Z"
     assert cli(tmp_path / "a", "put", "lab", "series", key, '{"n": 2}').returncode == 0
     with ms.open(tmp_path / "a", network=False) as node:
         assert [len(node.space("lab").table(name)) for name in ("t", "series")] == [1, 1]
+
+
+def test_pandas_times_need_a_zone_also_without_pyarrow(space, monkeypatch):
+    pandas = pytest.importorskip("pandas")
+    local = pandas.DataFrame({"id": [1], "at": pandas.to_datetime(["2026-07-01 09:00"])})
+    monkeypatch.setattr("meshsync._load_frames.installed", lambda _: None)
+    table = space.create_table("t", local.assign(at=local["at"].dt.tz_localize("Asia/Tokyo")), "id")
+    with pytest.raises(ms.WrongType, match="no time zone"):
+        table.load(local)
+    assert table[1] == {"at": datetime(2026, 7, 1, tzinfo=UTC)}
 
 
 def test_the_types_of_other_tools_are_accepted(space):

@@ -2,6 +2,7 @@
 """Rules, profiles and queries read structs, maps and local times."""
 
 import math
+import subprocess
 import warnings
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -106,6 +107,15 @@ def test_queries_follow_renamed_and_dropped_columns(space):
             table.find(where)
 
 
+def sql_error(folder, selection):
+    """Return why a query fails, or b"" if it succeeds without a warning."""
+    try:
+        assert not meshnode(folder, "sql", "s", f"SELECT {selection}").stderr
+    except subprocess.CalledProcessError as error:
+        return error.stderr
+    return b""
+
+
 @pytest.mark.optional
 def test_the_order_of_categories_is_not_ignored_silently(tmp_path):
     pa = pytest.importorskip("pyarrow")
@@ -120,15 +130,15 @@ def test_the_order_of_categories_is_not_ignored_silently(tmp_path):
             node.space("s").set_rules("t", {"x-prefer": {"column": "risk"}})
         with warnings.catch_warnings(action="error"):
             node.space("s").set_rules("t", {"x-prefer": {"column": "word"}})
-    for query, warns in {"max(risk) FROM t": True, "id FROM t WHERE risk > 'low'": True,
+    for query, fails in {"max(risk) FROM t": True, "id FROM t WHERE risk > 'low'": True,
                          "id FROM t ORDER BY risk": True, "max(word) FROM t GROUP BY risk": False,
                          "id FROM t ORDER BY CASE risk WHEN 'low' THEN 0 END": False}.items():
-        said = meshnode(tmp_path, "sql", "s", f"SELECT {query}").stderr
-        assert (b"order of its categories" in said) == warns, query
+        said = sql_error(tmp_path, query)
+        assert b"order of its categories" in said if fails else not said, query
 
 
 @pytest.mark.optional
-def test_sql_warns_of_utc_days_in_another_zone(tmp_path):
+def test_sql_refuses_utc_days_in_another_zone(tmp_path):
     pa = pytest.importorskip("pyarrow")
     zones = {"at": "Asia/Tokyo", "id": "Asia/Tokyo", "utc": "UTC", "naive": None}
     source = pa.table({name: pa.array([0, 1], pa.timestamp("s", zones[name])) for name in zones})
@@ -139,5 +149,5 @@ def test_sql_warns_of_utc_days_in_another_zone(tmp_path):
                           "date(at, '+9 hours'), date(at)": 1,
                           "at, date(utc), date(naive), unixepoch(at), strftime('%s', at)": 0,
                           "date(at, '+0 hours'), strftime('%H', at, '+09:00')": 0}.items():
-        said = meshnode(tmp_path, "sql", "s", f"SELECT {result} FROM t").stderr
-        assert said.count(b"in UTC, not in") == said.count(b"Asia/Tokyo") == count, result
+        said = sql_error(tmp_path, f"{result} FROM t")
+        assert said.count(b"in UTC, not in") == count and bool(said) == bool(count), result

@@ -184,5 +184,5 @@ def test_nanoseconds_do_not_pass_for_microseconds(space):
 
 def test_objects_that_were_stored_without_a_schema(space):
     space.table("t").update(a={"n": 1, "label": "cat"}, b={"n": 1}, c=7)
-    with pytest.warns(UserWarning, match="plain value"):
-        assert space.table("t", {"label": str, "n": int}).load(ROWS).unchanged == 1
+    table = space.table("t", {"label": str, "n": int})
+    assert table.load(ROWS).unchanged == 1 and table["c"] == table["a"]

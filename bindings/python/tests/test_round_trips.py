@@ -4,7 +4,6 @@
 import datetime
 import decimal
 import itertools
-import json
 import uuid
 
 import pytest
@@ -191,22 +190,25 @@ def test_encodings_and_extension_types(lab):
     assert loaded(lab, pa.array([[1], None, [2, None]], pa.list_view(pa.int8()))) == [
         None, [2, None]]
     one = uuid.UUID(int=2**127 + 5)
-    assert loaded(lab, pa.array([None, one.bytes], pa.uuid())) == [str(one)]
+    assert loaded(lab, pa.array([None, one.bytes], pa.uuid())) == [one]
     images = np.arange(12, dtype="uint8").reshape(2, 2, 3)
-    assert loaded(lab, pa.FixedShapeTensorArray.from_numpy_ndarray(images)) == images[1:].tolist()
+    assert loaded(lab, pa.FixedShapeTensorArray.from_numpy_ndarray(images)) == [
+        images[1].ravel().tolist()]
     assert loaded(lab, pa.array([None, (0, 1, 5000)], pa.month_day_nano_interval())) == [
         datetime.timedelta(days=1, microseconds=5)]
     nested = {"a": [1, None], "b": {"c": 'q"', "d": 0.1}}
-    assert json.loads(loaded(lab, pa.array([None, nested]))[0]) == nested
+    assert loaded(lab, pa.array([None, nested])) == [nested]
     pairs = pa.array([[("z", 0)], [("a", 1), ("b", None)]], pa.map_(pa.string(), pa.int8()))
-    assert json.loads(loaded(lab, pairs)[0]) == {"a": 1, "b": None}
+    assert loaded(lab, pairs) == [[("a", 1), ("b", None)]]
+    assert loaded(lab, pa.array([None, [(1, 2)]], pa.map_(pa.int8(), pa.int8()))) == [[(1, 2)]]
+    assert loaded(lab, pa.array([None, {"a": b"bytes"}])) == [{"a": b"bytes"}]
+    assert repr(loaded(lab, pa.array([None, {"a": float("nan")}]))) == "[{'a': nan}]"
 
 
 @pytest.mark.parametrize("values, kind", [
     ([(1, 0, 0)], pa.month_day_nano_interval()), ([1], pa.time64("ns")),
     ([2**62], pa.timestamp("s")), ([decimal.Decimal(10**40)], pa.decimal256(50, 0)),
-    ([[(1, 2)]], pa.map_(pa.int8(), pa.int8())), ([{"a": b"bytes"}], None),
-    ([[("a", 1), ("a", 2)]], pa.map_(pa.string(), pa.int8())), ([{"a": float("nan")}], None)])
+    ([[("a", 1), ("a", 2)]], pa.map_(pa.string(), pa.int8()))])
 def test_values_without_an_exact_type_are_refused(lab, values, kind):
     table = new_table(lab)
     with pytest.raises(ms.Error, match='column .odd.'):

@@ -101,8 +101,7 @@ def test_partitioned_results_come_back(space, spark, directory, format):
                         IF(id = 0, TIMESTAMP '0001-01-02 00:00:00.000001', timestamp_seconds(id))
                         AS at, array(id, NULL) AS items FROM range(0, 100, 1, 3)"""
               ).write.format(format).partitionBy("odd", "site").save(directory.url)
-    results = space.table("results", key={"id": "i8"})
-    results.load(directory.url)
+    results = space.create_table("results", directory.url, key="id", schema={"at": "time"})
     assert dict(results) == {at: {
         "odd": at % 2, "site": "a/b: c" if at % 3 else None, "x": at / 4, "items": [at, None],
         "at": datetime.fromtimestamp(at, UTC) if at else EARLY} for at in range(100)}
