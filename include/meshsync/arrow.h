@@ -214,43 +214,43 @@ typedef struct meshsync_load_options {
                                           group, and otherwise loads it. */
     int32_t ack;                     /**< As in meshsync_commit_options, for the last commit. */
     uint64_t mass;                   /**< 1 to override the delete guard. */
-    uint32_t
-        rewrite; /**< 1 to also write the rows that equal the stored ones, or that seem to be damaged copies of them. */
-    uint32_t keep_nan;      /**< 1 if the input gives NaN as a missing value, as pandas
+    uint32_t rewrite;                /**< 1 to also write the rows that equal the stored ones, or
+                                          that seem to be damaged copies of them. */
+    uint32_t keep_nan;               /**< 1 if the input gives NaN as a missing value, as pandas
                                           does. Such a value then equals a stored NaN. */
-    uint8_t *superseded;    /**< NULL, or a zeroed bit for each input row. A `check_only`
+    uint8_t *superseded;             /**< NULL, or a zeroed bit for each input row. A `check_only`
                                           load with MESHSYNC_DUPLICATES_LAST marks the rows whose
                                           key comes again. A load of the same input then skips
                                           them, so that they never replace a stored row. */
-    size_t superseded_len;  /**< Its size in bytes. Rows beyond it are not marked. */
-    uint64_t generate_keys; /**< 1 to give each row a new text key, which is unique across
+    size_t superseded_len;           /**< Its size in bytes. Rows beyond it are not marked. */
+    uint64_t generate_keys;          /**< 1 to give each row a new text key, which is unique across
                                           nodes and sorts by the time of the load and then by the
                                           row's position. It excludes `key` and a typed key. */
-    uint64_t
-        exact; /**< 1 to make even a table with columns or rows exact, and to record new columns even if there are no rows. */
-    uint64_t lines_are_rows;    /**< 1 if errors should call the numbers of `line_column` rows,
+    uint64_t exact;                  /**< 1 to make even a table with columns or rows exact, and to
+                                          record new columns even if there are no rows. */
+    uint64_t lines_are_rows;         /**< 1 if errors should call the numbers of `line_column` rows,
                                           as for a spreadsheet. */
-    const char *absent_column;  /**< The input's last column, or NULL. It is binary, and is not
+    const char *absent_column;       /**< The input's last column, or NULL. It is binary, and is not
                                           stored. Bit i % 8 of its byte i / 8 is set if the row
                                           lacks column i, which is then null. Omitted bytes count as
                                           0. */
-    const char *due_column;     /**< The last of the other columns, or NULL. It is int64, is
+    const char *due_column;          /**< The last of the other columns, or NULL. It is int64, is
                                           not stored, and has a row's expiry time in Unix ms, or
                                           null. */
-    uint32_t mirror;            /**< 1 to make the table equal the input. `mode` and
+    uint32_t mirror;                 /**< 1 to make the table equal the input. `mode` and
                                           `add_columns` then have no effect. */
-    uint32_t checked;           /**< 1 if `check_only` has accepted the same input, so that the
+    uint32_t checked;                /**< 1 if `check_only` has accepted the same input, so that the
                                           load need not hold all of it in memory. */
-    meshsync_bytes base;        /**< What `save_base` received from an earlier mirror, or
+    meshsync_bytes base;             /**< What `save_base` received from an earlier mirror, or
                                           empty. A mirror then applies only the difference from that
                                           input. */
-    const char *base_version;   /**< A version at which the table equalled the earlier input,
+    const char *base_version;        /**< A version at which the table equalled the earlier input,
                                           as for meshsync_snapshot_open_at(), or NULL. It is used if
                                           `base` is empty, or is from another or a dropped table. */
-    meshsync_base_fn save_base; /**< Called once after a mirror has written everything, or
+    meshsync_base_fn save_base;      /**< Called once after a mirror has written everything, or
                                           NULL. A check does not call it. */
-    void *save_user;            /**< Passed to `save_base`. */
-    uint64_t overwrite;         /**< 1 to let the input win if the table has changed the same
+    void *save_user;                 /**< Passed to `save_base`. */
+    uint64_t overwrite;              /**< 1 to let the input win if the table has changed the same
                                           cell since the base, or a row that the input has lost. */
 } meshsync_load_options;
 
@@ -270,8 +270,8 @@ typedef struct meshsync_load_report {
     uint64_t added;                  /**< Number of loaded rows that the table lacked. The three
                                           counts of loaded rows add up to `rows`, except in a
                                           check. */
-    uint64_t changed;                /**< Number of loaded rows that were written over a row that
-                                          the table had. */
+    uint64_t changed;                /**< Number of loaded rows that overwrote a row that the
+                                          table had. */
     uint64_t removed;                /**< Number of rows that a mirror deleted because the input
                                           lacks them. */
     uint64_t kept;                   /**< Number of rows that the input has lost since the base, but

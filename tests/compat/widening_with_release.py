@@ -60,7 +60,8 @@ def test(checks):
         do(old, "put", "s", "t", "old", '{"zip":7,"n":3}')
         assert until(lambda: row(new, "old"), 60)
         checks.equal(row(new, "new"), {"zip": "01067", "n": 2}, "its update keeps the text")
-        found = new.run("sql", "s", "select zip, typeof(zip) from t order by zip", "--format", "csv")
+        found = new.run("sql", "s", "select zip, typeof(zip) from t order by zip",
+                        "--format", "csv")
         checks.equal(found.text.split()[1:], ["01067,text", "10115,text", "7,text"], "in SQL too")
         checks.that("clashing" not in new.run("collection", "list", "s").text, "without a clash")
         checks.equal(old.run("verify", "s").code, 0, "the release accepts the records")

@@ -379,8 +379,8 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
  *      exact, mirror, mass, ttl_ms, absent_column, checked), (why, job, run, inputs, notes),
  *      progress, reports, warnings, superseded)
- * The source is a pair for core_load_stream(), or text files. A large stream is only checked, unless
- * it has been. Otherwise the report is appended to `reports`, even if the load fails. */
+ * The source is a pair for core_load_stream(), or text files. A large stream is only checked,
+ * unless it has been. Otherwise the report is appended to `reports`, even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)
 {
     struct load_call call = {.lineage.size = sizeof call.lineage,

@@ -18,7 +18,7 @@ struct ArrowArrayStream core_load_stream(struct core_load_stream *source);
 
 /* Returns a held batch: a capsule that owns the new, empty *batch, and can be read many times. */
 PyObject *core_load_held(struct core_batch **batch);
-/* hold(stream): reads a stream capsule into a list of held batches. The last has only the schema. */
+/* hold(stream): reads a stream capsule into held batches. The last has only the schema. */
 PyObject *core_load_hold(PyObject *module, PyObject *capsule);
 /* share(held): returns a stream capsule that yields the batch. */
 PyObject *core_load_share(PyObject *module, PyObject *held);

@@ -6,7 +6,6 @@
 
 #include "table/arrow_input.h"
 #include "table/cell_convert.h"
-#include "table/type_members.h"
 
 struct values_job {
     struct msy_alloc alloc;

@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-/* _alter(old, new, type, why, nullable) -> version. `old` is None to add a column, and `new` to drop
- * one or to make it nullable. */
+/* _alter(old, new, type, why, nullable) -> version. `old` is None to add a column, and `new` to
+ * drop one or to make it nullable. */
 PyObject *core_table_alter(PyObject *object, PyObject *args)
 {
     struct core_table *self = (struct core_table *)object;

@@ -101,7 +101,8 @@ def test_each_file_has_its_own_notation_and_columns(space, write):
 
 def test_an_update_keeps_what_a_row_or_a_file_does_not_name(space, write):
     table = space.create_table("t", [{"id": at, "a": 1, "b": 2} for at in (1, 2, 3)], key="id")
-    table.load([write("a.jsonl", '{"id":1,"a":5}\n{"id":2,"a":null}'), write("b.csv", "id,b\n3,\n")])
+    table.load([write("a.jsonl", '{"id":1,"a":5}\n{"id":2,"a":null}'),
+                write("b.csv", "id,b\n3,\n")])
     assert list(table.values()) == [{"a": 5, "b": 2}, {"a": None, "b": 2}, {"a": 1, "b": None}]
 
 

@@ -90,7 +90,8 @@ def test_text_needs_consent_and_does_not_turn_back(sites):
 
 def test_a_member_without_values_still_gets_its_type(space):
     kind = pa.struct({"a": pa.int64(), "later": pa.null()})
-    table = space.create_table("t", pa.table({"id": [1], "x": pa.array([{"a": 1}], kind)}), key="id")
+    table = space.create_table("t", pa.table({"id": [1], "x": pa.array([{"a": 1}], kind)}),
+                               key="id")
     space.table("t", {"x": "struct[a:str,later:str]"}, widen=True)
     table.load(pa.table({"id": [2], "x": [{"a": "01", "later": 5}]}))
     assert [row["x"] for row in table.values()] == [{"a": "1", "later": None},
@@ -185,7 +186,8 @@ def test_text_that_breaks_the_rules_is_refused(sites):
 
 def test_a_required_column_becomes_nullable(sites, exchange):
     inner = pa.struct([pa.field("m", pa.int64(), nullable=False)])
-    schema = pa.schema([("id", pa.int64()), pa.field("at", pa.timestamp("s", TOKYO), nullable=False),
+    schema = pa.schema([("id", pa.int64()),
+                        pa.field("at", pa.timestamp("s", TOKYO), nullable=False),
                         ("s", inner), pa.field("kept", pa.int8(), nullable=False)])
     space = sites[0]
     table = space.create_table("r", pa.table([[1], [0], [{"m": 1}], [1]], schema), key="id")
@@ -222,7 +224,8 @@ def siblings(member):
     (pa.duration("s"), 1, "duration_ns", pa.duration("ns")),
     (pa.int16(), 1, "i8", pa.int64()),
     (pa.int16(), 1, "str", pa.string()),
-    (pa.list_(pa.timestamp("us", TOKYO)), [1], "list[time_ns]", pa.list_(pa.timestamp("ns", TOKYO))),
+    (pa.list_(pa.timestamp("us", TOKYO)), [1], "list[time_ns]",
+     pa.list_(pa.timestamp("ns", TOKYO))),
     (pa.list_(pa.float32(), 2), [1, 2], "f8[2]", pa.list_(pa.float64(), 2)),
     (pa.list_(pa.int64(), 2), [1, 2], "list[i8]", pa.list_(pa.int64())),
     (pa.map_(pa.int8(), pa.timestamp("s", TOKYO)), [(1, 1)], "map[i8,time]",
