@@ -316,15 +316,16 @@ COMMANDS = {
             "replace": Option(data="key,value\nk1,x\nk1,y\n"),
             "list": Option("a", "b", "c", base="import s r - --format json --key id",
                            data='{"a":[{"id":"k1"}],"b":[{"id":"k2"}]}'),
-            "infer-types": Option(base=f"{CSV} --key id", data="id,n\nk1,1\n"),
-            "update": typed_import("key,a\nk,2\n"),
+            "infer-types": Option(data="key,n\nk1,1\n"),
+            "update": Option(shown_by="tests/e2e/test_import_tables.py"),  # Names the default.
+            "mirror": typed_import("key,a,b\nl,2,\n"),
             "add-columns": typed_import("key,c\nl,2\n"),
             "rewrite": Option(shown_by="tests/e2e/test_import_tables.py"),
             "skip-missing-keys": typed_import("key,a\n,2\nl,3\n"),
             "duplicates": typed_import("key,a\nl,2\nl,3\n", "first", "last", "all"),
             "missing": typed_import("key,c,d\nl,?,-\n", "?", "-", extra="--add-columns"),
             "date-order": typed_import("key,b\nl,01/02/2024\n", "dmy", "mdy", "ymd"),
-            "mass": Option(useless=True)})),
+            "mass": replace(typed_import("key,a,b\n"), needs="--mirror")})),
     "export": Command("export s r --format csv", {
         "format": Option("csv", "jsonl", "xml", base="export s r"), "spreadsheet": FLAG, "at": AT,
         "separator": Option(";", "tab", "::"), "decimal": Option(",", ".", "!")}),
@@ -566,6 +567,9 @@ COMMANDS["log"] = Command("log absent", REMOTE)
 COMMANDS["prune"] = Command("prune absent --keep 1", {
     **REMOTE, "keep": Option("1", "2", "all", base="prune absent", shown_by=PUSHED),
     "grace": replace(SECONDS, shown_by=STORED), "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})
+EDITS = "tests/e2e/test_share_edits.py"
+SENDING_EDITS = {"prefer": Option("file", bad="table", shown_by=EDITS),
+                 "mass": Option(shown_by=EDITS)}
 # Both command lines fail at their path, before they start a node.
 COMMANDS["share"] = Command("share absent", {
     **borrowed("folder add", "work-dir"),
@@ -573,14 +577,14 @@ COMMANDS["share"] = Command("share absent", {
                                     "quote short-rows list duplicates skip-missing-keys missing "
                                     "date-order spreadsheet"),
     **borrowed("run", "http"), "read-key": PUSHED_NAME, "revoke-key": PUSHED_NAME,
-    "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING),
+    "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING), **SENDING_EDITS,
     "expires": replace(SPAN, shown_by=SHARING),
     "copy-links": Option(shown_by="tests/e2e/test_share_results.py"),
     "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})
 COMMANDS["clone"] = Command("clone {ticket} .", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
-    "current": Option(shown_by=RETENTION),
+    "current": Option(shown_by=RETENTION), **SENDING_EDITS,
     "anyway": Option(shown_by="tests/e2e/test_share_results.py"),
     **{word: replace(option, base="clone {ticket} copy --at a --timeout 0")
        for word, option in SELECTION.items()},

@@ -414,20 +414,20 @@ def imports(case, space):
         case.node.run("collection", space, collection, "--type", "register")
         made = case.one("import", "import", space, collection, case.place.write(name, text),
                         "--key", "code")
-        case.checks.equal((made.get("rows"), made.get("transactions")), (2500, 3),
+        case.checks.equal((made.get("rows"), made.get("transactions")), (2500, 1),
                           f"rows of {name}")
         found = case.node.json("scan", space, collection, "--from", "c2499").one()
-        wanted = rows[2499] if name != "rows.csv" else {**rows[2499], "n": "2499"}
+        wanted = {"n": 2499, "note": rows[2499]["note"]}
         case.checks.equal(found.get("value"), wanted, f"the last row of {name}")
     case.node.run("collection", space, "in-maps", "--type", "map")
     case.one("import", "import", space, "in-maps", case.place.path("rows.jsonl"), "--key", "code")
     field = case.one("mget-field", "mget", space, "in-maps", "c0007", "n")
     case.checks.equal(field.get("value"), 7, "members become fields")
-    piped = case.one("import", "import", space, "in-maps", "-", "--key", "id", "--format", "json",
-                     data='{"a":[{"id":7,"deep":{"er":1}}],"b":2}')
+    piped = case.one("import", "import", space, "in-maps", "-", "--key", "code", "--format", "json",
+                     "--add-columns", data='{"a":[{"code":"7","deep":{"er":1}}],"b":2}')
     case.checks.equal(piped.get("rows"), 1, "import from standard input")
-    case.checks.equal(case.one("mget", "mget", space, "in-maps", "7").get("value"),
-                      {"id": 7, "deep": {"er": 1}}, "objects within become maps")
+    case.checks.equal(case.one("get", "get", space, "in-maps", "7").get("row"),
+                      {"n": None, "note": None, "deep": {"er": 1}}, "objects within are structs")
     members = case.place.write("members.json", '{"a":1,"b":[2],"c":{"b64":"_w"}}')
     case.one("import", "import", space, "registers", members)
     case.checks.equal(case.one("get", "get", space, "registers", "c").get("value"), {"b64": "_w"},
@@ -466,10 +466,10 @@ def bad_imports(case, space):
         error = case.fails(2, "MESHSYNC_E_INVALID", "import", space, "bad",
                            case.place.write(name, text), *more, says=says)
         if len(text) > 1000 and "line 1" in says:
-            case.checks.that("1,000 rows" in error.get("message", ""), f"{name}: what is there",
-                             error)
+            kept = "nothing was written" if "--key" in more else "1,000 rows"
+            case.checks.that(kept in error.get("message", ""), f"{name}: what is there", error)
     scanned = case.node.json("scan", space, "bad").lines()
-    case.checks.equal(len(scanned), 1000, "the rows before an error are there, whole transactions")
+    case.checks.equal(len(scanned), 1000, "the values before an error are there, in whole commits")
     case.fails(2, "MESHSYNC_E_INVALID", "import", space, "bad", case.place.write("x.txt", ""),
                says="--format")
     case.fails(1, "MESHSYNC_E_NOT_FOUND", "import", space, "bad", case.place.path("none.json"))

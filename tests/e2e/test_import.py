@@ -9,10 +9,10 @@ from support import Place, main
 from test_import_formats import Files
 
 TABLE = "id,n\na,1\nb,2\n"
-ROWS = {"a": {"id": "a", "n": "1"}, "b": {"id": "b", "n": "2"}}
-COLUMN = {"a": {"id": "a"}, "b": {"id": "b"}}
+ROWS = {"a": {"n": 1}, "b": {"n": 2}}
+COLUMN = {"a": {}, "b": {}}
 MERGED = 'id\tn\na\t"Weird Al\nb\t2\nc\t5"\n'
-WIDE = {**{f"c{i}": "1" for i in range(10000)}, "id": "a"}
+WIDE = {f"c{i}": 1 for i in range(4096)}
 
 # Lines above a header, whatever its width.
 TITLES = ("Report\n", "Report\nSecond line\nThird line\n", "Report, draft\nBy Ada, Bob\n",
@@ -22,7 +22,7 @@ TITLES = ("Report\n", "Report\nSecond line\nThird line\n", "Report, draft\nBy Ad
 
 
 def item(text):
-    return {"a": {"id": "a", "n": text}}
+    return {"a": {"n": text}}
 
 
 # What, the file, options, and the rows or a part of the error message.
@@ -35,10 +35,10 @@ TABLES = (
     ("the same without a space", "#n,id\nn,id\n1,a\n2,b\n", (), ROWS),
     ("comment that names the key", "# sorted by n,id\n" + TABLE, (), ROWS),
     ("header repeated without spaces", "id, n\na, 1\nid,n\nb,2\n", (), ROWS),
-    ("header that starts with #", "# title\n#n,id\n1,a\n", (), {"a": {"#n": "1", "id": "a"}}),
-    ("column named #", "#,id\n1,id\n", (), {"id": {"#": "1", "id": "id"}}),
+    ("header that starts with #", "# title\n#n,id\n1,a\n", (), {"a": {"#n": 1}}),
+    ("column named #", "#,id\n1,id\n", (), {"id": {"#": 1}}),
     ("key named with its #", "# title\n#id,n\na,1\n", (), "the columns are '#id', 'n'"),
-    ("rows that start with #", "# title\nid,n\n#f00,1\n", (), {"#f00": {"id": "#f00", "n": "1"}}),
+    ("rows that start with #", "# title\nid,n\n#f00,1\n", (), {"#f00": {"n": 1}}),
     ("comment between rows", "id,n\na,1\n# note\nb,2\n", (), "--comment '#'"),
     ("comments, named", '#a,"\nid,n\na,1\n# x,"y\n;z\nb,2\n#', ("--comment", "#", "--comment", ";"),
      ROWS),
@@ -77,16 +77,16 @@ TABLES = (
     ("long title block", "id,Oslo,\n" + "x,y,\n" * 60 + "id,n,m\n", (), "--skip-lines 61 if that"),
     ("title above one column", "ID\nSubtitle\nid\na\n", (), "--skip-lines 2 if that"),
     ("title, skipped", "Sorted by,id\n" + TABLE, ("--skip-lines", "1"), ROWS),
-    ("line 1, insisted on", "x,id\nid,a\n", ("--skip-lines", "0"), {"a": {"x": "id", "id": "a"}}),
+    ("line 1, insisted on", "x,id\nid,a\n", ("--skip-lines", "0"), {"a": {"x": "id"}}),
     # A row that contains it.
-    ("key that is the name", "id,n\nid,5\n", (), {"id": {"id": "id", "n": "5"}}),
-    ("the same with text", "id,n\nid,x\na,1\n", (), {"id": {"id": "id", "n": "x"}, **item("1")}),
+    ("key that is the name", "id,n\nid,5\n", (), {"id": {"n": 5}}),
+    ("the same with text", "id,n\nid,x\na,1\n", (), {"id": {"n": "x"}, **item("1")}),
     ("value that is the name", "id,n\na,id\n", (), item("id")),
-    ("unnamed first column", ",id\n0,id\n", (), {"id": {"": "0", "id": "id"}}),
+    ("unnamed first column", ",id\n0,id\n", (), {"id": {"": 0}}),
     ("header repeated in quotes", 'id,n\na,1\n\n"ID","N"\nb,2\n', (), ROWS),
-    ("header like a comment", "# of items,id\n3,Id\n", (), {"Id": {"# of items": "3", "id": "Id"}}),
+    ("header like a comment", "# of items,id\n3,Id\n", (), {"Id": {"# of items": 3}}),
     ("the same above text", "# of items,id\nthree,Id\n", (), "--skip-lines 0 if this"),
-    ("header like prose", "n, id\n1,id\n", (), {"id": {"n": "1", "id": "id"}}),
+    ("header like prose", "n, id\n1,id\n", (), {"id": {"n": 1}}),
     ("short row with the name", "id,n,m\nid,1\na,2\n", (), "--short-rows"),
     # Quotes that would merge rows.
     ("stray quotes between tabs", MERGED, (), "--quote none if"),
@@ -96,23 +96,25 @@ TABLES = (
     ("the same in the header", 'id\t"n\na\t5"\nb\t2\n', (), "--quote none if"),
     ("the same in short rows", 'id\tn\tm\na\t"x\nb\t5"\n', ("--short-rows",), "--quote none if"),
     ("quotes as text", MERGED, ("--quote", "none"),
-     {**item('"Weird Al'), "b": ROWS["b"], "c": {"id": "c", "n": '5"'}}),
+     {**item('"Weird Al'), "b": {"n": "2"}, "c": {"n": '5"'}}),
     ("quotes as quotes", MERGED, ("--quote", "double"), item("Weird Al\nb\t2\nc\t5")),
     ("two lines between tabs", 'id\tn\na\t"x\r\ny"\n', (), item("x\r\ny")),
     ("quote that never closes", 'id\tn\na\t"x\nb\t2\n', (), "--quote none"),
     ("quote that closes early", 'id\tn\na\t"x\nb\t5" disk\n', (), "--quote none"),
     # Short rows.
     ("short row", "id,n\na\n", (), "--short-rows"),
-    ("short rows, accepted", "id,n\nb,2\na\n", ("--short-rows",), {**ROWS, **item("")}),
+    ("short rows, accepted", "id,n\nb,2\na\n", ("--short-rows",), {**ROWS, **item(None)}),
     ("short row without its key", "n,id\n1\n", ("--short-rows",), "1 fields"),
     ("long row", "id,n\na,1,2\n", ("--short-rows",), "3 fields"),
     ("comments that start like the header", "# x\n#n\tid\tm\n1\ta\n# end\n",
      ("--short-rows", "--comment", "#", "--skip-lines", "1"),
-     {"a": {"#n": "1", "id": "a", "m": ""}}),
+     {"a": {"#n": 1, "m": None}}),
     ("the same with the name in a list", "#n\tid\nx,id,y\ta\n2\tb\n", ("--comment", "#"),
      "add --skip-lines 0"),
     # Width.
-    ("wide header", "Title\n" + ",".join(WIDE) + "\n" + ",".join(WIDE.values()), (), {"a": WIDE}),
+    ("wide header", "Title\n" + ",".join(WIDE) + ",id\n" + "1," * len(WIDE) + "a", (), {"a": WIDE}),
+    ("wider than a table", "Title\n" + "".join(f"c{i}," for i in range(10000)) + "id\n", (),
+     "more than 4,096 columns"),
     ("too wide", "x," * 524288 + "id\n", (), "more than 524,288 fields"),
     ("skipped line in a code page", b"caf\xe9\n" + TABLE.encode(), ("--skip-lines", "1"),
      "--encoding"),
@@ -138,7 +140,7 @@ def test(checks):
         for what, data, options, wanted in TABLES:
             files.check(what, place.write("x.csv", data), ("--key", "id", *options), wanted)
         files.check("one column of a .tsv", place.write("x.tsv", "Title\nid\na, b\n"),
-                    ("--key", "id"), {"a, b": {"id": "a, b"}})
+                    ("--key", "id"), {"a, b": {}})
         for option in (("--skip-lines", "1"), ("--comment", "#"), ("--quote", "none"),
                        ("--short-rows",)):
             files.check(f"{option} with jsonl", place.write("x.jsonl", "{}"), option, "with csv")
@@ -151,15 +153,19 @@ def test(checks):
         os.mkdir(place.path("folder.csv"))
         files.check("a directory", place.path("folder.csv"), (), "is a directory")
         for name, data, options, says in WARNINGS:
-            answer = node.run("import", "s", "values", place.write(name, data), "--key", "id",
+            answer = node.run("import", "s", files.fresh(), place.write(name, data), "--key", "id",
                               *options)
             checks.that(answer.code == 0 and says in answer.err, f"warning for {data!r}", answer)
 
         file = place.write("x.csv", "# one\n\nTwo\nid,n\n#a,1\n")
-        answer = node.run("import", "s", "values", file, "--key", "id", "--decimal", ",")
+        answer = node.run("import", "s", files.fresh(), file, "--key", "id")
+        checks.that("passed over: 2" in answer.err and "imported as data: 1" in answer.err,
+                    "skipped lines and doubtful rows are reported", answer)
+        file = place.write("x.csv", "# one\n\nTwo\nkey,value\n#a,1\n")
+        answer = node.run("import", "s", "values", file, "--decimal", ",")
         checks.that(all(part in answer.err for part in ("passed over: 2", "imported as data: 1",
                                                         "--decimal has no effect")),
-                    "skipped lines, doubtful rows and idle options are reported", answer)
+                    "also for values, and so are idle options", answer)
         counters = files.fresh("counter")
         for row, options, code, says in (
                 ('"value":1', ("--ttl", "1h"), 2, "do not expire"),

@@ -5,6 +5,7 @@ spreadsheets produce. Each variant must either yield the right rows, or fail wit
 names the cause and write nothing."""
 
 import csv
+import gzip
 import io
 import json
 import re
@@ -14,7 +15,10 @@ from support import Place, main
 NAMES = ("id", "name", "plz", "size", "paid")
 ROWS = (("a1", "Anna Müller", "01067", "170,5", "true"), ("a2", "Łukasz", "80331", "12", "false"),
         ("a3", "two\nlines", "", "1.234", "true"))
-WANTED = {row[0]: dict(zip(NAMES, row)) for row in ROWS}
+# Between commas, 170,5 may be a list, so the sizes stay text.
+WANTED = {key: {"name": name, "plz": plz or None, "size": size, "paid": paid == "true"}
+          for key, name, plz, size, paid in ROWS}
+SIZED = {key: {**row, "size": size} for (key, row), size in zip(WANTED.items(), (170.5, 12, 1234))}
 
 
 def table(rows=ROWS, names=NAMES, separator=",", end="\r\n", always=False):
@@ -50,9 +54,9 @@ TABLES = (
           ("with a line feed within a character", "晚上,id\n1,a\n", ()),
           ("named as a code page", "id,n\na,1\n", ("--encoding", "latin1")))),
     ("UTF-16 without a mark, named", utf16(PLAIN, b""), ("--encoding", "UTF-16LE"), WANTED),
-    ("zero bytes in a value", "n,id\n\0x\0,a\n", (), {"a": {"n": "\0x\0", "id": "a"}}),
+    ("zero bytes in a value", "n,id\n\0x\0,a\n", (), {"a": {"n": "\0x\0"}}),
     ("UTF-32", utf16(PLAIN, b"\xff\xfe\0\0", "utf-32-le"), (), WANTED),
-    ("Unicode text of Excel", utf16(table(separator="\t")), (), WANTED),
+    ("Unicode text of Excel", utf16(table(separator="\t")), (), SIZED),
     ("code page without a mark", WEST.encode("cp1252"), (), "--encoding"),
     ("code page that is named", WEST.encode("cp1252"), ("--encoding", "windows-1252"), FIRST),
     ("mark against --encoding", utf16(PLAIN), ("--encoding", "windows-1252"), WANTED),
@@ -64,19 +68,18 @@ TABLES = (
     ("carriage returns", table(end="\r"), (), WANTED),
     ("no last line end", PLAIN[:-2], (), WANTED),
     ("empty lines", "\r\n" + PLAIN.replace("\r\na2", "\r\n\r\n  \r\na2") + "\r\n\r\n", (), WANTED),
-    ("semicolons", table(separator=";"), (), WANTED),
-    ("tabs", table(separator="\t"), (), WANTED),
-    ("bars", table(separator="|"), (), WANTED),
+    ("semicolons", table(separator=";"), (), SIZED),
+    ("tabs", table(separator="\t"), (), SIZED),
+    ("bars", table(separator="|"), (), SIZED),
     ("another separator", table(ROWS[1:2], separator="~"), (), "'id~name"),
-    ("another separator, named", table(separator="~"), ("--separator", "~"), WANTED),
+    ("another separator, named", table(separator="~"), ("--separator", "~"), SIZED),
     ("no separator", PLAIN, ("--separator", "ab"), "--separator"),
-    ("separator in a first line", "sep=;\r\n" + table(separator=";"), (), WANTED),
+    ("separator in a first line", "sep=;\r\n" + table(separator=";"), (), SIZED),
     ("all in quotes", table(always=True), (), WANTED),
     ("spaces after separators", table(ROWS[:2], separator=", ").replace('"', ""), (),
      "the record has 6 fields"),
     ("spaces before quotes", table(separator=", ", always=True), (), WANTED),
-    ("columns in other letters", table(names=("ID", *NAMES[1:])), (),
-     {key: {"ID": row["id"], **{n: row[n] for n in NAMES[1:]}} for key, row in WANTED.items()}),
+    ("columns in other letters", table(names=("ID", *NAMES[1:])), (), WANTED),
     ("spaces after the names", SPACED, (), TWO),
     ("columns moved", table([row[::-1] for row in ROWS], NAMES[::-1]), (), WANTED),
     ("a column more", table([(*row, "seen") for row in ROWS], (*NAMES, "remarks")), (),
@@ -94,16 +97,17 @@ TABLES = (
     ("no key", table([(row[0], *row[2:]) for row in ROWS], ("nr", *NAMES[2:])), (),
      "'nr', 'plz', 'size', 'paid'"),
     ("units below the names", table((("", "", "", "cm", ""), *ROWS)), (),
-     "line 2: \"id\" is empty"),
-    ("sums without a key", table((*ROWS, ("", "", "", "182,5", ""))), (), "\"id\" is empty"),
+     'line 2, column "id": the key is missing'),
+    ("sums without a key", table((*ROWS, ("", "", "", "182,5", ""))), (), "--skip-missing-keys"),
     ("one key twice", table((*ROWS, ROWS[0])), (), 'key "a1"'),
-    ("one key twice, let be", table((("a1", "x", "x", "x", "x"), *ROWS)), ("--replace",), WANTED),
+    ("one key twice, let be", table((("a1", "x", "x", "x", "false"), *ROWS)), ("--replace",),
+     WANTED),
     ("tables put together", b"\xef\xbb\xbf" + table(ROWS[:2]).encode() + b"\xef\xbb\xbf" +
      table(ROWS[2:]).encode(), (), WANTED),
     ("key behind 4,000 columns", "".join(
         ",".join([f"{cell}{i:016}" for i in range(4000)] + [end]) + "\n"
         for cell, end in (("c", "id"), ("v", "a1"))), ("--replace",),
-     {"a1": {**{f"c{i:016}": f"v{i:016}" for i in range(4000)}, "id": "a1"}}),
+     {"a1": {f"c{i:016}": f"v{i:016}" for i in range(4000)}}),
     ("option of another format", PLAIN, ("--list", "x"), "--list goes with json"),
     ("cut within a character", utf16(PLAIN)[:-1], (), "is damaged"),
     ("row that is cut", PLAIN + "a4,x", (), "2 fields"),
@@ -116,7 +120,11 @@ TABLES = (
     ("a code fence", "```csv\n" + PLAIN + "```\n", (), "1 fields"),
     ("a workbook", b"PK\x03\x04\x14\0\x06\0", (), "CSV"),
     ("an old workbook", b"\xd0\xcf\x11\xe0\xa1\xb1", (), "CSV"),
-    ("compressed", b"\x1f\x8b\x08\0", (), "gunzip"),
+    ("compressed", gzip.compress(PLAIN.encode()), (), WANTED),
+    ("compressed in two parts", b"".join(gzip.compress(part.encode())
+                                         for part in (PLAIN[:30], PLAIN[30:])), (), WANTED),
+    ("compressed and cut", b"\x1f\x8b\x08\0", (), "cut short"),
+    ("Parquet", b"PAR1\x15\x04", (), "Parquet file"),
 )
 
 
@@ -163,7 +171,7 @@ ROWS_OF_JSON = [{"id": "a1", "name": "Anna Müller", "size": 170.5},
                 {"id": "a2", "name": "Łukasz"}]
 ARRAY = json.dumps(ROWS_OF_JSON, ensure_ascii=False)
 LINES = "".join(json.dumps(row, ensure_ascii=False) + "\n" for row in ROWS_OF_JSON)
-OF_JSON = {row["id"]: row for row in ROWS_OF_JSON}
+OF_JSON = {row["id"]: {"name": row["name"], "size": row.get("size")} for row in ROWS_OF_JSON}
 LISTS = ('{"info": {"n": [1]}, "box": [1, 2], "none": [], "cats": [{"id": 1, "n": "c"}], '
          '"dogs": [{"id": 1, "n": "d"}]}')
 
@@ -171,6 +179,7 @@ LISTS = ('{"info": {"n": [1]}, "box": [1, 2], "none": [], "cats": [{"id": 1, "n"
 JSONS = (
     ("array", "x.json", ARRAY, (), OF_JSON),
     ("lines", "x.jsonl", LINES, (), OF_JSON),
+    ("compressed lines", "x.jsonl.gz", gzip.compress(LINES.encode()), (), OF_JSON),
     ("array with a mark", "x.json", b"\xef\xbb\xbf" + ARRAY.encode(), (), OF_JSON),
     ("lines with a mark", "x.jsonl", b"\xef\xbb\xbf" + LINES.encode(), (), OF_JSON),
     ("array in UTF-16", "x.json", utf16(ARRAY), (), OF_JSON),
@@ -193,18 +202,19 @@ JSONS = (
     ("list with others beside it", "x.json",
      '{"n": 2, "tags": ["x"], "none": [], "rows": ' + ARRAY + "}", (), OF_JSON),
     ("several lists", "x.json", LISTS, (), "'cats', 'dogs'"),
-    ("one of several lists", "x.json", LISTS, ("--list", "dogs"), {"1": {"id": 1, "n": "d"}}),
+    ("one of several lists", "x.json", LISTS, ("--list", "dogs"), {"1": {"n": "d"}}),
     ("a list that is not there", "x.json", LISTS, ("--list", "cows"), "'cats', 'dogs'"),
-    ("one key twice", "x.json", '[{"id":1},{"id":"1"}]', (), "earlier row"),
-    ("no key", "x.json", '[{"id":""}]', (), "is empty"),
-    ("key in other letters", "x.json", '[{"Id":"a","n":1}]', (), "the members are 'Id', 'n'"),
+    ("one key twice", "x.json", '[{"id":1},{"id":1}]', (), "the key is repeated"),
+    ("one key in two types", "x.json", '[{"id":1},{"id":"1"}]', (), "another JSON type"),
+    ("an empty string as the key", "x.json", '[{"id":""}]', (), {"": {}}),
+    ("key in other letters", "x.json", '[{"Id":"a","n":1}]', (), 'it has "Id", "n"'),
     ("lines put together", "x.jsonl", LINES.replace("{", "\ufeff{"), (), OF_JSON),
     ("a table named as lines", "x.jsonl", PLAIN, (), "--format csv"),
-    ("null as the key", "x.json", '[{"id":null}]', (), "neither a string"),
+    ("null as the key", "x.json", '[{"id":null}]', (), "the key is missing"),
     ("a comma too many", "x.json", ARRAY[:-1] + ",]", (), "comma too many"),
     ("a comma too many in lines", "x.jsonl", '{"id":"a",}', (), "comma too many"),
     ("comment", "x.json", "// people\n" + ARRAY, (), "nothing before it"),
-    ("not a number", "x.json", '[{"id":"a","n":NaN}]', (), "'NaN"),
+    ("not a number", "x.json", '[{"id":"a","n":NaN}]', (), {"a": {"n": "NaN"}}),
     ("number with zeros", "x.json", '[{"id":"a","plz":01067}]', (), "keeps its zeros"),
     ("single quotes", "x.jsonl", "{'id':'a'}", (), "in quotes"),
     ("code fence", "x.json", "```json\n" + ARRAY + "\n```", (), "nothing before it"),
@@ -392,7 +402,7 @@ def spreadsheets(files):
 
 def large(files):
     """Keys that come twice are found across transactions, in any order; a late byte is told where
-    it is, and what is there before it."""
+    it is. Neither file writes a row."""
     order = [(i * 7) % 2503 for i in range(2503)]
     text = "".join(f'{{"id":{i},"n":{i}}}\n' for i in order)
     name = files.fresh()
@@ -403,17 +413,23 @@ def large(files):
     twice = files.place.write("x.jsonl", text + '{"id":7}\n{"id":7,"n":0}\n')
     name = files.fresh()
     answer = files.node.json("import", "s", name, twice, "--key", "id")
+    files.checks.that(answer.code == 2 and "line 2504" in answer.err and not files.held(name),
+                      "a key from much earlier in the file", answer)
+    pairs = "".join(f'{{"key":"{i}","value":1}}\n' for i in (*order, 7))
+    answer = files.node.json("import", "s", files.fresh(), "-", data=pairs)
     files.checks.that(answer.code == 2 and "line 2504" in answer.err and "2,000 rows" in answer.err,
                       "a key of an earlier transaction", answer)
+    answer = files.node.json("import", "s", files.fresh(), "-", "--replace", data=pairs).one()
+    files.checks.equal((answer.get("rows"), answer.get("replaced")), (2504, 1), "replaced values")
     name = files.fresh()
     answer = files.node.json("import", "s", name, twice, "--key", "id", "--replace")
-    files.checks.equal((answer.one().get("rows"), answer.one().get("replaced"),
+    files.checks.equal((answer.one().get("rows"), answer.one().get("skipped"),
                         len(files.held(name)), files.held(name).get("7")),
-                       (2505, 2, 2503, {"id": 7, "n": 0}), "later rows replace earlier ones")
+                       (2503, 2, 2503, {"n": 0}), "later rows replace earlier ones")
     rows = b"id,n\n" + b"".join(b"%d,x\n" % i for i in range(30000)) + b"z,\xfc\n"
     late = files.place.write("x.csv", rows)
-    answer = files.node.json("import", "s", files.fresh(), late, "--key", "id")
-    files.checks.that("line 30002: the byte 0xFC" in answer.err and "30,000 rows" in answer.err,
+    answer = files.node.json("import", "s", files.refused, late, "--key", "id")
+    files.checks.that("line 30002: the byte 0xFC" in answer.err and not files.held(files.refused),
                       "the line of a byte that is no text", answer)
     maps = files.fresh("map")
     fields = '{"key":"m","value":{"a":1}}\n{"key":"m","value":{"b":2}}\n'

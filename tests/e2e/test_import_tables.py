@@ -14,12 +14,13 @@ ROWS = {"A/007": {"x": 1234.5, "day": "2024-01-31"}, "A/7": {"x": None, "day": "
 
 def typed_rows(checks, files):
     node, name = files.node, files.fresh()
+    node.run("collection", "s", name, "--columns", "x:f8,day:date")
 
     def load(text, *options):
         return node.json("import", "s", name, "-", "--format", "csv", *options, data=text)
 
-    checks.equal(load(TABLE, "--key", "site,id", "--infer-types").one().get("rows"), 2, "rows")
-    checks.equal(files.held(name), ROWS, "inferred types and a composite key")
+    checks.equal(load(TABLE, "--key", "site,id").one().get("rows"), 2, "rows")
+    checks.equal(files.held(name), ROWS, "a composite key of text")
     for options, unchanged in (((), 2), (("--rewrite",), None)):
         again = load(TABLE, "--key", "site,id", *options).one()
         checks.equal((again["rows"], again.get("unchanged")), (2, unchanged), f"again: {options}")
@@ -29,7 +30,6 @@ def typed_rows(checks, files):
             (many + "k0,2\n", (), "--duplicates"),
             ("key,x\n,1\n", (), "--skip-missing-keys"),
             ("key,y\na,1\n", (), "--add-columns"),
-            ("key,x\nA/7,1\n", (), "--update"),
             ("key;x\na;1,234\n", (), "--decimal ,"),
             ("key,day\na,01/02/2024\n", (), "--date-order dmy"),
             (many, ("--duplicates", "first", "--replace"), "only one")):
@@ -45,12 +45,48 @@ def typed_rows(checks, files):
     checks.equal(files.held(name), ROWS, "undo reverts the load")
     load("key,y\nA/007,true\n", "--update", "--add-columns")
     checks.equal(files.held(name)["A/007"], {**ROWS["A/007"], "y": True}, "an update")
+    load("key,x\nA/7,1\n")
+    checks.equal(files.held(name)["A/7"], {**ROWS["A/7"], "x": 1, "y": None}, "also by default")
 
     for form in ("csv", "jsonl"):
         copy = files.fresh()
         exported = node.run("export", "s", name, "--format", form).out
         node.run("import", "s", copy, "-", "--format", form, "--infer-types", data=exported)
         checks.equal(files.held(copy), files.held(name), f"a round trip through {form}")
+
+
+def new_tables(checks, files):
+    def load(name, text, *options):
+        return files.node.json("import", "s", name, "-", *options, data=text)
+
+    def exported(name):
+        return files.node.run("export", "s", name).lines()
+
+    csv = ("--format", "csv", "--key", "site,id")
+    wanted = [{"key": key.split("/"), "value": row} for key, row in ROWS.items()]
+    for name, options in (("plain", ()), ("named", ("--infer-types",))):
+        load(name, TABLE, *csv, *options)
+        checks.equal(exported(name), wanted, f"inferred types and a typed key: {options}")
+    answer = load("plain", "site,id,x\n", *csv, "--mirror")
+    checks.that(answer.code > 0 and "--mass" in answer.err, "an empty mirror", answer)
+    result = load("plain", "site,id,x\nA,7,1\nB,1,2\n", *csv, "--mirror").one()
+    checks.equal([result.get(word) for word in ("added", "changed", "removed")], [1] * 3, "counts")
+    checks.equal([line["value"] for line in exported("plain")], [{"x": 1}, {"x": 2}], "a mirror")
+
+    load("expiring", TABLE, *csv, "--ttl", "1y")
+    text, wanted = files.node.run("export", "s", "expiring").out, exported("expiring")
+    checks.that(all("due_ms" in line for line in wanted), "the rows expire", wanted)
+    for name, options in (("expiring", ()), ("named", ()), ("copy", ("--key", "site,id"))):
+        checks.equal((load(name, text, *options).code, exported(name)), (0, wanted),
+                     f"an export with expiry times goes into '{name}'")
+    answer = load(files.refused, text)
+    checks.that(answer.code == 2 and "--key" in answer.err, "a typed key needs names", answer)
+
+    name = files.fresh()
+    load(name, '{"key":"1","value":{"zip":"7","n":1}}')
+    load(name, "id,zip,n,new\n2,8,2,x\n", "--format", "csv", "--key", "id")
+    checks.equal(files.held(name).get("2"), {"zip": "8", "n": 2, "new": "x"},
+                 "rows without columns keep their types, and accept new columns")
 
 
 def rows_by_position(checks, files):
@@ -97,6 +133,7 @@ def test(checks):
     with Place("import-tables") as place:
         files = Files(checks, place)
         typed_rows(checks, files)
+        new_tables(checks, files)
         rows_by_position(checks, files)
         unusual_json(checks, files)
         plain_values(checks, files)

@@ -241,7 +241,8 @@ def edited_while_saving(checks, a, b, _):
 
 def imports(checks, a, *_):
     a.must("space", "create", "s")
-    a.must("collection", "s", "old", "--type", "register")
+    a.must("collection", "s", "empty", "--type", "register")
+    a.must("collection", "s", "old", "--columns", "v:i8")
 
     def load(name, keys, *more, column="id"):
         return a.run("import", "s", name, "-", "--format", "csv", "--key", column, *more,
@@ -256,14 +257,15 @@ def imports(checks, a, *_):
         checks.equal(stored(f"t{n}"), keys, "the key is lossless")
     load("named", [2, 10], "--infer-types", column="key")
     checks.equal(stored("named"), [2, 10], "a column named key")
-    load("old", [2, 10], "--infer-types")
-    load("plain", [2, 10])
-    checks.equal([stored("old"), stored("plain")], [["10", "2"]] * 2, "other keys stay text")
+    for name in ("old", "empty", "plain"):
+        load(name, [2, 10])
+    checks.equal([stored("empty"), stored("plain")], [[2, 10]] * 2, "keys are typed by default")
+    checks.equal(stored("old"), ["10", "2"], "a table with columns keeps its text keys")
     checks.equal((load("bad", [1, 1], "--infer-types").code, a.run("export", "s", "bad").code),
                  (2, 1), "a refused file leaves no table")
     for keys in ([1, 1], [1, ""], [1, "2,3,4"], [1, "k" * 5000]):
         refused(checks, load("bad", keys), "line 3")
-        checks.equal(a.run("export", "s", "bad").code, 1, "nor does one without types")
+        checks.equal(a.run("export", "s", "bad").code, 1, "whatever its error")
     for name in ("plain", "many"):
         checks.equal(load(name, range(1001)).code, 0, "two batches")
     checks.equal(a.must("export", "s", "many").out, a.must("export", "s", "plain").out,

@@ -87,6 +87,11 @@ def edited_copy(checks, a, b):
     b.write("t.csv", "\n".join(wanted).replace("1,10", "1,12"))
     b.must("clone", ticket, "t.csv", "--prefer", "file")
     checks.equal(table(a)[1], "1,12,b", "the copy wins on request")
+    earlier = b.text("t.csv")
+    for text in (earlier.replace("1,12", "1,13"), earlier):
+        b.write("t.csv", text)
+        b.must("clone", ticket, "t.csv")
+    checks.equal(table(a)[1], "1,12,b", "a return to an earlier version is an edit too")
 
 
 def lasting_base(checks, a, _):

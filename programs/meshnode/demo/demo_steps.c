@@ -162,6 +162,15 @@ bool demo_part_data(struct demo *demo)
                       (double)ms / 1000, group_digits(demo->entries, entries));
 }
 
+/* Sets the name of a row, and keeps its other cells. */
+static bool demo_set_name(struct demo *demo, const struct demo_node *node, const char *table,
+                          const char *key, const char *name)
+{
+    char row[128];
+    (void)snprintf(row, sizeof row, "{\"name\":\"%s\"}", name);
+    return DEMO_DO(demo, node, "put", "world", table, key, row, "--update");
+}
+
 bool demo_part_replicate(struct demo *demo)
 {
     struct demo_child watch;
@@ -173,8 +182,8 @@ bool demo_part_replicate(struct demo *demo)
     }
     (void)usleep(300000); /* Give the watch time to start. */
     uint64_t begin_ms = monotonic_ms();
-    if (!DEMO_DO(demo, &demo->nodes[AMBER], "put", "world", "regions", "DEMO-1",
-                 "a region that somebody just made up")) {
+    if (!demo_set_name(demo, &demo->nodes[AMBER], "regions", "DEMO-1",
+                       "a region that somebody just made up")) {
         demo_child_kill(&watch);
         return false;
     }
@@ -258,8 +267,8 @@ static bool demo_before_partition(struct demo *demo)
 static bool demo_write_amber(struct demo *demo)
 {
     const struct demo_node *amber = &demo->nodes[AMBER];
-    return DEMO_DO(demo, amber, "put", "world", "languages", "fra", "French (said amber)") &&
-           DEMO_DO(demo, amber, "put", "world", "languages", "deu", "German (said amber)") &&
+    return demo_set_name(demo, amber, "languages", "fra", "French (said amber)") &&
+           demo_set_name(demo, amber, "languages", "deu", "German (said amber)") &&
            DEMO_DO(demo, amber, "remove", "world", "tags", "FR", "coast", "wine") &&
            DEMO_DO(demo, amber, "add", "world", "tags", "FR", "cheese") &&
            DEMO_DO(demo, amber, "mdel", "world", "profiles", "FR", "capital") &&
@@ -270,8 +279,8 @@ static bool demo_write_amber(struct demo *demo)
 static bool demo_write_cedar(struct demo *demo)
 {
     const struct demo_node *cedar = &demo->nodes[CEDAR];
-    return DEMO_DO(demo, cedar, "put", "world", "languages", "fra", "fran\u00e7ais (said cedar)") &&
-           DEMO_DO(demo, cedar, "put", "world", "languages", "deu", "Deutsch (said cedar)") &&
+    return demo_set_name(demo, cedar, "languages", "fra", "fran\u00e7ais (said cedar)") &&
+           demo_set_name(demo, cedar, "languages", "deu", "Deutsch (said cedar)") &&
            DEMO_DO(demo, cedar, "add", "world", "tags", "FR", "coast", "bread") &&
            DEMO_DO(demo, cedar, "mset", "world", "profiles", "FR", "capital.people", "--json-value",
                    "2102650") &&
@@ -321,8 +330,8 @@ static bool demo_put_and_kill(struct demo *demo, struct demo_node *node, int *ac
         struct demo_child child;
         int code = 0;
         (void)snprintf(key, sizeof key, "DEMO-KILL-%02d", i);
-        const char *const words[] = {"put", "world", "regions", key, "written before the kill",
-                                     NULL};
+        const char *const words[] = {
+            "put", "world", "regions", key, "{\"name\":\"written before the kill\"}", NULL};
         if (!demo_spawn(demo, node, words, &child)) {
             return false;
         }
@@ -403,8 +412,10 @@ static bool demo_check_conflicts(struct demo *demo, const struct demo_node *node
                  json_string_value(json_object_get(line, "key")));
         json_array_foreach(json_object_get(line, "siblings"), k, sibling)
         {
-            const char *text = json_string_value(json_object_get(sibling, "value"));
-            const char *shown = json_string_value(json_object_get(line, "value"));
+            const char *text =
+                json_string_value(json_object_get(json_object_get(sibling, "row"), "name"));
+            const char *shown =
+                json_string_value(json_object_get(json_object_get(line, "row"), "name"));
             bool is_shown = text != NULL && shown != NULL && strcmp(text, shown) == 0;
             demo_say(demo, "    %s%s", text != NULL ? text : "(no text)",
                      is_shown ? "   <- returned by a read" : "");

@@ -160,8 +160,14 @@ static void import_unread(struct import *import, json_t *row)
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
 {
     struct row_error error = {.status = MESHSYNC_OK};
+    const json_t *key = json_object_get(row, "key");
     import->line = line;
     import->bytes = input_bytes;
+    if ((json_is_numeric(key) || json_is_array(key)) &&
+        json_is_object(json_object_get(row, "value"))) {
+        return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE,
+                           "the row has a typed key: name its columns with --key");
+    }
     if (import->target.txn == NULL) {
         meshsync_error failure = {.status = MESHSYNC_OK};
         meshsync_status status = meshsync_txn_begin(import->space, &import->target.txn, &failure);

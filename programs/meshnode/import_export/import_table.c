@@ -264,6 +264,7 @@ static void typed_take_result(struct table_file *file)
     import->bytes = file->load.bytes;
     import->notes = file->load.notes;
     import->marked = file->load.marked;
+    import->list_unused = file->load.list_unused;
     memcpy(import->load, report->id, sizeof import->load);
 }
 
@@ -350,6 +351,7 @@ static int typed_run(struct table_file *file)
         code = stored_types_find(&stored, file);
         file->load.chosen = stored.count > 0 ? stored.columns : NULL;
         file->load.chosen_count = stored.count;
+        file->options.add_columns = 1; /* Nobody has declared which columns it has. */
     }
     code = code == CLI_EXIT_DONE ? typed_load(file) : code;
     stored_types_fini(&stored);

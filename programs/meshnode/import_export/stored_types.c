@@ -7,7 +7,8 @@
 
 static int32_t stored_merge(int32_t known, const meshsync_type *type)
 {
-    const int32_t kind = type->lists == 0 && type->dims_count == 0 ? type->kind : MESHSYNC_KIND_JSON;
+    const int32_t kind =
+        type->lists == 0 && type->dims_count == 0 ? type->kind : MESHSYNC_KIND_JSON;
     const bool numbers = (known == MESHSYNC_KIND_I8 || known == MESHSYNC_KIND_F8) &&
                          (kind == MESHSYNC_KIND_I8 || kind == MESHSYNC_KIND_F8);
     return kind == MESHSYNC_KIND_NULL || kind == known ? known

@@ -132,9 +132,11 @@ static int saving_export(struct sharing *sharing, const char *version, int fd,
 }
 
 /* Looks for the version from which another node has written the file: first among the last changes
- * before the file's mtime, and then among the versions that 'share' has completed. */
+ * before the file's mtime, and then among the versions that 'share' has completed. It ignores the
+ * changes up to `after_lsn`. */
 static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHARING_HASH_BYTES],
-                                const struct stat *file, char version[SAVING_VERSION_BYTES])
+                                const struct stat *file, uint64_t after_lsn,
+                                char version[SAVING_VERSION_BYTES])
 {
     const meshsync_bytes key = meshsync_bytes_of("manifest");
     const uint64_t written_ms =
@@ -152,7 +154,7 @@ static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHAR
             uint8_t other[SHARING_HASH_BYTES];
             const bool is_confirmation = !shared && change.collections_count == 1 &&
                                          strcmp(change.collections[0], SHARING_MANIFEST) == 0;
-            if (!is_confirmation &&
+            if (!is_confirmation && change.lsn > after_lsn &&
                 change.hlc >> 16 <= written_ms + (shared ? SAVING_SKEW_MS : 0)) {
                 left--;
                 meshsync_token_format(&change.version, version);
@@ -187,6 +189,20 @@ static bool saving_may_write(struct sharing *sharing)
            (info.rights & MESHSYNC_ACTION_WRITE) != 0;
 }
 
+/* Returns true if another node has updated the copy since this one wrote `base`. A file that equals
+ * an older version is an edit that the user has taken back. */
+static bool saving_is_newer_copy(struct sharing *sharing, int fd, const uint8_t *hash,
+                                 const char *base)
+{
+    meshsync_version_position position = {.size = sizeof position};
+    char version[SAVING_VERSION_BYTES];
+    struct stat about;
+    return fstat(fd, &about) == 0 &&
+           meshsync_version_locate(sharing->ctx->space, base, NULL, 0, &position, NULL) ==
+               MESHSYNC_OK &&
+           saving_find_version(sharing, hash, &about, position.last, version);
+}
+
 /* Writes the edits of a writer's copy to the table, after which the copy counts as unedited. */
 static int saving_send_edits(struct sharing *sharing)
 {
@@ -204,9 +220,10 @@ static int saving_send_edits(struct sharing *sharing)
         memcmp(now.file, last.other, sizeof now.file) != 0) {
         status = saving_recall_version(sharing, last.file, version);
     }
-    const int code = version[0] != '\0' ? share_table_send(sharing, fd, version) : CLI_EXIT_DONE;
+    const bool sends = version[0] != '\0' && !saving_is_newer_copy(sharing, fd, now.file, version);
+    const int code = sends ? share_table_send(sharing, fd, version) : CLI_EXIT_DONE;
     (void)close(fd);
-    if (code == CLI_EXIT_DONE && version[0] != '\0') {
+    if (code == CLI_EXIT_DONE && sends) {
         status = saving_remember_version(sharing, now.file, version);
         status = status == MESHSYNC_OK ? file_record_write(sharing, &now) : status;
     }
@@ -397,7 +414,7 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
                          (same || ours ||
                           (manifest_is_file(&sharing->manifest)
                                ? saving_was_shared(sharing)
-                               : saving_find_version(sharing, now->other, &about, version)));
+                               : saving_find_version(sharing, now->other, &about, 0, version)));
     if (code == CLI_EXIT_DONE && (is_copy || !exists)) {
         code = sharing_check(sharing, saving_note_update(sharing, now, exists, version, after));
     }

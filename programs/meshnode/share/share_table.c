@@ -10,12 +10,13 @@
 #include <unistd.h>
 
 #include "commands.h"
-#include "folder/guard.h"
 #include "share/base.h"
 #include "share/source.h"
 #include "share/table_shape.h"
 
 #define SHARE_JOB "meshnode share" /* In the lineage of the loads. */
+
+enum { SHARE_GUARD_KEYS = 100, SHARE_GUARD_PERCENT = 50 }; /* As for a folder. */
 
 struct table_share {
     struct sharing *sharing;
@@ -140,8 +141,8 @@ static meshsync_status edits_set_guard(struct table_share *share, meshsync_polic
     if (status != MESHSYNC_OK || policy->guard_keys != 0 || share->base.load[0] != '\0') {
         return status;
     }
-    policy->guard_keys = MSY_GUARD_KEYS;
-    policy->guard_percent = MSY_GUARD_PERCENT;
+    policy->guard_keys = SHARE_GUARD_KEYS;
+    policy->guard_percent = SHARE_GUARD_PERCENT;
     return meshsync_collection_set_policy(share->import.space, name, policy, error);
 }
 
@@ -164,7 +165,8 @@ static int edits_plan_replacement(struct table_share *share, const meshsync_poli
         return sharing_check(share->sharing, status);
     }
     const uint64_t lost = info.entries > shape->rows ? info.entries - shape->rows : 0;
-    const uint64_t percent = policy->guard_percent != 0 ? policy->guard_percent : MSY_GUARD_PERCENT;
+    const uint64_t percent =
+        policy->guard_percent != 0 ? policy->guard_percent : SHARE_GUARD_PERCENT;
     if (share->replaces && share->file.options.mass == 0 && policy->guard_keys != 0 &&
         lost > policy->guard_keys && 100 * lost > percent * info.entries) {
         return cli_fail_because(ctx, MESHSYNC_E_REFUSED, MESHSYNC_REASON_DELETE_GUARD,
@@ -276,10 +278,12 @@ static int edits_load(struct table_share *share)
         if (was_ready && !share->replaces && file->report.commits == 0) {
             (void)manifest_write(sharing, true); /* Clones otherwise wait for the next share. */
         }
+        const bool by_types = share->shape.has_other_types && status != MESHSYNC_E_REFUSED &&
+                              status != MESHSYNC_E_CONFLICT;
         return table_file_fail(file, status,
-                               share->shape.has_other_types && status != MESHSYNC_E_REFUSED && status != MESHSYNC_E_CONFLICT ? "; --overwrite replaces the table with the file's types, "
-                                     "which discards the edits of others"
-                                   : "");
+                               by_types ? "; --overwrite replaces the table with the file's types, "
+                                          "which discards the edits of others"
+                                        : "");
     }
     if (sharing->is_new && file->report.rows == 0) {
         return cli_fail(sharing->ctx, MESHSYNC_E_INVALID, "the file has no rows; add at least one");
@@ -401,7 +405,7 @@ int share_table_send(struct sharing *sharing, int fd, const char *version)
     if (status != MESHSYNC_OK) {
         code = table_file_fail(&share.file, status,
                                "; the edits of this copy were not sent: correct it, or move "
-                                     "it away to get a new copy");
+                               "it away to get a new copy");
     } else if (code == CLI_EXIT_DONE) {
         edits_report(&share, "Your edits");
     }
