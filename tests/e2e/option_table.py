@@ -303,7 +303,8 @@ COMMANDS = {
         mass=Option(data='{"op":"del","collection":"gs","key":"k"}'))),
     "import": Command(CSV, probe="export s r", data="key,value\nk1,x\n", options=writing(
         "s r k1", **{
-            "ttl": TTL, "verbose": FLAG, "key": Option("value", "key", "missing"),
+            "ttl": TTL, "verbose": FLAG,
+            "key": Option("id", "n", "missing", data="id,n\nn1,x\n"),
             "format": Option("csv", "json", "xml", base="import s r -"),
             "encoding": Option("latin1", "cp1250", "runes", data="key,value\nk1,\u00e9\n"),
             "separator": Option(":", ";", "::", data="key:value\nk1:x\n"),
@@ -315,9 +316,10 @@ COMMANDS = {
             "spreadsheet": Option(data='key,value\nk1,"=""007"""\n'),
             "replace": Option(data="key,value\nk1,x\nk1,y\n"),
             "list": Option("a", "b", "c", base="import s r - --format json --key id",
-                           data='{"a":[{"id":"k1"}],"b":[{"id":"k2"}]}'),
-            "infer-types": Option(data="key,n\nk1,1\n"),
-            "update": Option(shown_by="tests/e2e/test_import_tables.py"),  # Names the default.
+                           data='{"a":[{"id":"n1","x":1}],"b":[{"id":"n2","x":1}]}'),
+            "infer-types": Option(data="key,n\nn1,1\n"),
+            "update": Option(base="import s new - --format csv --key key", alone=True,
+                             shown_by="tests/e2e/test_import_tables.py"),  # Names the default.
             "mirror": typed_import("key,a,b\nl,2,\n"),
             "add-columns": typed_import("key,c\nl,2\n"),
             "rewrite": Option(shown_by="tests/e2e/test_import_tables.py"),
@@ -568,7 +570,7 @@ COMMANDS["prune"] = Command("prune absent --keep 1", {
     **REMOTE, "keep": Option("1", "2", "all", base="prune absent", shown_by=PUSHED),
     "grace": replace(SECONDS, shown_by=STORED), "yes": PUSHED_FLAG, "dry-run": PUSHED_FLAG})
 EDITS = "tests/e2e/test_share_edits.py"
-SENDING_EDITS = {"prefer": Option("file", bad="table", shown_by=EDITS),
+SENDING_EDITS = {"prefer": Option("file", "table", "table", shown_by=EDITS),
                  "mass": Option(shown_by=EDITS)}
 # Both command lines fail at their path, before they start a node.
 COMMANDS["share"] = Command("share absent", {

@@ -426,7 +426,7 @@ def imports(case, space):
     piped = case.one("import", "import", space, "in-maps", "-", "--key", "code", "--format", "json",
                      "--add-columns", data='{"a":[{"code":"7","deep":{"er":1}}],"b":2}')
     case.checks.equal(piped.get("rows"), 1, "import from standard input")
-    case.checks.equal(case.one("get", "get", space, "in-maps", "7").get("row"),
+    case.checks.equal(case.one("get", "get", space, "in-maps", "7").get("value"),
                       {"n": None, "note": None, "deep": {"er": 1}}, "objects within are structs")
     members = case.place.write("members.json", '{"a":1,"b":[2],"c":{"b64":"_w"}}')
     case.one("import", "import", space, "registers", members)

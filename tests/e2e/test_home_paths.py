@@ -25,7 +25,7 @@ def test(checks):
         run("space", "create", "lab")
         run("--dir=~/a", "collection", "lab", "t", "--type", "register")
         run("put", "lab", "t", "file", "--file=~/rows.csv")
-        run("import", "lab", "t", "~/rows.csv", "--key", "id")
+        run("import", "lab", "rows", "~/rows.csv", "--key", "id")
         run("put", "lab", "t", "~/key", "~/value")
         run("get", "lab", "t", "file", "--file=~/saved")
         run("folder", "add", "lab", "~/data")

@@ -64,7 +64,7 @@ def history(checks, place, hub):
           {"op": "del", "collection": "notes", "key": "gone"})
     must(checks, hub, "incr", "lab", "hits", "page", "2")
     must(checks, hub, "import", "lab", "rows", place.write("2.csv", "id,x,y\na,7,8\nc,9,1\n"),
-         "--key", "id")
+         "--key", "id", "--add-columns")
     must(checks, hub, "tag", "lab", "v2")
     must(checks, hub, "tag", "lab", "prod", "--as", "v2")
     for number in range(3):

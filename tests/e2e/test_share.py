@@ -148,8 +148,11 @@ def tables(checks, a, b, c):
     checks.equal(json.loads(b.text("out/t.json")), [{"id": 2, "v": 2}, {"id": 10, "v": 1}], "JSON")
     for rows in ("id,v\n2,5\n3,\n", "id,v,w\n2,0.5,x\n", "id,w\n", "id,w\n007,y\n7,z\n"):
         a.write("t.csv", rows)
-        b.must("clone", a.share(*share), "t.csv")
-        wanted = "id,v,w\n" if rows == "id,w\n" else rows  # Only rows show the types.
+        is_empty = rows == "id,w\n"
+        if is_empty:
+            refused(checks, a.run("share", *share), "--mass")
+        b.must("clone", a.share(*share, *["--mass"] * is_empty), "t.csv")
+        wanted = "id,v,w\n" if is_empty else rows  # Only rows show the types.
         checks.equal(b.text("t.csv"), wanted, "the copy follows an edited file")
     checks.that(until(lambda: c.text("t.csv") == rows, 60), "so does a follower's")
     checks.equal(follower.stop(), 0, "a signal ends it")

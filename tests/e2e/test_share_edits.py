@@ -61,11 +61,12 @@ def both_edit(checks, a, b):
                  "edits survive new and wider columns, and the deletion of their row")
     a.must("collection", "t", "t", "--add-column", "note:str")
     patch(a, "3", '{"note":"n"}')
-    reshare(a, "id,x,y", "1,0.5,20", "2,2,2", "3,30,7")
+    done = reshare(a, "id,x,y", "1,0.5,20", "2,2,2", "3,30,7")
+    checks.that(done.code == 0, "a column goes", done)
     checks.equal(table(a)[:3], ["id,x,y,note", "1,0.5,20,", "3,30.0,7,n"], "a colleague's column")
     refused(checks, reshare(a, "id,x", "k,1"), "--overwrite")
     reshare(a, "id,x", "1,1", options=("--overwrite",))
-    checks.equal(table(a), ["id,x", "1,1"], "the file wins on request")
+    checks.equal(table(a), ["id,x", "1,1.0"], "the file wins on request")
 
 
 def edited_copy(checks, a, b):
@@ -113,9 +114,16 @@ def lasting_base(checks, a, _):
     share_again(5)
     checks.equal(table(a), ["id,x,y", "1,5,mine"], "an erased row does not return")
     checks.that("t.csv may hold" in repr(vars(a.run("erase", "t"))), "the file is listed")
-    checks.that(a.must("scan", "_shares", "bases").out, "there is a base")
-    a.must("space", "leave", "t", "--erase", "--force")
-    checks.equal(a.must("scan", "_shares", "bases").out, "", "it ends with the share")
+
+    def commits_of_leaving(space):
+        before = a.must("status", "--json").one()["stats"]["lsn"]
+        a.must("space", "leave", space, "--erase", "--force")
+        return a.must("status", "--json").one()["stats"]["lsn"] - before
+
+    # No command reads the node's local records, but the log shows a commit that deletes some.
+    a.must("space", "create", "plain")
+    checks.equal(commits_of_leaving("t"), commits_of_leaving("plain") + 1,
+                 "the base ends with the share")
 
 
 def damaged_file(checks, a, b):
@@ -140,7 +148,7 @@ def damaged_file(checks, a, b):
 
 
 def test(checks):
-    for case in (both_edit, edited_copy, lasting_base, damaged_file):
+    for case in (both_edit, edited_copy, lasting_base, erased_rows, damaged_file):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share-edits") as place:
                 case(checks, Machine(place, "a"), Machine(place, "b"))

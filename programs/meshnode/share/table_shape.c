@@ -96,6 +96,9 @@ int table_shape_find(struct table_shape *shape, struct table_file *file)
     trial.column_fn = shape_note;
     trial.row_user = shape;
     options.mirror = 0;
+    options.overwrite = 0;
+    options.base = (meshsync_bytes){NULL, 0};
+    options.base_version = NULL;
     shape->file = file;
     if ((shape->columns = calloc(FILE_COLUMNS_MAX, sizeof *shape->columns)) == NULL) {
         return no_memory(ctx);
@@ -111,7 +114,7 @@ int table_shape_find(struct table_shape *shape, struct table_file *file)
         return shape->no_memory ? no_memory(ctx) : cli_fail(ctx, status, "stopped");
     }
     /* The table's types may settle what the file leaves open. If not, the load reports that. */
-    shape->rows = status == MESHSYNC_OK ? trial.rows : 0;
+    shape->rows = status == MESHSYNC_OK ? report.rows : 0;
     if (shape->rows == 0) {
         shape->has_other_types = false;
         return CLI_EXIT_DONE;
