@@ -126,6 +126,22 @@ def lasting_base(checks, a, _):
                  "the base ends with the share")
 
 
+def erased_rows(checks, a, b):
+    a.write("t.csv", "id,x\n1,a\n2,secret\n3,c\n")
+    ticket = a.serve(*SHARE)[1]
+    b.must("clone", ticket, "t.csv")
+    a.run("erase", "t", "t", "2")
+    a.must("del", "t", "t", "3")
+    b.write("t.csv", b.text("t.csv").replace("1,a", "1,b"))
+    refused(checks, b.run("clone", ticket, "t.csv"), "was erased", "line 3")
+    reshare(a, "id,x,y", "1,a,1", "2,secret,1", "3,c,1")
+    checks.equal(table(a), ["id,x,y", "1,a,1"], "a new column brings no row back")
+    edited = ("id,x,y", "1,a,1", "2,other,1", "3,d,1")
+    refused(checks, reshare(a, *edited), "was erased", "--prefer file")
+    reshare(a, *edited, options=("--prefer", "file"))
+    checks.equal(table(a), list(edited), "an erased key is written again on request")
+
+
 def damaged_file(checks, a, b):
     rows = ["id,code", *(f"{i},{i}" for i in range(299)), "299,x"]
     a.write("t.csv.gz", gzip.compress("\n".join(rows).encode()))

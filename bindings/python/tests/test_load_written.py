@@ -126,3 +126,21 @@ def test_partition_folders_become_columns(space, write, tmp_path):
     write("land=DE/a.csv", "id,land\n1,FR\n")
     with pytest.raises(ms.Invalid, match="line 2: column 'land' holds 'FR', but .* says 'DE'"):
         space.table("t").load(files)
+
+
+def test_long_fractions_of_a_csv_file_are_decimals(space, write):
+    table = space.table("t")
+    table.load(write("t.csv", text_of(".csv", ["82544000000000707.52", "9.5"])), key="id")
+    assert [row["x"] for row in table.values()] == [Decimal("82544000000000707.52"), Decimal("9.5")]
+
+
+@pytest.mark.parametrize("values", [[7], [7, 8], ['[{"id":5}]', '[{"id":6}]']])
+def test_json_lines_may_be_named_json(space, write, values):
+    table = space.table("t")
+    table.load(write("t.json", text_of(".json", values)), key="id")
+    assert list(table) == list(range(1, len(values) + 1))
+
+
+def test_an_object_that_may_be_a_row_or_hold_rows_is_refused(space, write):
+    with pytest.raises(ms.Error, match="may be a row"):
+        space.table("t").load(write("t.json", text_of(".json", ['[{"id":5}]'])), key="id")

@@ -63,14 +63,14 @@ FORMS = {
 CHOICES = "CASE WHEN @b THEN @ ELSE @ END|coalesce(@, @)|nullif(@, @)|(SELECT max(@) FROM t)"
 QUERY_FORMS = [
     "SELECT @, @ FROM t ORDER BY id", "SELECT id FROM t WHERE @b ORDER BY id",
-    "SELECT id FROM t ORDER BY @, id",
+    "SELECT id FROM t ORDER BY coalesce(@, NULL), id",
     "SELECT @ AS v, id FROM t ORDER BY v DESC, 2 LIMIT 9", "SELECT min(@), max(@), count(@) FROM t",
     "SELECT sum(@e), sum(DISTINCT @e), avg(@e), sum(@i) FROM t WHERE @b",
     "SELECT @, count(*), sum(@e) AS s FROM t GROUP BY 1 ORDER BY s, 1",
     "SELECT DISTINCT @ FROM t ORDER BY 1", "SELECT @ FROM t UNION SELECT @ FROM t ORDER BY 1",
     "SELECT @e FROM t EXCEPT SELECT @i FROM t ORDER BY 1",
     "SELECT @t FROM t INTERSECT SELECT @d FROM t ORDER BY 1",
-    "SELECT lag(@) OVER w, sum(@e) OVER w FROM t WINDOW w AS (ORDER BY @, id) ORDER BY id",
+    "SELECT lag(@) OVER w, sum(@e) OVER w FROM t WINDOW w AS (ORDER BY coalesce(@, NULL), id) ORDER BY id",
     "WITH w AS (SELECT id, @ AS v FROM t) SELECT count(*) FROM w a JOIN w b USING (v)",
     "SELECT w.* FROM (SELECT @ AS v, @ AS u FROM t) w WHERE v < u ORDER BY 1, 2"]
 REFUSALS = re.compile(rb"is JSON here|x ->> 0|add parentheses|by zero|has no value|overflow|38 d|"
@@ -121,7 +121,8 @@ def test_random_queries(tmp_path):
                 ["meshnode", "-d", tmp_path, "sql", "s", query.replace("//", "/"), "--json"],
                 capture_output=True, check=False, timeout=60)
             if done.returncode != 0:
-                assert done.returncode == 2 and REFUSALS.search(done.stderr), (query, done.stderr)
+                if done.returncode != 2 or not REFUSALS.search(done.stderr):
+                    wrong.append(f"{query}: {done.stderr}")
                 continue
             assert not done.stderr, query
             try:

@@ -28,7 +28,7 @@ static meshsync_status shared_report(struct msy_command *call, meshsync_space *s
     (void)snprintf(reason, sizeof reason, "the %s file %.1024s may hold values of erasure %s; %s",
                    copy->is_source ? "shared" : "cloned", copy->path, erasure,
                    copy->is_source ? "delete the file, or remove them from it and share it again "
-                                     "(a table with --overwrite)"
+                                     "(for a table, then dismiss this)"
                                    : "cloning again updates it");
     msy_command_raw(call, copy->is_source ? "" : "rm -f");
     if (!copy->is_source) {

@@ -116,6 +116,38 @@ static const char *rows_header(struct file_rows *rows)
     return problem;
 }
 
+/* Many programs write JSON lines to a file named .json. Its first line is then a whole object, which
+ * has the key or is followed by another. */
+static const char *rows_detect_lines(struct file_rows *rows, const struct file_input *input)
+{
+    struct file_cursor cursor = {.input = input};
+    struct json_lines probe;
+    const char *problem = NULL;
+    const char *name = NULL;
+    json_t *values[2] = {NULL, NULL};
+    json_t *member = NULL;
+    bool has_rows = false;
+    json_lines_init(&probe, file_cursor_input(&cursor), input->encoding);
+    probe.nonfinite = true;
+    const bool whole = json_lines_next(&probe, &values[0], &problem) > 0;
+    const bool several = whole && json_lines_next(&probe, &values[1], &problem) != 0;
+    const bool has_key = rows->key_count > 0 && json_object_get(values[0], rows->key[0]) != NULL;
+    json_object_foreach(values[0], name, member)
+    {
+        has_rows = has_rows || json_is_object(json_array_get(member, 0));
+    }
+    json_decref(values[0]);
+    json_decref(values[1]);
+    line_reader_fini(&probe.lines);
+    rows->by_line = several || has_key;
+    rows->cursor.offset = rows->by_line ? 0 : rows->cursor.offset;
+    rows->cursor.checked_offset = rows->cursor.offset;
+    return has_key && has_rows && !several
+               ? "the object may be a row, or hold the rows: add " OPTION(
+                     "format jsonl") " or " OPTION("list NAME")
+               : NULL;
+}
+
 const char *file_rows_start(struct file_rows *rows, const struct file_input *input)
 {
     rows->numbers = json_object();
@@ -133,6 +165,11 @@ const char *file_rows_start(struct file_rows *rows, const struct file_input *inp
     item_reader_init(&rows->items, &rows->bytes, true, input->list);
     rows->lines.nonfinite = rows->items.nonfinite = true;
     const char *problem = partition_read(input->partition, &rows->partition);
+    rows->by_line = input->format == FILE_JSONL;
+    if (problem == NULL && input->format == FILE_JSON && input->list == NULL &&
+        byte_peek(&rows->bytes) == '{') {
+        return rows_detect_lines(rows, input);
+    }
     return problem == NULL && input->format == FILE_CSV ? rows_header(rows) : problem;
 }
 
@@ -201,7 +238,7 @@ static const char *rows_member(struct file_rows *rows, const char *name, const j
 
 static int rows_next_json(struct file_rows *rows, const char **problem)
 {
-    const bool lines = rows->cursor.input->format == FILE_JSONL;
+    const bool lines = rows->by_line;
     const char *name = NULL;
     json_t *value = NULL;
     json_decref(rows->object);

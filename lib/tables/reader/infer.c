@@ -131,6 +131,22 @@ static unsigned infer_traits(const char *text, size_t len, const char *number)
     return traits | (number_fits_double(number, integer) ? 0 : TRAIT_NOT_F8);
 }
 
+/* Notes the digits that a decimal would need for a number. */
+static void infer_places(struct column *column, const char *number)
+{
+    number += number[0] == '-' ? 1 : 0;
+    const size_t whole = strspn(number, "0123456789");
+    const size_t fraction = number[whole] == '.' ? strspn(number + whole + 1, "0123456789") : 0;
+    const char *rest = number + whole + (fraction > 0 ? 1 + fraction : 0);
+    const int64_t exponent = whole == 0 || strlen(rest) > strlen("e-1000") ? INT32_MAX
+                             : rest[0] != '\0' ? strtol(rest + 1, NULL, 10)
+                                               : 0;
+    const int64_t before = (number[0] == '0' ? 0 : (int64_t)whole) + exponent;
+    const int64_t after = (int64_t)fraction - exponent;
+    column->whole_digits = before > column->whole_digits ? before : column->whole_digits;
+    column->scale = after > column->scale ? after : column->scale;
+}
+
 /* Each of these functions returns the readings that the value allows. It sets *differs if they
  * give different results. */
 static unsigned infer_number(struct column *column, const char *text, size_t len, bool *differs)
@@ -149,6 +165,9 @@ static unsigned infer_number(struct column *column, const char *text, size_t len
             number_to_json(text, len, ".,"[i], numbers[i])) {
             allowed |= (unsigned)READ_POINT << i;
             column->traits[i] |= column->declared ? 0 : infer_traits(text, len, numbers[i]);
+            if (!column->declared) {
+                infer_places(column, numbers[i]);
+            }
         }
     }
     *differs = allowed == READ_NUMBER && strcmp(numbers[0], numbers[1]) != 0;
@@ -197,22 +216,6 @@ static unsigned infer_list(struct column *column, const struct field *field)
     shape_add(&column->shape, (struct msy_json_span){column->scratch.data, column->scratch.len},
               true);
     return READ_LIST;
-}
-
-/* Notes the digits that a decimal would need for a JSON number. */
-static void infer_places(struct column *column, const char *number)
-{
-    number += number[0] == '-' ? 1 : 0;
-    const size_t whole = strspn(number, "0123456789");
-    const size_t fraction = number[whole] == '.' ? strspn(number + whole + 1, "0123456789") : 0;
-    const char *rest = number + whole + (fraction > 0 ? 1 + fraction : 0);
-    const int64_t exponent = whole == 0 || strlen(rest) > strlen("e-1000") ? INT32_MAX
-                             : rest[0] != '\0' ? strtol(rest + 1, NULL, 10)
-                                               : 0;
-    const int64_t before = (number[0] == '0' ? 0 : (int64_t)whole) + exponent;
-    const int64_t after = (int64_t)fraction - exponent;
-    column->whole_digits = before > column->whole_digits ? before : column->whole_digits;
-    column->scale = after > column->scale ? after : column->scale;
 }
 
 /* Returns true for the words that programs and spreadsheets write for booleans. */
@@ -379,8 +382,9 @@ void column_observe(struct column *column, const struct notation *notation,
     if (trimmed.len == 0) {
         return;
     }
+    const bool padded_key = column->key && !column->declared && trimmed.len < field->len;
     const unsigned allowed =
-        column->readings & infer_readings(column, notation, &trimmed, &differs);
+        padded_key ? 0 : column->readings & infer_readings(column, notation, &trimmed, &differs);
     /* In a declared column, a value that allows no reading fails when it is converted. */
     column->readings = allowed == 0 && column->declared ? column->readings : allowed;
     if ((allowed & READ_NUMBER) != 0 && field->form == FIELD_TEXT &&
@@ -481,6 +485,12 @@ static meshsync_type infer_type(struct column *column)
         type.kind = MESHSYNC_KIND_BOOL;
     }
     if (type.kind == 0 && column->forms == 1U << FIELD_NUMBER && !column->key) {
+        return infer_long_numbers(column);
+    }
+    /* In a CSV file, a long whole number is more often an id. */
+    if (type.kind == 0 && (column->readings & READ_NUMBER) != 0 && !column->key &&
+        (traits & TRAIT_FLOAT) != 0 && (traits & TRAIT_PLAIN) != 0 &&
+        infer_long_numbers(column).kind == MESHSYNC_KIND_DECIMAL) {
         return infer_long_numbers(column);
     }
     if (type.kind == 0) {

@@ -2,7 +2,10 @@
 /* Finds what a load deletes, and compares the rows of a mirror with its base and with the table. */
 #include "table/load_mirror.h"
 
+#include <meshsync/version.h>
+
 #include "base/dynamic_array.h"
+#include "state/erasure_list.h"
 #include "table/cell_same.h"
 #include "table/cell_text.h"
 #include "table/handle.h"
@@ -107,6 +110,35 @@ static meshsync_status mirror_check_cell(struct msy_load *load, const meshsync_t
                     msy_cell_describe(cell, texts[1]));
 }
 
+/* An erasure also removes a row from a base's version, so a stale copy of it can look new. */
+static meshsync_status mirror_check_not_erased(struct msy_load *load, meshsync_bytes key)
+{
+    const meshsync_snapshot *snapshot = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    uint64_t newest = 0;
+    meshsync_status status =
+        msy_erased_newest(snapshot->txn, load->alloc, snapshot->view.space, &newest);
+    if (status != MESHSYNC_OK || newest == 0) {
+        return status;
+    }
+    status = meshsync_history_open((meshsync_space *)load->space->handle, mirror_table(load)->name,
+                                   &(meshsync_path){&key, 1}, &history, &load->error);
+    while (status == MESHSYNC_OK && (change.erasure == 0 || change.excluded != 0)) {
+        status = meshsync_history_next(history, &change, &load->error);
+    }
+    meshsync_history_close(history);
+    if (status == MESHSYNC_OK) {
+        return msy_fail(&load->error, MESHSYNC_E_CONFLICT,
+                        "the row was erased from the table: remove it from the input, or set "
+                        "overwrite to write it again");
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_FORGOTTEN ||
+                   status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : status;
+}
+
 meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
                                   const struct msy_load_row *row, struct msy_typed_cells *typed)
 {
@@ -115,12 +147,14 @@ meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
     const bool renews =
         (load->options.rewrite | load->options.ttl_ms) != 0 || load->due_field != NULL;
     bool differs = was == NULL;
+    bool is_edited = was == NULL; /* A new column is no edit of the row. */
     meshsync_table_row now;
     meshsync_status status = mirror_print_row(load);
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         mirror->same[i] =
             mirror->prints[i] == msy_base_cell(&mirror->base, was, mirror->in_base[i]);
         differs = differs || !mirror->same[i];
+        is_edited = is_edited || (!mirror->same[i] && mirror->in_base[i] != MSY_NAME_ABSENT);
     }
     typed->absent = NULL;
     typed->unchanged = !differs && !renews;
@@ -129,8 +163,10 @@ meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
     }
     status = mirror_read(load, txn, msy_load_key(row), &now);
     if (status == MESHSYNC_E_NOT_FOUND) { /* An edit brings a deleted row back whole. */
-        typed->unchanged = !differs;
-        return MESHSYNC_OK;
+        typed->unchanged = !is_edited;
+        return is_edited && txn == NULL && load->options.overwrite == 0
+                   ? mirror_check_not_erased(load, msy_load_key(row))
+                   : MESHSYNC_OK;
     }
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         if (!mirror->same[i] && load->options.overwrite == 0) {

@@ -49,7 +49,6 @@ static struct sql_expr expressions_subquery(struct sql_parser *in, bool *single)
     const struct sql_select select = sql_select(in, NULL);
     struct sql_expr row = sql_typed(sql_write(in, "(%s)", select.text), SQL_T_ROW);
     sql_expect(in, ")");
-    in->scope->barriers++;
     row.items = select.columns;
     row.select = select.text;
     *single = select.single;
