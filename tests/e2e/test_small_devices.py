@@ -84,9 +84,8 @@ def large_like_small(checks, api):
         for padding in ("", " " * 70_000):
             api.txn(status, {"op": "put", "collection": "q", "key": "k", "type": "json",
                              "value": f'{{"o":{{"a":[9],"a":[{padding}{items}]}}}}'})
-    row = {"id": "big", "a": {"b": {"c": {"d": list(range(20_000)), "e": {}}}}}
-    answer = api.node.run("import", "s", "m", api.place.write("m.jsonl", json.dumps(row)),
-                          "--key", "id")
+    row = {"key": "big", "value": {"a": {"b": {"c": {"d": list(range(20_000)), "e": {}}}}}}
+    answer = api.node.run("import", "s", "m", api.place.write("m.jsonl", json.dumps(row)))
     checks.that(answer.code == 0 and api.get(C + "/m/keys/big?field=a.b.c.d").json()["value"] ==
                 list(range(20_000)), "the objects of a large row become fields", answer)
 
