@@ -104,7 +104,7 @@ def test_an_undone_first_load_leaves_no_types(lab):
     for one in table, keyed:
         one.load([{"id": 1, "v": 2}], key="id", add_columns=True)
         assert not one.clashes
-    assert (dict(table), dict(keyed)) == ({"1": {"v": 2}}, {1: {"w": None, "v": 2}})
+    assert (dict(table), dict(keyed)) == ({1: {"v": 2}}, {1: {"w": None, "v": 2}})
     assert lab._collection("t")["view"] == view
 
 
@@ -112,13 +112,13 @@ def test_rows_of_an_undone_load_bring_its_columns_back(sites):
     loads = [sites.spaces[0].table(name).load([{"id": 1, "v": "a"}], key="id") for name in "tu"]
     sites.sync()
     here, there = sites.spaces
-    there.table("t")["2"] = {"v": "b"}
+    there.table("t")[2] = {"v": "b"}
     here.undo(load=loads[0])
     here.undo(here.undo(load=loads[1]).version)
     sites.sync()
     for space in sites.spaces:
-        assert dict(space.table("t")) == {"2": {"v": "b"}}
-        assert dict(space.table("u")) == {"1": {"v": "a"}}
+        assert dict(space.table("t")) == {2: {"v": "b"}}
+        assert dict(space.table("u")) == {1: {"v": "a"}}
 
 
 def test_a_type_error_in_a_table_without_rows_suggests_a_drop(lab):
@@ -132,7 +132,7 @@ def test_a_type_error_in_a_table_without_rows_suggests_a_drop(lab):
         table.load([{"id": 1, "v": 2}], key="id")
     lab.drop("t")
     table.load([{"id": 1, "v": 2}], key="id")
-    assert dict(table) == {"1": {"v": 2}}
+    assert dict(table) == {1: {"v": 2}}
 
 
 @pytest.mark.parametrize("by_column", [False, True])

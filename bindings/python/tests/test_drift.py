@@ -153,7 +153,7 @@ def test_a_key_whose_name_is_not_recorded(space, key):
         return ms.drift(*sides, threshold=0.5, **options).drifted
 
     old, new = ([{"paid": at - i, "shop_id": at, key: at + i} for i in range(50)] for at in (0, 50))
-    space.table("loaded").load(old, key=key)
+    space.table("loaded", {"paid": int, "shop_id": int}).load(old, key=key)  # Its keys are text.
     space.table("dicts").update({str(row[key]): row for row in old})
     frame = ms.Profile.from_rows(new)
     for table in map(space.profile, ("loaded", "dicts")):

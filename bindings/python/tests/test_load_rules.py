@@ -2,10 +2,9 @@
 """Ordinary input is stored as written, and a damaged copy of a stored row is refused."""
 
 import json
-import os
 import re
 import subprocess
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -13,12 +12,11 @@ import pytest
 import meshsync as ms
 
 pytestmark = pytest.mark.optional
-MESHNODE = os.path.join(os.path.dirname(ms.__file__), "..", "..", "meshnode")
 SONGS = [{"id": 1, "key": "C", "tempo": 120}, {"id": 2, "key": None, "tempo": 90}]
 
 
 def cli(folder, *words):
-    return subprocess.run([MESHNODE, "-d", folder, *words], capture_output=True, text=True,
+    return subprocess.run(["meshnode", "-d", folder, *words], capture_output=True, text=True,
                           timeout=120)
 
 
@@ -31,7 +29,8 @@ def test_a_column_named_key_is_an_ordinary_column(space, tmp_path, by_column):
     assert list(table.columns()["key"]) == ["C", None]
     frozen = space.snapshot().freeze("songs", tmp_path / "frozen")
     assert (frozen["id"][0], frozen["key"][0]) == (1, "C")
-    table.publish(tmp_path / "out")
+    space.tag("v1")
+    table.publish(tmp_path / "out", tag="v1")
     assert polars.from_arrow(parquet.read_table(tmp_path / "out")).to_dicts() == SONGS
     assert space.create_table("copy", tmp_path / "out").to_arrow().to_pylist() == SONGS
 
@@ -42,7 +41,8 @@ def test_a_column_named_key_is_an_ordinary_column(space, tmp_path, by_column):
     table.rename_column("tonic", "key")
     assert table[3]["key"] == "D"
     table.drop_column("key")
-    table.load([{"id": 3, "key": 5}], add_columns=True)
+    table.add_column("key", int)
+    table.load([{"id": 3, "key": 5}])
     assert table[3] == {"tempo": None, "key": 5}
 
 
@@ -105,23 +105,6 @@ def test_pandas_times_need_a_zone_also_without_pyarrow(space, monkeypatch):
     with pytest.raises(ms.WrongType, match="no time zone"):
         table.load(local)
     assert table[1] == {"at": datetime(2026, 7, 1, tzinfo=UTC)}
-
-
-def test_the_types_of_other_tools_are_accepted(space):
-    duckdb, polars = pytest.importorskip("duckdb"), pytest.importorskip("polars")
-    table = space.table("duck")
-    table.load(duckdb.sql("""
-        SELECT 1 AS id, TIMESTAMP '2026-03-02 10:00' - TIMESTAMP '2026-01-01' AS took,
-               [INTERVAL 90 SECOND] AS laps, 5::HUGEINT AS total, 'b'::ENUM('a', 'b') AS kind,
-               NULL AS nothing, MAP {1: 'x'} AS names, {'a': 1.5} AS point"""), key="id")
-    assert table.to_arrow().to_pylist() == [{
-        "id": 1, "took": timedelta(days=60, hours=10), "laps": [timedelta(seconds=90)],
-        "total": 5, "kind": "b", "nothing": None, "names": [(1, "x")],
-        "point": {"a": Decimal("1.5")}}]
-    with pytest.raises(ms.WrongType, match='column "took".*months'):
-        table.load(duckdb.sql("SELECT 1 AS id, INTERVAL 1 MONTH AS took"))
-    frame = polars.DataFrame({"id": [1], "wide": polars.Series([2**100], dtype=polars.Int128)})
-    assert space.create_table("polars", frame, key="id")[1] == {"wide": 2**100}
 
 
 def test_a_less_exact_copy_needs_rewrite(space):

@@ -7,7 +7,7 @@ MESHSYNC_SEEDS=first:last chooses other seeds.
 import os
 import random
 import re
-from datetime import datetime
+from datetime import datetime, timedelta
 from decimal import Decimal
 import uuid
 
@@ -201,3 +201,20 @@ def test_a_table_takes_its_own_output(space, tool):
     output = (duckdb.from_arrow(table.to_arrow()) if tool == "duckdb" else
               getattr(table, f"to_{tool}")())
     assert table.load(output).unchanged == 2
+
+
+def test_the_types_of_other_tools_are_accepted(space):
+    duckdb, polars = pytest.importorskip("duckdb"), pytest.importorskip("polars")
+    table = space.table("duck")
+    table.load(duckdb.sql("""
+        SELECT 1 AS id, TIMESTAMP '2026-03-02 10:00' - TIMESTAMP '2026-01-01' AS took,
+               [INTERVAL 90 SECOND] AS laps, 5::HUGEINT AS total, 'b'::ENUM('a', 'b') AS kind,
+               NULL AS nothing, MAP {1: 'x'} AS names, {'a': 1.5} AS point"""), key="id")
+    assert table.to_arrow().to_pylist() == [{
+        "id": 1, "took": timedelta(days=60, hours=10), "laps": [timedelta(seconds=90)],
+        "total": 5, "kind": "b", "nothing": None, "names": [(1, "x")],
+        "point": {"a": Decimal("1.5")}}]
+    with pytest.raises(ms.WrongType, match='column "took".*months'):
+        table.load(duckdb.sql("SELECT 1 AS id, INTERVAL 1 MONTH AS took"))
+    frame = polars.DataFrame({"id": [1], "wide": polars.Series([2**100], dtype=polars.Int128)})
+    assert space.create_table("polars", frame, key="id")[1] == {"wide": 2**100}

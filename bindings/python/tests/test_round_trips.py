@@ -19,6 +19,7 @@ examples = hypothesis.settings(max_examples=40, deadline=None, derandomize=True,
                                phases=[hypothesis.Phase.generate],
                                suppress_health_check=list(hypothesis.HealthCheck))
 names = (f"t{i}" for i in itertools.count())
+TOKYO = "Asia/Tokyo"
 PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
 
 
@@ -214,3 +215,59 @@ def test_values_without_an_exact_type_are_refused(lab, values, kind):
     with pytest.raises(ms.Error, match='column .odd.'):
         table.load(pa.table({"id": [1], "odd": pa.array(values, kind)}))
     assert len(table) == 0
+
+
+@pytest.mark.parametrize("kind, wide, values, texts", [
+    (pa.int8(), "str", [-7, None], ["-7", None]),
+    (pa.uint64(), "str", [2**64 - 1], ["18446744073709551615"]),
+    (pa.float64(), "str", [10115.0, 0.1, 1e300, np.nan, -np.inf],
+     ["10115", "0.1", "1e+300", "NaN", "-Infinity"]),
+    (pa.float32(), "str", [0.1], ["0.1"]),
+    (pa.decimal128(30, 2), "str", [decimal.Decimal("1234567890123456789012.50")],
+     ["1234567890123456789012.50"]),
+    (pa.dictionary(pa.int8(), pa.int64()), "str", [5], ["5"]),
+    (pa.list_(pa.int64()), "list[str]", [[1, None], []], [["1", None], []]),
+    (pa.list_(pa.int64(), 2), "list[str]", [[1, 2]], [["1", "2"]]),
+    (pa.map_(pa.string(), pa.int64()), "map[str,str]", [[("a", 1)]], [[("a", "1")]]),
+    (pa.struct({"a": pa.int64(), "b": pa.int64()}), "struct[a:str,b:i8]", [{"a": 1, "b": 2}],
+     [{"a": "1", "b": 2}])])
+def test_each_number_becomes_its_text(space, kind, wide, values, texts):
+    source = pa.table({"id": range(len(values)), "x": pa.array(values, kind)})
+    table = space.create_table("t", source, key="id")
+    space.table("t", {"x": wide}, widen=True)
+    assert table.to_arrow()["x"].to_pylist() == texts
+    assert table.load(source).unchanged == len(values)
+
+
+def siblings(member):
+    return pa.struct({"x": member, "at": pa.timestamp("ms", TOKYO),
+                      "c": pa.dictionary(pa.int8(), pa.string())})
+
+
+@pytest.mark.parametrize("nested", [False, True])
+@pytest.mark.parametrize("before, value, wide, after", [
+    (pa.timestamp("s", TOKYO), 1, "time_ns", pa.timestamp("ns", TOKYO)),
+    (pa.timestamp("ms"), 1, "local_time_ns", pa.timestamp("ns")),
+    (pa.date32(), 1, "local_time", pa.timestamp("us")),
+    (pa.duration("s"), 1, "duration_ns", pa.duration("ns")),
+    (pa.int16(), 1, "i8", pa.int64()),
+    (pa.int16(), 1, "str", pa.string()),
+    (pa.list_(pa.timestamp("us", TOKYO)), [1], "list[time_ns]",
+     pa.list_(pa.timestamp("ns", TOKYO))),
+    (pa.list_(pa.float32(), 2), [1, 2], "f8[2]", pa.list_(pa.float64(), 2)),
+    (pa.list_(pa.int64(), 2), [1, 2], "list[i8]", pa.list_(pa.int64())),
+    (pa.map_(pa.int8(), pa.timestamp("s", TOKYO)), [(1, 1)], "map[i8,time]",
+     pa.map_(pa.int64(), pa.timestamp("s", TOKYO)))])
+def test_a_widening_changes_only_the_width(space, nested, before, value, wide, after):
+    old = pa.array([value], before)
+    if nested:
+        before, after = siblings(before), siblings(after)
+        value, wide = {"x": value, "at": 5, "c": "a"}, f"struct[x:{wide},at:time,c:str]"
+    field = pa.field("v", before, nullable=False, metadata={"unit": "m"})
+    table = space.create_table("t", pa.table([[1], [value]], pa.schema([("id", "int64"), field])),
+                               key="id")
+    space.table("t", {"v": wide}, widen=True)
+    found = pa.table(table)
+    assert found.schema.field("v").equals(field.with_type(after), check_metadata=True)
+    new = found["v"].chunk(0).field("x") if nested else found["v"].chunk(0)
+    assert new == old.cast(new.type)
