@@ -288,8 +288,7 @@ def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
                 else column[start:start + step] for name, column in columns.items()})
     return _from_slices(slices, target, {
         name: zone_name(zone) if (zone := getattr(column.dtype, "tz", None)) else None
-        for name, column in columns.items()
-        if hasattr(column, "iloc") and column.dtype.kind == "M"})
+        for name, column in frame.items() if hasattr(column, "iloc") and column.dtype.kind == "M"})
 
 
 def _row_slices(rows: Iterable[Any]) -> Iterator[Slice]:
