@@ -146,7 +146,7 @@ SCRIPT_TARGETS = {"connect/test_many_spaces": ("python",),
                   "e2e/test_core": ("examples", f"{BUILD}/tests/core/mesh_node"),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
                   "e2e/root_gvisor": ("python",), "e2e/test_share_evidence": ("python",),
-                  "e2e/test_absent_members": ("python",),
+                  "e2e/test_absent_members": ("python",), "e2e/test_share_edits": ("lib",),
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
                   "operate/test_operating": ("lib", "ml"), "portability/test_systems": ("python",)}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.

@@ -3,12 +3,14 @@
 """Several people edit a shared table. `share` and a writer's `clone` apply only the edits of their
 file, whatever has happened to the node since, and a damaged file deletes nothing."""
 
+import ctypes
 import gzip
+import os
 import shutil
 import sys
 
 from sharers import Machine
-from support import Place, main, until
+from support import MESHNODE, Place, main, until
 
 SHARE = ("t.csv", "--key", "id", "--write")
 
@@ -28,6 +30,23 @@ def reshare(machine, *rows, options=()):
 
 def patch(machine, key, cells):
     machine.must("put", "t", "t", key, cells, "--json-value", "--update")
+
+
+def count_bases(machine):
+    """Asks the library, because no command reads the local spaces of a node."""
+    lib = ctypes.CDLL(os.path.join(os.path.dirname(MESHNODE), "libmeshsync.so"))
+    options = (ctypes.c_char_p * 512)()  # Larger than meshsync_options, whose path is second.
+    node, space, snapshot = (ctypes.c_void_p() for _ in range(3))
+    count, out = ctypes.c_uint64(), ctypes.byref
+    lib.meshsync_options_init(options, ctypes.c_size_t(ctypes.sizeof(options)))
+    options[1] = os.fsencode(machine.home / "meshnode-data")
+    assert lib.meshsync_node_open(options, out(node), None) == 0
+    assert lib.meshsync_local_ensure(node, b"_shares", out(space), None) == 0
+    assert lib.meshsync_snapshot_open(space, out(snapshot), None) == 0
+    assert lib.meshsync_snapshot_count(snapshot, b"bases", out(count), None) == 0
+    lib.meshsync_snapshot_close(snapshot)
+    lib.meshsync_node_close(node)
+    return count.value
 
 
 def both_edit(checks, a, b):
@@ -114,16 +133,9 @@ def lasting_base(checks, a, _):
     share_again(5)
     checks.equal(table(a), ["id,x,y", "1,5,mine"], "an erased row does not return")
     checks.that("t.csv may hold" in repr(vars(a.run("erase", "t"))), "the file is listed")
-
-    def commits_of_leaving(space):
-        before = a.must("status", "--json").one()["stats"]["lsn"]
-        a.must("space", "leave", space, "--erase", "--force")
-        return a.must("status", "--json").one()["stats"]["lsn"] - before
-
-    # No command reads the node's local records, but the log shows a commit that deletes some.
-    a.must("space", "create", "plain")
-    checks.equal(commits_of_leaving("t"), commits_of_leaving("plain") + 1,
-                 "the base ends with the share")
+    checks.that(count_bases(a) > 0, "there is a base")
+    a.must("space", "leave", "t", "--erase", "--force")
+    checks.equal(count_bases(a), 0, "it ends with the share")
 
 
 def erased_rows(checks, a, b):

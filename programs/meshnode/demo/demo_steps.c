@@ -403,6 +403,7 @@ static bool demo_check_conflicts(struct demo *demo, const struct demo_node *node
     json_t *lines = DEMO_RUN(demo, node, "conflicts", "world");
     json_t *line = NULL;
     size_t i = 0;
+    bool named = true;
     json_array_foreach(lines, i, line)
     {
         json_t *sibling = NULL;
@@ -413,15 +414,16 @@ static bool demo_check_conflicts(struct demo *demo, const struct demo_node *node
         json_array_foreach(json_object_get(line, "siblings"), k, sibling)
         {
             const char *text =
-                json_string_value(json_object_get(json_object_get(sibling, "row"), "name"));
+                json_string_value(json_object_get(json_object_get(sibling, "value"), "name"));
             const char *shown =
-                json_string_value(json_object_get(json_object_get(line, "row"), "name"));
+                json_string_value(json_object_get(json_object_get(line, "value"), "name"));
             bool is_shown = text != NULL && shown != NULL && strcmp(text, shown) == 0;
-            demo_say(demo, "    %s%s", text != NULL ? text : "(no text)",
+            demo_say(demo, "    %s%s", text != NULL ? text : "(no name)",
                      is_shown ? "   <- returned by a read" : "");
+            named = named && text != NULL;
         }
     }
-    bool good = json_array_size(lines) == 2;
+    bool good = named && json_array_size(lines) == 2;
     json_decref(lines);
     return demo_check(demo, good, "nothing was lost: both values of both languages are kept");
 }

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "table/retype.h"
+
 static const meshsync_column *shape_lookup(const meshsync_column *columns, size_t count,
                                            const char *name)
 {
@@ -67,9 +69,11 @@ static meshsync_status shape_compare(struct table_shape *shape, meshsync_error *
         /* A condition on text is false, so queries would go on with wrong answers. */
         const bool loses =
             old->type.kind == MESHSYNC_KIND_BOOL && column.type.kind == MESHSYNC_KIND_STR;
-        status = loses ? MESHSYNC_E_TYPE
-                       : meshsync_table_open(file->import->space, file->import->target.collection,
-                                             &options, &table, error);
+        /* A handle would also accept the type from which the column was widened. */
+        status = loses || !msy_retype_widens(&old->type, &column.type)
+                     ? MESHSYNC_E_TYPE
+                     : meshsync_table_open(file->import->space, file->import->target.collection,
+                                           &options, &table, error);
         meshsync_table_close(table);
         if (status == MESHSYNC_OK) {
             shape->columns[i] = shape->columns[shape->wider_count];
