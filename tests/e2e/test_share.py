@@ -198,16 +198,20 @@ def interrupted_import(checks, a, b, _):
                 return
         raise AssertionError("no import was interrupted")
 
+    def repeat(value):
+        a.serve(*share)[0].stop()
+        checks.that(value in a.must("get", "t", "t", "1").out, "a repeat applies the file's edit")
+
     share = ("t.csv", "--key", "id", "--write")
     a.write("t.csv", "id,v\n1,x\n2,x\n")
     sharer, ticket = a.serve(*share)
     b.must("clone", ticket, "t.csv")
     sharer.stop()
     interrupt("first")
-    a.serve(*share)[0].stop()  # Nobody else has written, so a repeat is enough.
+    repeat("first")
     interrupt("own")
     a.must("put", "t", "t", "2", '{"v":"local"}', "--json-value")
-    refused(checks, a.run("share", *share, "--listen", "127.0.0.1:0"), "--overwrite")
+    repeat("own")
     checks.that("local" in a.must("get", "t", "t", "2").out, "an edit on this node is kept")
     sharer, ticket = a.serve(*share, "--overwrite")
     b.must("clone", ticket, "t.csv")
@@ -216,7 +220,7 @@ def interrupted_import(checks, a, b, _):
     b.must("put", "t", "t", "2", '{"v":"edited"}', "--json-value")
     b.must("bundle", "create", "t", b.home / "edit")
     a.must("bundle", "apply", b.home / "edit")
-    refused(checks, a.run("share", *share, "--listen", "127.0.0.1:0"), "--overwrite")
+    repeat("second")
     checks.that("edited" in a.must("get", "t", "t", "2").out, "the other's edit is kept")
     a.serve(*share, "--overwrite")
     checks.that("edited" not in a.must("get", "t", "t", "2").out, "the file wins on request")

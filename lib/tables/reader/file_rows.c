@@ -116,8 +116,8 @@ static const char *rows_header(struct file_rows *rows)
     return problem;
 }
 
-/* Many programs write JSON lines to a file named .json. Its first line is then a whole object, which
- * has the key or is followed by another. */
+/* Many programs write JSON lines to a file named .json. Its first line is then a whole object,
+ * which has the key or is followed by another. */
 static const char *rows_detect_lines(struct file_rows *rows, const struct file_input *input)
 {
     struct file_cursor cursor = {.input = input};

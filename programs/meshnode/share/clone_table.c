@@ -190,7 +190,7 @@ static bool saving_may_write(struct sharing *sharing)
 }
 
 /* Returns true if another node has updated the copy since this one wrote `base`. A file that equals
- * an older version is an edit that the user has taken back. */
+ * an older version has an edit that undoes an earlier one. */
 static bool saving_is_newer_copy(struct sharing *sharing, int fd, const uint8_t *hash,
                                  const char *base)
 {
