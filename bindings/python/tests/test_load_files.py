@@ -66,9 +66,11 @@ def test_types_are_inferred_from_everyday_forms(space):
 def test_a_column_stays_text_if_a_type_would_alter_it(space):
     for fields in (["007", "7"], ["1_23"], ["+1"], ["555 123 456"], ["192.168.100.200"], ["12E3"],
                    ["18446744073709551616"], ["-1", "18446744073709551615"], ["1e999"], ["1."],
-                   ["9007199254740993", "0.5"], ["0.1234567890123456789"], ["1.2.10"], ["Nan"],
+                   ["0." + "123456789" * 5], ["1.2.10"], ["Nan"],
                    ["2024-02-30"], ["NA"], ["1", "true"], ["[0.1 ... 0.9]"], ["1/2/24"]):
         assert column(space, fields) == ("str", fields)
+    for fields, scale in (["9007199254740993", "0.5"], 1), (["0.1234567890123456789"], 19):
+        assert column(space, fields) == (f"decimal(38,{scale})", list(map(Decimal, fields)))
 
 
 def test_a_stray_word_among_numbers_causes_a_warning(space):
