@@ -57,7 +57,7 @@ FORMS = {
           "(@i ~ @i)|(@e ~ @e)|(@e ~ @i)|(@f ~ @e)|(@d ~ @d)|(@t ~ @d)|(@d ~ @t)|(@t ~ @t)|"
           "(@z ~ @z)|(@u ~ @u)|(@s ~ @s)|(@l ~ @l)|(@s = @i)|(@t ~ '2024-03-01T12:00:00.25')|"
           "(@d ~ '2024-02-29')|(@d ~ '2024-02-29 12:00')|(@z ~ '2024-03-01 14:00:00.25+02:00')|"
-          "(@e ~ '0.3')|(@b AND @b)|(@b OR @b)|(NOT @b)|(@l IS NULL)|(@e IS NOT DISTINCT FROM @e)|"
+          "(price ~ '0.3')|(@b AND @b)|(@b OR @b)|(NOT @b)|(@l IS NULL)|(@e IS NOT DISTINCT FROM @e)|"
           "(@e IN (@e, @i, NULL))|(@i NOT IN (@i, @i))|(@t BETWEEN @d AND @t)|(@s LIKE 'a%')|"
           "(@e IN (SELECT @e FROM t))|(@t IN (SELECT @d FROM t))|(@b = @i IN (1, 2))|(@b IS TRUE)")}
 CHOICES = "CASE WHEN @b THEN @ ELSE @ END|coalesce(@, @)|nullif(@, @)|(SELECT max(@) FROM t)"

@@ -18,7 +18,7 @@ static const struct remedy {
     const char *python;
 } remedy_table[] = {
     {"connector", ": commit with the option mass to override", "", REMEDY_UNREACHED},
-    {"load", "commit with the option mass", "pass --mass", "load inside space.txn(mass=True)"},
+    {"load", "commit with the option mass", "pass --mass", "pass mass=True"},
     {"load", "set add_columns", "add --add-columns", "pass add_columns=True"},
     {"load", "and set widen", "with meshnode collection SPACE TABLE --columns NAME:TYPE --widen",
      "with space.table(name, {column: type}, widen=True)"},
