@@ -32,3 +32,17 @@ meshsync_status msy_table_column_traits(meshsync_table *table, meshsync_snapshot
     msy_form_free(form);
     return msy_table_release(table, msy_read_release(snapshot, status));
 }
+
+meshsync_status meshsync_table_column_ordered(meshsync_table *table, meshsync_snapshot *snapshot,
+                                              const char *column, int32_t *ordered,
+                                              meshsync_error *error)
+{
+    struct msy_column_traits traits;
+    meshsync_status status = msy_check_given(column, "column", error);
+    status = status == MESHSYNC_OK ? msy_check_given(ordered, "ordered", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_table_column_traits(table, snapshot, column, &traits, error);
+        *ordered = traits.ordered;
+    }
+    return status;
+}

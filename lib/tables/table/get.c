@@ -8,7 +8,6 @@
 #include "base/path_encoding.h"
 #include "state/merge_missing.h"
 #include "table/cell_convert.h"
-#include "table/column_traits.h"
 #include "table/form.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
@@ -94,20 +93,6 @@ meshsync_status meshsync_table_get_info(meshsync_table *table, meshsync_snapshot
         status = msy_check_write_sized(info, &full, sizeof full, "info", error);
     }
     return msy_table_release(table, msy_read_release(snapshot, status));
-}
-
-meshsync_status meshsync_table_column_ordered(meshsync_table *table, meshsync_snapshot *snapshot,
-                                              const char *column, int32_t *ordered,
-                                              meshsync_error *error)
-{
-    struct msy_column_traits traits;
-    meshsync_status status = msy_check_given(column, "column", error);
-    status = status == MESHSYNC_OK ? msy_check_given(ordered, "ordered", error) : status;
-    if (status == MESHSYNC_OK) {
-        status = msy_table_column_traits(table, snapshot, column, &traits, error);
-        *ordered = traits.ordered;
-    }
-    return status;
 }
 
 /* ---- Rows ---- */
