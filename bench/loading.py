@@ -78,7 +78,8 @@ def main() -> None:
                   for _ in range(given.rounds)]
     medians = {key: statistics.median(times[key] for times in rounds) for key in rounds[0]}
     for (case, name), median in medians.items():
-        print(f"{case}, {name}: {median:.0f} ms, {median / medians[case, 'DuckDB']:.2f} of DuckDB's")
+        ratio = median / medians[case, "DuckDB"]
+        print(f"{case}, {name}: {median:.0f} ms, {ratio:.2f} times DuckDB's")
 
 
 if __name__ == "__main__":

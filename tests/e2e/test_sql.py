@@ -124,7 +124,8 @@ def types(sql):
     sql.fails("SELECT * FROM v5 WHERE v > 2024-01-01", "compares a date with a number")
     sql.fails("SELECT max(coalesce(v, v)) FROM v5", "COLLATE time")
     sql.gives("SELECT max(coalesce(v, v) COLLATE time) FROM v5", ["+10000-01-01"])
-    sql.gives('SELECT sum(CAST("v:text" AS DECIMAL(38,2))) FROM v3', [Decimal(big) - Decimal("9.5")])
+    sql.gives('SELECT sum(CAST("v:text" AS DECIMAL(38,2))) FROM v3',
+              [Decimal(big) - Decimal("9.5")])
     sql.gives("SELECT id FROM v6 WHERE v <= '09:30'", [0])
     sql.gives("SELECT sum(v) FROM v7 WHERE v > 0", [69])
     sql.gives("SELECT sum(value) FROM v8, json_each(v)", [Decimal("2.1")])
@@ -188,7 +189,8 @@ def partial_values(sql):
            "end": " 12 ", "took": "PT90S"}
     sql.table("parts", "--key id:i8 --columns day:date,at:time,clock:time_of_day,v:f4[2],j:json,"
               "s:str,comma:str,b:bytes,end:str,took:duration", [row])
-    values = {"day": "julianday", "at": "unixepoch", "date(at, '+0 days') || ''": "date(x", "clock": "time(x",
+    values = {"day": "julianday", "at": "unixepoch", "date(at, '+0 days') || ''": "date(x",
+              "clock": "time(x",
               "v": "->>", "(j ->> 's')": "substr", "s": "substr", "comma": "replace", "b": "hex",
               "end": None, "(j ->> 'n')": None, "strftime('%Y', at)": None,
               "unixepoch(day)": None, "nullif(s, '12abc')": None, "iif(id, 2, day)": None}
@@ -200,7 +202,8 @@ def partial_values(sql):
         for value, words in values.items():
             sql.judges(f"SELECT {form.replace('@', f'({value})')} FROM parts", words)
     for value, words in (
-            ("1.5 & 1", "trunc(x)"), ("CAST(2.5 AS INT)", "trunc(x)"), ("CAST(s AS UUID)", "no such"),
+            ("1.5 & 1", "trunc(x)"), ("CAST(2.5 AS INT)", "trunc(x)"),
+            ("CAST(s AS UUID)", "no such"),
             ("CAST(day AS VARCHAR(9))", None), ("NOT s", "condition"), ("NOT id", None),
             ("1.0 / 0", "nullif"), ("sqrt(-1)", "no value"), ("ln(0)", "no value"),
             (f"{2 ** 62} * 2", "overflow"), ("length(v)", "json_array_length"), ("v < v", "->>"),
@@ -215,8 +218,8 @@ def partial_values(sql):
     sql.judges("SELECT at AS d FROM parts WHERE d - ? > 0", "julianday", 1)
     sql.gives("SELECT 0.7 * 2 % 3, CAST('1e3' AS INT), round(1234.5, -2), 7 / 2, 1 / 0, upper('é')",
               [Decimal("1.4"), 1000, 1200, 3, None, "É"])
-    sql.gives("SELECT at - day, day - '2026-06-01', day + 31, CAST(at AS DATE), at + took, took * 2, "
-              "v ->> -1, json_object('j', j, 'b', id = 1) FROM parts",
+    sql.gives("SELECT at - day, day - '2026-06-01', day + 31, CAST(at AS DATE), at + took, "
+              "took * 2, v ->> -1, json_object('j', j, 'b', id = 1) FROM parts",
               [36000, 30, "2026-08-01", "2026-07-01", "2026-07-01 10:01:30", 180, 2,
                '{"j":{"n":1,"s":"3kg"},"b":true}'])
     sql.gives("SELECT v - v FROM v2 ORDER BY v", ["NaN"], [0], ["NaN"], ["NaN"])
@@ -250,12 +253,15 @@ def read_differently(sql):
     for query, words in (
             ("v[1] FROM parts", "->> 0"), ("day '2026-07-01' FROM parts", "AS name"),
             ("'a' || 1 + 2", "parentheses"), ("v ->> 0 + 1 FROM parts", "parentheses"),
-            ("~1 + 1", "parentheses"), ("1 < 2 < 3", "parentheses"), ("1 = 1 IN (1)", "parentheses"),
+            ("~1 + 1", "parentheses"), ("1 < 2 < 3", "parentheses"),
+            ("1 = 1 IN (1)", "parentheses"),
             ("1 UNION SELECT 2 INTERSECT SELECT 2", "subquery"), ("'Ab' LIKE 'a%'", "lower(x)"),
             ("1 FROM c ANTI JOIN e USING (key)", "NOT EXISTS"),
-            ("1 FROM c, e RIGHT JOIN m ON true", "CROSS JOIN"), ("(SELECT n FROM typed)", "several"),
+            ("1 FROM c, e RIGHT JOIN m ON true", "CROSS JOIN"),
+            ("(SELECT n FROM typed)", "several"),
             ("n, count(*) FROM typed", "n has several"), ("n - avg(n) FROM typed", "GROUP BY"),
-            ("* FROM typed GROUP BY at", "GROUP BY"), ("at FROM typed GROUP BY 1 ORDER BY n", "n has"),
+            ("* FROM typed GROUP BY at", "GROUP BY"),
+            ("at FROM typed GROUP BY 1 ORDER BY n", "n has"),
             ("j ->> 'n' + 1, 1 = 1 IS NULL, 'a*_' LIKE 'a*!_' ESCAPE '!' FROM parts", None),
             ("s, count(*), (SELECT at FROM typed) FROM typed GROUP BY id", None),
             ("n / 100 + count(*) AS x FROM typed GROUP BY n / 100 ORDER BY -x", None)):

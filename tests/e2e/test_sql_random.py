@@ -112,14 +112,15 @@ class World:
 
     def like(self, scope, text):
         """Returns a column, or else a value, that is text or is not."""
-        found = [c for c in (self.column(scope) for _ in range(9)) if self.is_text(scope, c) == text]
+        drawn = [self.column(scope) for _ in range(9)]
+        found = [column for column in drawn if self.is_text(scope, column) == text]
         return found[0] if found else self.value(text)
 
     def link(self, left, right):
         one, collation = self.column(left), self.pick([""] * 6 + [" COLLATE NOCASE"])
         if self.random.random() < 0.3:
             return f"{one} {self.pick(['=', '=', 'IS'])} {self.column(right)}{collation}"
-        return (f"{self.pick(['', '', '', '+'])}{one} {self.pick(['=', '=', '=', 'IS', '<', '>='])} "
+        return (f"{self.pick(['', '', '', '+'])}{one} {self.pick('= = = IS < >='.split())} "
                 f"{self.like(right, self.is_text(left, one))}{collation}")
 
     def condition(self, scope, depth=2):
@@ -127,7 +128,8 @@ class World:
         inner, source = {"s": table}, f"FROM {table} s"
         text, second = self.is_text(scope, column), self.is_text(scope, other)
         return self.pick([
-            *[lambda: f"{column} {self.pick('= = < <= > >= <> IS'.split())} {self.value(text)}"] * 5,
+            *[lambda: (f"{column} {self.pick('= = < <= > >= <> IS'.split())} "
+                       f"{self.value(text)}")] * 5,
             lambda: f"{column} BETWEEN {self.value(text)} AND {self.value(text)}",
             lambda: f"{column} IN ({self.value(text)}, {self.value(text)}, {self.value(text)})",
             lambda: (f"{self.like(scope, True)} {self.pick(['LIKE', 'GLOB'])} "
@@ -195,7 +197,8 @@ def arithmetic(checks, api, world):
         answered += reply.status == 200
         checks.that(reply.json() == {"columns": [c[0] for c in wanted.description],
                                      "rows": [list(row) for row in wanted]} or
-                    re.search(b"parentheses|as an integer|by zero|overflow", reply.body), text, reply)
+                    re.search(b"parentheses|as an integer|by zero|overflow", reply.body),
+                    text, reply)
     checks.that(answered > QUERIES / 8, "most expressions have a value", answered)
 
 

@@ -20,7 +20,8 @@ TIMES = [dt.datetime.fromisoformat(text) for text in (
     "2024-01-31", "2024-02-29T23:59:59.999999", "2024-03-01T12:00:00.250", "1969-12-31T23:00")]
 COLUMNS = {
     "n": (pa.int64(), [0, 1, -3, 7, 250, 2**40]),
-    "price": (pa.decimal128(15, 2), [*map(Decimal, "0.1 0.2 0.3 -2.5 1234.55 99999999999.99".split())]),
+    "price": (pa.decimal128(15, 2),
+              [*map(Decimal, "0.1 0.2 0.3 -2.5 1234.55 99999999999.99".split())]),
     "rate": (pa.decimal128(12, 8), [*map(Decimal, "0.1 0.12345678 -1.5 0 3".split())]),
     "x": (pa.float64(), [0.1, 0.3, -2.5, 7.0, 1234.5, 0.0]),
     "day": (pa.date32(), [time.date() for time in TIMES]),
@@ -57,7 +58,8 @@ FORMS = {
           "(@i ~ @i)|(@e ~ @e)|(@e ~ @i)|(@f ~ @e)|(@d ~ @d)|(@t ~ @d)|(@d ~ @t)|(@t ~ @t)|"
           "(@z ~ @z)|(@u ~ @u)|(@s ~ @s)|(@l ~ @l)|(@s = @i)|(@t ~ '2024-03-01T12:00:00.25')|"
           "(@d ~ '2024-02-29')|(@d ~ '2024-02-29 12:00')|(@z ~ '2024-03-01 14:00:00.25+02:00')|"
-          "(price ~ '0.3')|(@b AND @b)|(@b OR @b)|(NOT @b)|(@l IS NULL)|(@e IS NOT DISTINCT FROM @e)|"
+          "(price ~ '0.3')|(@b AND @b)|(@b OR @b)|(NOT @b)|(@l IS NULL)|"
+          "(@e IS NOT DISTINCT FROM @e)|"
           "(@e IN (@e, @i, NULL))|(@i NOT IN (@i, @i))|(@t BETWEEN @d AND @t)|(@s LIKE 'a%')|"
           "(@e IN (SELECT @e FROM t))|(@t IN (SELECT @d FROM t))|(@b = @i IN (1, 2))|(@b IS TRUE)")}
 CHOICES = "CASE WHEN @b THEN @ ELSE @ END|coalesce(@, @)|nullif(@, @)|(SELECT max(@) FROM t)"
@@ -70,7 +72,8 @@ QUERY_FORMS = [
     "SELECT DISTINCT @ FROM t ORDER BY 1", "SELECT @ FROM t UNION SELECT @ FROM t ORDER BY 1",
     "SELECT @e FROM t EXCEPT SELECT @i FROM t ORDER BY 1",
     "SELECT @t FROM t INTERSECT SELECT @d FROM t ORDER BY 1",
-    "SELECT lag(@) OVER w, sum(@e) OVER w FROM t WINDOW w AS (ORDER BY coalesce(@, NULL), id) ORDER BY id",
+    "SELECT lag(@) OVER w, sum(@e) OVER w FROM t "
+    "WINDOW w AS (ORDER BY coalesce(@, NULL), id) ORDER BY id",
     "WITH w AS (SELECT id, @ AS v FROM t) SELECT count(*) FROM w a JOIN w b USING (v)",
     "SELECT w.* FROM (SELECT @ AS v, @ AS u FROM t) w WHERE v < u ORDER BY 1, 2"]
 REFUSALS = re.compile(rb"is JSON here|x ->> 0|add parentheses|by zero|has no value|overflow|38 d|"
@@ -85,7 +88,8 @@ def expand(chance, form, kind, depth):
         if depth == 0 or chance.random() < 0.3:
             return chance.choice(leaves)
         general = chance.random() < 0.25 or forms == [""]
-        return expand(chance, chance.choice(CHOICES.split("|") if general else forms), own, depth - 1)
+        inner = chance.choice(CHOICES.split("|") if general else forms)
+        return expand(chance, inner, own, depth - 1)
     return re.sub(r"@([a-z]?)", part, form.replace("~", chance.choice(["=", "<", ">=", "<>"])))
 
 

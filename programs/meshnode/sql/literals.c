@@ -9,7 +9,7 @@
 #include "sql/syntax.h"
 
 /* On x86-64, SQLite rounds twice, and reads about one decimal in 5,000 as its neighbour. Further
- * digits prevent that. It misreads the tiniest numbers with any digits, so they become a product. */
+ * digits prevent that. It misreads the tiniest numbers in any form, so they become a product. */
 static const char *literals_real(struct sql_parser *in, double real)
 {
     char text[64];

@@ -330,8 +330,8 @@ static double numbers_round_real(double real, int64_t places)
     return isfinite(near) ? near : places < 0 && isfinite(real) ? 0 : real;
 }
 
-/* Takes a number, the places, and the result's form. Its flags are the initial of round, ceil, floor
- * or trunc, and its precision is the number's scale. */
+/* Takes a number, the places, and the result's form. Its flags are the initial of round, ceil,
+ * floor or trunc, and its precision is the number's scale. */
 static bool numbers_round(struct sql_call *call)
 {
     const int64_t places = sqlite3_value_int64(call->values[1]);

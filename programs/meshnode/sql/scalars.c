@@ -97,7 +97,7 @@ static void scalars_glob_of(const char *like, char escape, char *out)
     *out = '\0';
 }
 
-/* Takes a text, a pattern and an escape. SQLite's LIKE ignores case, and that of others does not. */
+/* Takes a text, a pattern and an escape. SQLite's LIKE ignores case, unlike that of others. */
 static bool scalars_like(struct sql_call *call)
 {
     const char *text = sql_text_at(call, 0);

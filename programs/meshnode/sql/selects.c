@@ -211,8 +211,8 @@ static const char *selects_groups(struct sql_parser *in, struct sql_list *groups
     return sql_write(in, " GROUP BY %s", sql_join(in, terms, ","));
 }
 
-/* SQLite takes a column outside any aggregate from any row of the group, unless there is exactly one
- * min() or max(), whose row it then takes. So each such column must have only one value. */
+/* SQLite takes a column outside any aggregate from any row of the group, unless there is exactly
+ * one min() or max(), whose row it then takes. So each such column must have only one value. */
 static const char *selects_having(struct sql_parser *in, const char *condition,
                                   struct sql_list groups)
 {

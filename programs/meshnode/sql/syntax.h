@@ -122,8 +122,8 @@ struct sql_expr sql_derived(const char *text, struct sql_type type);
 /* Gives a result of the functions of scalars.h. */
 struct sql_expr sql_computed(struct sql_parser *in, const char *text, struct sql_form form);
 struct sql_expr sql_convert(struct sql_parser *in, struct sql_expr expr, struct sql_form to);
-/* Converts an expression for a use: c, a condition; n, a number; i, an integer; t, text; s, text but
- * no list; j, a part of JSON; v, any value that SQLite can read. */
+/* Converts an expression for a use: c, a condition; n, a number; i, an integer; t, text; s, text
+ * but no list; j, a part of JSON; v, any value that SQLite can read. */
 struct sql_expr sql_for(struct sql_parser *in, char use, struct sql_expr expr);
 /* Fails if the days and hours of a time are not those of UTC. */
 void sql_need_utc(struct sql_parser *in, struct sql_type type);
