@@ -205,7 +205,7 @@ JSONS = (
     ("one of several lists", "x.json", LISTS, ("--list", "dogs"), {"1": {"n": "d"}}),
     ("a list that is not there", "x.json", LISTS, ("--list", "cows"), "'cats', 'dogs'"),
     ("one key twice", "x.json", '[{"id":1},{"id":1}]', (), "the key is repeated"),
-    ("one key in two types", "x.json", '[{"id":1},{"id":"1"}]', (), "the key is repeated"),
+    ("one key in two types", "x.json", '[{"id":1},{"id":"1"}]', (), "another JSON type"),
     ("an empty string as the key", "x.json", '[{"id":""}]', (), {"": {}}),
     ("key in other letters", "x.json", '[{"Id":"a","n":1}]', (), 'it has "Id", "n"'),
     ("lines put together", "x.jsonl", LINES.replace("{", "\ufeff{"), (), OF_JSON),
