@@ -353,17 +353,3 @@ meshsync_status file_load(struct file_load *file, meshsync_table *table,
     load_free(load);
     return status;
 }
-
-void load_report_warn(const meshsync_load_report *report,
-                      void (*warn)(void *user, const char *message), void *user)
-{
-    if (report->ambiguous_keys != 0) {
-        warn(user,
-             "a key column contains '/', which also joins the key's parts, so the parts 'x/y', '1' "
-             "and 'x', 'y/1' would overwrite each other: give the table a typed key");
-    }
-    if (report->replaced_values != 0) {
-        warn(user, "some keys held plain values, which the loaded rows replaced: undo the load to "
-                   "restore them");
-    }
-}

@@ -67,8 +67,5 @@ struct file_load {
  * the table's typed key, or the column "key". */
 meshsync_status file_load(struct file_load *load, meshsync_table *table,
                           const meshsync_load_options *options, meshsync_load_report *report);
-/* Passes the warnings in the report of any load to `warn`. */
-void load_report_warn(const meshsync_load_report *report,
-                      void (*warn)(void *user, const char *message), void *user);
 
 #endif

@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "api/check_arguments.h"
-#include "base/callback_wrappers.h"
 #include "base/dynamic_array.h"
 #include "base/internal_collections.h"
 #include "base/path_encoding.h"
@@ -35,45 +34,6 @@ enum { LOAD_CHECK_IF_LARGE = 2 }; /* See check_only in meshsync_load_options. */
 
 /* ---- Errors ---- */
 
-static meshsync_status load_read(struct msy_load *load, struct msy_load_place at, uint32_t input,
-                                 meshsync_cell *cell)
-{
-    const struct ArrowArray *array = &at.batch->array;
-    return msy_arrow_read(&load->reader, &load->input.children[input], array->children[input],
-                          array->offset + at.index, cell);
-}
-
-uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at)
-{
-    meshsync_cell line;
-    if (at.batch == NULL) {
-        return load->carried.items[at.index].position;
-    }
-    return load->line_input != MSY_NAME_ABSENT &&
-                   load_read(load, at, load->line_input, &line) == MESHSYNC_OK
-               ? (uint64_t)line.integer
-               : at.batch->position + (uint64_t)at.index;
-}
-
-meshsync_status msy_load_fail(struct msy_load *load, meshsync_status status,
-                              struct msy_load_place at, meshsync_bytes key, const char *column)
-{
-    const meshsync_error cause = load->error;
-    char key_text[MSY_KEY_DESCRIPTION_BYTES];
-    char where[MSY_LOAD_WHERE_BYTES];
-    char name[40];
-    if (status == MESHSYNC_E_NO_MEMORY) {
-        return msy_fail(&load->error, status, "out of memory");
-    }
-    msy_text_escape(column != NULL ? column : "", name, sizeof name);
-    return msy_fail_from(
-        &load->error, status, cause.status == status ? &cause : NULL, "%s%s%s%s%s%s%s: %s",
-        msy_load_where(load, msy_load_position(load, at), where), key.len > 0 ? ", key \"" : "",
-        key.len > 0 ? msy_key_describe(key, key_text) : "", key.len > 0 ? "\"" : "",
-        column != NULL ? ", column \"" : "", name, column != NULL ? "\"" : "",
-        cause.status == status ? cause.message : meshsync_strerror(status));
-}
-
 /* Reports a failure together with what was written. If both do not fit, the cause is shortened. */
 static meshsync_status load_report_failure(const struct msy_load *load, meshsync_status status,
                                            meshsync_error *error)
@@ -101,15 +61,6 @@ static meshsync_status load_report_failure(const struct msy_load *load, meshsync
         error->system_errno = load->error.system_errno;
     }
     return status;
-}
-
-meshsync_status msy_load_progress(struct msy_load *load)
-{
-    const meshsync_load_options *options = &load->options;
-    return options->progress != NULL &&
-                   msy_call_rows(options->progress, options->user, load->report.rows) != 0
-               ? msy_fail(&load->error, MESHSYNC_E_CANCELLED, "the load was cancelled")
-               : MESHSYNC_OK;
 }
 
 /* ---- Keys ---- */
@@ -216,7 +167,7 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
     }
     for (uint32_t i = 0; i < load->key_count; i++) {
         meshsync_cell *cell = &cells[typed ? i : 0];
-        status = load_read(load, at, load->key_inputs[i], cell);
+        status = msy_load_read(load, at, load->key_inputs[i], cell);
         if (status == MESHSYNC_OK &&
             load_key_is_missing(cell, typed ? &load->typed_key[i] : NULL)) {
             msy_buf_reset(&load->key);
@@ -255,25 +206,6 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
 }
 
 /* ---- Checking rows ---- */
-
-meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i,
-                              bool again)
-{
-    meshsync_cell *cell = &load->cells[i];
-    if (at.batch == NULL) {
-        *cell = load->carried.items[at.index].cells[i];
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = load_read(load, at, load->sources[i].input, cell);
-    if (status == MESHSYNC_OK && !load->sources[i].safe &&
-        !(load->sources[i].verbatim &&
-          (again || msy_cell_has_type(cell, &load->columns[i].type, &load->reader.arena)))) {
-        status = msy_retype_write(load->sources[i].text, cell, &load->columns[i].type,
-                                  &load->reader.arena, cell, &load->error);
-    }
-    cell->name = load->columns[i].name;
-    return status;
-}
 
 /* Returns a lower bound of the stored size of a cell. */
 static size_t load_cell_bytes(const meshsync_cell *cell)
@@ -320,7 +252,7 @@ static bool load_suggest_widen(struct msy_load *load, struct msy_load_place at, 
     const meshsync_type list = {.kind = type->kind, .lists = 1};
     meshsync_cell converted;
     if (type->dims_count == 1 &&
-        load_read(load, at, load->sources[i].input, &converted) == MESHSYNC_OK &&
+        msy_load_read(load, at, load->sources[i].input, &converted) == MESHSYNC_OK &&
         msy_cell_convert(&converted, &list, arena, &converted, NULL) == MESHSYNC_OK) {
         wide = list;
     }

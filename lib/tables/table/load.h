@@ -183,6 +183,9 @@ void msy_load_sort(struct msy_load_row *rows, uint32_t count);
 /* Sorts the group, resolves repeated keys, and writes it (load_write.c). */
 meshsync_status msy_load_write(struct msy_load *load, bool last);
 
+/* Reads a column of the input as it is. The row must be in a batch. */
+meshsync_status msy_load_read(struct msy_load *load, struct msy_load_place at, uint32_t input,
+                              meshsync_cell *cell);
 /* Reads stored column i of a row into load->cells[i], converted to the column's type. `again` is
  * true if an earlier call has validated the cell. */
 meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i,

@@ -3257,7 +3257,7 @@ pub struct meshsync_load_report {
     pub unchanged: u64,
     /// Number of loaded rows that the table lacked. The three counts of loaded rows add up to `rows`, except in a check.
     pub added: u64,
-    /// Number of loaded rows that were written over a row that the table had.
+    /// Number of loaded rows that overwrote a row that the table had.
     pub changed: u64,
     /// Number of rows that a mirror deleted because the input lacks them.
     pub removed: u64,
