@@ -61,7 +61,7 @@ manylinux) packages=$manylinux ;;
 esac
 if [ "${1:-}" = libraries ]; then
     # shellcheck disable=SC2086
-    printf '%s\n' $packages | grep -x 'lib.*-dev'
+    printf '%s\n' $packages | grep -x '.*lib.*-dev'
     exit
 fi
 

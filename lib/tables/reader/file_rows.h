@@ -56,7 +56,7 @@ struct file_rows {
     size_t count;
     uint64_t line, inner_breaks;
     bool header_quoted;
-    bool by_line; /* The file has JSON lines. */
+    bool by_line;      /* The file has JSON lines. */
     json_t *partition; /* The columns that the file's folders name. */
     struct csv_options csv;
     char message[CELL_MESSAGE_BYTES + CELL_SHOWN_BYTES];

@@ -144,7 +144,6 @@ bool msy_load_is_doubtful(const meshsync_type *type, bool nested)
 static const meshsync_cell *doubt_json_text(const meshsync_cell *cell, meshsync_type type)
 {
     const struct msy_members *members = type.lists == 0 ? msy_members_of(&type) : NULL;
-    const meshsync_cell *found = NULL;
     meshsync_bytes json;
     if (msy_type_is_scalar(&type)) {
         return type.kind == MESHSYNC_KIND_JSON && cell->type.kind == MESHSYNC_KIND_STR &&
@@ -153,16 +152,20 @@ static const meshsync_cell *doubt_json_text(const meshsync_cell *cell, meshsync_
                    : NULL;
     }
     type.lists = (uint8_t)(type.lists - (type.lists > 0));
-    for (size_t i = 0; i < cell->items_count && found == NULL; i++) {
+    for (size_t i = 0; i < cell->items_count; i++) {
         const meshsync_cell *item = &cell->items[i];
         const meshsync_type *inner = members == NULL                  ? &type
                                      : type.kind == MESHSYNC_KIND_MAP ? &members->items[1].type
                                      : item->name != NULL ? msy_member_type(members, item->name)
                                                           : NULL;
         const bool is_key = members != NULL && cell->type.kind == MESHSYNC_KIND_MAP && i % 2 == 0;
-        found = inner != NULL && !is_key ? doubt_json_text(item, *inner) : NULL;
+        const meshsync_cell *found =
+            inner != NULL && !is_key ? doubt_json_text(item, *inner) : NULL;
+        if (found != NULL) {
+            return found;
+        }
     }
-    return found;
+    return NULL;
 }
 
 /* `stored` is missing if the table has no such cell. */

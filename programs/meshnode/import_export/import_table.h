@@ -17,7 +17,7 @@ struct table_file {
     meshsync_load_report report;
     const char *missing[CLI_GIVEN_MAX + 1];
     const char *key[MESHSYNC_KEY_COLUMNS_MAX + 1];
-    bool widens; /* True if load.chosen has wider types than the table. */
+    bool widens;                 /* True if load.chosen has wider types than the table. */
     char *key_text;              /* Owned. */
     meshsync_table *description; /* Owns load.table, which a write would invalidate. */
     meshsync_snapshot *snapshot;
