@@ -9,6 +9,7 @@ UPGRADE_SECTION = "From 0.5 to 0.6"
 BREAKS = {
     "operating:141": "New tickets expire after 24 hours",
     "relays:51": "`sync`, `storage sync` and `folder sync` exit with 1 if anything remains",
+    "storage:76": "`erase SPACE` says that the erasures are complete *here*",
     "text:83": "A conflicting passage of a text reads as one side's words",
     "rollouts:41": "An alias for a version that has failed in a roll-out is refused.",
     "loading:56": "lists of floats are lists",

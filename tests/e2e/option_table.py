@@ -248,8 +248,10 @@ COMMANDS = {
     "collection": Command("collection s r --type register", {
         "type": Option("map", "set", "heap", base="collection s new"),
         **{name: replace(option, base="collection s new --priority bulk") for name, option in {
-            "columns": Option("a:f4[2,2]", "b:str", "a:f3"), "by-column": FLAG,
+            "columns": Option("a:f4[2,2]", "b:str", "a:f3"),
             "key": Option("id:i8", "id:str", "id:json")}.items()},
+        "by-column": Option(base="collection s new", shown_by="tests/e2e/test_typed_rows.py",
+                            alone=True),
         "widen": Option(base="collection s t", needs="--columns a:f8"),
         **{name: replace(option, base="collection s t", probe="collection list s")
            for name, option in {"drop-column": Option("a", "b", "c"),
@@ -382,7 +384,7 @@ COMMANDS = {
             ("since", "downstream"), ("downstream", "since"))),
     "branch": Command("branch s r copy", probe="export s copy", options={
         "from": AT, "delete": Option(base="branch versions b", probe="branch versions"),
-        "mass": Option(shown_by=VERSIONS, alone=True)}),
+        "mass": Option(base="branch versions b --delete", shown_by=VERSIONS, alone=True)}),
     "merge": Command("merge versions b", {
         "prefer": Option("branch", "target", "both", shown_by=VERSIONS), "dry-run": FLAG,
         "why": Option("a", "b", "\udcff", probe="history versions r k"),

@@ -166,7 +166,9 @@ static bool world_hurt(struct api_world *world, const struct api_source *source,
 {
     meshsync_status status = world_run_hurt(world, source, tried, n, stays);
     bool fired = source->fired();
-    if (status == MESHSYNC_OK || (fired && status == MESHSYNC_E_TIMEOUT)) {
+    /* A failure during an exchange looks like a peer that does not answer. */
+    if (status == MESHSYNC_OK ||
+        (fired && (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE))) {
         return fired;
     }
     /* A file that the disk cannot read counts as damaged, which fails a backup or a bundle. */

@@ -117,6 +117,7 @@ def ask(sites, listed, author=0):
     """Delete site 1's share, publish a list as the leader would, and return the new share."""
     records = sites.records(author)
     records.pop("share", None)
+    records.pop("list", None)  # An equal list would not be written, and keep its author.
     records["list"] = {sites.ids[0]: {"head": VALID + b"".join(
         i.to_bytes(2, "big") + digest(records["input"][sites.ids[i]]["head"]) for i in listed)}}
     sites.sync()
