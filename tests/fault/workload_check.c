@@ -402,6 +402,12 @@ static bool each_pair(const char *folder, const char *other, int other_flags, pa
         }
         (void)snprintf(paths[0], sizeof paths[0], "%s/%s", folder, entry->d_name);
         (void)snprintf(paths[1], sizeof paths[1], "%s/%s", other, entry->d_name);
+        struct stat found;
+        if (stat(paths[0], &found) == 0 && S_ISDIR(found.st_mode)) {
+            good = ((other_flags & O_CREAT) == 0 || mkdir(paths[1], 0700) == 0) &&
+                   each_pair(paths[0], paths[1], other_flags, fn);
+            continue;
+        }
         int fd = open(paths[0], O_RDONLY | O_CLOEXEC);
         int other_fd = open(paths[1], other_flags | O_CLOEXEC, 0600);
         good = fd >= 0 && other_fd >= 0 && fn(fd, other_fd);
