@@ -89,7 +89,8 @@ class Scene:
         node.kill()
         self.says(node, 0, text, "status")
         self.says(node, 0, text, "put", "s", "own", "k", "w")
-        self.says(node, 5, text, "sync", *QUICK)
+        passing = reason == "ticket-unknown"  # A later sync may succeed.
+        self.says(node, 1 if passing else 5, text, "sync", *QUICK)
 
     def syncs(self, *nodes):
         self.that(converged(nodes, "s", SECONDS), "the nodes converge",

@@ -183,14 +183,14 @@ def conversions(sql, world):
 
 
 def lookups(sql):
-    """Enough lookups hold a table, also at a tag, whose size is unknown. Holding it warns of no
-    conflict in a row that the query does not ask for."""
+    """Enough lookups hold a table, also at a tag, whose size is unknown. Only the larger
+    range of names has a conflict."""
     for at in ("", "at=v1"):
-        for name, warns in (("'n' || (i % 50)", False), ("'n' || (i % 70)", not at)):
+        for name in ("'n' || (i % 50)", "'n' || (i % 70)"):
             reply = compare(sql, "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n "
                                  "LIMIT 14000) SELECT count(*), total(c0), max(c4) "
                                  f"FROM n CROSS JOIN names ON k0 = {name}", f"{S}/sql?{at}")
-            sql.checks.equal((reply.status, "conflicts" in outcome(reply)[2]), (200, warns), name)
+            sql.checks.equal((reply.status, outcome(reply)[2]), (200, ""), name)
 
 
 def memory(sql):

@@ -70,8 +70,8 @@ class Hub(contextlib.ExitStack):
         self.fault = lambda r: response if r.method == method and name in r.target else None
         return name.rpartition("/")[2]
 
-    def restore(self):
-        self.does("backup saved")
+    def restore(self, option=""):
+        self.does(f"backup saved {option}")
         self.node = self.place.node("restored")
         self.does("restore saved")
         self.does("init --cold-tier s3://lake/hub")
@@ -96,7 +96,8 @@ def delete_markers(hub):
 
 def unknown_versions(hub):
     hub.bucket.store(hub.objects["a"], None)
-    hub.restore()
+    hub.fails("backup saved", "damaged or missing")
+    hub.restore("--anyway")
     hub.does("erase s c a")
     hub.keeps("bc")
 

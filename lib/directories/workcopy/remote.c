@@ -134,6 +134,7 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call)
 
 struct remote_survey {
     bool is_synced, is_fetching, is_greeting, is_dialling, is_connected;
+    bool is_newcomer; /* The node has had no data of the space during this call. */
 };
 
 static void remote_survey_links(const struct msy_wc_call *call, struct remote_survey *survey)
@@ -152,7 +153,7 @@ static void remote_survey_links(const struct msy_wc_call *call, struct remote_su
     survey->is_dialling |= count == 0 && call->has_addresses;
 }
 
-static struct remote_survey remote_survey(const struct msy_wc_call *call)
+static struct remote_survey remote_survey(const struct msy_wc_call *call, bool was_newcomer)
 {
     struct remote_survey survey = {.is_synced = call->storage.is_read};
     meshsync_space_peer peer = {.size = sizeof peer};
@@ -174,10 +175,12 @@ static struct remote_survey remote_survey(const struct msy_wc_call *call)
     survey.is_synced |= relay == MESHSYNC_SPACE_RELAY_LIVE || relay == MESHSYNC_SPACE_RELAY_FULL;
     survey.is_greeting |= relay == MESHSYNC_SPACE_RELAY_CONNECTING;
     survey.is_dialling |= relay == MESHSYNC_SPACE_RELAY_STOPPED;
-    /* A newcomer is refused until a member has admitted it. */
+    /* A newcomer is refused until a member has admitted it. The relay then keeps its state until
+     * the exchange that brings the first data has ended. */
+    survey.is_newcomer = (was_newcomer || gap.has_data == 0) && !call->storage.is_read;
+    survey.is_greeting |= survey.is_newcomer && relay == MESHSYNC_SPACE_RELAY_WAITING;
     if (gap.has_data == 0 && !call->storage.is_read) {
-        survey.is_greeting |=
-            survey.is_connected || survey.is_synced || relay == MESHSYNC_SPACE_RELAY_WAITING;
+        survey.is_greeting |= survey.is_connected || survey.is_synced;
         survey.is_synced = false;
     }
     return survey;
@@ -227,10 +230,12 @@ static meshsync_status remote_sync_members(struct msy_wc_call *call)
     const uint64_t begin_ms = msy_clock_mono_ms();
     const bool is_clone = call->is_online && !msy_wc_is_keeper(call);
     bool was_connected = false;
+    bool was_newcomer = false;
     uint64_t asked_ms = begin_ms;
     msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
     while (status == MESHSYNC_OK && call->is_online) {
-        struct remote_survey survey = remote_survey(call);
+        struct remote_survey survey = remote_survey(call, was_newcomer);
+        was_newcomer = survey.is_newcomer;
         /* A session may open this space after others, or break and be dialled again. */
         was_connected = was_connected || survey.is_connected;
         survey.is_dialling |= is_clone && was_connected && !survey.is_synced;
