@@ -6,6 +6,7 @@ the store into tests/vectors.
 usage: read_keys_with_release.py RELEASE [--keep]"""
 
 import os
+import subprocess
 import sys
 import tarfile
 
@@ -40,7 +41,11 @@ def keep():
 def ordinary_node_with_the_key(checks, place):
     """The owner's rules hold even if the other side claims copies, and admits a device."""
     owner = Owner(place)
-    owner.push("d", files(1))
+    for name, data in files(1).items():
+        owner.write(f"d/{name}", data)
+    # An earlier release cannot join a space that this one has pushed.
+    subprocess.run([releases.meshnode(releases.BRIDGE), "push", "d"], cwd=owner.home,
+                   env=owner.env, check=True, capture_output=True, timeout=SECONDS)
     owner.listen()
     identity = b"MSYKEY\1\0" + seed_of(owner.key("d"))
     user, old, hub, guest = map(place.node, ("user", "old", "hub", "guest"))

@@ -16,7 +16,7 @@ def tokens(place, checks, creator=None):
     api, team = Api(checks, place), place.node("team")
     node, program = api.node, api.node.program
     node.stop()
-    found(team)
+    found(team, *(("--version", 3) if creator else ()))
     shutil.rmtree(node.folder)  # An earlier release refuses a node that this one has opened.
     node.program = creator or program
     do(node, "space", "join", ticket(team), "--as", "kept")

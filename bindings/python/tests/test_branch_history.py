@@ -90,7 +90,8 @@ class History:
 
 @pytest.mark.parametrize("seed", range(SEEDS))
 @pytest.mark.parametrize("kind", ("dicts", "rows", "columns", "maps"))
-def test_random_histories(space, kind, seed):
+def test_random_histories(node, kind, seed):
+    space = node.space("lab", version=3 if kind == "columns" else 4)
     history = History(space, kind, random.Random(f"{kind}{seed}"))
     for _ in range(80):
         history.step()
