@@ -482,12 +482,11 @@ static meshsync_status remaining_check_unsearched(struct remaining *at)
     if (at->options.dismiss) {
         return meshsync_private_write(node, name, msy_bytes(NULL, 0), at->error);
     }
+    const char *note =
+        "a program erased values with meshsync_erase(), which does not search for "
+        "copies under other keys; look for them yourself, and then dismiss this note";
     return remaining_append(at, &at->found,
-                            (const char *[]){"unsearched", space, "", "",
-                                             "a program erased values with meshsync_erase(), which "
-                                             "does not search for copies under other keys; look "
-                                             "for them yourself, and then dismiss this note",
-                                             "", "0"});
+                            (const char *[]){"unsearched", space, "", "", note, "", "0"});
 }
 
 static meshsync_status remaining_check_all(struct remaining *at, meshsync_erase_report *report)
