@@ -154,13 +154,18 @@ static const meshsync_cell *doubt_json_text(const meshsync_cell *cell, meshsync_
     type.lists = (uint8_t)(type.lists - (type.lists > 0));
     for (size_t i = 0; i < cell->items_count; i++) {
         const meshsync_cell *item = &cell->items[i];
-        const meshsync_type *inner = members == NULL                  ? &type
-                                     : type.kind == MESHSYNC_KIND_MAP ? &members->items[1].type
-                                     : item->name != NULL ? msy_member_type(members, item->name)
-                                                          : NULL;
-        const bool is_key = members != NULL && cell->type.kind == MESHSYNC_KIND_MAP && i % 2 == 0;
-        const meshsync_cell *found =
-            inner != NULL && !is_key ? doubt_json_text(item, *inner) : NULL;
+        meshsync_type inner = type;
+        if (members != NULL) {
+            const uint32_t at = type.kind == MESHSYNC_KIND_MAP ? 1
+                                : item->name != NULL
+                                    ? msy_name_index_find(&members->index, msy_key_name(item->name))
+                                    : MSY_NAME_ABSENT;
+            if (at == MSY_NAME_ABSENT || (cell->type.kind == MESHSYNC_KIND_MAP && i % 2 == 0)) {
+                continue;
+            }
+            inner = members->items[at].type;
+        }
+        const meshsync_cell *found = doubt_json_text(item, inner);
         if (found != NULL) {
             return found;
         }
