@@ -147,7 +147,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--small", action="store_true", help="only check that the benchmark works")
     given = parser.parse_args()
-    tested = f"{given.build}/venv-old"  # The tests' environment has both packages.
+    tested = f"{given.build}/venv-torch"  # The tests' environment has both packages.
     if not all(map(importlib.util.find_spec, ("torch", "PIL"))) and sys.prefix != tested:
         subprocess.run(["make", f"O={given.build}", f"{tested}/packages"], cwd=ROOT, check=True,
                        stdout=sys.stderr)

@@ -26,7 +26,6 @@ from peers import kit
 
 ROOT = pages.ROOT
 PY_LMDB = "lmdb==1.7.5"
-DEBIAN_PYTHON = "/usr/bin/python3"  # It has Debian's PyTorch, whichever Python comes first in PATH.
 
 
 def output(*command, **environment):
@@ -92,7 +91,7 @@ def prepare(parts, build):
     def run(*command):
         subprocess.run(command, check=True, cwd=ROOT, stdin=subprocess.DEVNULL)
     if set(parts) & set(pages.GROUPS["data"]):
-        run("sh", "mk/deps.sh", "data")
+        run("sh", "mk/deps.sh", "build")
         folder = Path(build).relative_to(ROOT) if Path(build).is_relative_to(ROOT) else build
         run("make", f"-j{os.cpu_count()}", f"O={folder}", "python-programs")
     if "sites" in parts:
@@ -108,14 +107,13 @@ def measure(part, given):
         return results_of(path, MESHSYNC_BENCH_SMALL="1") if small else \
             results_of(path, *options.split())
 
-    def script(command, if_small="", python=sys.executable):
-        return results_of(python, *command.split(), *(if_small.split() if small else ()),
+    def script(command, if_small=""):
+        return results_of(sys.executable, *command.split(), *(if_small.split() if small else ()),
                           "--build", build)
     return {
         "sites": lambda: script("bench/sites.py", "--scale 0.01 --rounds 1"),
         "sql": lambda: script("bench/sql.py", "--small"),
-        "epoch": lambda: script("bench/epoch.py", "--small",
-                                shutil.which(DEBIAN_PYTHON) or sys.executable),
+        "epoch": lambda: script("bench/epoch.py", "--small"),
         "start": lambda: script("bench/start.py", "--small"),
         "writes": lambda: script("bench/peers/writes.py --json", "--puts 100 --rounds 1"),
         "peers": lambda: script("bench/peers/run.py", "--small"),

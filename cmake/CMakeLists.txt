@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # meshsync inside another CMake project, by FetchContent or add_subdirectory(): make builds it, and
 # the targets are those of find_package(meshsync). docs/tutorial/installing.md shows how to use them.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(meshsync LANGUAGES C)
 
 get_filename_component(source "${CMAKE_CURRENT_LIST_DIR}/.." ABSOLUTE)

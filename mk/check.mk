@@ -10,7 +10,8 @@ RUN_OPTIONS = --make '$(MAKE)' --jobs $(JOBS) $(ARGS) $(foreach name,$(RUN_VARIA
     '$(name)=$(subst ','\'',$(value $(name)))')
 RUN_VARIABLES = $(filter-out ARGS HOURS JOBS,$(foreach name,$(.VARIABLES), \
     $(if $(filter command,$(origin $(name))),$(name))))
-RUN = exec $(PYTHON) tests/run.py $(RUN_OPTIONS)
+RUNNER := $(O)/venv-test/bin/python
+RUN = exec $(RUNNER) tests/run.py $(RUN_OPTIONS)
 SOURCES_TO_FORMAT = $(sort $(shell find include lib programs examples tests bench -name '*.[ch]' \
     -o -name '*.[ch]pp' 2>/dev/null))
 
@@ -26,11 +27,8 @@ demo:
 	@+$(call build,installed-files)
 	@$(O)/meshnode demo
 
-# Torch is installed before the run, because an interrupted run would kill dpkg.
-.PHONY: deps-python
-campaign extended python-campaign: deps-python
-deps-python:
-	@sh mk/deps.sh python
+check campaign packaging $(PYTHON_GOALS) soak extended asan ubsan tsan valgrind fuzz coverage lint: \
+    $(O)/venv-test/packages
 
 check campaign packaging:
 	@sh mk/deps.sh $@
@@ -46,7 +44,7 @@ $(PYTHON_GOALS):
 # HOURS=0, or none: until it is interrupted.
 soak:
 	@sh mk/deps.sh packaging
-	@exec $(PYTHON) tests/soak.py $(RUN_OPTIONS) --hours $(or $(HOURS),0)
+	@exec $(RUNNER) tests/soak.py $(RUN_OPTIONS) --hours $(or $(HOURS),0)
 
 extended asan ubsan tsan valgrind fuzz coverage lint:
 	@sh mk/deps.sh campaign

@@ -38,8 +38,7 @@ else
 override CC := $(TOOLCHAIN)/cc
 TOOLCHAIN_KIND := manylinux
 UNSUPPORTED := image
-SYSROOT_PACKAGES := $(shell sh mk/deps.sh libraries meshnode) libpython3-dev \
-    libcurl4-openssl-dev libexpat1-dev
+SYSROOT_PACKAGES := $(shell sh mk/deps.sh libraries meshnode) libcurl4-openssl-dev libexpat1-dev
 # The wheel has Nettle anyway, so meshnode-s3 takes MD5 from there instead of OpenSSL.
 override CLIENT_s3 := libcurl expat nettle
 endif

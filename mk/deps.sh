@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # Installs the Debian packages that a purpose needs and that are missing; asks the network nothing
 # when all of them are there.
+# The toolchains are not among them: CONTRIBUTING.md has their versions.
 # usage: mk/deps.sh PURPOSE, which is one of the cases below
 # 'mk/deps.sh libraries PURPOSE' only prints the libraries, for a build for another platform.
 set -u
@@ -12,32 +13,19 @@ build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libso
     libpcre2-dev libsqlite3-dev zlib1g-dev"
 drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev libavro-dev
     libexpat1-dev libssl-dev ca-certificates"
-servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl
-    pgbouncer"
-bench="$build $drivers python3 python3-dev python3-venv wrk libsqlcipher0
-    python3-pip strace valgrind"
-sites="python3 python3-venv git iproute2 rsync openssh-client openssh-server syncthing"
-data="$build $drivers python3 python3-dev python3-venv python3-pip python3-torch python3-pil"
+servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients openssl pgbouncer"
+bench="$build $drivers wrk libsqlcipher0 strace valgrind"
+sites="git iproute2 rsync openssh-client openssh-server syncthing"
 # The README begins with 'make demo', and its other commands need no further package.
-demo="$build $drivers iso-codes python3 python3-dev python3-venv"
-check="$demo openssl git g++ cmake binutils clang libcmocka-dev jq strace
-    python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format"
+demo="$build $drivers iso-codes"
+check="$demo openssl git g++ binutils clang libcmocka-dev jq strace
+    libfaketime ccache clang-format"
 sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
-manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl python3-venv"
+manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq patchelf tcl"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     bindfs fuse3 e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin runsc
-    zsh fish curl gpg nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
-# A toolchain from elsewhere, such as rustup, is used if it is complete and recent enough.
-toolchains=""
-rust_minor=$({ cargo fmt --version && cargo clippy --version; } 2>/dev/null |
-    sed -n 's/^clippy 0\.1\.\([0-9]*\).*/\1/p')
-[ "${rust_minor:-0}" -ge 85 ] ||
-    toolchains="ca-certificates rustc-web cargo-web rust-web-clippy rustfmt-web"
-bench="$bench $toolchains"
-campaign="$campaign $toolchains"
-# Torch is large, and wanted by the tests of the Python package alone.
-python="$campaign python3-torch python3-torchvision rsync"
+    zsh fish curl gpg rsync chromium nginx procps libsqlite3-0 libsqlcipher0"
 packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2
     $manylinux qemu-system-arm cpio"
 case $purpose in
@@ -46,12 +34,10 @@ build) packages="$build $drivers" ;;
 bench) packages=$bench ;;
 peers) packages="$bench $servers" ;;
 sites) packages=$sites ;;
-data) packages=$data ;;
 demo) packages=$demo ;;
 check) packages=$check ;;
 campaign) packages=$campaign ;;
 packaging) packages=$packaging ;;
-python) packages=$python ;;
 sysroot) packages=$sysroot ;;
 manylinux) packages=$manylinux ;;
 *)

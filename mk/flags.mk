@@ -8,7 +8,7 @@ WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion \
 WARNINGS_gcc := -Wlogical-op -Wduplicated-cond -Wduplicated-branches
 WARNINGS_clang := -Wcomma -Wunreachable-code -Wassign-enum -Wshorten-64-to-32 \
     -Wno-enum-float-conversion
-# A fused multiply-add would round differently on Arm nodes. For gcc, -std=c11 implies this flag.
+# A fused multiply-add would round differently on Arm nodes. For gcc, an ISO -std implies it.
 FLOATS_clang := -ffp-contract=off
 # Frames are bounded where the library may run on a small stack of the application's.
 # On aarch64, they hold up to 13 more saved registers.
@@ -50,8 +50,9 @@ PROGRAM_LEVEL := $(if $(filter asan tsan,$(FLAVOUR)),-O0)
 TEST_STRIP_plain := -Wl,--strip-debug
 endif
 
+# c2x is C23, by the name that Debian's cross compilers and clang know too.
 # The sections let the linker drop what only tests and the simulator use.
-MSY_CFLAGS = -pipe -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread -ffunction-sections \
+MSY_CFLAGS = -pipe -std=c2x -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread -ffunction-sections \
     -fdata-sections $(CC_TUNING) $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLOATS_$(CC_KIND)) \
     $(FLAVOUR_CFLAGS_$(FLAVOUR))
 # Instrumentation causes false warnings, so they are errors only in the plain build.
@@ -73,7 +74,7 @@ ifneq ($(filter undefined default,$(origin CXX)),)
 CXX = $(patsubst %cc,%c++,$(subst gcc,g++,$(subst clang,clang++,$(CC))))
 endif
 CXX_WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wold-style-cast -Wconversion -Wsign-conversion
-COMPILE_CXX = $(CXX) -std=c++17 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAVOUR)) \
+COMPILE_CXX = $(CXX) -std=c++23 -pthread $(CXX_WARNINGS) $(FLAVOUR_CFLAGS_$(FLAVOUR)) \
     $(CPPFLAGS) $(CFLAGS)
 
 COMPILE = $(CC) $(MSY_CFLAGS) $(CPPFLAGS) $(CFLAGS)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The Python package: 'make python' fills $(O)/python, which can stand in PYTHONPATH. The extension
-# uses the limited API, so one build works with every Python from 3.11 on.
+# uses the limited API, so one build works with every Python from 3.15 on.
 
 PYTHON_CORE_SOURCES := $(sort $(wildcard bindings/python/core/*.c))
 PYTHON_FILES := $(sort $(wildcard $(addprefix bindings/python/meshsync/,*.py *.pyi py.typed)))
@@ -8,7 +8,6 @@ PYTHON_FOLDER := $(O)/python/meshsync
 PYTHON_CORE := $(PYTHON_FOLDER)/_core.abi3.so
 PYTHON_INCLUDE = $(shell $(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')
 ifneq ($(CROSS),)
-PYTHON_INCLUDE = $(SYSROOT)/usr/include/python3.11
 WHEEL_HOST := _PYTHON_HOST_PLATFORM=linux-$(MACHINE)
 wheel: export AUDITWHEEL_LD_LIBRARY_PATH := $(abspath $(SYSROOT))/usr/lib/$(TRIPLET)
 endif
@@ -47,16 +46,12 @@ $(O)/python/pymeshsync.dist-info/entry_points.txt: pyproject.toml
 	    $(VERSION) >$(@D)/METADATA
 	@sed -n '/^\[project\.entry-points\./,/^$$/{s/project\.entry-points\.//;s/"//g;p}' $< >$@
 
-# Debian's Python has the test packages, whichever Python comes first in PATH.
-PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
-    $$python -c 'import numpy, pytest' 2>/dev/null && break; done; echo $$python)
-
-# The environments of the checks. The optional packages are in three: old versions, which Debian's
-# torch needs; the current version of everything; and Feast, which limits the version of pandas.
+# The environments of the checks. The runner is in the first. The optional packages are in three:
+# PyTorch, which is large; everything else; and Feast, which limits the version of pandas.
+PACKAGES_test := pytest numpy hypothesis
 PYTHON_PACKAGES := polars fsspec mlflow-skinny openlineage-python openpyxl python-calamine gunicorn
-# The test of a real model needs a release of transformers that supports Debian's torch.
-PACKAGES_old := mypy tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' $(PYTHON_PACKAGES) \
-    'transformers==4.40.2' pillow tensorboard 'accelerate==0.30.1'
+PACKAGES_torch := $(PACKAGES_test) mypy tqdm lmdb pandas pyarrow $(PYTHON_PACKAGES) \
+    torch torchvision torchdata transformers pillow tensorboard accelerate
 # The second line has the independent implementations that test_oracle_*.py compare with.
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
     jsonschema pydantic scipy scikit-learn networkx dp-accounting
@@ -74,12 +69,8 @@ PYTHON_TOOLS := $(O)/venv-tools
 # Compiling the bytecode would take minutes, and the tests import few of the modules.
 PIP_INSTALL = $(@D)/bin/pip install -q --no-compile
 $(O)/venv-%/packages: mk/python.mk
-	@$(PYTHON_TESTED) -m venv --clear $(@D)
+	@$(PYTHON) -m venv --clear $(@D)
 	@$(PIP_INSTALL) $(PACKAGES_$*) && touch $@
-$(O)/venv-old/packages: mk/python.mk
-	@sh mk/deps.sh python
-	@$(PYTHON_TESTED) -m venv --clear --system-site-packages $(@D)
-	@$(PIP_INSTALL) $(PACKAGES_old) && $(PIP_INSTALL) --no-deps torchdata && touch $@
 $(O)/venv-bench/packages: bench/ml/requirements.txt
 
 # A wheel that has the libraries inside, for machines without a compiler.
@@ -103,7 +94,7 @@ python-sdist: $(PYTHON_TOOLS)/packages
 	@rm -rf $(O)/sdist $(O)/venv-sdist && mkdir -p $(O)/sdist
 	@$(PYTHON_TOOLS)/bin/python -m build --sdist --no-isolation -o $(O)/sdist . \
 	    >$(O)/sdist.log 2>&1 && ! grep -i warning: $(O)/sdist.log || { cat $(O)/sdist.log; exit 1; }
-	@$(PYTHON_TESTED) -m venv $(O)/venv-sdist
+	@$(PYTHON) -m venv $(O)/venv-sdist
 	@CFLAGS=-O0 $(O)/venv-sdist/bin/pip install -q $(O)/sdist/*.tar.gz
 	@$(O)/venv-sdist/bin/python -m meshsync && $(O)/venv-sdist/bin/meshnode --version
 
@@ -112,13 +103,13 @@ python-sdist: $(PYTHON_TOOLS)/packages
 .PHONY: python-git
 python-git: python-programs
 	@rm -rf $(O)/venv-git
-	@$(PYTHON_TESTED) -m venv $(O)/venv-git
+	@$(PYTHON) -m venv $(O)/venv-git
 	@MESHSYNC_BUILD="$(abspath $(O))" $(O)/venv-git/bin/pip install -q \
 	    "git+file://$(subst $() ,%20,$(CURDIR))"
 	@cd $(O)/venv-git && bin/python "$(CURDIR)/examples/hello.py" && bin/meshnode --version
 
 $(O)/obj/bindings/%.o: private OWN_FLAGS = $(PYTHON_WARNINGS) -iquote bindings/python/core \
-    -isystem $(PYTHON_INCLUDE) -DPy_LIMITED_API=0x030B0000
+    -isystem $(PYTHON_INCLUDE) -DPy_LIMITED_API=0x030F0000
 
 $(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)

@@ -320,9 +320,9 @@ def works(*argv):
 
 
 def tested_python():
-    """Debian's Python has the test packages, whichever Python comes first in PATH."""
+    """The Python that has the test packages, also if the runner was started by hand."""
     has_packages = works(sys.executable, "-c", "import numpy, pytest")
-    return sys.executable if has_packages else "/usr/bin/python3"
+    return sys.executable if has_packages else os.path.abspath(f"{BUILD}/venv-test/bin/python")
 
 
 def wrapper_of(flavour):
@@ -372,7 +372,7 @@ def proofs():
     return [*kills(**PROOFS), *tests("plain", names, 5 * 3600, label="proof", **PROOFS)]
 
 
-def bench_small():
+def bench_small(make):
     """Runs the benchmarks with their smallest parameters, to check that they work."""
     def job(name):
         program = f"{BUILD}/bench/{name}"
@@ -391,7 +391,7 @@ def bench_small():
     if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
         sites = Job(sites.name, ["sh", "-c", "echo this needs root and /dev/net/tun; exit 77"])
     return [*map(job, stems("bench/bench_*.c")), sites, data_job("sql", "meshnode"),
-            data_job("epoch", "python", python="/usr/bin/python3"),
+            data_job("epoch", "python", needs=[venv(make, "torch")]),
             data_job("start", "python-programs"),
             Job("linear deletes", [sys.executable, "tests/linear_deletes.py", counted], 300,
                 environment_of("plain"), plain(counted))]
@@ -431,11 +431,11 @@ def cold_hub(server):
 
 
 def gateway(make):
-    """Real S3 and Hub clients. Only the environment "old" has torch."""
+    """Real S3 and Hub clients. Only the environment "torch" has torch."""
     return [script(f"gateway/{name}", f"tests/gateway/{name}.py", needs=[venv(make, where)],
                    python=os.path.abspath(f"{BUILD}/venv-{where}/bin/python"),
                    env=cached_bytecode(), targets=plain("meshnode"))
-            for name, where in (("test_guide", "old"), ("test_clients", "clients"))]
+            for name, where in (("test_guide", "torch"), ("test_clients", "clients"))]
 
 
 def cold_guide(make):
@@ -632,8 +632,8 @@ def python_campaign(make):
                            "MESHSYNC_EXAMPLES": 100, **env})
 
     def typing(name, *arguments, **more):
-        return script(f"python {name}", "-m", *arguments, python=f"{BUILD}/venv-old/bin/python",
-                      needs=[with_wheel(make, "old")], **more)
+        return script(f"python {name}", "-m", *arguments, python=f"{BUILD}/venv-torch/bin/python",
+                      needs=[with_wheel(make, "torch")], **more)
 
     # pip makes a partial clone, which never finishes if its source is shallow.
     is_full_clone = os.path.exists(".git") and not os.path.exists(".git/shallow")
@@ -643,8 +643,8 @@ def python_campaign(make):
               if "mark.optional" in Path(f"bindings/python/tests/{name}.py").read_text()]
     elsewhere = python_files("feast* fsspec* oracle_* cluster_* spark")
     # Importing the optional packages takes seconds, so a job has many files.
-    return [on_wheel("old", "python optional", marked, "-m", "optional"),
-            on_wheel("old", "python",
+    return [on_wheel("torch", "python optional", marked, "-m", "optional"),
+            on_wheel("torch", "python",
                      without(python_files(f"{PYTHON_WHEEL_ONLY} packaging"), elsewhere)),
             on_wheel("new", "python", python_files(PYTHON_NEW), "-k", "not resume"),
             on_wheel("new", "python again", python_files(PYTHON_NEW_AGAIN), "-k", "not resume"),
@@ -653,8 +653,8 @@ def python_campaign(make):
                      PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}"),
             on_wheel("feast", "python", python_files("feast*")),
             *(script(f"operate/{name}", f"tests/operate/{name}.py",
-                     python=os.path.abspath(f"{BUILD}/venv-old/bin/python"), env=cached_bytecode(),
-                     needs=[venv(make, "old")], targets=plain("meshnode"))
+                     python=os.path.abspath(f"{BUILD}/venv-torch/bin/python"), env=cached_bytecode(),
+                     needs=[venv(make, "torch")], targets=plain("meshnode"))
               for name in ("training_job", "real_programs")),
             typing("types", "mypy", "--cache-dir", f"{BUILD}/mypy"),
             typing("stubs", "mypy.stubtest", "meshsync._core", "--ignore-disjoint-bases",
@@ -702,7 +702,7 @@ def released_examples(make):
             *(job(part, needs=[own[f"bindings/test_{part}"]]) for part in ("go", "rust")),
             *(job(part, os.path.abspath(f"{BUILD}/venv-{name}/bin/python"),
                   needs=[with_wheel(make, name)])
-              for part, name in (("packages", "new"), ("torch", "old")))]
+              for part, name in (("packages", "new"), ("torch", "torch")))]
 
 
 # Rules and contracts.
@@ -744,7 +744,7 @@ def consumers(make):
                    targets=plain("all"))]
 
 
-def clang_tidy(name, files, *options, standard="c11", included=()):
+def clang_tidy(name, files, *options, standard="c2x", included=()):
     return Job(name, ["clang-tidy", "--quiet", *options, *files, "--", f"-std={standard}",
                       "-D_GNU_SOURCE", *INCLUDES,
                       "-isystem", "/usr/include/postgresql",
@@ -905,7 +905,7 @@ def beyond_check(make):
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
             *asan_tests(without(programs(), ASAN_LONG), 0.15),
             *tsan_tests(without(programs(*TSAN_SAMPLE), TSAN_LONG)),
-            *valgrind_tests(*VALGRIND_SAMPLE), *lint(), *bench_small()]
+            *valgrind_tests(*VALGRIND_SAMPLE), *lint(), *bench_small(make)]
 
 
 def is_extended(job):

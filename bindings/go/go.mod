@@ -1,3 +1,3 @@
 module meshsync.invalid/meshsync.git/bindings/go
 
-go 1.23
+go 1.27

@@ -232,15 +232,19 @@ static bool process_write(void *self, enum io_stream stream, const void *data, s
     return wrote;
 }
 
-static ssize_t process_read(void *self, void *data, size_t len)
+ssize_t io_read_fd(int fd, void *data, size_t len)
 {
-    const struct io_process *process = self;
     for (;;) {
-        ssize_t n = read(process->in_fd, data, len);
+        ssize_t n = read(fd, data, len);
         if (n >= 0 || errno != EINTR) {
             return n;
         }
     }
+}
+
+static ssize_t process_read(void *self, void *data, size_t len)
+{
+    return io_read_fd(((const struct io_process *)self)->in_fd, data, len);
 }
 
 static bool process_alive(void *self)

@@ -83,6 +83,8 @@ struct io_process {
 };
 extern const struct io_ops io_process_ops;
 
+/* Like read(), but continues after a signal. */
+ssize_t io_read_fd(int fd, void *data, size_t len);
 /* Writes all of data. Returns false and sets errno on failure. */
 bool io_write_all(int fd, const void *data, size_t len);
 

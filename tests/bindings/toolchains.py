@@ -58,7 +58,7 @@ def c_program(name: str) -> Path:
 
 
 def go_root() -> Path:
-    return Path(run("sh", "mk/go.sh", OUT / "go-toolchain").strip())
+    return Path(run("go", "env", "GOROOT").strip())
 
 
 def go(*arguments: str | Path) -> str:

@@ -8,7 +8,7 @@ Every block belongs to a part, unless released_examples_scenes.py gives a reason
   pages      the pages that need only meshnode and NumPy
   scripts    the same, for pages that a script of the release follows
   packages   the pages that need the packages of build/venv-new; run it with that Python
-  torch      the same for build/venv-old
+  torch      the same for build/venv-torch
   c, go, rust
 Each page gets a network namespace, so that it can use its fixed ports and reaches no other host.
 usage: released_examples.py PART [PAGE...]"""

@@ -55,7 +55,7 @@ def repeats(case, place):
     for line, option, first, second in (
             (f"import s r {table}", "encoding", "utf-8", "UTF8"),
             (f"import s r {table}", "encoding", "latin1", "ISO-8859-1"),
-            (f"import s r {table}", "key", "key", "KEY"),
+            (f"import s keyed {table}", "key", "key", "KEY"),
             ("put s r k", "file", table, place.path("./t.csv")),
             ("put s r k", "file", "-", "/dev/stdin"),
             ("get s r k", "at", "2099-01-01", "2099-01-01T01:00+01:00"),

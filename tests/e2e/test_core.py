@@ -27,7 +27,7 @@ class Shell:
                                         stdout=subprocess.PIPE, text=True, bufsize=1)
         self.events: list[str] = []
 
-    def __enter__(self) -> "Shell":
+    def __enter__(self) -> Shell:
         return self
 
     def __exit__(self, *_: object) -> None:

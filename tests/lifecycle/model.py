@@ -13,11 +13,11 @@ class Fact:
     key: str
     value: Any  # None for a deletion or an erasure.
     author: str
-    replaces: set["Fact"]
-    may_replace: set["Fact"] = dataclasses.field(default_factory=set)  # They were on their way.
+    replaces: set[Fact]
+    may_replace: set[Fact] = dataclasses.field(default_factory=set)  # They were on their way.
     version: str = ""  # The commit, if the test may undo it.
     synced: bool = False  # Its author has been through a sync since.
-    erased_by: set["Fact"] = dataclasses.field(default_factory=set)
+    erased_by: set[Fact] = dataclasses.field(default_factory=set)
     holds: set[str] = dataclasses.field(default_factory=set)  # All words of an edited row.
 
 

@@ -26,7 +26,7 @@ class Job:
     timeout_s: float = 300
     env: Mapping[str, str] = dataclasses.field(default_factory=dict)
     targets: Sequence[Target] = ()  # Built before the job starts.
-    needs: Sequence["Job"] = ()  # Must pass before the job starts.
+    needs: Sequence[Job] = ()  # Must pass before the job starts.
     first: bool = False  # A cheap check, which starts before all others.
     shows: bool = False  # The output is a report, so print it even if the job passes.
     is_build: bool = False

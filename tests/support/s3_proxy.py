@@ -71,7 +71,7 @@ def error(status: int, code: str, more: str = "", **headers: str) -> Response:
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
-    server: "Proxy"
+    server: Proxy
 
     def handle(self) -> None:
         self.server.connections.append(self.client_address)

@@ -25,7 +25,7 @@ class Leaf(BaseModel, extra="forbid"):
 
 
 class Tree(BaseModel):
-    children: list[Annotated["Tree | Leaf", Field(discriminator="kind")]]
+    children: list[Annotated[Tree | Leaf, Field(discriminator="kind")]]
     kind: Literal["tree"]
 
 

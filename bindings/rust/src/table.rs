@@ -419,7 +419,8 @@ impl Space {
         // SAFETY: the names outlive the calls, and nothing borrows from the handle.
         unsafe {
             let raw = handle!(meshsync_table_open(self.as_raw(), name.as_ptr(), std::ptr::null()))?;
-            let token = output!(meshsync_table_make_nullable(raw, column.as_ptr(), std::ptr::null()));
+            let token =
+                output!(meshsync_table_make_nullable(raw, column.as_ptr(), std::ptr::null()));
             sys::meshsync_table_close(raw);
             token.map(Version)
         }

@@ -84,9 +84,11 @@ static void batch_init(struct hash_batch *batch, const struct msy_hasher *hasher
 static void batch_flush(struct hash_batch *batch)
 {
     if (batch->count > 0) {
-        for (uint32_t i = batch->count; i < MSY_SHORTS; i++) {
-            batch->four[i].len = 0;
-            batch->four[i].hash = NULL;
+        for (uint32_t i = 1; i < MSY_SHORTS; i++) {
+            if (i >= batch->count) {
+                batch->four[i].len = 0;
+                batch->four[i].hash = NULL;
+            }
         }
         batch->hasher->hash_four(batch->four);
     }

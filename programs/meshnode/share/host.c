@@ -159,8 +159,7 @@ static bool host_write(void *self, enum io_stream stream, const void *data, size
 
 static ssize_t host_read(void *self, void *data, size_t len)
 {
-    struct io_process input = {.in_fd = ((struct host *)self)->sharing->fd};
-    return io_process_ops.read(&input, data, len);
+    return io_read_fd(((struct host *)self)->sharing->fd, data, len);
 }
 
 static bool host_alive(void *self)

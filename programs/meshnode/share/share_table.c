@@ -384,8 +384,7 @@ int share_table(struct sharing *sharing)
 
 static ssize_t edits_read(void *fd, void *data, size_t len)
 {
-    struct io_process input = {.in_fd = *(const int *)fd};
-    return io_process_ops.read(&input, data, len);
+    return io_read_fd(*(const int *)fd, data, len);
 }
 
 int share_table_send(struct sharing *sharing, int fd, const char *version)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Somebody else's CMake project: with the installed library, or with -DREPOSITORY=URL its source.
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(consumer C)
 
 if(REPOSITORY)

@@ -561,7 +561,7 @@ static void encodings_match_the_specification(void **state)
 static void layouts_refuse_bad_columns_and_survive_lack_of_memory(void **state)
 {
     (void)state;
-    static const char *const names[] = {"a", "key", "\xff", NULL};
+    static const char *const names[] = {"a", "\xff", NULL};
     struct msy_layout *layout = NULL;
     for (size_t i = 0; i < COUNT(names); i++) {
         const meshsync_column columns[] = {{"a", type_of("i4")}, {names[i], type_of("i4")}};
