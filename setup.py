@@ -107,4 +107,4 @@ setup(version=VERSION, packages=["meshsync"], package_dir={"": "bindings/python"
       package_data={"meshsync": ["py.typed", "*.pyi"]}, scripts=["bindings/python/launcher.c"],
       cmdclass={"build_ext": Make, "build_scripts": Launcher},
       ext_modules=[Extension("meshsync._core", sources=[], py_limited_api=True)],
-      options={"bdist_wheel": {"py_limited_api": "cp315"}})
+      options={"bdist_wheel": {"py_limited_api": "cp314"}})

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # The Python package: 'make python' fills $(O)/python, which can stand in PYTHONPATH. The extension
-# uses the limited API, so one build works with every Python from 3.15 on.
+# uses the limited API, so one build works with every Python from 3.14 on.
 
 PYTHON_CORE_SOURCES := $(sort $(wildcard bindings/python/core/*.c))
 PYTHON_FILES := $(sort $(wildcard $(addprefix bindings/python/meshsync/,*.py *.pyi py.typed)))
@@ -53,6 +53,7 @@ PYTHON_PACKAGES := polars fsspec mlflow-skinny openlineage-python openpyxl pytho
 PACKAGES_torch := $(PACKAGES_test) mypy tqdm lmdb pandas pyarrow $(PYTHON_PACKAGES) \
     torch torchvision torchdata transformers pillow tensorboard accelerate
 # The second line has the independent implementations that test_oracle_*.py compare with.
+# dp-accounting needs dm-tree, which has no build for Python 3.15, so .python-version has 3.14.
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
     jsonschema pydantic scipy scikit-learn networkx dp-accounting
 PACKAGES_new += deltalake distributed datasets pillow
@@ -109,7 +110,7 @@ python-git: python-programs
 	@cd $(O)/venv-git && bin/python "$(CURDIR)/examples/hello.py" && bin/meshnode --version
 
 $(O)/obj/bindings/%.o: private OWN_FLAGS = $(PYTHON_WARNINGS) -iquote bindings/python/core \
-    -isystem $(PYTHON_INCLUDE) -DPy_LIMITED_API=0x030F0000
+    -isystem $(PYTHON_INCLUDE) -DPy_LIMITED_API=0x030E0000
 
 $(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)

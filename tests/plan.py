@@ -653,8 +653,8 @@ def python_campaign(make):
                      PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}"),
             on_wheel("feast", "python", python_files("feast*")),
             *(script(f"operate/{name}", f"tests/operate/{name}.py",
-                     python=os.path.abspath(f"{BUILD}/venv-torch/bin/python"), env=cached_bytecode(),
-                     needs=[venv(make, "torch")], targets=plain("meshnode"))
+                     python=os.path.abspath(f"{BUILD}/venv-torch/bin/python"),
+                     env=cached_bytecode(), needs=[venv(make, "torch")], targets=plain("meshnode"))
               for name in ("training_job", "real_programs")),
             typing("types", "mypy", "--cache-dir", f"{BUILD}/mypy"),
             typing("stubs", "mypy.stubtest", "meshsync._core", "--ignore-disjoint-bases",

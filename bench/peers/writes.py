@@ -32,7 +32,7 @@ def entries(count):
 def native(build, workload, work):
     """The durations that one round of bench_writes reports, in seconds."""
     # A file in memory, because writing back a file on disk would disturb the round.
-    with open(os.memfd_create("entries"), "wb") as file, tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryFile(dir="/dev/shm") as file, tempfile.TemporaryDirectory() as folder:
         file.writelines(key + value for key, value in work)
         file.flush()
         text = subprocess.run(

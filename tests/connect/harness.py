@@ -17,10 +17,11 @@ import traceback
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / name) for name in ("e2e", "operate", "support")]
+sys.path += [str(HERE.parent / name) for name in ("", "e2e", "operate", "support")]
 
 import support  # noqa: E402
 from ports import free_port  # noqa: E402
+from runner.pidfds import pidfd_open  # noqa: E402
 from support import MESHNODE, ROOT, converged, main, until  # noqa: E402, F401
 from web_tools import installed  # noqa: E402
 
@@ -211,7 +212,7 @@ class Place(support.Place):
 
     def adopt(self, process, number=signal.SIGKILL):
         """Has the signal sent to the process when the place ends."""
-        descriptor = os.pidfd_open(process.pid)
+        descriptor = pidfd_open(process.pid)
         socket.send_fds(self.socket, [bytes([number])], [descriptor])
         os.close(descriptor)
         return process

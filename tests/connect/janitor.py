@@ -10,6 +10,9 @@ import signal
 import socket
 import sys
 
+sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from runner.pidfds import pidfd_send_signal  # noqa: E402
+
 
 def ended(process, seconds):
     waiting = select.poll()
@@ -26,9 +29,9 @@ def main():
             os.close(process)
     for process, number in reversed(processes.items()):
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(process, number)
+            pidfd_send_signal(process, number)
             if not ended(process, 10):
-                signal.pidfd_send_signal(process, signal.SIGKILL)
+                pidfd_send_signal(process, signal.SIGKILL)
     shutil.rmtree(sys.argv[1], ignore_errors=True)
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from select import select
 
 from .jobs import Job
+from .pidfds import pidfd_open
 from .results import Result, Status
 
 SKIPPED_CODE = 77  # The exit code of a test that cannot run here. Its last line says why.
@@ -34,7 +35,7 @@ class Process:
         except OSError:
             os.rmdir(self.folder)
             raise
-        self.descriptor = os.pidfd_open(self.child.pid)
+        self.descriptor = pidfd_open(self.child.pid)
         self.watchdog = subprocess.Popen(
             ["sh", "-c", WATCHDOG, "sh", str(self.child.pid), self.folder], stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)

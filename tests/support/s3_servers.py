@@ -25,9 +25,10 @@ from pathlib import Path
 from typing import Self
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path += [str(TESTS / "operate"), str(TESTS / "support")]
+sys.path += [str(TESTS), str(TESTS / "operate"), str(TESTS / "support")]
 
 from ports import free_port  # noqa: E402
+from runner.pidfds import pidfd_open  # noqa: E402
 from web_tools import installed  # noqa: E402
 
 ACCESS_KEY = "testkey"
@@ -172,7 +173,7 @@ class Server(Client):
             self.process = subprocess.Popen(
                 argv, env={"HOME": str(self.folder), **variables}, cwd=self.folder,
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-        descriptor = os.pidfd_open(self.process.pid)
+        descriptor = pidfd_open(self.process.pid)
         socket.send_fds(self.socket, [bytes([signal.SIGKILL])], [descriptor])
         os.close(descriptor)
         deadline = time.monotonic() + WAIT_SECONDS

@@ -9,7 +9,7 @@ import itertools
 import os
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, BinaryIO, Literal, NamedTuple, TypeVar, cast
+from typing import Any, BinaryIO, Literal, NamedTuple, cast
 
 from . import _core
 from ._arguments import U32_MAX, U64_MAX, flag, integer, size, text, warn
@@ -29,7 +29,6 @@ _HOLDINGS = {1: "part", 2: "retained", 3: "cached"}
 # How far prefetching runs ahead of a reader. An abandoned loop wastes at most this much.
 _AHEAD_FILES_MAX = 4096
 _AHEAD_BYTES_MAX = 1 << 30
-_T = TypeVar("_T")
 
 
 class Rule(NamedTuple):
@@ -158,11 +157,11 @@ def _covers(wide: Rule, narrow: Rule) -> bool:
             and (wide.bytes_max or U64_MAX) >= (narrow.bytes_max or U64_MAX))
 
 
-def prefetched(space: SpaceBase, items: Iterable[_T],
-               content_of: Callable[[_T], Content | None]) -> Iterator[_T]:
+def prefetched[T](space: SpaceBase, items: Iterable[T],
+                  content_of: Callable[[T], Content | None]) -> Iterator[T]:
     """Yield items, while the contents of the following ones are fetched in the background."""
     rest = iter(items)
-    ahead: deque[tuple[_T, int]] = deque()
+    ahead: deque[tuple[T, int]] = deque()
     size = 0
     # Prefetching is only a hint. If it fails, reading either works or reports the cause.
     with contextlib.suppress(Busy, ReadOnly, Refused):

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Generic, Literal, TypeVar, Unpack, cast
+from typing import Any, Literal, Unpack, cast
 
 from . import _arguments, _schema
 from ._errors import Exists, NotFound, Reason, WrongState
@@ -12,10 +12,8 @@ from ._policy import Span
 from ._table import ByColumnBase, TableBase
 from ._table_load import LoadArgs, Progress, own_key
 
-_Table = TypeVar("_Table")
 
-
-class CreateTableMixin(Generic[_Table]):
+class CreateTableMixin[T]:
     """Adds create_table() to Space."""
 
     def create_table(self, name: str, data: Any, key: str | Sequence[str] | None = None, *,
@@ -23,7 +21,7 @@ class CreateTableMixin(Generic[_Table]):
                      duplicates: Literal["error", "first", "last"] = "error",
                      missing_keys: Literal["error", "skip"] = "error", progress: Progress = False,
                      ttl: Span | None = None, generate_keys: bool = False,
-                     **options: Unpack[LoadArgs]) -> _Table:
+                     **options: Unpack[LoadArgs]) -> T:
         """Create a table whose to_arrow() returns the names, types and values of `data`.
 
         This is Table.load() into a table that must be new, and it also records the columns of data
@@ -74,4 +72,4 @@ class CreateTableMixin(Generic[_Table]):
                 raise
             raise WrongState("create_table() commits by itself for a new name: call it outside "
                              "`with space.txn()`") from None
-        return cast(_Table, space.table(name))
+        return cast(T, space.table(name))

@@ -5,16 +5,13 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
-from typing import TypeVar
 
 from . import _core
 from ._errors import Invalid
 from ._values import from_us
 
-_T = TypeVar("_T")
 
-
-def duration(name: str, value: _T | str) -> _T | timedelta:
+def duration[T](name: str, value: T | str) -> T | timedelta:
     """Parse a string such as "1h30min" or "P30D". Any other type is returned unchanged."""
     if not isinstance(value, str):
         return value
@@ -24,7 +21,7 @@ def duration(name: str, value: _T | str) -> _T | timedelta:
         raise Invalid(f"{name}: {error}") from None
 
 
-def deadline(name: str, value: _T | str) -> _T | timedelta | datetime:
+def deadline[T](name: str, value: T | str) -> T | timedelta | datetime:
     """Parse a string as a time or else as a duration. Any other type is returned unchanged."""
     if not isinstance(value, str):
         return value
