@@ -27,8 +27,8 @@ demo:
 	@+$(call build,installed-files)
 	@$(O)/meshnode demo
 
-check campaign packaging $(PYTHON_GOALS) soak extended asan ubsan tsan valgrind fuzz coverage lint: \
-    $(O)/venv-test/packages
+check campaign packaging $(PYTHON_GOALS) soak extended asan ubsan tsan valgrind fuzz coverage \
+    lint: $(O)/venv-test/packages
 
 check campaign packaging:
 	@sh mk/deps.sh $@

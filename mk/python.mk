@@ -112,6 +112,7 @@ python-git: python-programs
 $(O)/obj/bindings/%.o: private OWN_FLAGS = $(PYTHON_WARNINGS) -iquote bindings/python/core \
     -isystem $(PYTHON_INCLUDE) -DPy_LIMITED_API=0x030E0000
 
+$(call objects,$(PYTHON_CORE_SOURCES)): mk/python.mk
 $(PYTHON_CORE): $(call objects,$(PYTHON_CORE_SOURCES) $(READER_SOURCES)) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) -shared -Wl,--exclude-libs,ALL -Wl,--as-needed $^ $(ML_LIBS) -o $(PUBLISH)

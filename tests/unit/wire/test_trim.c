@@ -27,7 +27,7 @@
 
 enum { ROUNDS = 150, OPS_DRAWN_MAX = 300, VALUE_BYTES = 16 };
 
-static const uint8_t secret[MSY_CHANGE_SECRET_BYTES] = "the secret of it";
+static const uint8_t secret[MSY_CHANGE_SECRET_BYTES] = "the only secret";
 static struct msy_alloc alloc;
 static struct msy_prng prng;
 static struct msy_change_builder builder;
