@@ -8,8 +8,9 @@ import pytest
 @pytest.mark.parametrize("flushed", [False, True])
 def test_views_outlive_the_parents_snapshot(tmp_path, run, size, flushed):
     assert run(f"""
-        import os
+        import os, warnings
         import meshsync as ms
+        warnings.filterwarnings("ignore", "This process .* is multi-threaded")  # On purpose.
         path, values = {str(tmp_path / "node")!r}, {{key: os.urandom({size}) for key in "ab"}}
         node = ms.open(path, network=False)
         node.space("lab").table("models").update(values)

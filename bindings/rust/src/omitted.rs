@@ -181,7 +181,7 @@ impl Search<'_> {
                     .is_some_and(|first| !first.1.is_empty() && first.1 == output.trails)
                     && trace.appended.keys().all(is_discarded)
                 {
-                    return Some(self.plan).filter(|_| !trace.appended.is_empty());
+                    return (!trace.appended.is_empty()).then_some(self.plan);
                 }
                 if !self.withdraw(output, &trace)? {
                     return (output.lost(&trace) < lost).then_some(self.plan);

@@ -27,7 +27,8 @@
 
 enum { ROUNDS = 150, OPS_DRAWN_MAX = 300, VALUE_BYTES = 16 };
 
-static const uint8_t secret[MSY_CHANGE_SECRET_BYTES] = "the only secret";
+static const uint8_t secret[MSY_CHANGE_SECRET_BYTES] = {'t', 'h', 'e', ' ', 's', 'e', 'c', 'r',
+                                                        'e', 't', ' ', 'o', 'f', ' ', 'i', 't'};
 static struct msy_alloc alloc;
 static struct msy_prng prng;
 static struct msy_change_builder builder;
