@@ -85,7 +85,8 @@ def epoch(data, sampler):
     from torch.utils.data import DataLoader
     begin, cpu = time.perf_counter(), cpu_seconds()
     seen = [(samples.reshape(len(labels), -1)[:, -1].tolist(), labels.tolist())
-            for samples, labels in DataLoader(data, batch_sampler=sampler, num_workers=WORKERS)]
+            for samples, labels in DataLoader(data, batch_sampler=sampler, num_workers=WORKERS,
+                                              multiprocessing_context="fork")]
     return time.perf_counter() - begin, cpu_seconds() - cpu, seen
 
 

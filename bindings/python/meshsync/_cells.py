@@ -28,8 +28,8 @@ _VECTOR_DIMS_MAX = 4
 _EPOCH_DAY = date(1970, 1, 1).toordinal()
 _US = timedelta(microseconds=1)
 _DAY_NS = 86400 * 10**9
-_UNIT_NS = {"W": 7 * _DAY_NS, "D": _DAY_NS, "h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9,
-            "ms": 10**6, "us": 1000, "ns": 1}
+UNIT_NS = {"W": 7 * _DAY_NS, "D": _DAY_NS, "h": 3600 * 10**9, "m": 60 * 10**9, "s": 10**9,
+           "ms": 10**6, "us": 1000, "ns": 1}
 
 
 class OutOfRange(Invalid, OverflowError):
@@ -240,10 +240,10 @@ def _numpy_time(value: Any, hint: str) -> tuple[str | None, Any]:
     if instant and np.datetime_data(value.dtype)[0] in ("Y", "M"):
         value = value.astype("M8[D]")
     unit, step = np.datetime_data(value.dtype)
-    if unit not in _UNIT_NS:
+    if unit not in UNIT_NS:
         raise TypeError(f"{value!r} has the unit {unit!r}: convert it to a unit from weeks to "
                         "nanoseconds")
-    ns = int(value.astype("i8")) * step * _UNIT_NS[unit]
+    ns = int(value.astype("i8")) * step * UNIT_NS[unit]
     if instant and ns % _DAY_NS == 0 and (hint == "date" or not hint and unit == "D"):
         if not -2**31 <= ns // _DAY_NS < 2**31:
             raise OverflowError(f"{value!r} does not fit into date")

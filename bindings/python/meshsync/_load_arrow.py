@@ -139,6 +139,11 @@ def unspooled(spool: IO[bytes], start: int) -> Iterator[Any]:
     yield from require("pyarrow.ipc", "Arrow data").open_stream(spool)
 
 
+def _is_dask_counter(field: Any) -> bool:
+    """Dask stores even the row numbers that pandas leaves out of a file."""
+    return bool(field.name == "__null_dask_index__" and str(field.type) == "int64")
+
+
 def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
                  target: Target) -> Source:
     """Read record batches. They may be read several times."""
@@ -159,7 +164,7 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
     computed = {name: pyarrow.array(part) for name, part in keys.items()}
     fields = [restored_field(field) for field in schema
               if field.name in target.key or not _UNNAMED_INDEX.fullmatch(field.name)
-              or target.creates or field.name in target.columns]
+              or field.name in target.columns or target.creates and not _is_dask_counter(field)]
     fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
               is_number(target.columns.get(field.name, "")) else field for field in fields]
     result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())],

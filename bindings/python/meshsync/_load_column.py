@@ -21,7 +21,7 @@ from uuid import UUID
 
 from . import _core
 from ._buffers import item_of, members_of
-from ._cells import pairs_of
+from ._cells import UNIT_NS, pairs_of
 from ._errors import Error, Invalid, WrongType
 
 Field = tuple[bytes, bytes, bytes | None, tuple[Any, ...]]
@@ -92,6 +92,19 @@ def _metadata(name: str, text: str) -> bytes:
                        text.encode())
 
 
+def _ticks(value: Any, unit: str) -> int | None:
+    """Convert a NumPy time, or return None if it does not fit. NumPy refuses some that do."""
+    own, step = sys.modules["numpy"].datetime_data(value.dtype)
+    if own in UNIT_NS:
+        ticks, rest = divmod(int(value.astype("i8")) * step * UNIT_NS[own], UNIT_NS[unit])
+        return ticks if rest == 0 and abs(ticks) < 2**63 else None
+    try:
+        converted = value.astype(f"{value.dtype.kind}8[{unit}]")
+        return int(converted.astype("i8")) if converted.astype(value.dtype) == value else None
+    except OverflowError:
+        return None
+
+
 def _nanoseconds(value: Any) -> int:
     """Return the exact length of a duration, or the distance of a time from 1970."""
     if isinstance(value, datetime):
@@ -100,10 +113,9 @@ def _nanoseconds(value: Any) -> int:
     if isinstance(value, timedelta):
         micros = (value.days * 86400 + value.seconds) * 10**6 + value.microseconds
         return micros * 1000 + int(getattr(value, "nanoseconds", 0))
-    for unit, factor in (("us", 1000), ("ns", 1)):
-        converted = value.astype(f"{value.dtype.kind}8[{unit}]")
-        if converted.astype(value.dtype) == value:
-            return int(converted.astype("i8")) * factor
+    for unit in ("us", "ns"):
+        if (ticks := _ticks(value, unit)) is not None:
+            return ticks * UNIT_NS[unit]
     raise ValueError("is outside the range or the precision of a time")
 
 
@@ -337,7 +349,10 @@ class Column:
     def _holds(values: Any, unit: str) -> Any:
         numpy = sys.modules["numpy"]
         data = numpy.ma.getdata(values)
-        same = data.astype(f"{data.dtype.kind}8[{unit}]").astype(data.dtype) == data
+        try:
+            same = data.astype(f"{data.dtype.kind}8[{unit}]").astype(data.dtype) == data
+        except OverflowError:
+            same = numpy.reshape([_ticks(one, unit) is not None for one in data.flat], data.shape)
         return same | numpy.isnat(data) | numpy.ma.getmaskarray(values)
 
     def _observe_kind(self, kind: str, values: Sequence[Any], rows: Sequence[int]) -> None:

@@ -3,6 +3,7 @@
 
 import functools
 import inspect
+import multiprocessing
 import os
 import signal
 import subprocess
@@ -17,6 +18,9 @@ for name in os.environ.get("MESHSYNC_WITHOUT", "").split():
     sys.modules[name] = None
 
 import meshsync as ms  # noqa: E402
+
+# Otherwise each worker of a DataLoader takes seconds to import it.
+multiprocessing.set_forkserver_preload(["torch"])
 
 # These compare with large packages, and run only when named: see `make python-campaign`.
 collect_ignore_glob = ["test_oracle_*.py", "test_cluster_*.py", "test_spark.py"]

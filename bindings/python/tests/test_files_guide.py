@@ -15,6 +15,8 @@ PAGE = read_page("guides/datasets-and-models.md")
 STEP = re.compile(r"<!-- step: (\w+) -->\n```python\n(.*?)```", re.DOTALL)
 BLOCKS = STEP.findall(PAGE)
 MODEL = "sentence-transformers/all-MiniLM-L6-v2"
+# The client overflows with a timeout of years, and no example may take longer anyway.
+HUB_SECONDS = min(int(os.environ.get("HF_HUB_ETAG_TIMEOUT", "10")), 300)
 # The packages that each example needs, and the code that checks its outcome.
 EXAMPLES = {
     "model": ("torch transformers", """
@@ -55,7 +57,7 @@ def hub_problem() -> str:
     hub = importlib.import_module("huggingface_hub")
     try:
         hub.get_hf_file_metadata(hub.hf_hub_url(MODEL, "config.json"),
-                                 timeout=int(os.environ.get("HF_HUB_ETAG_TIMEOUT", "10")))
+                                 timeout=HUB_SECONDS)
     except OSError as error:  # Includes HTTP errors and the offline mode.
         return repr(error)
     return ""
@@ -71,7 +73,8 @@ def run_example(program, needs, folder, **variables):
     if MODEL in program and hub_problem():
         pytest.skip(f"the Hugging Face hub is unreachable here: {hub_problem()}")
     env = {"HF_HOME": os.path.expanduser("~/.cache/huggingface"), **os.environ, **variables,
-           "HOME": str(folder), "HF_HUB_DISABLE_TELEMETRY": "1", "OMP_NUM_THREADS": "1"}
+           "HOME": str(folder), "HF_HUB_DISABLE_TELEMETRY": "1", "OMP_NUM_THREADS": "1",
+           "HF_HUB_ETAG_TIMEOUT": str(HUB_SECONDS)}
     subprocess.run([sys.executable, "-c", program], cwd=folder, env=env, timeout=300, check=True)
 
 

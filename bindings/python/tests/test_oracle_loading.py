@@ -140,12 +140,8 @@ class Model:
 
 
 def as_inferred(name, value, form):
-    """Text files do not mark decimals: short ones are floats, and long ones keep their digits."""
-    if value is None or form not in TEXT_FILES:
-        return value
-    if name == "price":
-        return float(value)
-    return str(value) if name == "total" and form != "jsonl" else value
+    """Text files do not mark decimals: short ones are floats, and long ones are decimals."""
+    return float(value) if name == "price" and value is not None and form in TEXT_FILES else value
 
 
 def exact(value):

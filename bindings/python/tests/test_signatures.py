@@ -389,7 +389,7 @@ CALLS = {
     "Table.load": lambda w: dict(frame=[{"id": "a", "n": 1}], key="id", progress=False, ttl=HOUR,
                                  mode="update", duplicates="error", missing_keys="error",
                                  add_columns=False, rewrite=False, generate_keys=False,
-                                 options=REASON),
+                                 mass=False, options=REASON),
     "Table.gather": lambda w: dict(keys=["k"], out=rows(1), names=["n", "s"]),
     "Counters.add": lambda w: dict(key="k", number=2),
     "Sets.get": lambda w: dict(key="k", default=None),
