@@ -16,7 +16,7 @@ ROOT = os.path.dirname(os.path.abspath(__file__))
 STRIP = os.environ.get("STRIP", "strip")
 PREBUILT = os.environ.get("MESHSYNC_BUILD")  # The output folder of `make python-programs`.
 # make itself names the libraries that are missing.
-TOOLS = ("gcc", "make", "pkg-config", "python3-dev")
+TOOLS = ("gcc", "make", "pkg-config")
 
 # A portable wheel has the S3 client and the drivers that link no library. Others are found in PATH.
 PORTABLE_DRIVERS = ("exec", "schedule", "pulsar", "s3")

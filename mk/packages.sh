@@ -25,7 +25,7 @@ for package in "$@"; do
     libcurl4-openssl-dev) add libcurl-devel curl-dev ;;
     libexpat1-dev) add expat-devel expat-dev ;;
     libssl-dev) add openssl-devel openssl-dev ;;
-    libsodium-dev | libmicrohttpd-dev | libnatpmp-dev | libpq-dev | librdkafka-dev | python3-dev)
+    libsodium-dev | libmicrohttpd-dev | libnatpmp-dev | libpq-dev | librdkafka-dev)
         add "${package}el" "$package" ;;
     liblmdb-dev | libjansson-dev | libpcre2-dev | libinih-dev | libminiupnpc-dev | libmosquitto-dev)
         add "${package#lib}el" "${package#lib}" ;;

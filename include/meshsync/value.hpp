@@ -9,6 +9,7 @@
 #define MESHSYNC_VALUE_HPP
 
 #include <algorithm>
+#include <cstdint>
 #include <exception>
 #include <initializer_list>
 #include <limits>

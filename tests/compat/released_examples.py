@@ -18,6 +18,7 @@ import dataclasses
 import os
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -44,6 +45,7 @@ ALONE = ("unshare", "--user", "--map-root-user", "--net", "sh", "-ec",
          'ip link set lo up; exec "$@"', "sh")
 PAGES_AT_ONCE = 3  # They mostly wait.
 PAGE_SECONDS_MAX = 600
+HUB_SECONDS = min(int(os.environ.get("HF_HUB_ETAG_TIMEOUT", "10")), 300)
 INVOCATION = re.compile(r"(?:^|[|(;{&] *|\b(?:do|sudo|exec \w+) |=\S+ )meshnode (.*)")
 skipped: list[str] = []  # The scripts that lack something here, such as the model hub.
 
@@ -264,9 +266,12 @@ def run_part(part: str, tree: Path, blocks: list[Block], folder: Path) -> Iterat
 
 
 def share_tools(tree: Path) -> None:
-    """The release's scripts would otherwise download the same servers and clients again."""
+    """The release's scripts would otherwise download the same servers and clients again. Their
+    code that starts the servers needs os.pidfd_open(), which some builds of Python lack."""
     link = tree / "build/s3-tools"
     with releases.locked(str(link)):
+        for name in ("support/s3_servers.py", "connect/janitor.py", "runner/pidfds.py"):
+            shutil.copy(ROOT / "tests" / name, tree / "tests/new").replace(tree / "tests" / name)
         if not link.exists():
             link.unlink(missing_ok=True)
             link.symlink_to(ROOT / "build/s3-tools")
@@ -281,7 +286,10 @@ def main(part: str, *pages: str) -> int:
     os.environ.update(
         PATH=f"{BUILD}:{Path(sys.executable).parent}:{os.environ['PATH']}", RELEASED=str(tree),
         PYTHONPATH=str(BUILD / "python"), MESHNODE=str(BUILD / "meshnode"),
-        MESHSYNC_BUILD=str(BUILD), MESHSYNC_WITH_ALL="1", no_proxy="127.0.0.1,localhost")
+        MESHSYNC_BUILD=str(BUILD), MESHSYNC_WITH_ALL="1", no_proxy="127.0.0.1,localhost",
+        HF_HUB_ETAG_TIMEOUT=str(HUB_SECONDS))
+    if part == "torch":
+        os.environ["PYTHONPATH"] += f":{ROOT}/tests/compat/forking"
     with tempfile.TemporaryDirectory(prefix="meshsync-released-") as folder:
         if part == "--page":
             problems = list(follow(pages[0], blocks, Path(folder)))

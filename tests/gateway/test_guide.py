@@ -19,8 +19,10 @@ from sharers import Machine, first_line  # noqa: E402
 from support import MESHNODE, Place, main, until  # noqa: E402
 
 SECONDS = 300
+HUB_SECONDS = min(int(os.environ.get("HF_HUB_ETAG_TIMEOUT", "10")), 300)
 QUIET = {"HF_HUB_DISABLE_TELEMETRY": "1", "AWS_EC2_METADATA_DISABLED": "true",
-         "DISABLE_SAFETENSORS_CONVERSION": "1", "OMP_NUM_THREADS": "1"}
+         "DISABLE_SAFETENSORS_CONVERSION": "1", "OMP_NUM_THREADS": "1",
+         "HF_HUB_ETAG_TIMEOUT": str(HUB_SECONDS)}
 CHECK = """
 import importlib.util, torch
 assert importlib.util.find_spec("meshsync") is None
@@ -44,8 +46,7 @@ def run(machine, *words):
 def require_hub(model):
     import huggingface_hub as hub
     try:
-        hub.get_hf_file_metadata(hub.hf_hub_url(model, "config.json"),
-                                 timeout=int(os.environ.get("HF_HUB_ETAG_TIMEOUT", "10")))
+        hub.get_hf_file_metadata(hub.hf_hub_url(model, "config.json"), timeout=HUB_SECONDS)
     except OSError as error:
         print(f"the Hugging Face hub is unreachable here: {error!r}")
         raise SystemExit(77) from error  # The runner lists the test as skipped.

@@ -20,14 +20,13 @@ ROOT = Path(support.ROOT)
 BUILD = Path(support.MESHNODE).resolve().parent
 PROGRAMS = {"meshnode", *(f"meshnode-{folder.name}" for folder in ROOT.glob("programs/drivers/*")
                           if folder.name != "common")}
-# What pip and HTTPS need. The stand-ins cannot hide these, so the test looks for their names.
-UNHIDDEN_PACKAGES = {"python3-dev", "python3-venv", "ca-certificates"}
 COMMAND_SECONDS_MAX = 1500  # Enough to compile everything, if the build is out of date.
 STAND_INS = {
     "dpkg-query": 'for name; do :; done; grep -qxe "$name" "$PACKAGES" && printf installed',
     "apt-get": 'printf "%s\\n" "$@" >>"$PACKAGES"',
     "sudo": 'exec "$@"',
     "ldconfig": "",
+    "python3": 'exec {python} "$@"',
     "make": 'exec {make} PACKAGES_STATUS="$PACKAGES" "$@"',
     "pkg-config": """
         if [ "$1" = --exists ]; then
@@ -50,13 +49,15 @@ class Machine:
         owners.write_bytes(subprocess.check_output(["dpkg-query", "-S", "*.pc"]))
         make, *variables = sys.argv[1:] or ["make"]
         real = {"make": shlex.join([shutil.which(make) or make, *variables, "O=build"]),
-                "pkg_config": shutil.which("pkg-config")}
+                "pkg_config": shutil.which("pkg-config"),
+                "python": shlex.quote(os.path.realpath(sys.executable))}
         (folder / "tools").mkdir()
         for name, text in STAND_INS.items():
             (folder / "tools" / name).write_text("#!/bin/sh\n" + text.format(**real) + "\n")
             (folder / "tools" / name).chmod(0o755)
-        self.variables = {**os.environ, "PATH": f"{folder}/tools:{os.defpath}", "MAKEFLAGS": "",
-                          "PACKAGES": str(self.packages), "OWNERS": str(owners),
+        compilers = Path(shutil.which("gcc") or "gcc").parent
+        self.variables = {**os.environ, "PATH": f"{folder}/tools:{compilers}:{os.defpath}",
+                          "MAKEFLAGS": "", "PACKAGES": str(self.packages), "OWNERS": str(owners),
                           "PIP_REQUIRE_VIRTUALENV": "1"}
         for name in ("MESHSYNC_BUILD", "PYTHONPATH", "DRIVERS"):
             self.variables.pop(name, None)
@@ -136,8 +137,8 @@ def test(checks: support.Checks) -> None:
             assert done.returncode == 0, f"{script}\n{done.stdout[-4000:]}"
             files.append(set(machine.tree.glob("build/**/*")))
         checks.equal(files[1] - files[0], set(), "under sudo, the build gets no file of root's")
-        checks.equal(UNHIDDEN_PACKAGES - set(machine.packages.read_text().split()), set(),
-                     "the packages for pip and HTTPS")
+        # The stand-ins cannot hide the certificates, so the test looks for the package's name.
+        checks.that("ca-certificates" in machine.packages.read_text().split(), "HTTPS works")
         package, = machine.tree.glob(".venv/lib/*/site-packages/meshsync")
         checks.equal(programs_in(machine.prefix / "bin"), PROGRAMS, "the programs of make install")
         checks.equal(programs_in(package), PROGRAMS, "the programs of pip install")

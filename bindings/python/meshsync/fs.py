@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import hashlib
 import io
@@ -91,6 +92,13 @@ def _tagged(table: Table) -> Iterator[Table]:
         if not tag.of and not tag.clash:
             with contextlib.suppress(Forgotten, NotFound), table.space.at(tag.name) as snapshot:
                 yield snapshot[table.name]
+
+
+def _is_in_event_loop() -> bool:
+    try:
+        return asyncio.get_running_loop().is_running()
+    except RuntimeError:
+        return False
 
 
 class _Writer(SpooledFile):
@@ -237,7 +245,7 @@ class MeshFileSystem(PlansReads):
             self._settings["network"] = flag("network", network)
         if not self._read_only and "mode" not in self._settings:
             self._settings.setdefault("client", "auto")
-        self._asynchronous = bool(options.get("asynchronous"))
+        self._asynchronous = bool(options.get("asynchronous")) or _is_in_event_loop()
         self._node: Node | None = None
         self._thread = threading.local()
         self._made: Path | None = None
@@ -261,7 +269,7 @@ class MeshFileSystem(PlansReads):
     def _warn_beside_transaction(self) -> None:
         """Warn if a library made this object from a URL, and so bypasses the user's transaction."""
         for process, thread, folder in list(_in_transaction.values()):
-            # zarr asks for an asynchronous file system, and uses it on its own thread.
+            # zarr makes the object in an event loop, and uses it on threads of its own.
             if (process == os.getpid() and folder == self._real_folder()
                     and (thread == threading.get_ident() or self._asynchronous)):
                 warn("this change is not part of the open transaction, which belongs to another "

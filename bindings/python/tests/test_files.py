@@ -392,6 +392,8 @@ def test_a_wrapper_does_not_commit_half_a_file(files, mode, wrap):
     assert files.read("a") == b"handled"
 
 
+# Of two abandoned wrappers, the inner one is closed twice, and Python reports the second time.
+@pytest.mark.filterwarnings("ignore:Exception ignored while finalizing file <_io.BufferedWriter>")
 @pytest.mark.parametrize("wrap, data", [
     (io.TextIOWrapper, "new"), (codecs.getwriter("utf-8"), "new"), (io.BufferedWriter, b"new"),
     (contextlib.closing, b"new"), (lambda file: io.TextIOWrapper(io.BufferedWriter(file)), "new")])
