@@ -2,6 +2,7 @@
 """Misuse raises and never crashes: closed and forked nodes, threads, finalizers, process exit."""
 
 import contextlib
+import datetime
 import gc
 import os
 import pickle
@@ -126,7 +127,9 @@ def test_threads_on_one_object(space):
 def test_a_finaliser_in_the_middle_of_a_call(space):
     """The garbage collector runs a finalizer during a read, which reads the same snapshot."""
     table = space.table("notes")
-    table["a"] = [[[i], {"x": [i]}] for i in range(50)]
+    # The collector runs only in Python code, such as the code that decodes a time.
+    days = [[datetime.datetime(2000 + i, 1, 1, tzinfo=datetime.UTC), {"x": [i]}] for i in range(50)]
+    table["a"] = days
     held = space.snapshot()["notes"]
     told = []
 
@@ -140,7 +143,7 @@ def test_a_finaliser_in_the_middle_of_a_call(space):
     gc.callbacks.append(again)
     gc.set_threshold(5)
     try:
-        assert held["a"][49] == [[49], {"x": [49]}]
+        assert held["a"] == days
     finally:
         gc.callbacks.remove(again)
         gc.set_threshold(*before)
