@@ -23,6 +23,10 @@ def row(node, key, *more):
     return answer.code == 0 and answer.one()["value"]
 
 
+def said(answer):
+    return answer.out + answer.err
+
+
 def keep():
     with Place("widening") as place:
         node = place.node("node")
@@ -54,7 +58,7 @@ def test(checks):
         assert old.start() and until(lambda: row(old, "new"), 60)
         checks.equal([row(old, key)["zip"] for key in ("k", "new")], [10115, "01067"],
                      "the release reads the values as they were written")
-        checks.that("clashing types of zip" in old.run("collection", "list", "s").text,
+        checks.that("clashing types of zip" in said(old.run("collection", "list", "s")),
                     "and reports a clash")
         do(old, "put", "s", "t", "new", '{"n":2}', "--update")
         do(old, "put", "s", "t", "old", '{"zip":7,"n":3}')
@@ -62,8 +66,8 @@ def test(checks):
         checks.equal(row(new, "new"), {"zip": "01067", "n": 2}, "its update keeps the text")
         found = new.run("sql", "s", "select zip, typeof(zip) from t order by zip",
                         "--format", "csv")
-        checks.equal(found.text.split()[1:], ["01067,text", "10115,text", "7,text"], "in SQL too")
-        checks.that("clashing" not in new.run("collection", "list", "s").text, "without a clash")
+        checks.equal(found.out.split()[1:], ["01067,text", "10115,text", "7,text"], "in SQL too")
+        checks.that("clashing" not in said(new.run("collection", "list", "s")), "without a clash")
         checks.equal(old.run("verify", "s").code, 0, "the release accepts the records")
 
 
