@@ -392,19 +392,20 @@ def test_a_wrapper_does_not_commit_half_a_file(files, mode, wrap):
     assert files.read("a") == b"handled"
 
 
-# Of two abandoned wrappers, the inner one is closed twice, and Python reports the second time.
-@pytest.mark.filterwarnings("ignore:Exception ignored while finalizing file <_io.BufferedWriter>")
 @pytest.mark.parametrize("wrap, data", [
     (io.TextIOWrapper, "new"), (codecs.getwriter("utf-8"), "new"), (io.BufferedWriter, b"new"),
     (contextlib.closing, b"new"), (lambda file: io.TextIOWrapper(io.BufferedWriter(file)), "new")])
-def test_a_wrapper_that_owns_the_file_commits_only_on_success(files, wrap, data):
+def test_a_wrapper_that_owns_the_file_commits_only_on_success(files, wrap, data, monkeypatch):
+    # Of two abandoned wrappers, the inner one is closed twice, and Python reports the second time.
+    reports = []
+    monkeypatch.setattr("sys.unraisablehook", lambda one: reports.append(str(one.exc_value)))
     with pytest.raises(InterruptedError), wrap(files.open("a", "wb")) as file:
         file.write(data)
         raise InterruptedError
     file.close()
     with pytest.warns(RuntimeWarning, match="never closed"):
         wrap(files.open("a", "wb")).__enter__().write(data)
-    assert "a" not in files
+    assert "a" not in files and reports in ([], ["flush of closed file"])
     early = wrap(files.open("b", "wb")).__enter__()
     try:
         raise InterruptedError
