@@ -266,12 +266,11 @@ def run_part(part: str, tree: Path, blocks: list[Block], folder: Path) -> Iterat
 
 
 def share_tools(tree: Path) -> None:
-    """The release's scripts would otherwise download the same servers and clients again. Their
-    code that starts the servers needs os.pidfd_open(), which some builds of Python lack."""
+    """The release's scripts would otherwise download the same servers and clients again."""
     link = tree / "build/s3-tools"
     with releases.locked(str(link)):
-        for name in ("support/s3_servers.py", "connect/janitor.py", "runner/pidfds.py"):
-            shutil.copy(ROOT / "tests" / name, tree / "tests/new").replace(tree / "tests" / name)
+        for name in scenes.REPLACED:
+            shutil.copy(ROOT / name, tree / "new").replace(tree / name)
         if not link.exists():
             link.unlink(missing_ok=True)
             link.symlink_to(ROOT / "build/s3-tools")

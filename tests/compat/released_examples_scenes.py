@@ -25,7 +25,7 @@ PARTS = {
 }
 
 # The release's own scripts that follow these pages, which need several machines, a model or a
-# crash at the right moment. They run unchanged, and only their cases for the page.
+# crash at the right moment. Only their cases for the page run.
 PYTEST = "-m pytest -q -p no:cacheprovider bindings/python/tests/"
 SCRIPTS = {
     "versions": ("scripts", "sh", "tests/e2e/test_versions_guide.py"),
@@ -39,6 +39,10 @@ SCRIPTS = {
     "gateway": ("torch", "sh python", "tests/gateway/test_guide.py"),
     "training-jobs": ("torch", "sh", "tests/operate/training_job.py"),
 }
+# Today's files replace these in the release's tree, and read the release's pages. The old ones need
+# os.pidfd_open(), which some builds of Python lack, or a Hugging Face cache without a CACHEDIR.TAG.
+REPLACED = ("tests/support/s3_servers.py", "tests/connect/janitor.py", "tests/runner/pidfds.py",
+            "bindings/python/tests/test_files_guide.py")
 
 # The blocks that are not run, by the reason. Their meshnode commands must still parse, and their
 # make goals must exist.

@@ -34,7 +34,8 @@ assert cluster.contents.status().received_bytes > 30e6
     "cache": ("torch transformers", """
 import os
 assert os.path.islink(f"offline-hub/{snapshot}/model.safetensors")
-whole = AutoModel.from_pretrained(name, cache_dir=files.checkout(), local_files_only=True)
+cache = files.checkout(exclude="CACHEDIR.TAG")  # The example does not fetch this file.
+whole = AutoModel.from_pretrained(name, cache_dir=cache, local_files_only=True)
 for model in from_folder, from_checkout, whole:
     assert all(a.equal(b) for a, b in zip(model.parameters(), original.parameters(), strict=True))
 """),
