@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import hashlib
 import io
@@ -31,6 +30,7 @@ from ._file_io import SpooledFile
 from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
 from ._fs_ahead import PlansReads
+from ._fs_bypass import is_in_event_loop, open_transactions, warn_beside_transaction
 from ._fs_reader import _Reader
 from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
@@ -49,8 +49,6 @@ _FSSPEC_OPTIONS = {
 _OPEN_ARGUMENTS = ("client", "listen", "peers", "lan", "secret_file", "secret_command")
 _WRITE_OPTIONS = {"if_absent", "if_seen", "ttl"}
 _Changes = Iterable[tuple[Path, str, Source | None]]
-# The process, thread and node folder of each open transaction, by the id of its file system.
-_in_transaction: dict[int, tuple[int, int, str]] = {}
 
 
 def _unused(options: dict[str, Any]) -> None:
@@ -92,13 +90,6 @@ def _tagged(table: Table) -> Iterator[Table]:
         if not tag.of and not tag.clash:
             with contextlib.suppress(Forgotten, NotFound), table.space.at(tag.name) as snapshot:
                 yield snapshot[table.name]
-
-
-def _is_in_event_loop() -> bool:
-    try:
-        return asyncio.get_running_loop().is_running()
-    except RuntimeError:
-        return False
 
 
 class _Writer(SpooledFile):
@@ -160,7 +151,7 @@ class _FileTransaction(Transaction):
         """Start the transaction. A nested block becomes part of the outer one."""
         self._depth += 1
         self.fs._intrans, self.fs._transaction = True, self
-        _in_transaction[id(self.fs)] = (os.getpid(), threading.get_ident(), self.fs._real_folder())
+        open_transactions[id(self.fs)] = os.getpid(), threading.get_ident(), self.fs._real_folder()
 
     def __exit__(self, kind: Any, *args: Any) -> None:
         self.complete(kind is None)
@@ -185,7 +176,7 @@ class _FileTransaction(Transaction):
             self.batch.close()
             self.batch, self._failed = Batch(self.fs._real_folder()), False
             self.fs._intrans, self.fs._transaction = False, None
-            _in_transaction.pop(id(self.fs), None)
+            open_transactions.pop(id(self.fs), None)
 
 
 class _Pairs:
@@ -245,7 +236,7 @@ class MeshFileSystem(PlansReads):
             self._settings["network"] = flag("network", network)
         if not self._read_only and "mode" not in self._settings:
             self._settings.setdefault("client", "auto")
-        self._asynchronous = bool(options.get("asynchronous")) or _is_in_event_loop()
+        self._asynchronous = bool(options.get("asynchronous")) or is_in_event_loop()
         self._node: Node | None = None
         self._thread = threading.local()
         self._made: Path | None = None
@@ -265,17 +256,6 @@ class MeshFileSystem(PlansReads):
 
     def _pending(self) -> Batch | None:
         return self.transaction.batch if self._intrans else None
-
-    def _warn_beside_transaction(self) -> None:
-        """Warn if a library made this object from a URL, and so bypasses the user's transaction."""
-        for process, thread, folder in list(_in_transaction.values()):
-            # zarr makes the object in an event loop, and uses it on threads of its own.
-            if (process == os.getpid() and folder == self._real_folder()
-                    and (thread == threading.get_ident() or self._asynchronous)):
-                warn("this change is not part of the open transaction, which belongs to another "
-                     "file system object: use that object, as in files.open(path) or "
-                     "files.get_mapper(path), instead of a URL")
-                return
 
     # Path resolution.
 
@@ -620,13 +600,13 @@ class MeshFileSystem(PlansReads):
     def _change(self, changes: _Changes, pending: Batch | None) -> None:
         """Add changes to a transaction's batch, or commit them if there is none."""
         if pending is not None:
-            if _in_transaction.get(id(self), (os.getpid(),))[0] != os.getpid():
+            if open_transactions.get(id(self), (os.getpid(),))[0] != os.getpid():
                 raise Forked("the open transaction belongs to the parent process, which would not "
                              "see this change: create a file system in this process")
             pending.add(changes)
             return
         if not self._intrans:
-            self._warn_beside_transaction()
+            warn_beside_transaction(self._real_folder, self._asynchronous)
         with contextlib.closing(Batch(self._real_folder())) as batch:
             batch.add(changes)
             batch.commit(self._space, atomic=False)
