@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The manual as a site with search. It needs no compiler, and no network once it is built.
+# The manual as a site with search. It needs clang, which parses the public headers.
 
 PACKAGES_docs := 'mkdocs>=1.6,<2' pymdown-extensions pygments 'griffelib>=2,<3'
 PACKAGES_docs += markdown-it-py  # The test compares the site with this renderer.

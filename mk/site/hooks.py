@@ -8,6 +8,7 @@ import re
 from pathlib import Path
 from typing import Any
 
+import c_reference
 import python_reference
 from github_markdown import convert, slug
 from mkdocs.config.defaults import MkDocsConfig
@@ -29,8 +30,9 @@ def resolve(page: str, link: str) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(page), link))
 
 
-def links(page: str) -> list[str]:
-    return [resolve(page, link) for link in LINK.findall(read(page))]
+def links(page: str, text: str) -> list[str]:
+    paths = (resolve(page, link) for link in LINK.findall(text))
+    return [c_reference.page_of(path) or path for path in paths]
 
 
 def is_source(path: str) -> bool:
@@ -44,15 +46,16 @@ def source_page(path: str) -> str:
     return f"# `{path}`\n\n````{source.suffix[1:]}\n{text}\n````\n"
 
 
-def navigation(python_pages: list[str]) -> list[dict[str, Any]]:
+def navigation(references: list[dict[str, str]]) -> list[dict[str, Any]]:
     """Each section of the index is a part. A folder's README brings the pages that it lists."""
     def entry(page: str) -> str | list[str]:
-        if page == python_reference.INDEX:
-            return python_pages
+        for pages in references:
+            if page in pages and len(pages) > 1:
+                return list(pages)
         if not page.endswith("/README.md"):
             return page
-        listed = {path for path in links(page) if path.endswith(".md") and path != page
-                  and os.path.dirname(path) == os.path.dirname(page)}
+        listed = {path for path in links(page, read(page)) if path.endswith(".md")
+                  and path != page and os.path.dirname(path) == os.path.dirname(page)}
         return [page, *sorted(listed)] if listed else page
 
     parts: list[dict[str, Any]] = [{"Overview": "README.md"}, {"All pages": INDEX}]
@@ -67,12 +70,14 @@ def on_config(config: MkDocsConfig) -> None:
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Collects the manual, the Python reference, and every file that a page links to."""
-    generated = python_reference.pages(ROOT)
-    config.nav = navigation(list(generated))
+    """Collects the manual, the generated pages, and every file that a page links to."""
+    references = [c_reference.pages(), python_reference.pages(ROOT)]
+    generated = {path: text for pages in references for path, text in pages.items()}
+    config.nav = navigation(references)
     site = [file for file in files if file.src_dir != config.docs_dir]
     site += [File.generated(config, path, content=text) for path, text in generated.items()]
     pending = ["README.md", *(f"docs/{file.src_uri}" for file in files.documentation_pages())]
+    pending += [link for path, text in generated.items() for link in links(path, text)]
     seen = set(generated)
     while pending:
         path = pending.pop()
@@ -84,14 +89,16 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
                                        inclusion=InclusionLevel.NOT_IN_NAV))
         else:
             site.append(File(path, str(ROOT), config.site_dir, config.use_directory_urls))
-            pending += links(path) if path.endswith(".md") else []
+            pending += links(path, read(path)) if path.endswith(".md") else []
     return Files(site)
 
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     def target(link: re.Match[str]) -> str:
-        is_wrapped = is_source(resolve(page.file.src_uri, link[0]))
-        return link[0].rstrip("/") + ".md" if is_wrapped else link[0]
+        path = resolve(page.file.src_uri, link[0])
+        if reference := c_reference.page_of(path):
+            return os.path.relpath(reference, os.path.dirname(page.file.src_uri) or ".")
+        return link[0].rstrip("/") + ".md" if is_source(path) else link[0]
 
     return convert(LINK.sub(target, markdown))
 

@@ -8,12 +8,12 @@
 - Each link leads to an existing file, and its #anchor to a heading in that file.
 - The indexes list every page and every module.
 - The benchmark tables, the chart and the README's comparison agree with the stored results.
-- The C API reference agrees with the headers, and has every exported function.
+- The generated pages of the site have valid links, and the C reference has every exported function.
 
 usage: tests/docs/docs.py [--limits | --accept]
 --limits prints a table row for each limit, as a starting point for docs/reference/limits.md.
---accept regenerates the C API reference, and each table that follows
-<!-- members: SHAPE.MEMBER MACRO --> from that X macro in the public headers.
+--accept regenerates each table that follows <!-- members: SHAPE.MEMBER MACRO --> from that X macro
+in the public headers.
 
 A comment before a code block names its source. <!-- example: examples/hello.c --> refers to the
 whole program. <!-- example: examples/hello.c part --> refers to the lines between /* [part] */ and
@@ -27,9 +27,9 @@ import re
 import subprocess
 import sys
 
-import c_reference
-
-sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
+sys.path[:0] = [os.path.join(ROOT, "tests"), os.path.join(ROOT, "mk", "site")]
+import c_reference  # noqa: E402
 from tidy.source import module_of  # noqa: E402
 
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
@@ -54,6 +54,12 @@ def documents():
 def read(path):
     with open(path, encoding="utf-8") as file:
         return file.read()
+
+
+@functools.cache
+def generated():
+    """The pages that 'make docs' generates or extends, by path."""
+    return c_reference.pages()
 
 
 def blocks(text):
@@ -127,7 +133,7 @@ def blank_out(pattern, text):
 def anchors(path):
     """Returns the anchors of a page's headings, as GitHub derives them from the heading text."""
     found = set()
-    for heading in HEADING.findall(blank_out(r"```.*?```", read(path))):
+    for heading in HEADING.findall(blank_out(r"```.*?```", generated().get(path) or read(path))):
         text = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading)
         anchor = base = re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-")
         repeats = 0
@@ -138,7 +144,8 @@ def anchors(path):
     return found
 
 
-def check_links(path, text):
+def check_links(path, text, on_site=False):
+    """A committed page is also read outside the site, so it links only to committed files."""
     prose = blank_out(r"`[^`\n]*`", blank_out(r"```.*?```", text))  # Code contains no links.
     for link in LINK.finditer(prose):
         target, anchor = link.groups()
@@ -146,9 +153,11 @@ def check_links(path, text):
             continue
         number = prose.count("\n", 0, link.start()) + 1
         file = os.path.normpath(os.path.join(os.path.dirname(path), target)) if target else path
-        if not os.path.exists(file):
-            yield number, f"link to {target}: the file does not exist"
-        elif anchor and file.endswith(".md") and anchor not in anchors(file):
+        shown = c_reference.page_of(file) or file
+        if not os.path.exists(file) and not (on_site and file in generated()):
+            remedy = "; link to include/meshsync/NAME.h" if file in generated() else ""
+            yield number, f"link to {target}: the file does not exist{remedy}"
+        elif anchor and shown.endswith(".md") and anchor not in anchors(shown):
             yield number, f"link to {target}#{anchor}: no heading has this anchor"
 
 
@@ -260,8 +269,7 @@ def accept_members():
 
 def check_all_statuses():
     """If the documentation has a table of statuses, every status must be mentioned somewhere."""
-    everything = "\n".join(read(path) for path in documents()
-                           if not path.startswith(c_reference.FOLDER))
+    everything = "\n".join(read(path) for path in documents())
     if re.search(r"^\|\s*`?MESHSYNC_E_", everything, re.MULTILINE):
         for name in status_numbers():
             if name not in everything:
@@ -313,30 +321,39 @@ def check_indexes():
             yield f"lib/README.md: no row for {module}"
 
 
+def check_generated():
+    for path, text in generated().items():
+        for line, message in check_links(path, text, on_site=True):
+            yield f"{path} (generated):{line}: {message}"
+    headings = set(re.findall(r"^### (\w+)$", "".join(generated().values()), re.MULTILINE))
+    for golden in sorted(glob.glob("tests/abi/symbols*.golden")):
+        for name in sorted(set(read(golden).split()) - headings):
+            yield f"{golden}: the C reference lacks {name}: declare it in a public header"
+
+
 def check_figures():
     return subprocess.run([sys.executable, "-B", "bench/pages.py", "--check"], check=True,
                           stdout=subprocess.PIPE, text=True).stdout.splitlines()
 
 
 def main():
-    os.chdir(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", ".."))
+    os.chdir(ROOT)
     if "--limits" in sys.argv[1:]:
         for name, value, comment in limits():
             print(f"| `{name}` | {value} | {comment} |")
         return 0
     if "--accept" in sys.argv[1:]:
         accept_members()
-        c_reference.accept()
     checks = [check_blocks, check_links, check_names(known_names()), check_targets, check_status,
               check_members]
     found = []
     paths = documents()
     for path in paths:
         text = read(path)
-        for check in [check_links] if path.startswith(c_reference.FOLDER) else checks:
+        for check in checks:
             found += [f"{path}:{line}: {message}" for line, message in check(path, text)]
     found += [*check_all_statuses(), *check_all_limits(), *check_all_options(), *check_figures(),
-              *check_indexes(), *c_reference.check()]
+              *check_indexes(), *check_generated()]
     for line in found:
         print(line)
     print(f"docs: {len(paths)} documents, {len(found)} problems")

@@ -5,6 +5,7 @@ can be searched from file:// without a network.
 
 usage: tests/docs/test_site.py BUILD MAKE..."""
 
+import os
 import re
 import subprocess
 import sys
@@ -15,6 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(sys.argv[1]).resolve()
 SITE = BUILD / "site"
 sys.path += [str(ROOT / "tests/operate"), str(BUILD / "python")]
+import docs  # noqa: E402
 import meshsync  # noqa: E402
 import web_tools  # noqa: E402
 
@@ -33,12 +35,15 @@ def check_rendering():
         return Counter(re.findall(r"<(ol|ul|li|pre|table|td|h\d|blockquote)\b", html))
 
     renderer = MarkdownIt().enable("table")
-    for source in [*ROOT.glob("docs/**/*.md"), ROOT / "README.md"]:
-        if source.stem == "python-signatures":  # The build extends this page.
+    pages = {path: path.read_text("utf-8")
+             for path in (*Path("docs").glob("**/*.md"), Path("README.md"))}
+    pages |= {Path(path): text for path, text in docs.generated().items()}
+    for source, text in pages.items():
+        if source.stem == "python-signatures":  # check_python() covers this page.
             continue
-        name = source.relative_to(ROOT).with_name(source.stem.replace("README", "index") + ".html")
+        name = source.with_name(source.stem.replace("README", "index") + ".html")
         found = blocks((SITE / name).read_text("utf-8"))
-        wanted = blocks(renderer.render(source.read_text("utf-8")))
+        wanted = blocks(renderer.render(text))
         if found != wanted:
             yield f"{name} lacks {dict(wanted - found)}, and adds {dict(found - wanted)}"
 
@@ -75,6 +80,7 @@ def check_search():
 
 
 def main():
+    os.chdir(ROOT)
     subprocess.run(sys.argv[2:], check=True)
     problems = [*check_rendering(), *check_python(), *check_search()]
     print(*problems, f"site: {len(problems)} problems", sep="\n")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Generates the C API reference, one page for each public header. docs.py writes and checks it."""
+"""Generates the C API reference, one page for each public header. It needs clang, and runs in
+the root of the repository."""
 
 import os
 import re
@@ -14,8 +15,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "bindings"))
 from generate import Node, syntax_tree  # noqa: E402
 
 FOLDER = "docs/c-api"
+INDEX = f"{FOLDER}/README.md"
 HEADERS = Path("include/meshsync")
-NOTICE = "<!-- Generated from include/meshsync/ by 'make abi-accept'. Edit the headers. -->"
 COLUMNS = 100
 # The sections of the index. The headers of libmeshsync-ml and any that are not listed follow them.
 TOPICS = {
@@ -270,14 +271,8 @@ class Reference:
                 yield from self.section(entry)
 
     def index(self) -> Iterator[str]:
-        yield "# C API"
-        yield wrapped(
-            "This reference has one page for each public header. Read [meshsync.h](meshsync.md) "
-            "first: it states the conventions for errors and structs. To look up a function, type "
-            "or constant, use the [list of all names](names.md). For an introduction, see "
-            "[A first C application](../tutorial/first-application.md), "
-            "[Embedding](../guides/embedding.md) and "
-            "[how to link](../tutorial/installing.md#link-with-pkg-config).")
+        yield Path(INDEX).read_text("utf-8").rstrip()
+        yield "To look up a function, type or constant, use [that list](names.md)."
         topics = {title: names.split() for title, names in TOPICS.items()}
         listed = " ".join(TOPICS.values()).split()
         for title, library in (("ML workflows", "libmeshsync-ml"), ("Other", "libmeshsync")):
@@ -301,32 +296,17 @@ class Reference:
             yield "\n".join([f"## {letter}\n", *lines])
 
 
-def pages() -> dict[Path, str]:
+def page_of(path: str) -> str | None:
+    """Returns the page that replaces a public header as the target of a link in the site."""
+    header = Path(path)
+    is_public = header.parent == HEADERS and header.suffix == ".h"
+    return f"{FOLDER}/{header.stem}.md" if is_public else None
+
+
+def pages() -> dict[str, str]:
+    """Returns the Markdown of each page by its path, starting with the index."""
     reference = Reference()
     found = {"README": reference.index(), "names": reference.names(),
              **{name: reference.page(header) for name, header in reference.headers.items()}}
-    return {Path(FOLDER, f"{name}.md"):
-            "\n\n".join([NOTICE, *blocks]).replace(f"]({name}.md#", "](#") + "\n"
+    return {f"{FOLDER}/{name}.md": "\n\n".join(blocks).replace(f"]({name}.md#", "](#") + "\n"
             for name, blocks in found.items()}
-
-
-def accept() -> None:
-    wanted = pages()
-    Path(FOLDER).mkdir(exist_ok=True)
-    for path in set(Path(FOLDER).glob("*.md")) - set(wanted):
-        path.unlink()
-    for path, text in wanted.items():
-        path.write_text(text, encoding="utf-8")
-
-
-def check() -> Iterator[str]:
-    wanted = pages()
-    stored = {path: path.read_text(encoding="utf-8") for path in Path(FOLDER).glob("*.md")}
-    for path in sorted({*wanted, *stored}):
-        if wanted.get(path) != stored.get(path):
-            yield f"{path}: differs from the headers: run 'make abi-accept'"
-    headings = set(re.findall(r"^### (\w+)$", "".join(stored.values()), re.MULTILINE))
-    for golden in sorted(Path("tests/abi").glob("symbols*.golden")):
-        for name in sorted(set(golden.read_text(encoding="utf-8").split()) - headings):
-            yield (f"{FOLDER}: no entry for {name} of {golden}: declare it in a public header, "
-                   "and run 'make abi-accept'")
