@@ -90,5 +90,4 @@ bench-ml:
 abi-accept:
 	@$(SUBMAKE) lib ml
 	@$(PYTHON) tests/abi/abi.py --accept --lib $(O)/libmeshsync.so
-	@$(PYTHON) tests/docs/docs.py --accept
 	@$(PYTHON) bindings/generate.py

@@ -2,6 +2,7 @@
 """Generates the C API reference, one page for each public header. It needs clang, and runs in
 the root of the repository."""
 
+import functools
 import os
 import re
 import sys
@@ -249,10 +250,13 @@ class Reference:
         if text:
             yield text
         if entry.members:
-            titles = ("Constant", "Value") if entry.is_enum else ("Member", "Type")
-            yield table([*titles, "Description"], (
-                [name and f"`{name}`", self.code(rest), self.prose(words)]
-                for name, rest, words in entry.members))
+            yield self.members(entry)
+
+    def members(self, entry: Entry) -> str:
+        titles = ("Constant", "Value") if entry.is_enum else ("Member", "Type")
+        return table([*titles, "Description"], (
+            [name and f"`{name}`", self.code(rest), self.prose(words)]
+            for name, rest, words in entry.members))
 
     def page(self, header: Header) -> Iterator[str]:
         yield f"# {header.name}.h"
@@ -296,6 +300,11 @@ class Reference:
             yield "\n".join([f"## {letter}\n", *lines])
 
 
+@functools.cache
+def reference() -> Reference:
+    return Reference()
+
+
 def page_of(path: str) -> str | None:
     """Returns the page that replaces a public header as the target of a link in the site."""
     header = Path(path)
@@ -305,8 +314,8 @@ def page_of(path: str) -> str | None:
 
 def pages() -> dict[str, str]:
     """Returns the Markdown of each page by its path, starting with the index."""
-    reference = Reference()
-    found = {"README": reference.index(), "names": reference.names(),
-             **{name: reference.page(header) for name, header in reference.headers.items()}}
+    api = reference()
+    found = {"README": api.index(), "names": api.names(),
+             **{name: api.page(header) for name, header in api.headers.items()}}
     return {f"{FOLDER}/{name}.md": "\n\n".join(blocks).replace(f"]({name}.md#", "](#") + "\n"
             for name, blocks in found.items()}

@@ -10,6 +10,7 @@ from typing import Any
 
 import c_reference
 import python_reference
+import source_tables
 from github_markdown import convert, slug
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files, InclusionLevel
@@ -50,7 +51,7 @@ def navigation(references: list[dict[str, str]]) -> list[dict[str, Any]]:
     """Each section of the index is a part. A folder's README brings the pages that it lists."""
     def entry(page: str) -> str | list[str]:
         for pages in references:
-            if page in pages and len(pages) > 1:
+            if page in pages:
                 return list(pages)
         if not page.endswith("/README.md"):
             return page
@@ -73,6 +74,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Collects the manual, the generated pages, and every file that a page links to."""
     references = [c_reference.pages(), python_reference.pages(ROOT)]
     generated = {path: text for pages in references for path, text in pages.items()}
+    generated |= source_tables.pages()
     config.nav = navigation(references)
     site = [file for file in files if file.src_dir != config.docs_dir]
     site += [File.generated(config, path, content=text) for path, text in generated.items()]

@@ -4,16 +4,13 @@
 
 - Each C code block is a copy of part of a program that is compiled.
 - The identifiers and make targets that a page mentions exist.
-- Status codes and limits have the right values, and all of them are listed, as are all options.
+- Status codes have the right values, and all of them are listed, as are all options and limits.
 - Each link leads to an existing file, and its #anchor to a heading in that file.
 - The indexes list every page and every module.
 - The benchmark tables, the chart and the README's comparison agree with the stored results.
 - The generated pages of the site have valid links, and the C reference has every exported function.
 
-usage: tests/docs/docs.py [--limits | --accept]
---limits prints a table row for each limit, as a starting point for docs/reference/limits.md.
---accept regenerates each table that follows <!-- members: SHAPE.MEMBER MACRO --> from that X macro
-in the public headers.
+usage: tests/docs/docs.py
 
 A comment before a code block names its source. <!-- example: examples/hello.c --> refers to the
 whole program. <!-- example: examples/hello.c part --> refers to the lines between /* [part] */ and
@@ -30,6 +27,7 @@ import sys
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 sys.path[:0] = [os.path.join(ROOT, "tests"), os.path.join(ROOT, "mk", "site")]
 import c_reference  # noqa: E402
+import source_tables  # noqa: E402
 from tidy.source import module_of  # noqa: E402
 
 MARK = re.compile(r"<!--\s*example:\s*(\S+)(?:\s+(\S+))?\s*-->")
@@ -37,10 +35,6 @@ FENCE = re.compile(r"^(\s*)```(\w*)")
 SHARED_LIMITS = ("include/meshsync/types.h", "lib/foundation/base/limits.h")
 LIMITS_PAGE = "docs/reference/limits.md"
 OPTIONS_PAGE = "docs/reference/options.md"
-# The structs whose members OPTIONS_PAGE must list, by header.
-OPTION_STRUCTS = {"include/meshsync/options.h": "meshsync_options",
-                  "include/meshsync/sim.h": "meshsync_sim_options"}
-MEMBERS = re.compile(r"(<!-- members: \S+ (\w+) -->\n)(.*?)(?=\n\n)", re.DOTALL)
 LINK = re.compile(r"\[[^\]]*\]\(([^)#\s]*)(?:#([^)\s]*))?\)")
 HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 
@@ -59,7 +53,7 @@ def read(path):
 @functools.cache
 def generated():
     """The pages that 'make docs' generates or extends, by path."""
-    return c_reference.pages()
+    return c_reference.pages() | source_tables.pages()
 
 
 def blocks(text):
@@ -217,56 +211,6 @@ def check_status(path, text):
             yield number, f"{match.group(1)} is {numbers.get(match.group(1))}, not {match.group(2)}"
 
 
-def limits(*headers):
-    """Returns (name, value, comment) for every limit, with arithmetic expressions evaluated."""
-    found = []
-    for header in headers or SHARED_LIMITS:
-        comment = ""
-        for line in read(header).splitlines():
-            described = re.match(r"\s*/\*+ (.*?)\s*(?:\*/)?$", line)
-            comment = described.group(1) if described else comment
-            match = re.match(r"#define ((?:MESHSYNC|MSY)_\w+)\s+(.+)$", line)
-            if match:
-                value = re.sub(r"\s*/\*.*", "", match.group(2))
-                known = {name: number for name, number, _ in found}
-                value = "".join(known.get(word, word) for word in re.split(r"(\w+)", value))
-                plain = re.sub(r"\(uint64_t\)|UINT64_C|(?<=\d)[uUlL]+", "", value)
-                if re.fullmatch(r"[\d\s()+*/<-]+", plain):
-                    # Safe: it has only digits and operators.
-                    value = str(eval(plain.replace("/", "//")))
-                found.append((match.group(1), value, comment))
-    return found
-
-
-def members(name):
-    """Formats a macro of X(name, kind, description) entries from a public header as a table."""
-    for path in glob.glob("include/meshsync/*.h"):
-        found = re.search(rf"#define {name}\(X\)(.*?[^\\])\n", read(path), re.DOTALL)
-        if found:
-            rows = re.findall(r"X\((\w+), (\w+), \"(.*?)\"\)", found.group(1))
-            return "\n".join(["| member | kind | meaning |", "| --- | --- | --- |"] +
-                             [f"| `{row}` | {kind.lower()} | {description} |"
-                              for row, kind, description in rows])
-    return ""
-
-
-def check_members(path, text):
-    del path
-    for match in MEMBERS.finditer(text):
-        if match.group(3) != members(match.group(2)):
-            yield text.count("\n", 0, match.start()) + 1, \
-                f"the table differs from {match.group(2)}: run 'make abi-accept'"
-
-
-def accept_members():
-    for path in documents():
-        text = read(path)
-        new = MEMBERS.sub(lambda match: match.group(1) + members(match.group(2)), text)
-        if new != text:
-            with open(path, "w", encoding="utf-8") as file:
-                file.write(new)
-
-
 def check_all_statuses():
     """If the documentation has a table of statuses, every status must be mentioned somewhere."""
     everything = "\n".join(read(path) for path in documents())
@@ -277,35 +221,20 @@ def check_all_statuses():
 
 
 def check_all_limits():
-    """Each public or shared limit must have a row, and every row must have the right value."""
-    if not os.path.exists(LIMITS_PAGE):
-        yield f"{LIMITS_PAGE}: the page does not exist"
-        return
-    text = read(LIMITS_PAGE)
-    everything = limits(*SHARED_LIMITS, *sorted(glob.glob("lib/**/*.[ch]", recursive=True)))
-    for required, found in ((True, limits()), (False, everything)):
-        for name, value, _ in found:
-            row = re.search(rf"^\|\s*`{name}`\s*\|\s*([^|]*?)\s*\|", text, re.MULTILINE)
-            if row is None and required:
-                yield f"{LIMITS_PAGE}: no row for {name}"
-            elif row is not None and row.group(1).replace(",", "") != value:
-                yield f"{LIMITS_PAGE}: {name} is {value}, not {row.group(1)}"
+    """The site must show a value and a meaning for each public or shared limit."""
+    for header in SHARED_LIMITS:
+        for name in re.findall(r"^#define (\w+_(?:MAX|MIN)) ", read(header), re.MULTILINE):
+            if not re.search(rf"^\| `{name}` \| [\d,]+ \| \w", generated()[LIMITS_PAGE], re.M):
+                yield f"{header}: {name} needs a comment, and a value that is plain arithmetic"
 
 
 def check_all_options():
-    """Every member of the option structs must have a table row that starts with its name."""
-    if not os.path.exists(OPTIONS_PAGE):
-        yield f"{OPTIONS_PAGE}: the page does not exist"
-        return
-    # The rows of a struct must be in a section that mentions the struct.
-    sections = re.split(r"^## ", read(OPTIONS_PAGE), flags=re.MULTILINE)
-    for header, struct in OPTION_STRUCTS.items():
-        code = blank_out(r"/\*.*?\*/", read(header))
-        body = re.search(rf"typedef struct {struct} {{(.*?)}}", code, re.DOTALL).group(1)
-        text = "".join(section for section in sections if f"`{struct}`" in section)
-        for name in re.findall(r"(\w+);", body):
-            if not re.search(rf"^\| \[?`{name}`", text, re.MULTILINE):
-                yield f"{OPTIONS_PAGE}: no row for {struct}.{name}"
+    """Every node option must have a table row that starts with its name."""
+    code = blank_out(r"/\*.*?\*/", read("include/meshsync/options.h"))
+    body = re.search(r"typedef struct meshsync_options {(.*?)}", code, re.DOTALL).group(1)
+    for name in re.findall(r"(\w+);", body):
+        if not re.search(rf"^\| \[?`{name}`", read(OPTIONS_PAGE), re.MULTILINE):
+            yield f"{OPTIONS_PAGE}: no row for {name}"
 
 
 def check_indexes():
@@ -338,14 +267,7 @@ def check_figures():
 
 def main():
     os.chdir(ROOT)
-    if "--limits" in sys.argv[1:]:
-        for name, value, comment in limits():
-            print(f"| `{name}` | {value} | {comment} |")
-        return 0
-    if "--accept" in sys.argv[1:]:
-        accept_members()
-    checks = [check_blocks, check_links, check_names(known_names()), check_targets, check_status,
-              check_members]
+    checks = [check_blocks, check_links, check_names(known_names()), check_targets, check_status]
     found = []
     paths = documents()
     for path in paths:

@@ -242,7 +242,6 @@ def converged(nodes, space, seconds=30):
 class Shapes:
     """The forms of JSON that docs/reference/cli.md shows, to compare answers with."""
 
-    MEMBERS = re.compile(r"<!-- members: (\w+)\.(\w+) \w+ -->\n(.*?)\n\n", re.DOTALL)
     MARK = re.compile(r"<!-- shape: (\S+)((?: optional:| nullable:|(?: [a-z_]+))*) -->")
 
     def __init__(self, path=CLI_DOCUMENT):
@@ -262,10 +261,10 @@ class Shapes:
             self.shapes[mark.group(1)] = (json.loads(text[fence:text.index("```", fence)]),
                                           words["optional"], words["nullable"])
 
-        # A table of members stands for an object that the shape leaves empty.
-        for shape, member, table in self.MEMBERS.findall(text):
-            names = re.findall(r"^\| `(\w+)`", table, re.MULTILINE)
-            self.shapes[shape][0][member] = dict.fromkeys(names, 0)
+        # The sample leaves the statistics out.
+        with open(os.path.join(ROOT, "include/meshsync/stats.h"), encoding="utf-8") as file:
+            macro = re.search(r"#define MESHSYNC_STATS_MAP.*?[^\\]\n", file.read(), re.DOTALL)[0]
+        self.shapes["status"][0]["stats"] = dict.fromkeys(re.findall(r"X\((\w+),", macro), 0)
 
     def wrong(self, name, got):
         """Words that say how got differs from the shape; "" when it does not."""

@@ -33,8 +33,10 @@ def help_agrees_with_readme(checks):
 
 def options(checks, place):
     page = Path(ROOT, "docs/reference/options.md").read_text()
-    checks.equal(re.findall(r"^\| \[?`(\w+)`\S* \| `(?:u?int\d+_t|const char \*)`.*\| \|$", page,
-                            re.M), ["mode", "protect"], "only commands select these two options")
+    header = Path(ROOT, "include/meshsync/options.h").read_text()
+    plain = re.findall(r"^    (?:u?int\d+_t |const char \*)(\w+);", header, re.M)
+    checks.equal([name for name in re.findall(r"^\| \[?`(\w+)`\S* \| None \|$", page, re.M)
+                  if name in plain], ["mode", "protect", "reserved"], "options without a flag")
     node = place.node("options")
     for flags, limit in (({"--store-bytes-max": "70GiB"}, 70), (OPTIONS, 100)):
         text = "[node]\n" + "".join(f"{flag[2:]} = {value}\n" for flag, value in flags.items())
