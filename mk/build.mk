@@ -65,10 +65,10 @@ $(O)/obj/programs/meshnode/ui_assets.c: mk/embed.sh programs/meshnode/ui/web $(U
 	@mkdir -p $(@D)
 	@sh mk/embed.sh $(UI_FILES) >$(PUBLISH)
 
-# The JSON samples for the OpenAPI document.
-$(O)/obj/programs/meshnode/shapes.c: mk/shapes.awk docs/reference/cli.md
+# The JSON samples for the OpenAPI document and the manual page.
+$(O)/obj/programs/meshnode/shapes.c: mk/samples.awk programs/meshnode/output_samples.txt
 	@mkdir -p $(@D)
-	@awk -f mk/shapes.awk docs/reference/cli.md >$(PUBLISH)
+	@awk -f $^ >$(PUBLISH)
 
 # Libraries.
 $(STATIC): $(LIB_OBJECTS)

@@ -74,8 +74,13 @@ install: installed-files install-ml
 	$(INSTALL) -m 755 $(O)/meshnode $(DRIVER_PROGRAMS) $(DESTDIR)$(bindir)
 	$(INSTALL) -m 644 $(GENERATED)/meshnode.1 $(DESTDIR)$(mandir)/man1
 
-$(GENERATED)/meshnode.1: docs/reference/cli.md mk/man.awk FORCE
-	@awk -v version=$(VERSION) -v docs=$(docdir) -f mk/man.awk $< >$@
+# meshnode prints its own manual page. If this machine cannot run the result of the build, name a
+# meshnode of the same release that it can run.
+MAN_MESHNODE ?= $(EMULATOR) $(O)/meshnode
+$(GENERATED)/meshnode.1: meshnode $(EMULATOR) FORCE
+	@$(MAN_MESHNODE) help --man >$@ || { echo 'meshsync: cannot run meshnode for its manual' \
+	    'page; set MAN_MESHNODE to a meshnode that runs on this machine' >&2; exit 1; }
+	@echo 'The manual is in $(docdir).' | sed 's/-/\\-/g' >>$@
 
 uninstall:
 	rm -f $(addprefix $(DESTDIR)$(includedir)/meshsync/,$(notdir $(PUBLIC_HEADERS)))

@@ -875,7 +875,7 @@ def beyond_check(make):
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")), *gateway(make),
             script("docs site", "tests/docs/test_site.py", BUILD, *make.argv("docs"),
-                   targets=plain("python")),
+                   targets=plain("python", "meshnode")),
             *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import c_reference
+import command_reference
 import python_reference
 import source_tables
 from github_markdown import convert, slug
@@ -75,6 +76,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     references = [c_reference.pages(), python_reference.pages(ROOT)]
     generated = {path: text for pages in references for path, text in pages.items()}
     generated |= source_tables.pages()
+    generated[command_reference.PAGE] = command_reference.expand(generated[command_reference.PAGE])
     config.nav = navigation(references)
     site = [file for file in files if file.src_dir != config.docs_dir]
     site += [File.generated(config, path, content=text) for path, text in generated.items()]

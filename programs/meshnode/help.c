@@ -1,9 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prints the list of all commands, grouped by subject. */
+#include "help.h"
+
 #include <stdio.h>
 #include <string.h>
 
-#include "cli.h"
+const char help_introduction[] =
+    "Keeps data sets, folders and tables in sync between machines. You can share:\n"
+    "- a version, which changes only when you say so: 'push PATH', then 'share PATH'\n"
+    "- a live folder, which sends every saved file: 'share DIR'\n"
+    "- a table, whose rows you can change and query: 'share FILE --key COLUMN'\n"
+    "The other machine runs 'clone TICKET'. It syncs through a direct link, a bucket\n"
+    "or directory ('push --to URL'), or a relay ('share --relay TICKET').\n";
+
+const char help_exit_codes[] =
+    "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
+    "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n";
 
 /* A name that ends with '*' includes its subcommands. Each command appears once, where it is first
  * named, so the last name takes those that were forgotten. */
@@ -47,41 +59,43 @@ static const char *const *help_place(const struct cli_command *command)
     return NULL;
 }
 
-static void help_list(struct io *io, const char *const *place)
+const char *help_topic_title(size_t topic)
 {
-    const struct cli_command *command = NULL;
-    for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
-        char name[80];
-        if (help_place(command) != place) {
-            continue;
+    return topic < HELP_GROUPS ? help_groups[topic].title : NULL;
+}
+
+void help_each(struct io *io, size_t topic,
+               void (*visit)(struct io *io, const struct cli_command *command))
+{
+    for (const char *const *name = help_groups[topic].names; *name != NULL; name++) {
+        const struct cli_command *command = NULL;
+        for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
+            if (help_place(command) == name) {
+                visit(io, command);
+            }
         }
-        (void)snprintf(name, sizeof name, "%s %s", command->name, command->arguments);
-        if (strlen(name) > 40) {
-            io_printf(io, "  %s\n  %-40s  %s\n", name, "", command->summary);
-        } else {
-            io_printf(io, "  %-40s  %s\n", name, command->summary);
-        }
+    }
+}
+
+static void help_line(struct io *io, const struct cli_command *command)
+{
+    char name[80];
+    (void)snprintf(name, sizeof name, "%s %s", command->name, command->arguments);
+    if (strlen(name) > 40) {
+        io_printf(io, "  %s\n  %-40s  %s\n", name, "", command->summary);
+    } else {
+        io_printf(io, "  %-40s  %s\n", name, command->summary);
     }
 }
 
 void cli_help_all(struct io *io)
 {
-    io_text(io, "usage: meshnode [-d DIR] [--json] COMMAND [arguments] [options]\n"
-                "Keeps data sets, folders and tables in sync between machines. You can share:\n"
-                "- a version, which changes only when you say so: 'push PATH', then 'share PATH'\n"
-                "- a live folder, which sends every saved file: 'share DIR'\n"
-                "- a table, whose rows you can change and query: 'share FILE --key COLUMN'\n"
-                "The other machine runs 'clone TICKET'. It syncs through a direct link, a bucket\n"
-                "or directory ('push --to URL'), or a relay ('share --relay TICKET').\n");
+    io_text(io, "usage: " HELP_SYNOPSIS "\n");
+    io_text(io, help_introduction);
     for (size_t i = 0; i < HELP_GROUPS; i++) {
         io_printf(io, "\n%s:\n", help_groups[i].title);
-        for (const char *const *name = help_groups[i].names; *name != NULL; name++) {
-            help_list(io, name);
-        }
+        help_each(io, i, help_line);
     }
-    io_text(io, "\n"
-                "Run 'meshnode COMMAND --help' for the options of a command.\n"
-                "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
-                "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n"
-                "See docs/reference/cli.md for the JSON output formats.\n");
+    io_text(io, "\nRun 'meshnode COMMAND --help' for the options of a command.\n");
+    io_text(io, help_exit_codes);
 }

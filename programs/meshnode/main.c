@@ -14,6 +14,7 @@
 #include "files/local_paths.h"
 #include "first_process.h"
 #include "fs/fs.h"
+#include "help.h"
 #include "init_rollback.h"
 #include "secret/unlock.h"
 #include "versions/versions.h"
@@ -98,7 +99,7 @@ static int main_help_group(struct cli_context *ctx, const char *word)
     return found ? CLI_EXIT_DONE : main_unknown(ctx, word);
 }
 
-/* Handles 'meshnode help [COMMAND]'. */
+/* Handles 'meshnode help [COMMAND | --man | --json]'. */
 static int main_help(struct cli_context *ctx, int argc, char **argv)
 {
     int used = 0;
@@ -106,6 +107,13 @@ static int main_help(struct cli_context *ctx, int argc, char **argv)
     if (command != NULL) {
         cli_help(command, &ctx->io);
         return CLI_EXIT_DONE;
+    }
+    if (argc == 1 && strcmp(argv[0], "--man") == 0) {
+        help_man(&ctx->io);
+        return CLI_EXIT_DONE;
+    }
+    if (argc == 1 && strcmp(argv[0], "--json") == 0) {
+        return help_json(ctx);
     }
     if (argc > 0) {
         return argc == 1 ? main_help_group(ctx, argv[0]) : main_unknown(ctx, argv[0]);

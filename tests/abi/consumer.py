@@ -7,6 +7,7 @@ that uninstall leaves no files, and that missing packages are reported by name.
 usage: consumer.py MAKE [ARGUMENT...]"""
 
 import glob
+import json
 import os
 import re
 import shutil
@@ -85,14 +86,18 @@ def check_core_alone(make, scratch):
 
 
 def check_manual(prefix):
-    """The manual page has every command, and nothing in it is left to be understood as Markdown."""
+    """The manual page has every command with its options, and says where the manual is."""
     with open(f"{prefix}/share/man/man1/meshnode.1", encoding="utf-8") as file:
         page = file.read().replace("\\-", "-")
-    usage = run([f"{prefix}/bin/meshnode", "--help"])
-    commands = re.findall(r"^  ([a-z]+)", usage, re.MULTILINE)
-    missing = [name for name in commands if f"meshnode {name}" not in page]
-    odd = re.findall(r"^.*(?:`|\]\().*$|^\.(?!\w\w ?|[\\]).*$", page, re.MULTILINE)
-    if not commands or missing or odd:
+    commands = [json.loads(line)
+                for line in run([f"{prefix}/bin/meshnode", "help", "--json"]).splitlines()]
+    sections = {part.partition("\n")[0].strip(): part for part in page.split("\n.SS meshnode ")}
+    missing = [(command["name"], wanted) for command in commands
+               for wanted in (command["name"], *(f"--{option['name']}\\fR" for option in
+                                                 command["options"] if not option["common"]))
+               if wanted not in sections.get("{name} {arguments}".format(**command).strip(), "")]
+    odd = re.findall(r"^(?:'|\.(?!\w\w\b)).*$", page, re.MULTILINE)
+    if not commands or missing or odd or "/opt/mesh/share/doc/meshsync" not in page:
         raise Failed(f"meshnode.1: missing {missing}, odd {odd}")
 
 

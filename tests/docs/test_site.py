@@ -5,6 +5,7 @@ can be searched from file:// without a network.
 
 usage: tests/docs/test_site.py BUILD MAKE..."""
 
+import html
 import os
 import re
 import subprocess
@@ -15,7 +16,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(sys.argv[1]).resolve()
 SITE = BUILD / "site"
-sys.path += [str(ROOT / "tests/operate"), str(BUILD / "python")]
+sys.path += [str(ROOT / "tests/operate"), str(ROOT / "mk/site"), str(BUILD / "python")]
+import command_reference  # noqa: E402
 import docs  # noqa: E402
 import meshsync  # noqa: E402
 import web_tools  # noqa: E402
@@ -31,13 +33,15 @@ def check_rendering():
     sys.path += map(str, BUILD.glob("venv-docs/lib/*/site-packages"))
     from markdown_it import MarkdownIt
 
-    def blocks(html):
-        return Counter(re.findall(r"<(ol|ul|li|pre|table|td|h\d|blockquote)\b", html))
+    def blocks(markup):
+        return Counter(re.findall(r"<(ol|ul|li|pre|table|td|h\d|blockquote)\b", markup))
 
     renderer = MarkdownIt().enable("table")
     pages = {path: path.read_text("utf-8")
              for path in (*Path("docs").glob("**/*.md"), Path("README.md"))}
     pages |= {Path(path): text for path, text in docs.generated().items()}
+    cli = Path(command_reference.PAGE)
+    pages[cli] = command_reference.expand(pages[cli])
     for source, text in pages.items():
         if source.stem == "python-signatures":  # check_python() covers this page.
             continue
@@ -63,6 +67,26 @@ def check_python():
                 yield f"the Python reference lacks {wanted}"
 
 
+def check_commands():
+    """The section of each command has the options of its --help, and its samples of JSON."""
+    page = (SITE / "docs/reference/cli.html").read_text("utf-8")
+    sections = {name: part for part in re.split(r"<h[23] ", page)
+                for name in re.findall(r">([^<]+)</a></h3>", part) for name in name.split(", ")}
+    common = {"--dir", "--json", "--help", "--secret-file", "--secret-command"}
+    for name in re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", help_of(), re.MULTILINE):
+        options = set(re.findall(r"^  .{4}(--\S+)", help_of(*name.split()), re.MULTILINE)) - common
+        for wanted in (f"meshnode {name}", *options):
+            if wanted not in sections.get(name, ""):
+                yield f"the section of {name} lacks {wanted}"
+    plain = html.unescape(re.sub(r"<[^>]*>", "", page))
+    yield from (f"the command reference lacks the sample {sample['name']}"
+                for sample in command_reference.samples() if sample["sample"] not in plain)
+
+
+def help_of(*words):
+    return subprocess.check_output([BUILD / "meshnode", "help", *words], text=True)
+
+
 def check_search():
     errors = []
     with web_tools.playwright().sync_playwright() as driver:
@@ -81,8 +105,9 @@ def check_search():
 
 def main():
     os.chdir(ROOT)
+    os.environ["MESHNODE"] = str(BUILD / "meshnode")
     subprocess.run(sys.argv[2:], check=True)
-    problems = [*check_rendering(), *check_python(), *check_search()]
+    problems = [*check_rendering(), *check_python(), *check_commands(), *check_search()]
     print(*problems, f"site: {len(problems)} problems", sep="\n")
     return 1 if problems else 0
 

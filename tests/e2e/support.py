@@ -19,7 +19,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 MESHNODE = os.path.abspath(os.environ.get("MESHNODE", os.path.join(ROOT, "build", "meshnode")))
-CLI_DOCUMENT = os.path.join(ROOT, "docs", "reference", "cli.md")
+SAMPLES = os.path.join(ROOT, "programs", "meshnode", "output_samples.txt")
 COMMAND_SECONDS = 60
 # With MESHSYNC_ENCRYPTED=1, the nodes that command() and Node.start() create are encrypted.
 ENCRYPTED = bool(os.environ.get("MESHSYNC_ENCRYPTED"))
@@ -240,26 +240,18 @@ def converged(nodes, space, seconds=30):
 
 
 class Shapes:
-    """The forms of JSON that docs/reference/cli.md shows, to compare answers with."""
+    """The forms of JSON that output_samples.txt shows, to compare answers with."""
 
-    MARK = re.compile(r"<!-- shape: (\S+)((?: optional:| nullable:|(?: [a-z_]+))*) -->")
-
-    def __init__(self, path=CLI_DOCUMENT):
+    def __init__(self):
         self.shapes = {}
         self.used = set()
-        with open(path, encoding="utf-8") as file:
-            text = file.read()
-        for mark in self.MARK.finditer(text):
-            fence = text.index("```json\n", mark.end()) + len("```json\n")
-            words = {"optional": set(), "nullable": set()}
-            kind = None
-            for word in mark.group(2).split():
-                if word.endswith(":"):
-                    kind = word[:-1]
-                else:
-                    words[kind].add(word)
-            self.shapes[mark.group(1)] = (json.loads(text[fence:text.index("```", fence)]),
-                                          words["optional"], words["nullable"])
+        with open(SAMPLES, encoding="utf-8") as file:
+            records = file.read().split("\n\n")[1:]
+        for record in records:
+            given = dict(re.findall(r"^([a-z]+): (.*)", record, re.MULTILINE))
+            self.shapes[given["name"]] = (json.loads(record[record.index("\n{"):]),
+                                          set(given.get("optional", "").split()),
+                                          set(given.get("nullable", "").split()))
 
         # The sample leaves the statistics out.
         with open(os.path.join(ROOT, "include/meshsync/stats.h"), encoding="utf-8") as file:
@@ -280,7 +272,7 @@ class Shapes:
                 return ""
             for key in got:
                 if key not in shape:
-                    return f"{at} has '{key}', which is not in docs/reference/cli.md"
+                    return f"{at} has '{key}', which is not in output_samples.txt"
             for key, inner in shape.items():
                 if key not in got:
                     if key in optional:

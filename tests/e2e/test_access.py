@@ -196,7 +196,7 @@ def test(checks):
         forms = {name for name in mesh.shapes.shapes if name.startswith("access-")}
         forms |= {"space-invites", "space-withdraw"}
         checks.equal(forms - mesh.shapes.used, {"access-explain", "access-name"},
-                     "forms of docs/reference/cli.md not seen")
+                     "forms of output_samples.txt not seen")
 
 
 if __name__ == "__main__":

@@ -993,7 +993,7 @@ def test(checks):
                   "folder-", "content-", "get-file", "progress", "path-", "counts")
         unused = sorted(name for name in set(shapes.shapes) - shapes.used
                         if not name.startswith(others) and not name.endswith("mapped"))
-        checks.equal(unused, [], "every form in docs/reference/cli.md was seen")
+        checks.equal(unused, [], "every form in output_samples.txt was seen")
 
 
 if __name__ == "__main__":

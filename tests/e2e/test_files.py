@@ -326,7 +326,7 @@ def test(checks):
             step(a, b)
     unused = [name for name in set(shapes.shapes) - shapes.used
               if name.startswith(("folder-", "content-"))]
-    checks.equal(unused, [], "every form in docs/reference/cli.md was seen")
+    checks.equal(unused, [], "every form in output_samples.txt was seen")
 
 
 if __name__ == "__main__":

@@ -101,10 +101,12 @@ static json_t *schema_of(const struct http_shape *shape, const char *name, json_
 static json_t *schema_of_operation(void)
 {
     static const struct http_shape shape = {
-        "operation", "field value type delta due_ms update if_absent if_context with_context", "",
-        "{\"collection\":\"\",\"key\":\"\",\"field\":[\"\"],\"value\":0,\"type\":\"\",\"delta\":0,"
-        "\"due_ms\":0,\"update\":true,\"if_absent\":true,\"if_context\":\"\",\"with_context\":"
-        "\"\"}"};
+        .name = "operation",
+        .optional = "field value type delta due_ms update if_absent if_context with_context",
+        .nullable = "",
+        .sample = "{\"collection\":\"\",\"key\":\"\",\"field\":[\"\"],\"value\":0,\"type\":\"\","
+                  "\"delta\":0,\"due_ms\":0,\"update\":true,\"if_absent\":true,\"if_context\":\"\","
+                  "\"with_context\":\"\"}"};
     json_t *sample = json_loads(shape.sample, 0, NULL);
     json_t *members = sample != NULL ? schema_of_object(&shape, sample) : NULL;
     json_decref(sample);

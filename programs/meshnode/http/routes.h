@@ -40,7 +40,7 @@ struct http_route {
     const char *name;  /* The operation's ID in OpenAPI. */
     const char *summary;
     const char *command;
-    const char *shapes; /* Names of JSON shapes in docs/reference/cli.md, separated by spaces. */
+    const char *shapes; /* Names of JSON shapes in output_samples.txt, separated by spaces. */
     enum token_role role;
     uint32_t flags;
     cli_options options; /* The options that are query parameters. None may name a file. */
@@ -54,12 +54,14 @@ bool http_route_has_key(const struct http_route *route);
 /* Returns the command with exactly this name. */
 const struct cli_command *http_command(const char *name);
 
-/* A sample of a command's output. mk/shapes.awk extracts them. The last entry's name is NULL. */
+/* A record of output_samples.txt, which mk/samples.awk converts. The last entry's name is NULL. */
 struct http_shape {
     const char *name;
     const char *optional; /* Member names, separated by spaces. */
     const char *nullable;
     const char *sample;
+    const char *commands; /* Command names, each enclosed in commas. */
+    const char *when;     /* May be NULL. */
 };
 extern const struct http_shape http_shapes[];
 

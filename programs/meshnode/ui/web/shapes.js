@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Types only: the parts of the JSON shapes in docs/reference/cli.md that the page reads.
+// Types only: the parts of the JSON shapes in output_samples.txt that the page reads.
 /** @import {Resource} from "./api.js" */
 
 /**
