@@ -102,7 +102,8 @@ def rows(node: Node, space: str) -> dict[str, str]:
             continue
         # Release 0.2 could write a row that fits several schemas, and no release guesses.
         assert answer.code == 0 or answer.error().get("name") == "MESHSYNC_E_TYPE", answer
-        lines = answer.lines()
+        lines = [{member: value for member, value in line.items() if member != "types"}
+                 for line in answer.lines()]  # The types of the columns are not stored in rows.
         found[name] = "refused" if answer.code else f"{len(lines)} {digest_of(lines)}"
     return found
 

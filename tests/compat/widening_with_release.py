@@ -66,7 +66,8 @@ def test(checks):
         checks.equal(row(new, "new"), {"zip": "01067", "n": 2}, "its update keeps the text")
         found = new.run("sql", "s", "select zip, typeof(zip) from t order by zip",
                         "--format", "csv")
-        checks.equal(found.out.split()[1:], ["01067,text", "10115,text", "7,text"], "in SQL too")
+        checks.equal(found.out.split()[1:], ["01067,text", '"10115",text', '"7",text'],
+                     "in SQL too")
         checks.that("clashing" not in said(new.run("collection", "list", "s")), "without a clash")
         checks.equal(old.run("verify", "s").code, 0, "the release accepts the records")
 

@@ -76,13 +76,15 @@ def both_edit(checks, a, b):
     patch(a, "6", '{"y":60}')
     done = reshare(a, "id,x,y,z", "1,0.5,20,a", "2,2,2,", "3,30,n.a.?,")
     checks.that("'y' is now text" in done.err and "others have edited" in done.err, "told", done)
-    checks.equal(table(a), ["id,x,y,z", "1,0.5,20,a", "3,30.0,n.a.?,", "5,5.0,5,", "6,6.0,60,"],
+    checks.equal(table(a),
+                 ["id,x,y,z", '1,0.5,"20",a', "3,30.0,n.a.?,", '5,5.0,"5",', '6,6.0,"60",'],
                  "edits survive new and wider columns, and the deletion of their row")
     a.must("collection", "t", "t", "--add-column", "note:str")
     patch(a, "3", '{"note":"n"}')
     done = reshare(a, "id,x,y", "1,0.5,20", "2,2,2", "3,30,7")
     checks.that(done.code == 0, "a column goes", done)
-    checks.equal(table(a)[:3], ["id,x,y,note", "1,0.5,20,", "3,30.0,7,n"], "a colleague's column")
+    checks.equal(table(a)[:3], ["id,x,y,note", '1,0.5,"20",', '3,30.0,"7",n'],
+                 "a colleague's column")
     refused(checks, reshare(a, "id,x", "k,1"), "--overwrite")
     reshare(a, "id,x", "1,1", options=("--overwrite",))
     checks.equal(table(a), ["id,x", "1,1.0"], "the file wins on request")

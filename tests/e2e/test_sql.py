@@ -69,7 +69,7 @@ def collections(sql):
         ("docs", "a", {"n": 1}), ("docs", "b", {"n": "2", "rare": {"x": 3}}),
         ("docs", "c", {"n": 3}), ("Twin", "k", {"a": 1, "A": 2, "key": 3}),
         ("twin", {"b64": "_w"}, "binary"), ("a.b", "k", 1))))
-    sql.gives("SELECT * FROM docs", ["a", 1, None], ["b", "2", '{"x":3}'], ["c", 3, None])
+    sql.gives("SELECT * FROM docs", ["a", 1, None], ["b", "2", {"x": 3}], ["c", 3, None])
     sql.gives("SELECT rare ->> 'x', value ->> 'n' FROM docs WHERE key = 'b'", [3, "2"])
     sql.fails("SELECT key FROM docs WHERE n > 5", "text with a number")
     sql.gives("SELECT key FROM docs WHERE CAST(n AS REAL) > 1", ["b"], ["c"])
@@ -99,12 +99,13 @@ def types(sql):
              ["-Infinity", Decimal("0.1"), "Infinity", "NaN"]),
             ("decimal(38,2)", ["-10", "-9", "9.5", big], [-10, -9, 9.5, Decimal(big)]),
             ("time_ns", ["1969-12-31T23:59:59.5Z", "2024-01-02", "2024-01-02T00:00:00.000000001Z"],
-             ["1969-12-31 23:59:59.500", "2024-01-02 00:00:00", "2024-01-02 00:00:00.000000001"]),
+             ["1969-12-31T23:59:59.500Z", "2024-01-02T00:00:00Z",
+              "2024-01-02T00:00:00.000000001Z"]),
             ("date", ["0001-01-01", "2024-01-02", "+10000-01-01"], None),
             ("time_of_day", ["09:30:00", "12:00:00.250"], None),
-            ("duration", ["-PT1.5S", "PT9S", "PT1M"], [-1.5, 9, 60]),
-            ("f4[2]", [[0.1, 2]], ["[0.1,2.0]"]), ("list[str]", [["a", None]], ['["a",null]']),
-            ("json", [{"a": [1]}], ['{"a":[1]}']), ("str", ["", "a\0b"], None),
+            ("duration", ["-PT1.5S", "PT9S", "PT1M"], ["-PT1.5S", "PT9S", "PT60S"]),
+            ("f4[2]", [[0.1, 2]], [[Decimal("0.1"), 2]]), ("list[str]", [["a", None]], None),
+            ("json", [{"a": [1]}], None), ("str", ["", "a\0b"], None),
             ("bytes", ["_w"], [{"b64": "_w"}]))):
         sql.table(f"v{number}", f"--key id:i8 --columns v:{kind}",
                   [{"id": -i, "v": value} for i, value in enumerate(stored)])
@@ -127,7 +128,7 @@ def types(sql):
     sql.gives('SELECT sum(CAST("v:text" AS DECIMAL(38,2))) FROM v3',
               [Decimal(big) - Decimal("9.5")])
     sql.gives("SELECT id FROM v6 WHERE v <= '09:30'", [0])
-    sql.gives("SELECT sum(v) FROM v7 WHERE v > 0", [69])
+    sql.gives("SELECT sum(v) FROM v7 WHERE v > 0", ["PT69S"])
     sql.gives("SELECT sum(value) FROM v8, json_each(v)", [Decimal("2.1")])
     days = [f"2024-01-{day:02}" for day in range(1, 31)]
     sql.table("days", "--key day:date --columns at:time", [{"day": d, "at": d} for d in days])
@@ -220,8 +221,8 @@ def partial_values(sql):
               [Decimal("1.4"), 1000, 1200, 3, None, "É"])
     sql.gives("SELECT at - day, day - '2026-06-01', day + 31, CAST(at AS DATE), at + took, "
               "took * 2, v ->> -1, json_object('j', j, 'b', id = 1) FROM parts",
-              [36000, 30, "2026-08-01", "2026-07-01", "2026-07-01 10:01:30", 180, 2,
-               '{"j":{"n":1,"s":"3kg"},"b":true}'])
+              ["PT36000S", 30, "2026-08-01", "2026-07-01", "2026-07-01T10:01:30Z", "PT180S", 2,
+               {"j": {"n": 1, "s": "3kg"}, "b": True}])
     sql.gives("SELECT v - v FROM v2 ORDER BY v", ["NaN"], [0], ["NaN"], ["NaN"])
     sql.gives("SELECT stddev(v) OVER (ORDER BY id ROWS 0 PRECEDING), var_pop(v) OVER (ORDER BY id "
               "ROWS 0 PRECEDING) FROM v2", *([None, v] for v in ("NaN", "NaN", 0, "NaN")))

@@ -195,8 +195,8 @@ def arithmetic(checks, api, world):
         wanted = world.copy.execute(text)
         reply = api.ask("POST", S + "/sql", text.encode())
         answered += reply.status == 200
-        checks.that(reply.json() == {"columns": [c[0] for c in wanted.description],
-                                     "rows": [list(row) for row in wanted]} or
+        checks.that([reply.json().get(member) for member in ("columns", "rows")] ==
+                    [[c[0] for c in wanted.description], [list(row) for row in wanted]] or
                     re.search(b"parentheses|as an integer|by zero|overflow", reply.body),
                     text, reply)
     checks.that(answered > QUERIES / 8, "most expressions have a value", answered)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""SQL and HTTP read nested values and local times, and every result loads back into its column."""
+"""SQL and HTTP read nested values and local times, and every result loads back unchanged."""
 
 import json
 
@@ -11,6 +11,7 @@ from test_typed_rows import Site
 CHAT = "list[struct[role:str,content:str,image:bytes,sent:time,scores:map[str,f4],extra:json]]"
 TURN = {"role": "user", "content": '"a"\r\n', "image": "_w", "sent": "2026-07-01T00:00:00Z",
         "scores": {"": "NaN", "x": 0.1}, "extra": {"a": "1"}}
+FORMATS = ("csv", "jsonl", "json")
 FLOATS = [0.1, -0.0, 1e-7, 1.234, "NaN", "-Infinity"]
 VALUES = {
     "bool": [True, False], "i8": [-2**63, 2**53 + 1], "u8": [2**64 - 1, 0],
@@ -25,6 +26,8 @@ VALUES = {
     "local_time_ns": ["2026-07-01T01:30:00.000000001"],
     "f4[2]": [[0.1, "NaN"]], "list[str]": [[], ["", None, "\\'", "None"]], "list[bytes]": [["_w"]],
     "list[json]": [[{"a": 1}, "1"], ["1", 1.0]], "list[duration]": [["-PT1.5S"]],
+    "duration": ["PT0.000001S", "PT90S"], "json": [{"a": [1]}, "x", "", "1", 1, True],
+    "duration_ns": ["-PT1.5S", "PT0S", "PT9000000000.000000001S"],
     "struct[b64:str]": [{"b64": "_w"}, {}], "map[date,list[i1]]": [{}, {"2026-07-01": [None]}],
     CHAT: [[], [TURN, None, {}]]}
 
@@ -32,7 +35,7 @@ VALUES = {
 def fill(site, table, values):
     """Creates a table with these values, and an empty one for each format."""
     columns = ",".join(f"c{at}:{kind}" for at, kind in enumerate(values))
-    for name in (table, table + "csv", table + "jsonl"):
+    for name in (table, *(table + form for form in FORMATS)):
         site.run("collection", "s", name, "--key", "id:i8", "--columns", columns)
     site.run("txn", "s", data="".join(json.dumps({
         "op": "put", "collection": table, "key": str(row),
@@ -40,30 +43,61 @@ def fill(site, table, values):
     }) + "\n" for row in range(1 + max(map(len, values.values())))))
 
 
-def load_back(site, table, form, columns="*"):
-    """Returns the messages of the import, and the cells that differ afterwards."""
-    result = site.run("sql", "s", f"SELECT {columns} FROM {table}", "--format", form).raw
-    said = site.node.run("import", "s", table + form, "-", "--format", form, data=result).err
-    before, after = ({(key, name, repr(value)) for key, row in site.rows(one)
-                      for name, value in row.items()} for one in (table, table + form))
-    return said, before ^ after
+def cells(site, table):
+    return {(key, name, repr(value)) for key, row in site.rows(table)
+            for name, value in row.items()}
+
+
+def load(site, table, form, data, *options):
+    return site.node.run("import", "s", table, "-", "--format", form, *options, data=data).err
 
 
 def round_trips(site):
-    equal, that = site.checks.equal, site.checks.that
+    equal = site.checks.equal
     fill(site, "t", VALUES)
-    fill(site, "docs", {"json": [{"a": [1]}, "x", "", "1", 1, True]})
-    fill(site, "spans", {"duration_ns": ["-PT1.5S", "PT0S", "PT9000000000.000000001S"]})
-    for form in ("csv", "jsonl"):
-        equal(load_back(site, "t", form), ("", set()), f"every type in {form}")
-        that("has no unit" in load_back(site, "spans", form)[0], "a unit is not guessed")
-        equal(load_back(site, "spans", form, """id, "c0:text" || 's' AS c0"""), ("", set()),
-              "the remedy for durations")
-        equal(load_back(site, "docs", form), ("", set()), f"JSON in {form}")
-    exported = site.run("export", "s", "docsjsonl").raw
-    for rows in (exported, '{"id":1,"c0":"1"}\n{"id":2,"c0":"one"}'):
-        equal(site.run("import", "s", "docs", "-", "--format", "jsonl", data=rows).err, "",
-              "strings that are meant")
+    for form in FORMATS:
+        result = site.run("sql", "s", "SELECT * FROM t", "--format", form).raw
+        said = load(site, "t" + form, form, result)
+        equal((said, cells(site, "t") ^ cells(site, "t" + form)), ("", set()), f"all in {form}")
+    for form, data in (("json", result), ("jsonl", site.run("export", "s", "t").raw)):
+        said = load(site, "new" + form, form, data, "--key", "id")
+        equal((said, cells(site, "t") ^ cells(site, "new" + form)), ("", set()), "stated types")
+    fill(site, "docs", {"json": [1]})
+    equal(load(site, "docs", "jsonl", '{"id":1,"c0":"1"}\n{"id":2,"c0":"one"}'), "",
+          "strings that are meant")
+    site.run("collection", "s", "loose", "--type", "register")
+    load(site, "loose", "jsonl", '{"key":"a","value":{"ok":true,"any":true}}\n'
+                                 '{"key":"b","value":{"ok":false,"any":1}}')
+    equal(site.run("sql", "s", "SELECT ok FROM loose", "--format", "csv").raw,
+          b"ok\r\ntrue\r\nfalse\r\n", "booleans without a declared column")
+    site.fails("booleans and numbers", "sql", "s", "SELECT any FROM loose", "--format", "jsonl")
+
+
+def foreign(site):
+    """Files of other programs, and the types that their column c gets."""
+    for at, (form, data, wanted) in enumerate((
+            ("json", '[{"id":1,"c":NaN},{"id":2,"c":-Infinity}]', "f8"),
+            ("json", '{"columns":["id","c"],"index":[0,1],"data":[[1,true],[2,null]]}', "bool"),
+            ("json", '{"columns":["id","c"],"rows":[{"id":1,"c":7}]}', "i8"),
+            ("jsonl", '{"id":1,"c":Infinity}\n{"id":2,"c":1}', "f8"),
+            ("jsonl", '{"id":1,"c":"NaN"}\n{"id":2,"c":1}', "f8"),
+            ("jsonl", '{"id":1,"c":{"a":["NaN",1],"b":"NaN"}}', "struct[a:list[f8],b:str]"),
+            ("jsonl", '{"id":1,"c":"NaN"}\n{"id":2,"c":"2026-07-01"}', "str"),
+            ("jsonl", '{"id":1,"c":{"b64":"YQ"}}\n{"id":2,"c":{"b64":"Y"}}', "struct[b64:str]"),
+            ("csv", 'id,c\n1,"7"\n2,8\n', "str"), ("csv", '"id","c"\n1,"7"\n', "i8"),
+            ("csv", 'id,c,city\n"1","7","Oslo"\n', "i8"), ("csv", 'id,c\n1,"1,234.5"\n', "f8"),
+            ("csv", "id,c\n1,12:30:00\n2,25:00:00\n", "str"), ("csv", "id,c\n1,12:30\n", "str"),
+            ("csv", "id,c\n1,b64:YQ\n2, b64:YQ\n", "str"), ("csv", "id,c\n1,PT1H\n", "str"))):
+        load(site, f"f{at}", form, data, "--key", "id")
+        site.checks.equal(site.run("sql", "s", f"DESCRIBE f{at}", "--json").one()["rows"][1][-1],
+                          wanted, data)
+    for says, data in (
+            ("one value for each", '{"columns":["id","c"],"rows":[[1,2],[2]]}'),
+            ("name twice", '{"columns":["id","c","c"],"rows":[[1,2,3]]}'),
+            ("array of at most", '{"columns":["id",7],"rows":[[1,2]]}'),
+            ("column 'c'", '{"columns":["id","c"],"types":{"c":"what"},"rows":[[1,2]]}'),
+            ("another JSON type", '[{"id":1,"c":true},{"id":2,"c":"NaN"}]')):
+        site.fails(says, "import", "s", "bad", "-", "--format", "json", "--key", "id", data=data)
 
 
 def nested(site, api):
@@ -76,9 +110,11 @@ def nested(site, api):
     api.expect(400, "GET", f"{C}/chats/keys/2026-07-02T00:00Z")
     for query, rows in {
             "SELECT at, turns ->> '$[0].scores.x' FROM chats WHERE at < '2026-07-01T02:00'":
-                [["2026-07-01 01:30:00", 0.1]],
+                [["2026-07-01T01:30:00", 0.1]],
             "SELECT t.value ->> 'role', count(*) FROM chats, json_each(turns) t GROUP BY 1":
                 [["user", 2]],
+            "SELECT turns, utc, json_array(at > '2026-01-01'), utc - utc FROM chats LIMIT 1":
+                [[[TURN], TURN["sent"], [True], "PT0S"]],
             "SELECT date(at) FROM chats WHERE at = '2026-07-02'": [["2026-07-02"]],
             "SELECT count(*) FROM chats WHERE datetime(at, '-2 hours') > utc": [[1]],
             "SELECT stored_type FROM information_schema.columns WHERE column_name = 'turns'":
@@ -99,6 +135,7 @@ def test(checks):
         api = Api(checks, place)
         site = Site(checks, api.node)
         round_trips(site)
+        foreign(site)
         nested(site, api)
 
 

@@ -78,7 +78,7 @@ QUERY_FORMS = [
     "SELECT w.* FROM (SELECT @ AS v, @ AS u FROM t) w WHERE v < u ORDER BY 1, 2"]
 REFUSALS = re.compile(rb"is JSON here|x ->> 0|add parentheses|by zero|has no value|overflow|38 d|"
                       rb"as an? (number|integer|date|decimal)|only its case")
-TIME_TEXT = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?")
+TIME_TEXT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z?")
 
 
 def expand(chance, form, kind, depth):
@@ -97,14 +97,14 @@ def agrees(ours, theirs):
     if ours is None or theirs is None:
         return ours is theirs
     if isinstance(theirs, dt.datetime):
-        return (bool(TIME_TEXT.fullmatch(ours)) and
-                dt.datetime.fromisoformat(ours) == theirs.replace(tzinfo=None))
+        return bool(TIME_TEXT.fullmatch(ours)) and dt.datetime.fromisoformat(ours) == theirs
     if isinstance(theirs, dt.timedelta):
-        return ours * 10**6 == theirs // dt.timedelta(microseconds=1)
+        seconds = Decimal(ours.replace("PT", "").removesuffix("S"))
+        return seconds * 10**6 == theirs // dt.timedelta(microseconds=1)
     if isinstance(theirs, float):
         return float(ours) == pytest.approx(theirs, rel=1e-12)
-    if isinstance(theirs, list):
-        return json.loads(ours) == theirs
+    if isinstance(theirs, bool):
+        return ours is theirs
     return ours == (str(theirs) if isinstance(theirs, dt.date) else theirs)
 
 

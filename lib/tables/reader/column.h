@@ -41,6 +41,7 @@ struct notation {
     unsigned shown;             /* The readings that some column of the file requires. */
     char separator;             /* The CSV separator. */
     bool empty_strings;         /* True if "" is an empty string and not a missing value. */
+    bool idle_quotes;           /* True if the file has quotes that neither protect nor mark. */
 };
 
 /* The first field of a column that has some property, for a message. */
@@ -70,14 +71,16 @@ struct column {
     uint64_t values;
     bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
     bool has_zoned, has_local; /* True if a time has an offset, or has none. */
+    bool has_marked;           /* True if the current file has a value in quotes, as in "7". */
     uint64_t numbers, words;   /* Number of CSV values that resemble a number, and of others. */
     uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
     struct column_sample ambiguous, mixed, word, amount;
-    struct column_sample local;  /* A time without an offset. */
-    struct column_sample comma;  /* A number that has a comma, in the current file. */
-    struct column_sample padded; /* A number such as 1.10. */
-    struct column_sample doubt;  /* The value for which numbers were kept as text. */
-    uint64_t majors[2];          /* Bit n % 64: n.d is a value, and n.d0 is one. */
+    struct column_sample local;     /* A time without an offset. */
+    struct column_sample comma;     /* A number that has a comma, in the current file. */
+    struct column_sample padded;    /* A number such as 1.10. */
+    struct column_sample doubt;     /* The value for which numbers were kept as text. */
+    struct column_sample nonfinite; /* A JSON string such as "NaN". */
+    uint64_t majors[2];             /* Bit n % 64: n.d is a value, and n.d0 is one. */
     int64_t whole_digits, scale; /* The most digits of JSON numbers before and after the point. */
     struct text scratch;         /* Memory of the last cell. */
     uint8_t digits[16];
@@ -112,6 +115,12 @@ int32_t column_convert(struct column *column, const struct notation *notation,
                        char message[COLUMN_MESSAGE_BYTES]);
 /* Returns true if a field is a key that export has written in base64. */
 bool column_is_escaped_key(struct column *column, const struct field *field);
+/* Returns true if a new column with only this text might not be of the type str. `form` is
+ * FIELD_TEXT or FIELD_STRING. The text need not be zero-terminated. */
+bool text_resembles_value(const char *text, size_t len, enum field_form form);
+/* Notes what the quotes of a CSV field mean. Call it before column_observe(). */
+void column_observe_quotes(struct column *column, struct notation *notation,
+                           const struct field *field);
 /* Returns the meshsync_kind of the cells that column_convert() makes. */
 int32_t column_cell_kind(const struct column *column);
 
@@ -124,10 +133,16 @@ enum column_reading {
     READ_MDY = 8,
     READ_BOOL = 16,
     READ_LIST = 32,
+    READ_CLOCK = 64,
+    READ_DURATION = 128,
+    READ_BYTES = 256,
     READ_NUMBER = READ_POINT | READ_COMMA,
     READ_DATE = READ_DMY | READ_MDY,
-    READ_ANY = READ_NUMBER | READ_DATE | READ_BOOL | READ_LIST
+    READ_ANY =
+        READ_NUMBER | READ_DATE | READ_BOOL | READ_LIST | READ_CLOCK | READ_DURATION | READ_BYTES
 };
+/* Returns READ_CLOCK, READ_DURATION or READ_BYTES for a value as meshnode writes it, or else 0. */
+unsigned field_own_reading(const struct field *field);
 /* Returns true if the field is a missing value. `typed` is false in a text column. */
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed);
 /* Returns true for a number of days that a spreadsheet shows as a date from 1954 to 2064. */

@@ -498,7 +498,8 @@ static bool convert_is_missing(const struct column *column, const struct notatio
     }
     const bool json =
         column->type.kind == MESHSYNC_KIND_JSON && column->type.lists == 0 && !column->nested;
-    const bool text = kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES ||
+    const bool text = kind == MESHSYNC_KIND_STR ||
+                      (kind == MESHSYNC_KIND_BYTES && column->declared) ||
                       (json && field->len > 0) || (json && field->form == FIELD_STRING);
     return field_is_missing(field, notation, !text);
 }

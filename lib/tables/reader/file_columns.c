@@ -239,20 +239,54 @@ static void load_note_key(struct load *load, struct column *column, const struct
     }
 }
 
+/* Gives the columns that have no type yet those that the file has stated since the last call. */
+static bool load_take_types(struct load *load)
+{
+    const char *name = NULL;
+    json_t *text = NULL;
+    json_object_foreach(load->rows.items.types, name, text)
+    {
+        const json_t *index = json_object_get(load->found, name);
+        struct column *column = &load->columns[json_integer_value(index)];
+        meshsync_error error = {.message = "its entry in \"types\" is not a string"};
+        meshsync_type type;
+        if (index == NULL || column->declared) {
+            continue;
+        }
+        if (!json_is_text(text) ||
+            meshsync_type_parse(json_string_value(text), &type, &error) != MESHSYNC_OK) {
+            return file_fail(load, file_place(load), name, error.message);
+        }
+        const char *own = column->name;
+        const bool key = column->key;
+        column_fini(column);
+        column_init(column, own, &type);
+        column->key = key;
+    }
+    json_decref(load->rows.items.types);
+    load->rows.items.types = NULL;
+    return true;
+}
+
 static bool load_observe(struct load *load)
 {
     struct notation *notation = &load->file->notation;
     notation->separator = load->rows.table.csv.separator;
     /* A writer that quotes everything cannot tell an empty string from a missing value. */
     notation->empty_strings = !load->rows.header_quoted;
+    notation->idle_quotes = load->rows.header_quoted || load->file->input.csv.spreadsheet;
     while (file_next_row(load)) {
         const size_t count = load->count;
+        if (!load_take_types(load)) {
+            return false;
+        }
         for (size_t i = 0; i < count; i++) {
             struct column *column = &load->columns[i];
             const struct field *field = file_field(load, i);
             notation->empty_strings |=
                 field->form == FIELD_ABSENT && !field->omitted && column->name[0] != '\0';
             load_note_key(load, column, field);
+            column_observe_quotes(column, notation, field);
             column_observe(column, notation, field, file_place(load));
             if (!load_note_example(load, column, field)) {
                 return file_fail(load, file_place(load), NULL, LOAD_NO_MEMORY);

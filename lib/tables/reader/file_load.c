@@ -54,8 +54,26 @@ static bool load_lacks_key(const struct load *load, const json_t *row)
     return lacks;
 }
 
-/* Replaces a row of the form {"key":K,"value":{...},"due_ms":N} by its value, with the key as
- * members. */
+/* A name that is not among the cells is that of the key, which the caller may have renamed. */
+static bool load_keep_types(struct load *load, json_t *types, const json_t *cells)
+{
+    json_t *kept = json_object();
+    const char *name = NULL;
+    json_t *type = NULL;
+    bool good = true;
+    json_object_foreach(types, name, type)
+    {
+        const bool key = load->wanted_count == 1 && json_object_get(cells, name) == NULL &&
+                         json_object_get(cells, load->wanted[0]) == NULL;
+        good = good && json_object_set_nocheck(kept, key ? load->wanted[0] : name, type) == 0;
+    }
+    json_decref(load->rows.items.types);
+    load->rows.items.types = kept;
+    return good;
+}
+
+/* Replaces a row of the form {"key":K,"value":{...},"due_ms":N,"types":{...}} by its value, with
+ * the key as members. */
 static const char *load_unwrap(void *user, json_t **row)
 {
     struct load *load = user;
@@ -64,8 +82,9 @@ static const char *load_unwrap(void *user, json_t **row)
     json_t *key = json_object_get(*row, "key");
     json_t *value = json_object_get(*row, "value");
     const json_t *due = json_object_get(*row, "due_ms");
-    const bool wrapped =
-        json_is_object(value) && json_object_size(*row) == (json_integer_value(due) > 0 ? 3U : 2U);
+    json_t *types = json_object_get(*row, "types");
+    const size_t members = 2U + (json_integer_value(due) > 0) + json_is_object(types);
+    const bool wrapped = json_is_object(value) && json_object_size(*row) == members;
     const bool column = json_object_get(load->declared, "value") != NULL;
     load->due_ms = 0;
     if (key == NULL || (column && !wrapped) ||
@@ -84,7 +103,7 @@ static const char *load_unwrap(void *user, json_t **row)
     if (!exported && load->wanted_count < (parts ? json_array_size(key) : 1)) {
         return "the exported key has more parts than there are key columns: name one for each";
     }
-    bool good = true;
+    bool good = types == NULL || load_keep_types(load, types, value);
     for (size_t i = 0; good && i < load->wanted_count; i++) {
         json_t *part = parts ? json_array_get(key, i) : i == 0 ? key : NULL;
         const bool own = !exported && json_object_get(value, load->wanted[i]) != NULL;

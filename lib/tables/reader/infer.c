@@ -114,7 +114,8 @@ static unsigned infer_traits(const char *text, size_t len, const char *number)
 {
     meshsync_cell cell;
     if (strpbrk(number, "NI") != NULL) {
-        return TRAIT_FLOAT; /* Alone, "Nan" or "inf" is no evidence of a numeric column. */
+        /* Alone, "Nan" or "inf" is no evidence of a numeric column. */
+        return TRAIT_FLOAT | (word_is_nonfinite(text, len) ? TRAIT_PLAIN : 0);
     }
     const bool integer = strpbrk(number, ".eE") == NULL;
     unsigned traits = integer && strcmp(number, "-0") != 0 ? 0 : TRAIT_FLOAT;
@@ -226,6 +227,18 @@ static bool infer_is_bool(const struct field *field)
     return field->len > 3 && cell_bool(field->text, field->len, &truth, message);
 }
 
+static unsigned infer_own(struct column *column, const struct field *field)
+{
+    meshsync_cell cell;
+    const unsigned reading = field_own_reading(field);
+    if (reading == READ_DURATION) {
+        column->traits[0] |=
+            (scalar_parse(field->text, MESHSYNC_KIND_DURATION, &cell) ? 0U : TRAIT_NANOS) |
+            (scalar_parse(field->text, MESHSYNC_KIND_DURATION_NS, &cell) ? 0U : TRAIT_NOT_NS);
+    }
+    return reading;
+}
+
 static unsigned infer_readings(struct column *column, const struct notation *notation,
                                const struct field *field, bool *differs)
 {
@@ -253,7 +266,7 @@ static unsigned infer_readings(struct column *column, const struct notation *not
     if (allowed == 0 && (column->readings & READ_BOOL) != 0 && !string && infer_is_bool(field)) {
         allowed = READ_BOOL;
     }
-    return allowed;
+    return allowed | (column->readings >= READ_CLOCK ? infer_own(column, field) : 0);
 }
 
 /* Returns the length of the currency sign, minus or bracket at the start of a text, or 0. */
@@ -370,6 +383,11 @@ void column_observe(struct column *column, const struct notation *notation,
         field_is_missing(field, notation, !column->key)) {
         return;
     }
+    if (!column->declared && !column->key && field->form == FIELD_STRING &&
+        word_is_nonfinite(field->text, field->len)) {
+        infer_sample(&column->nonfinite, field, line);
+        return;
+    }
     if (!column->declared) {
         infer_count(column, field, line);
     }
@@ -383,6 +401,7 @@ void column_observe(struct column *column, const struct notation *notation,
         return;
     }
     const bool padded_key = column->key && !column->declared && trimmed.len < field->len;
+    column->readings &= trimmed.len < field->len ? ~(unsigned)READ_BYTES : READ_ANY;
     const unsigned allowed =
         padded_key ? 0 : column->readings & infer_readings(column, notation, &trimmed, &differs);
     /* In a declared column, a value that allows no reading fails when it is converted. */
@@ -478,6 +497,14 @@ static meshsync_type infer_type(struct column *column)
                     : (traits & TRAIT_NOT_NS) != 0 ? 0
                     : local                        ? MESHSYNC_KIND_LOCAL_TIME_NS
                                                    : MESHSYNC_KIND_TIME_NS;
+    } else if ((column->readings & READ_BYTES) != 0) {
+        type.kind = MESHSYNC_KIND_BYTES;
+    } else if (column->readings == READ_CLOCK) {
+        type.kind = MESHSYNC_KIND_TIME_OF_DAY;
+    } else if (column->readings == READ_DURATION) {
+        type.kind = (traits & TRAIT_NANOS) == 0    ? MESHSYNC_KIND_DURATION
+                    : (traits & TRAIT_NOT_NS) == 0 ? MESHSYNC_KIND_DURATION_NS
+                                                   : 0;
     } else if (column->readings == READ_LIST && !column->key) {
         column->nested = shape_is_typed(&column->shape);
         type.kind = column->nested ? MESHSYNC_KIND_JSON : 0;
@@ -556,6 +583,12 @@ static uint64_t infer_notation(struct column *column, const struct notation *not
 uint64_t column_settle(struct column *column, const struct notation *notation, uint8_t *reading,
                        char message[COLUMN_MESSAGE_BYTES])
 {
+    if (column->has_marked && !notation->idle_quotes && !column->declared) {
+        column->readings = 0;
+        column->others++; /* Its type needs no warning. */
+        column->numbers = 0;
+    }
+    column->has_marked = false;
     const bool lists = infer_may_be_lists(column, notation) && (notation->shown & READ_COMMA) == 0;
     const uint64_t line = infer_notation(column, notation, message);
     if (line != 0) {
@@ -609,9 +642,27 @@ static uint64_t infer_zone(struct column *column, bool zones, char message[COLUM
     return 0;
 }
 
+/* The string "NaN" is a float among JSON numbers, and otherwise a string like any other. */
+static void infer_nonfinite(struct column *column)
+{
+    if (column->forms == 1U << FIELD_NUMBER) {
+        column->traits[0] |= TRAIT_FLOAT;
+        infer_places(column, "NaN");
+        return;
+    }
+    if (column->forms >> FIELD_NUMBER != 0 && column->mixed.line == 0) {
+        column->mixed = column->nonfinite;
+    }
+    column->readings = 0;
+    column->values++;
+}
+
 uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_MESSAGE_BYTES])
 {
     const meshsync_type *tentative = column->tentative;
+    if (column->nonfinite.line != 0) {
+        infer_nonfinite(column);
+    }
     if (!column->declared && column->mixed.line != 0) {
         (void)snprintf(message, COLUMN_MESSAGE_BYTES,
                        "the value '%s' has another JSON type than the earlier ones: correct it, "

@@ -8,6 +8,8 @@
 
 #include "reader/cells.h"
 
+enum { ITEMS_NAMES_MAX = 65536, ITEMS_TYPES_BYTES_MAX = 1 << 20 };
+
 void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool inner,
                       const char *list)
 {
@@ -21,6 +23,8 @@ void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool i
 void item_reader_fini(struct item_reader *reader)
 {
     text_fini(&reader->text);
+    json_decref(reader->columns);
+    json_decref(reader->types);
 }
 
 static int items_skip(struct item_reader *reader)
@@ -126,16 +130,75 @@ static int items_step(struct item_reader *reader, int closing, const char **prob
     return 1;
 }
 
+/* Reads the rest of an array of column names. Returns 2, or -1 on error. */
+static int items_columns(struct item_reader *reader, const char **problem)
+{
+    json_t *name = NULL;
+    json_decref(reader->columns);
+    reader->columns = json_array();
+    reader->first = true;
+    while (*problem == NULL && items_step(reader, ']', problem) > 0 &&
+           (*problem = items_parse(reader, &name)) == NULL) {
+        const bool good = json_is_text(name) &&
+                          json_array_size(reader->columns) < ITEMS_NAMES_MAX &&
+                          strlen(json_string_value(name)) == json_string_length(name);
+        if (json_array_append_new(reader->columns, name) != 0 || !good) {
+            *problem = "the member \"columns\" must be an array of at most 65,536 names";
+        }
+    }
+    return *problem == NULL ? 2 : -1;
+}
+
+/* The result must not borrow from the text, which the next item replaces. */
+static const char *items_types(struct item_reader *reader)
+{
+    struct json_syntax_error error;
+    const char *problem = items_collect(reader, true);
+    if (problem == NULL && reader->text.len <= ITEMS_TYPES_BYTES_MAX) {
+        reader->types = json_read(reader->text.data, reader->text.len, &error);
+    }
+    return problem != NULL || reader->types != NULL
+               ? problem
+               : "the member \"types\" must be JSON of at most 1 MiB";
+}
+
+/* Replaces a row that is an array by an object. */
+static const char *items_name(const struct item_reader *reader, json_t **item)
+{
+    struct json_cursor cursor;
+    if (reader->columns == NULL || !json_cursor_init(&cursor, *item)) {
+        return NULL;
+    }
+    const size_t count = json_array_size(reader->columns);
+    json_t *row = json_object();
+    const char *problem = cursor.count != count
+                              ? "the row does not have one value for each of the \"columns\""
+                              : NULL;
+    for (size_t i = 0; problem == NULL && i < count; i++) {
+        const char *name = json_string_value(json_array_get(reader->columns, i));
+        problem = json_object_set_new(row, name, json_cursor_next(&cursor)) != 0 ? "out of memory"
+                  : json_object_size(row) <= i ? "the \"columns\" have a name twice: rename one"
+                                               : NULL;
+    }
+    json_decref(*item);
+    *item = row;
+    return problem;
+}
+
 /*
  * Handles an array inside the top-level object, just after the array's opening bracket. If the
  * array holds the rows to import, starts reading them; otherwise skips the array. Without --list,
- * only an array of objects can hold the rows. Returns 2 if the caller should continue reading, or
- * -1 on error.
+ * only an array of objects, or one of arrays after "columns", can hold the rows. Returns 2 if the
+ * caller should continue reading, or -1 on error.
  */
 static int items_list(struct item_reader *reader, const char *name, const char **problem)
 {
     bool wanted = reader->list == NULL || strcmp(reader->list, name) == 0;
-    bool rows = items_skip(reader) == '{';
+    const int first = items_skip(reader);
+    if (first == '"' && !(wanted && reader->list != NULL) && strcmp(name, "columns") == 0) {
+        return items_columns(reader, problem);
+    }
+    bool rows = first == '{' || (first == '[' && reader->columns != NULL);
     if (rows) {
         reader->lists_count++;
         cell_list(reader->lists, sizeof reader->lists, name, strlen(name));
@@ -176,7 +239,11 @@ static int items_member(struct item_reader *reader, json_t **item, const char **
         json_decref(name);
         return got;
     }
-    *problem = reader->inner ? items_collect(reader, false) : items_parse(reader, &value);
+    const bool types = reader->columns != NULL && reader->types == NULL && !reader->list_found &&
+                       strcmp(json_string_value(name), "types") == 0;
+    *problem = types           ? items_types(reader)
+               : reader->inner ? items_collect(reader, false)
+                               : items_parse(reader, &value);
     if (*problem != NULL || reader->inner) {
         json_decref(name);
         json_decref(value);
@@ -253,6 +320,7 @@ static int items_next(struct item_reader *reader, json_t **item, const char **pr
         return *problem == NULL ? 2 : -1;
     }
     *problem = items_parse(reader, item);
+    *problem = *problem != NULL ? *problem : items_name(reader, item);
     return *problem == NULL ? 1 : -1;
 }
 

@@ -15,9 +15,17 @@ static bool list_space(char byte)
     return byte == ' ' || byte == '\n' || byte == '\r' || byte == '\t';
 }
 
+bool word_is_nonfinite(const char *text, size_t len)
+{
+    return (len == strlen("NaN") && memcmp(text, "NaN", len) == 0) ||
+           (len == strlen("Infinity") && memcmp(text, "Infinity", len) == 0) ||
+           (len == strlen("-Infinity") && memcmp(text, "-Infinity", len) == 0);
+}
+
 static bool list_string(struct list_in *in)
 {
     const char quote = *in->at++;
+    const char *start = in->at;
     bool good = text_push(in->json, '"');
     for (; good && in->at < in->end && *in->at != quote; in->at++) {
         const bool escaped = *in->at == '\\' && in->at + 1 < in->end;
@@ -30,8 +38,9 @@ static bool list_string(struct list_in *in)
     if (!good || in->at == in->end) {
         return false;
     }
+    const bool real = quote == '"' && word_is_nonfinite(start, (size_t)(in->at - start));
+    in->shape->items |= real ? LIST_FLOATS : LIST_STRINGS;
     in->at++;
-    in->shape->items |= LIST_STRINGS;
     return text_push(in->json, '"');
 }
 

@@ -23,5 +23,7 @@ struct list_shape {
 /* Replaces the contents of `json`. Returns false if the text is not a list of scalars and lists, or
  * if memory runs out. The library checks the escapes in strings later. */
 bool list_read(const char *text, size_t len, struct text *json, struct list_shape *shape);
+/* Returns true for NaN, Infinity and -Infinity, which meshnode writes to JSON as strings. */
+bool word_is_nonfinite(const char *text, size_t len);
 
 #endif

@@ -151,6 +151,8 @@ struct item_reader {
     bool first;       /* True if no item of the current array or object has been read yet. */
     bool list_found;  /* True if the array that holds the items was found. */
     bool nonfinite;   /* True to use json_read_nonfinite(). */
+    json_t *columns;  /* Owned. The names for rows that are arrays, from the member "columns". */
+    json_t *types;    /* Owned. The types that the input has stated for its columns, or NULL. */
     size_t lists_count;
     char lists[CSV_COLUMNS_BYTES]; /* Names of the arrays of objects, for an error message. */
     enum item_place place;
@@ -163,7 +165,8 @@ void item_reader_init(struct item_reader *reader, struct byte_reader *in, bool i
                       const char *list);
 void item_reader_fini(struct item_reader *reader);
 /* Returns 1 with a new reference in *item, 0 at the end of the input, or -1 with a message in
- * *problem. A member of an object is returned as {"key","value"}. */
+ * *problem. A member of an object is returned as {"key","value"}. In an inner array that follows
+ * the member "columns", an array is returned as an object with those names. */
 int item_reader_next(struct item_reader *reader, json_t **item, const char **problem);
 
 #endif

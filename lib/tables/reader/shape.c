@@ -23,7 +23,8 @@ enum shape_form {
     SHAPE_NOT_I8 = 64,
     SHAPE_NOT_U8 = 128,
     SHAPE_NOT_F8 = 256,
-    SHAPE_NONFINITE = 512
+    SHAPE_NONFINITE = 512,
+    SHAPE_WORD = 1024 /* A string such as "NaN", which is a float if it is among numbers. */
 };
 
 static unsigned shape_number(struct msy_json_span json)
@@ -90,7 +91,7 @@ static void shape_merge(struct shape *shape, struct shape_node *node, struct msy
         node->item = first == '[' && node->item == NULL ? calloc(1, sizeof *node) : node->item;
         shape->lossy |= depth == MESHSYNC_DEPTH_MAX || (first == '[' && node->item == NULL);
     } else if (first == '"' && !numeric) {
-        node->forms |= SHAPE_STRING;
+        node->forms |= word_is_nonfinite(json.at + 1, json.len - 2) ? SHAPE_WORD : SHAPE_STRING;
     } else if (first == 't' || first == 'f') {
         node->forms |= SHAPE_BOOL;
     } else if (first != 'n') {
@@ -117,7 +118,10 @@ void shape_add(struct shape *shape, struct msy_json_span json, bool numeric)
 
 const char *shape_format(const struct shape_node *node)
 {
-    const unsigned forms = node->forms;
+    unsigned forms = node->forms;
+    if ((forms & SHAPE_WORD) != 0) {
+        forms |= (forms & SHAPE_KINDS) == SHAPE_NUMBER ? SHAPE_FLOAT : SHAPE_STRING;
+    }
     switch (forms & SHAPE_KINDS) {
     case 0: return "n";
     case SHAPE_BOOL: return "b";

@@ -9,6 +9,7 @@
 
 #include "commands.h"
 #include "lookup.h"
+#include "reader/column.h"
 #include "values/values.h"
 
 static json_t *export_reference(struct export_run *run, const meshsync_value *value)
@@ -108,6 +109,22 @@ bool export_text(struct export_run *run, const char *text, size_t len)
     run->encoded += run->long_text ? 0 : 1;
     return !run->long_text &&
            export_write_base64(run, (meshsync_bytes){(const uint8_t *)text, len});
+}
+
+bool export_string(struct export_run *run, const char *text, size_t len)
+{
+    if (run->sheet || run->bare || !text_resembles_value(text, len, FIELD_TEXT)) {
+        return export_text(run, text, len);
+    }
+    run->runs += sheet_runs(text, len) ? 1 : 0;
+    export_separate(run);
+    csv_write_quoted(&run->reading.ctx->io, text, len);
+    return true;
+}
+
+bool export_string_hides_type(const char *text, size_t len, bool is_text)
+{
+    return text_resembles_value(text, len, FIELD_STRING) == is_text;
 }
 
 bool export_cell(struct export_run *run, meshsync_bytes bytes)
@@ -315,7 +332,7 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     if (format != NULL && !csv && strcmp(format, "jsonl") != 0) {
         return cli_usage(ctx, "--format takes jsonl or csv, not '%s'", format);
     }
-    struct export_run run = {.collection = argv[1]};
+    struct export_run run = {.collection = argv[1], .bare = ctx->command->handler != cmd_export};
     int code = export_read_style(ctx, csv, &run);
     if (code != CLI_EXIT_DONE) {
         return code;

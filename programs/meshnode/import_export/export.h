@@ -15,6 +15,7 @@ struct export_run {
     struct cell_style style;
     size_t fields; /* Number of fields written in the current row. */
     bool sheet;    /* True if --spreadsheet was given. */
+    bool bare;     /* True for the copy of a shared file, which gets no marks of types. */
     struct sheet_row row;
     uint64_t encoded; /* Number of text cells written as base64url, because they were too long for a
                          spreadsheet formula. */
@@ -34,12 +35,18 @@ void export_start_line(struct export_run *run);
 /* Writes the separator, unless the next field is the first of its row. */
 void export_separate(struct export_run *run);
 void export_field(struct export_run *run, const char *text, size_t len);
-/* The next three return false if memory runs out, or if the text is too long for a spreadsheet. */
+/* The next four return false if memory runs out, or if the text is too long for a spreadsheet. */
 bool export_text(struct export_run *run, const char *text, size_t len);
+/* Writes a cell of text, in quotes if 'import' would otherwise take it for another type. */
+bool export_string(struct export_run *run, const char *text, size_t len);
 bool export_base64(struct export_run *run, meshsync_bytes bytes);
 /* Writes one cell. Ordinary text is written unchanged. Binary data, or text that starts with
  * "b64:", is written as "b64:" followed by base64url. */
 bool export_cell(struct export_run *run, meshsync_bytes bytes);
+
+/* Returns true if a new column would not get its type back from a value that JSON has as this
+ * string. `is_text` is true if that type is str. */
+bool export_string_hides_type(const char *text, size_t len, bool is_text);
 
 /* Exports a table with columns. Returns an exit code. */
 int export_table(struct export_run *run, struct open_table *table, bool csv);

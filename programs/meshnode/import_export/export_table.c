@@ -4,13 +4,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cell_kinds.h"
 #include "import_export/export.h"
+#include "reader/type_name.h"
 
 struct table_export {
     struct export_run *run;
     struct tables *tables;
     struct open_table *table;
     json_t *names;       /* The CSV header after the key, as the members of an object. */
+    json_t *unstated;    /* The declared columns whose types no line has stated, likewise. */
+    json_t *key;         /* The names of the key columns. */
     uint64_t revision;   /* Of the row whose names were last added. */
     uint64_t other_keys; /* Number of keys that lack the types of the table's key. */
     bool started;
@@ -92,6 +96,48 @@ static json_t *export_key_json(meshsync_bytes key, const meshsync_cell *cells, s
     return cell_json(&list);
 }
 
+/* Adds a column's type to the first line in which the JSON of its cell does not show that type. */
+static bool export_state_type(struct table_export *export, json_t *line, const char *name,
+                              const meshsync_cell *cell, const json_t *json)
+{
+    const int32_t kind = msy_type_is_scalar(&cell->type) ? cell->type.kind : MESHSYNC_KIND_JSON;
+    const bool never_shown = kind == MESHSYNC_KIND_JSON || kind == MESHSYNC_KIND_BYTES ||
+                             kind == MESHSYNC_KIND_F2 || kind == MESHSYNC_KIND_F4;
+    if (json_object_get(export->unstated, name) == NULL ||
+        !(never_shown ||
+          (json_is_text(json) &&
+           export_string_hides_type(json_string_value(json), json_string_length(json),
+                                    kind == MESHSYNC_KIND_STR)))) {
+        return true;
+    }
+    char *type = type_name_copy(&cell->type);
+    const bool good =
+        type != NULL && json_object_del(export->unstated, name) == 0 &&
+        (json_object_get(line, "types") != NULL || json_put(line, "types", json_object())) &&
+        json_put(json_object_get(line, "types"), name, json_string(type));
+    free(type);
+    return good;
+}
+
+static bool export_state_types(struct table_export *export, json_t *line,
+                               const meshsync_table_row *row, const meshsync_cell *cells,
+                               size_t count)
+{
+    const json_t *key = json_object_get(line, "key");
+    const json_t *object = json_object_get(line, "value");
+    bool good = true;
+    for (size_t i = 0; good && i < count; i++) {
+        good = export_state_type(export, line, json_string_value(json_array_get(export->key, i)),
+                                 &cells[i], count > 1 ? json_array_get(key, i) : key);
+    }
+    for (size_t i = 0; good && i < row->cells_count; i++) {
+        const meshsync_cell *cell = &row->cells[i];
+        good =
+            export_state_type(export, line, cell->name, cell, json_object_get(object, cell->name));
+    }
+    return good;
+}
+
 static int export_row_jsonl(struct table_export *export, const meshsync_table_row *row)
 {
     struct cli_context *ctx = export->run->reading.ctx;
@@ -108,6 +154,8 @@ static int export_row_jsonl(struct table_export *export, const meshsync_table_ro
            good;
     const uint64_t due_ms = export_expiry(export, row->key);
     good = good && (due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms))) &&
+           (object == NULL || export->run->bare ||
+            export_state_types(export, line, row, cells, count)) &&
            json_line(ctx, json_incref(line));
     json_decref(line);
     return good ? CLI_EXIT_DONE : no_memory(ctx);
@@ -171,8 +219,8 @@ static bool export_typed(struct export_run *run, const meshsync_cell *cell)
         return export_base64(run, cell->bytes);
     }
     if (cell->type.lists == 0 && cell->type.kind == MESHSYNC_KIND_STR) {
-        return export_text(run, cell->bytes.len > 0 ? (const char *)cell->bytes.data : "",
-                           cell->bytes.len);
+        return export_string(run, cell->bytes.len > 0 ? (const char *)cell->bytes.data : "",
+                             cell->bytes.len);
     }
     return export_formatted(run, cell);
 }
@@ -241,13 +289,37 @@ static int export_columns(struct table_export *export)
     return good ? CLI_EXIT_DONE : no_memory(run->reading.ctx);
 }
 
+/* Only a declared column has one type in all rows. */
+static int export_find_declared(struct table_export *export)
+{
+    meshsync_table_info info;
+    const meshsync_status status = tables_info(export->tables, export->table, &info);
+    if (status != MESHSYNC_OK) {
+        return cli_error(export->run->reading.ctx, status, &export->tables->error);
+    }
+    bool good = true;
+    for (size_t i = 0; good && i < info.columns_count; i++) {
+        good = json_put(export->unstated, info.columns[i].name, json_null());
+    }
+    for (size_t i = 0; good && i < info.key_count; i++) {
+        good = json_put(export->unstated, info.key[i].name, json_null()) &&
+               json_array_append_new(export->key, json_string(info.key[i].name)) == 0;
+    }
+    return good ? CLI_EXIT_DONE : no_memory(export->run->reading.ctx);
+}
+
 int export_table(struct export_run *run, struct open_table *table, bool csv)
 {
     struct table_export export = {.run = run, .tables = &run->reading.tables, .table = table};
     export.names = json_object();
-    int code = export_each(&export, csv ? export_row_names : export_row_jsonl);
+    export.unstated = json_object();
+    export.key = json_array();
+    int code = csv ? export_each(&export, export_row_names) : export_find_declared(&export);
     code = code == CLI_EXIT_DONE && csv ? export_columns(&export) : code;
-    code = code == CLI_EXIT_DONE && csv ? export_each(&export, export_row_csv) : code;
+    code = code == CLI_EXIT_DONE ? export_each(&export, csv ? export_row_csv : export_row_jsonl)
+                                 : code;
+    json_decref(export.key);
+    json_decref(export.unstated);
     json_decref(export.names);
     if (code == CLI_EXIT_DONE && export.other_keys > 0) {
         cli_warn(

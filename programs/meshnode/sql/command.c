@@ -142,6 +142,7 @@ int cmd_sql(struct cli_context *ctx, int argc, char **argv)
     io_flush(&ctx->io); /* The HTTP server may yet refuse the size. */
     sqlite3_free(query.result.data);
     sqlite3_free(query.shapes.data);
+    sqlite3_free(query.types.data);
     json_decref(request);
     free(input);
     return code;

@@ -33,7 +33,8 @@ void sql_see(struct sql_seen *seen, const struct sql_value *value)
     if (value->type != SQLITE_TEXT) {
         seen->forms |= value->type == SQLITE_NULL   ? 0
                        : value->type == SQLITE_BLOB ? SQL_SAW_BYTES
-                                                    : SQL_SAW_NUMBER;
+                       : value->truth               ? SQL_SAW_NUMBER | SQL_SAW_BOOL
+                                                    : SQL_SAW_NUMBER | SQL_SAW_NOT_BOOL;
         return;
     }
     const unsigned form = meetings_form(text);

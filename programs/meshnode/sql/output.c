@@ -8,9 +8,12 @@
 
 #include "escape.h"
 #include "import_export/export.h"
-#include "sql/sql.h"
+#include "sql/scalars.h"
 
 enum { OUTPUT_PAD_MAX = 60 /* A longer value is printed whole, but does not widen its column. */ };
+enum { OUTPUT_ROOM_BYTES = SQL_SCALAR_BYTES + sizeof "-PTS" };
+/* These extend the types of values: JSON as such, and a text that spells a time or the like. */
+enum { OUTPUT_JSON = SQL_NUMERAL + 1, OUTPUT_WORD };
 
 /* A stored value is its type and length in 32 bits, and then its text. */
 bool sql_result_add(struct sql_query *query, const struct sql_value *value)
@@ -43,23 +46,79 @@ static struct output_cell output_next(const char **at)
     return cell;
 }
 
-/* Reads a cell of a row for a format that can be loaded back. */
-static struct output_cell output_loadable(const struct sql_shape *shape, const char **at,
-                                          char room[SQL_TIME_TEXT_BYTES])
+static struct output_cell output_spelled(int type, const char *text)
 {
-    struct output_cell cell = output_next(at);
-    if (shape->zoned && cell.type == SQLITE_TEXT) {
-        (void)snprintf(room, SQL_TIME_TEXT_BYTES, "%.*sZ", (int)cell.bytes.len, cell.text);
-        cell.text = room;
-        cell.bytes = meshsync_bytes_of(room);
+    return (struct output_cell){.type = type, .bytes = meshsync_bytes_of(text), .text = text};
+}
+
+/* Reads a cell of a row for people. */
+static struct output_cell output_readable(const struct sql_shape *shape, const char **at)
+{
+    const struct output_cell cell = output_next(at);
+    return shape->kind == SQL_T_BOOL && cell.type == SQLITE_INTEGER && cell.bytes.len == 1 &&
+                   *cell.text <= '1'
+               ? output_spelled(OUTPUT_JSON, *cell.text == '1' ? "true" : "false")
+               : cell;
+}
+
+/* Reads a cell of a row, in the form that 'export' gives its type. */
+static struct output_cell output_loadable(const struct sql_shape *shape, const char **at,
+                                          char room[OUTPUT_ROOM_BYTES])
+{
+    struct output_cell cell = output_readable(shape, at);
+    const int kind = shape->kind;
+    const char *text = cell.text;
+    char digits[SQL_SCALAR_BYTES];
+    sql_units units = 0;
+    int lost = 0;
+    if (kind == SQL_T_DURATION && cell.number) {
+        (void)snprintf(room, OUTPUT_ROOM_BYTES, "%.*s", (int)cell.bytes.len, text);
+        const struct sql_value seconds = {SQLITE_TEXT, .bytes = meshsync_bytes_of(room)};
+        if (sql_as_units(seconds, shape->scale, &units, &lost)) {
+            int scale = shape->scale;
+            for (; scale > 0 && units % 10 == 0; scale--) {
+                units /= 10;
+            }
+            const meshsync_bytes size = sql_units_text(units < 0 ? -units : units, scale, digits);
+            (void)snprintf(room, OUTPUT_ROOM_BYTES, "%sPT%.*sS", units < 0 ? "-" : "",
+                           (int)size.len, (const char *)size.data);
+            return output_spelled(OUTPUT_WORD, room);
+        }
+    }
+    if (cell.type != SQLITE_TEXT || cell.bytes.len == 0) {
+        return cell;
+    }
+    if (kind == SQL_T_LOCAL || kind == SQL_T_ZONED) {
+        (void)snprintf(room, OUTPUT_ROOM_BYTES, "%.*s%s", (int)cell.bytes.len, text,
+                       kind == SQL_T_ZONED ? "Z" : "");
+        char *space = strchr(room, ' ');
+        if (space != NULL) {
+            *space = 'T';
+        }
+        return output_spelled(OUTPUT_WORD, room);
+    }
+    if (kind == SQL_T_JSON || kind == SQL_T_NESTED ||
+        (shape->nested && (*text == '[' || *text == '{'))) {
+        cell.type = OUTPUT_JSON;
+    } else if (kind != SQL_T_TEXT && kind != SQL_T_ANY && kind != SQL_T_BOOL) {
+        cell.type = OUTPUT_WORD;
     }
     return cell;
 }
 
 static bool output_json_cell(struct io *io, struct output_cell cell)
 {
-    if (cell.number || cell.type == SQLITE_NULL) {
-        io_textn(io, cell.number ? cell.text : "null", cell.number ? cell.bytes.len : 4);
+    if (cell.type == SQLITE_NULL) {
+        io_text(io, "null");
+        return true;
+    }
+    if (cell.number || cell.type == OUTPUT_JSON) {
+        for (size_t at = 0, len = 0; at < cell.bytes.len; at += len + 1) { /* It may have lines. */
+            for (len = 0; at + len < cell.bytes.len && (uint8_t)cell.text[at + len] >= ' ';) {
+                len++;
+            }
+            io_textn(io, cell.text + at, len);
+        }
         return true;
     }
     json_t *json = (cell.type == SQLITE_BLOB ? json_b64_object : json_of_bytes)(cell.bytes);
@@ -71,36 +130,72 @@ static bool output_json_cell(struct io *io, struct output_cell cell)
     return true;
 }
 
+static bool output_hides_type(const struct sql_shape *shape, const char *type,
+                              struct output_cell cell)
+{
+    if (cell.type == SQLITE_NULL || cell.number) {
+        return cell.number && sql_is_number(shape->kind) && strcmp(type, "f8") != 0;
+    }
+    return cell.type == OUTPUT_JSON || cell.type == SQLITE_BLOB
+               ? shape->kind != SQL_T_TEXT
+               : export_string_hides_type(cell.text, cell.bytes.len, shape->kind == SQL_T_TEXT);
+}
+
+/* States the types that the values do not show, so that an import can give them to a new table. */
+static bool output_types(const struct sql_query *query, struct io *io, const char *at)
+{
+    bool hidden[SQL_COLUMNS_MAX] = {false};
+    bool good = true;
+    bool any = false;
+    for (uint64_t row = 0; row < query->rows; row++) {
+        for (int i = 0; i < query->width; i++) {
+            const struct sql_shape *shape = sql_shape_at(query, i);
+            char room[OUTPUT_ROOM_BYTES];
+            const char *type = query->types.data + shape->type;
+            if (hidden[i] || *type == '\0') {
+                (void)output_next(&at);
+            } else {
+                hidden[i] = output_hides_type(shape, type, output_loadable(shape, &at, room));
+            }
+        }
+    }
+    at = query->result.data;
+    for (int i = 0; i < query->width && good; i++) {
+        const struct output_cell name = output_next(&at);
+        if (hidden[i]) {
+            const char *type = query->types.data + sql_shape_at(query, i)->type;
+            io_text(io, any ? "," : ",\"types\":{");
+            good = output_json_cell(io, name);
+            io_text(io, ":");
+            good = good && output_json_cell(io, output_spelled(SQLITE_TEXT, type));
+            any = true;
+        }
+    }
+    io_text(io, any ? "}" : "");
+    return good;
+}
+
 static bool output_json(const struct sql_query *query, struct io *io)
 {
     const char *at = query->result.data;
     bool good = true;
-    for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
-        io_text(io, row == 0 ? "{\"columns\":[" : row == 1 ? "[" : ",[");
+    for (int i = 0; i < query->width && good; i++) {
+        io_text(io, i > 0 ? "," : "{\"columns\":[");
+        good = output_json_cell(io, output_next(&at));
+    }
+    io_text(io, "]");
+    good = good && output_types(query, io, at);
+    io_text(io, ",\"rows\":[");
+    for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
         for (int i = 0; i < query->width && good; i++) {
-            io_text(io, i > 0 ? "," : "");
-            good = output_json_cell(io, output_next(&at));
+            char room[OUTPUT_ROOM_BYTES];
+            io_text(io, i > 0 ? "," : row > 0 ? ",[" : "[");
+            good = output_json_cell(io, output_loadable(sql_shape_at(query, i), &at, room));
         }
-        io_text(io, row == 0 ? "],\"rows\":[" : "]");
+        io_text(io, "]");
     }
     io_text(io, good ? "]}\n" : "");
     return good;
-}
-
-/* Writes JSON as such, so that an import does not take it for a string. */
-static bool output_member(struct io *io, const struct sql_shape *shape, struct output_cell cell)
-{
-    if (cell.type != SQLITE_TEXT || cell.bytes.len == 0 ||
-        !(shape->json || (shape->nested && (*cell.text == '[' || *cell.text == '{')))) {
-        return output_json_cell(io, cell);
-    }
-    for (size_t at = 0, len = 0; at < cell.bytes.len; at += len + 1) { /* JSON may have lines. */
-        for (len = 0; at + len < cell.bytes.len && (uint8_t)cell.text[at + len] >= ' ';) {
-            len++;
-        }
-        io_textn(io, cell.text + at, len);
-    }
-    return true;
 }
 
 static bool output_jsonl(struct sql_query *query, struct io *io)
@@ -110,16 +205,16 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
     bool good = true;
     for (int i = 0; i < query->width && good; i++) {
         const struct output_cell cell = output_next(&at);
+        const char *mixture = sql_shape_at(query, i)->mixture;
         char *name = strndup(cell.text, cell.bytes.len);
         good = name != NULL &&
                (json_object_get(seen, name) == NULL ||
                 sql_fail(query, MESHSYNC_E_INVALID,
                          "two columns are named \"%.100s\"; rename one with AS", name)) &&
-               (!sql_shape_at(query, i)->ambiguous ||
+               (mixture == NULL ||
                 sql_fail(query, MESHSYNC_E_TYPE,
-                         "the column \"%.100s\" has JSON, and strings that look like JSON; use "
-                         "'export', or CAST it AS TEXT",
-                         name)) &&
+                         "the column \"%.100s\" has %s; use 'export', or CAST it AS TEXT", name,
+                         mixture)) &&
                json_put(seen, name, json_null());
         free(name);
     }
@@ -127,12 +222,11 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
     for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
         const char *names = query->result.data;
         for (int i = 0; i < query->width && good; i++) {
-            const struct sql_shape *shape = sql_shape_at(query, i);
-            char room[SQL_TIME_TEXT_BYTES];
+            char room[OUTPUT_ROOM_BYTES];
             io_text(io, i > 0 ? "," : "{");
             good = output_json_cell(io, output_next(&names));
             io_text(io, ":");
-            good = good && output_member(io, shape, output_loadable(shape, &at, room));
+            good = good && output_json_cell(io, output_loadable(sql_shape_at(query, i), &at, room));
         }
         io_text(io, good ? "}\n" : "");
     }
@@ -145,9 +239,13 @@ static bool output_csv_cell(struct export_run *run, struct output_cell cell)
         export_separate(run);
     } else if (cell.type == SQLITE_BLOB) {
         return export_base64(run, cell.bytes);
+    } else if (cell.type == OUTPUT_JSON && (*cell.text == 't' || *cell.text == 'f')) {
+        export_field(run, cell.text, cell.bytes.len);
     } else if (!cell.number ||
                (run->sheet && cell.type != SQLITE_FLOAT && cell.bytes.len > EXPORT_DIGITS_MAX)) {
-        return export_text(run, cell.text, cell.bytes.len) && run->encoded == 0;
+        return (cell.type == SQLITE_TEXT ? export_string : export_text)(run, cell.text,
+                                                                        cell.bytes.len) &&
+               run->encoded == 0;
     } else {
         char text[REAL_TEXT_BYTES];
         (void)snprintf(text, sizeof text, "%.*s", (int)cell.bytes.len, cell.text);
@@ -168,9 +266,10 @@ static bool output_csv(struct sql_query *query, struct io *io, struct export_run
     for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
         export_start_line(run);
         for (int i = 0; i < query->width && good; i++) {
-            char room[SQL_TIME_TEXT_BYTES];
-            const struct output_cell cell =
+            char room[OUTPUT_ROOM_BYTES];
+            struct output_cell cell =
                 row == 0 ? output_next(&at) : output_loadable(sql_shape_at(query, i), &at, room);
+            cell.type = row == 0 && cell.type == SQLITE_TEXT ? OUTPUT_WORD : cell.type;
             if (query->width == 1 && cell.type != SQLITE_BLOB && cell.bytes.len == 0) {
                 io_text(io, "\"\""); /* Readers skip a blank line. */
             } else {
@@ -250,7 +349,8 @@ static void output_table(const struct sql_query *query, struct io *io)
     char count[32];
     for (uint64_t row = 0; row <= query->rows; row++) {
         for (int i = 0; i < query->width; i++) {
-            const struct output_cell cell = output_next(&at);
+            const struct output_cell cell =
+                row == 0 ? output_next(&at) : output_readable(sql_shape_at(query, i), &at);
             const size_t width = output_show(NULL, cell);
             if (width > widths[i]) {
                 widths[i] = (uint8_t)(width < OUTPUT_PAD_MAX ? width : OUTPUT_PAD_MAX);
@@ -261,7 +361,8 @@ static void output_table(const struct sql_query *query, struct io *io)
     at = query->result.data;
     for (uint64_t row = 0; row <= query->rows && !io->broken; row++) {
         for (int i = 0; i < query->width; i++) {
-            const struct output_cell cell = output_next(&at);
+            const struct output_cell cell =
+                row == 0 ? output_next(&at) : output_readable(sql_shape_at(query, i), &at);
             const size_t width = output_show(NULL, cell);
             const size_t pad = width < widths[i] ? widths[i] - width : 0;
             const bool last = i + 1 == query->width;

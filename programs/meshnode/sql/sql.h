@@ -40,7 +40,8 @@ enum { SQL_NUMERAL = 6 };
 
 struct sql_value {
     int type;
-    bool json; /* The text is that of a JSON value, a list, a struct or a map. */
+    bool json;  /* The text is that of a JSON value, a list, a struct or a map. */
+    bool truth; /* The integer is that of a stored boolean. */
     int64_t integer;
     double real;
     meshsync_bytes bytes; /* Borrowed. */
@@ -62,9 +63,11 @@ enum {
     SQL_SAW_UNEVEN = 16, /* Digits that sort differently as text and as numbers. */
     SQL_SAW_TIME_T = 32, /* A time with a T after the date. */
     SQL_SAW_TIME_SPACE = 64,
-    SQL_SAW_TRUTH = 128,  /* The text 'true' or 'false'. */
-    SQL_SAW_JSON = 256,   /* An object or an array. */
-    SQL_SAW_BRACKET = 512 /* A text that starts like one. */
+    SQL_SAW_TRUTH = 128,   /* The text 'true' or 'false'. */
+    SQL_SAW_JSON = 256,    /* An object or an array. */
+    SQL_SAW_BRACKET = 512, /* A text that starts like one. */
+    SQL_SAW_BOOL = 1024,   /* This and the next come with SQL_SAW_NUMBER. */
+    SQL_SAW_NOT_BOOL = 2048
 };
 struct sql_seen {
     unsigned forms;
@@ -95,11 +98,11 @@ struct sql_meeting {
 
 /* What the values of a column of the result mean. */
 struct sql_shape {
-    int scale;  /* They are wide decimals, unless this is -1. */
-    bool zoned; /* They are times of a column that refuses one without an offset. */
-    bool json;
-    bool nested;                     /* Only those that start with a bracket are JSON. */
-    bool ambiguous;                  /* Some of those are, and others are not. */
+    uint8_t kind, scale; /* As in struct sql_form. */
+    bool wide;           /* They are wide decimals. */
+    size_t type;         /* Where query->types has the name of a column type that holds them. */
+    bool nested;         /* Only those that start with a bracket are JSON. */
+    const char *mixture; /* Names values that look alike but differ, or is NULL. */
     const struct sql_column *source; /* Has values of no fixed type. Valid while the query runs. */
 };
 
@@ -239,7 +242,7 @@ struct sql_query {
     struct sql_row row;
 
     struct sql_buffer result; /* The names of the columns, and then the rows. */
-    struct sql_buffer shapes;
+    struct sql_buffer shapes, types;
     int width;
     uint64_t rows;
 };

@@ -347,17 +347,32 @@ static void statement_find_shown(struct sql_query *query, sqlite3_stmt *statemen
 
 static bool statement_add(struct sql_query *query, int column, struct sql_value value)
 {
-    const int scale = sql_shape_at(query, column)->scale;
+    const struct sql_shape *shape = sql_shape_at(query, column);
+    const int scale = shape->scale;
     char room[SQL_SCALAR_BYTES];
     sql_units units = 0;
     int lost = 0;
-    if (scale >= 0 && value.type == SQLITE_BLOB && sql_as_units(value, scale, &units, &lost)) {
+    if (shape->wide && value.type == SQLITE_BLOB && sql_as_units(value, scale, &units, &lost)) {
         value = (struct sql_value){SQL_NUMERAL, .bytes = sql_units_text(units, scale, room)};
         for (int i = 1; i < scale && value.bytes.data[value.bytes.len - 1] == '0'; i++) {
             value.bytes.len--; /* As for a decimal that is not wide. */
         }
     }
     return sql_result_add(query, &value);
+}
+
+/* Completes the shape of values that have no fixed type, once all of them are known. */
+static void statement_settle(struct sql_shape *shape, unsigned forms)
+{
+    const unsigned numbers = forms & (SQL_SAW_BOOL | SQL_SAW_NOT_BOOL);
+    shape->nested = (forms & SQL_SAW_JSON) != 0;
+    shape->kind = numbers == SQL_SAW_BOOL ? SQL_T_BOOL : shape->kind;
+    if (shape->nested && (forms & SQL_SAW_BRACKET) != 0) {
+        shape->nested = false;
+        shape->mixture = "JSON, and strings that look like JSON";
+    } else if (numbers == (SQL_SAW_BOOL | SQL_SAW_NOT_BOOL)) {
+        shape->mixture = "booleans and numbers, which SQL cannot tell apart";
+    }
 }
 
 static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
@@ -380,9 +395,7 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
     }
     for (int i = 0; i < query->width; i++) {
         struct sql_shape *shape = sql_shape_at(query, i);
-        const unsigned forms = shape->source != NULL ? shape->source->seen.forms : 0;
-        shape->nested = (forms & SQL_SAW_JSON) != 0;
-        shape->ambiguous = shape->nested && (forms & SQL_SAW_BRACKET) != 0;
+        statement_settle(shape, shape->source != NULL ? shape->source->seen.forms : 0);
     }
     return sql_check_meetings(query);
 }
@@ -412,7 +425,7 @@ bool sql_run(struct sql_query *query)
         sqlite3_stmt *statement = NULL;
         query->again = query->checking = false;
         query->wide = query->widens;
-        query->result.len = query->shapes.len = 0;
+        query->result.len = query->shapes.len = query->types.len = 0;
         query->rows = 0;
         done = statement_open(query) && statement_prepare(query, &written) &&
                statement_name_columns(query, written) &&

@@ -235,12 +235,32 @@ static void translate_split(struct sql_parser *in)
     }
 }
 
-static struct sql_shape translate_shape(struct sql_type type)
+/* Returns the name of a column type that holds the values, or "" if JSON always shows theirs. */
+static const char *translate_type_name(struct sql_parser *in, struct sql_type type)
 {
-    struct sql_shape shape = {.json = type.kind == SQL_T_JSON || type.kind == SQL_T_NESTED};
-    shape.scale = type.wide ? type.scale : -1;
-    shape.zoned = type.kind == SQL_T_ZONED && type.column != NULL &&
-                  sql_column_traits(type.table, type.column).zoned;
+    static const char *const names[SQL_T_ROW + 1] = {
+        [SQL_T_REAL] = "f8",    [SQL_T_DATE] = "date",   [SQL_T_LOCAL] = "local_time",
+        [SQL_T_ZONED] = "time", [SQL_T_NESTED] = "json", [SQL_T_JSON] = "json",
+        [SQL_T_TEXT] = "str",   [SQL_T_BLOB] = "bytes"};
+    const bool stored = type.column != NULL && sql_column_form(type.column).kind == type.kind;
+    const bool fraction = type.kind == SQL_T_DECIMAL || type.kind == SQL_T_REAL;
+    if (stored && (type.kind == SQL_T_NESTED || (fraction && type.plain))) {
+        const size_t size = meshsync_type_text(&type.column->type, NULL, 0) + 1;
+        char *name = sql_allocate(in, size);
+        return name != NULL && meshsync_type_text(&type.column->type, name, size) > 0 ? name : "";
+    }
+    if (type.kind == SQL_T_DECIMAL && type.scale > 0) {
+        return sql_write(in, "decimal(%d,%d)", SQL_DIGITS_MAX, type.scale);
+    }
+    return names[type.kind] != NULL ? names[type.kind] : "";
+}
+
+static struct sql_shape translate_shape(struct sql_parser *in, struct sql_type type)
+{
+    struct sql_buffer *types = &in->query->types;
+    struct sql_shape shape = {type.kind, type.scale, type.wide, .type = types->len};
+    const char *name = translate_type_name(in, type);
+    (void)(sql_append(types, name, strlen(name) + 1) || sql_no_memory(in->query));
     if (type.kind == SQL_T_ANY && type.column != NULL) {
         type.column->watched = true;
         shape.source = type.column;
@@ -263,7 +283,8 @@ bool sql_translate(struct sql_query *query, sqlite3_stmt *written, struct sql_bu
     for (int i = 0; i < query->width && translate_is_good(&in); i++) {
         const struct sql_type none = {.kind = SQL_T_ANY};
         const bool known = *explain == '\0' && select.columns.count == query->width;
-        const struct sql_shape shape = translate_shape(known ? select.columns.at[i].type : none);
+        const struct sql_shape shape =
+            translate_shape(&in, known ? select.columns.at[i].type : none);
         (void)((known || *explain != '\0' ||
                 sql_refuse(&in, "cannot check the columns of the result; list them by name")) &&
                sql_append(&query->shapes, &shape, sizeof shape));

@@ -176,6 +176,7 @@ bool sql_of_cell(struct sql_query *query, const meshsync_cell *cell, struct sql_
     const int32_t kind = msy_type_is_scalar(&cell->type) ? cell->type.kind : MESHSYNC_KIND_JSON;
     if (kind < MESHSYNC_KIND_U8 || (kind == MESHSYNC_KIND_U8 && cell->integer >= 0)) {
         *out = (struct sql_value){.type = kind == MESHSYNC_KIND_NULL ? SQLITE_NULL : SQLITE_INTEGER,
+                                  .truth = kind == MESHSYNC_KIND_BOOL,
                                   .integer = cell->integer};
         return true;
     }

@@ -59,6 +59,6 @@ class Tables(Registers):
     def read(self, device: Device, at: str = "") -> dict[str, str]:
         if len(self.model.facts) % 2:  # SQL must agree with the model, as a scan must.
             reply = device.http("sql" + (f"?at={at}" if at else ""), "POST", "SELECT * FROM tables")
-            return {key: self.word_in({"word": word, "point": json.loads(point)})
+            return {key: self.word_in({"word": word, "point": point})
                     for key, word, point in reply["rows"]}
         return {key: self.word_in(row) for key, row in device.scan("tables", at).items()}

@@ -51,11 +51,17 @@ async function run(page, box, text) {
 }
 
 /** @param {unknown} value */
-const isNumber = (value) => value !== null && typeof value !== "string" && !isObject(value);
+const isNumber = (value) =>
+  value !== null && typeof value !== "string" && typeof value !== "boolean" && !isObject(value);
+
+/** @param {unknown} value */
+const isBytes = (value) => isObject(value) && Object.keys(value).join() === "b64"
+  && /^"([\w-]{4})*([\w-]{2,3})?"$/.test(stringify(Object.values(value)[0]));
 
 /** @param {unknown} value */
 const cell = (value) => (value === null ? h("i.muted", {}, "null") : h("code.brief", {},
-  shorten(isNumber(value) ? stringify(value) : label(/** @type {Bytes} */ (value)))));
+  shorten(label(typeof value === "string" || isBytes(value)
+    ? /** @type {Bytes} */ (value) : stringify(value)))));
 
 /** @param {Result} result */
 function resultCard({ columns, rows }) {

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Recognizes how meshnode writes the values for which CSV and JSON have no form, and the quotes by
+ * which it tells a text from the value that it resembles. */
+#include <string.h>
+
+#include "reader/column.h"
+
+static bool own_is_base64(const char *text, size_t len)
+{
+    static const char letters[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    /* The last letter has no bits left over. */
+    const char *last = len % 4 == 2 ? "AQgw" : len % 4 == 3 ? "AEIMQUYcgkosw048" : letters;
+    return len % 4 != 1 && strspn(text, letters) == len &&
+           (len == 0 || strchr(last, text[len - 1]) != NULL);
+}
+
+unsigned field_own_reading(const struct field *field)
+{
+    static const char object[] = "{\"b64\":\"";
+    const size_t start = sizeof object - 1;
+    const char *text = field->text;
+    const size_t len = field->len;
+    meshsync_cell cell;
+    if (field->form == FIELD_OBJECT) {
+        return len >= start + 2 && strncmp(text, object, start) == 0 &&
+                       strcmp(text + len - 2, "\"}") == 0 &&
+                       own_is_base64(text + start, len - start - 2)
+                   ? READ_BYTES
+                   : 0;
+    }
+    if (field->form == FIELD_TEXT && strncmp(text, "b64:", 4) == 0) {
+        return own_is_base64(text + 4, len - 4) ? READ_BYTES : 0;
+    }
+    if (field->form > FIELD_STRING || len < strlen("PT0S") || len >= DATE_TEXT_BYTES) {
+        return 0;
+    }
+    if (len >= strlen("12:30:00") && text[2] == ':' && strspn(text, "0123456789:.") == len) {
+        return scalar_parse(text, MESHSYNC_KIND_TIME_OF_DAY, &cell) ? READ_CLOCK : 0;
+    }
+    const size_t sign = text[0] == '-';
+    return strncmp(text + sign, "PT", 2) == 0 && text[len - 1] == 'S' &&
+                   sign + 3 + strspn(text + sign + 2, "0123456789.") == len &&
+                   (scalar_parse(text, MESHSYNC_KIND_DURATION, &cell) ||
+                    scalar_parse(text, MESHSYNC_KIND_DURATION_NS, &cell))
+               ? READ_DURATION
+               : 0;
+}
+
+bool text_resembles_value(const char *text, size_t len, enum field_form form)
+{
+    const struct notation notation = {.separator = ','};
+    char copy[2 * CELL_NUMBER_BYTES_MAX];
+    struct column column;
+    /* Only bytes and lists can be longer than the copy. */
+    if (len == 0 || len >= sizeof copy) {
+        return len > 0 && form == FIELD_TEXT && (text[0] == '[' || strncmp(text, "b64:", 4) == 0);
+    }
+    *(char *)mempcpy(copy, text, len) = '\0';
+    if (strpbrk(copy, "0123456789") == NULL && len > sizeof " -Infinity ") {
+        return false;
+    }
+    column_init(&column, "", NULL);
+    column_observe(&column, &notation, &(struct field){copy, len, form, .point = false}, 1);
+    const bool resembles = column.values > 0 && column.readings != 0;
+    column_fini(&column);
+    return resembles;
+}
+
+void column_observe_quotes(struct column *column, struct notation *notation,
+                           const struct field *field)
+{
+    const char special[] = {'"', '\r', '\n', notation->separator, '\0'};
+    if (!field->quoted || notation->idle_quotes || strcspn(field->text, special) < field->len ||
+        cell_is(field->text, field->len, "")) {
+        return;
+    }
+    if (text_resembles_value(field->text, field->len, FIELD_TEXT)) {
+        column->has_marked = true;
+    } else if (field->text[0] != ' ' && field->text[field->len - 1] != ' ') {
+        notation->idle_quotes = true;
+    }
+}
