@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Prints the list of all commands, grouped by subject. */
+/* Prints the first screen of help, and the lists of commands by topic. */
 #include "help.h"
 
 #include <stdio.h>
@@ -17,32 +17,43 @@ const char help_exit_codes[] =
     "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
     "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n";
 
+/* With the rest of help_screen(), these must fit 24 lines of 80 columns. */
+static const char *const help_everyday[] = {"push",   "pull", "share", "clone",  "import",
+                                            "export", "sql",  "run",   "status", "doctor"};
+
 /* A name that ends with '*' includes its subcommands. Each command appears once, where it is first
  * named, so the last name takes those that were forgotten. */
 static const struct {
+    const char *topic; /* Differs from the first word of every command. */
     const char *title;
-    const char *names[15];
+    const char *names[20];
 } help_groups[] = {
-    {"Everyday commands",
-     {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "tag",
-      "undo"}},
-    {"Versions of a data set (also 'status PATH' and 'diff PATH')",
-     {"push", "pull", "log", "prune"}},
-    {"Spaces and access", {"space*", "access*"}},
-    {"Keys, rows and collections",
-     {"collection*", "del", "incr", "add", "remove", "members", "mset", "mget", "mdel", "list",
-      "text", "txn", "watch", "sql"}},
-    {"Folders and files", {"folder*", "content*"}},
-    {"History", {"history", "diff", "conflicts", "branch", "merge", "erase"}},
-    {"ML workflows",
+    {"sharing",
+     "Sharing, and versions of a data set",
+     {"share", "clone", "push", "pull", "log", "prune"}},
+    {"files", "Folders and files", {"folder*", "content*"}},
+    {"data",
+     "Keys, rows and collections",
+     {"collection*", "import", "export", "sql", "put", "get", "scan", "del", "incr", "add",
+      "remove", "members", "mset", "mget", "mdel", "list", "text", "txn", "watch"}},
+    {"changes",
+     "History",
+     {"tag", "undo", "history", "diff", "conflicts", "branch", "merge", "erase"}},
+    {"spaces", "Spaces and access", {"space*", "access*"}},
+    {"ml",
+     "ML workflows",
      {"rules", "quarantine", "profile", "drift", "lineage", "rollout", "task*", "budget"}},
-    {"Peers and syncing", {"peers", "peer*", "nodes", "wait", "sync", "meter", "survey", "digest"}},
-    {"Buckets and directories", {"storage*"}},
-    {"Relays and offline transfer", {"relay*", "bundle*"}},
-    {"Connectors", {"connector*"}},
-    {"Encryption, tokens and audit", {"encrypt", "key*", "token*", "audit*"}},
-    {"Backup and repair", {"backup", "restore", "verify", "repair", "shrink", "migrate"}},
-    {"This node", {"*"}},
+    {"network",
+     "Peers and syncing",
+     {"peers", "peer*", "nodes", "wait", "sync", "meter", "survey", "digest"}},
+    {"buckets", "Buckets and directories", {"storage*"}},
+    {"relays", "Relays and offline transfer", {"relay*", "bundle*"}},
+    {"connectors", "Connectors", {"connector*"}},
+    {"security", "Encryption, tokens and audit", {"encrypt", "key*", "token*", "audit*"}},
+    {"recovery",
+     "Backup and repair",
+     {"backup", "restore", "verify", "repair", "shrink", "migrate"}},
+    {"node", "This node", {"run", "status", "doctor", "*"}},
 };
 enum { HELP_GROUPS = sizeof help_groups / sizeof help_groups[0] };
 
@@ -86,6 +97,40 @@ static void help_line(struct io *io, const struct cli_command *command)
     } else {
         io_printf(io, "  %-40s  %s\n", name, command->summary);
     }
+}
+
+void help_screen(struct io *io)
+{
+    io_text(io, "usage: " HELP_SYNOPSIS "\n");
+    io_text(io, help_introduction);
+    io_text(io, "\n");
+    for (size_t i = 0; i < sizeof help_everyday / sizeof help_everyday[0]; i++) {
+        const struct cli_command *command = NULL;
+        for (size_t k = 0; (command = cli_command_at(k)) != NULL; k++) {
+            if (strcmp(command->name, help_everyday[i]) == 0) {
+                io_printf(io, "  %-7s %s\n", command->name, command->summary);
+            }
+        }
+    }
+    io_text(io, "\nTopics:");
+    for (size_t i = 0; i < HELP_GROUPS; i++) {
+        io_text(io, i == 0 ? " " : i == (HELP_GROUPS + 1) / 2 ? ",\n        " : ", ");
+        io_text(io, help_groups[i].topic);
+    }
+    io_text(io, "\n'meshnode help TOPIC' lists its commands, and 'meshnode help --all' every one.\n"
+                "'meshnode help COMMAND' shows the arguments and options of a command.\n");
+}
+
+bool help_topic(struct io *io, const char *topic)
+{
+    for (size_t i = 0; i < HELP_GROUPS; i++) {
+        if (strcmp(help_groups[i].topic, topic) == 0) {
+            io_printf(io, "%s:\n", help_groups[i].title);
+            help_each(io, i, help_line);
+            return true;
+        }
+    }
+    return false;
 }
 
 void cli_help_all(struct io *io)

@@ -15,6 +15,10 @@ const char *help_topic_title(size_t topic);
 void help_each(struct io *io, size_t topic,
                void (*visit)(struct io *io, const struct cli_command *command));
 
+/* Prints the everyday commands and the topics. */
+void help_screen(struct io *io);
+/* Lists the commands of the topic with this name, or returns false if there is none. */
+bool help_topic(struct io *io, const char *topic);
 /* Prints the manual page, in the language of troff. */
 void help_man(struct io *io);
 /* Prints a line of JSON for each command, from which the site is built. Returns an exit code. */

@@ -81,10 +81,11 @@ static int main_unknown(struct cli_context *ctx, const char *word)
     cli_subcommands(word, more);
     return more[0] != '\0'
                ? cli_usage(ctx, "'%s' needs one of these subcommands: %s", word, more)
-               : cli_usage(ctx, "unknown command '%s'; 'meshnode --help' lists the commands", word);
+               : cli_usage(ctx, "unknown command '%s'; 'meshnode help --all' lists the commands",
+                           word);
 }
 
-/* Prints the help of each subcommand of `word`. */
+/* Prints the help of each subcommand of `word`, or the commands of that topic. */
 static int main_help_group(struct cli_context *ctx, const char *word)
 {
     const struct cli_command *command = NULL;
@@ -96,16 +97,20 @@ static int main_help_group(struct cli_context *ctx, const char *word)
             found = true;
         }
     }
-    return found ? CLI_EXIT_DONE : main_unknown(ctx, word);
+    return found || help_topic(&ctx->io, word) ? CLI_EXIT_DONE : main_unknown(ctx, word);
 }
 
-/* Handles 'meshnode help [COMMAND | --man | --json]'. */
+/* Handles 'meshnode help [COMMAND | TOPIC | --all | --man | --json]'. */
 static int main_help(struct cli_context *ctx, int argc, char **argv)
 {
     int used = 0;
     const struct cli_command *command = cli_find(argc, argv, &used);
     if (command != NULL) {
         cli_help(command, &ctx->io);
+        return CLI_EXIT_DONE;
+    }
+    if (argc == 1 && strcmp(argv[0], "--all") == 0) {
+        cli_help_all(&ctx->io);
         return CLI_EXIT_DONE;
     }
     if (argc == 1 && strcmp(argv[0], "--man") == 0) {
@@ -118,7 +123,7 @@ static int main_help(struct cli_context *ctx, int argc, char **argv)
     if (argc > 0) {
         return argc == 1 ? main_help_group(ctx, argv[0]) : main_unknown(ctx, argv[0]);
     }
-    cli_help_all(&ctx->io);
+    help_screen(&ctx->io);
     return CLI_EXIT_DONE;
 }
 
@@ -175,7 +180,7 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
 static int main_start(struct cli_context *ctx, int argc, char **argv)
 {
     if (argc == 0) {
-        cli_help_all(&ctx->io);
+        help_screen(&ctx->io);
         return CLI_EXIT_USAGE;
     }
     int leading = main_leading(argc, argv);

@@ -73,7 +73,7 @@ def check_commands():
     sections = {name: part for part in re.split(r"<h[23] ", page)
                 for name in re.findall(r">([^<]+)</a></h3>", part) for name in name.split(", ")}
     common = {"--dir", "--json", "--help", "--secret-file", "--secret-command"}
-    for name in re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", help_of(), re.MULTILINE):
+    for name in re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", help_of("--all"), re.M):
         options = set(re.findall(r"^  .{4}(--\S+)", help_of(*name.split()), re.MULTILINE)) - common
         for wanted in (f"meshnode {name}", *options):
             if wanted not in sections.get(name, ""):

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """An example of every meshnode command and option, for test_options.py. That test fails if
-`meshnode --help` lists a command or option that is missing here. Command lines are split as by a
+`meshnode help` lists a command or option that is missing here. Command lines are split as by a
 shell, and {name} stands for a value from the fixture (see `fixture` in test_options.py)."""
 
 from dataclasses import dataclass, field, replace

@@ -8,7 +8,7 @@ from support import command
 
 def uses():
     """(command, option or None, placeholder, description) for each argument and option."""
-    for line in command(None, "--help").out.splitlines():
+    for line in command(None, "help", "--all").out.splitlines():
         found = re.match(r"  ([a-z]+(?: [a-z-]+(?= |$))?)(?: (\S.*?))?(?:  |$)", line)
         if found is None:
             continue

@@ -740,7 +740,7 @@ def without_node(checks, shapes, place):
     answer = command(None, "version", "--json")
     checks.that(answer.code == 0 and shapes.wrong("version", answer.one()) == "", "version", answer)
     checks.that(answer.one().get("version", "-") in command(None, "--version").out, "--version")
-    everything = command(None, "--help")
+    everything = command(None, "help", "--all")
     checks.that(everything.code == 0 and "usage" in everything.out, "--help", everything)
     for line in everything.out.splitlines():
         words = line.split()

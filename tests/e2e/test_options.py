@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests every command and option that `meshnode --help` lists. Each option must have an effect,
+"""Tests every command and option that `meshnode help` lists. Each option must have an effect,
 produce a warning or be rejected, whether it is given alone, repeated or with another option. A
 rejected command must change nothing."""
 
@@ -30,7 +30,8 @@ START = time.time()
 
 def listed():
     """{command: {option: (takes a value, may be repeated)}}, from the program's own help."""
-    names = re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", command(None, "help").out, re.M)
+    names = re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)",
+                       command(None, "help", "--all").out, re.M)
     found = {}
     for name in names:
         lines = re.findall(r"^  (?:-\w,|   ) --([a-z0-9-]+)( [A-Z])?(.*)$",

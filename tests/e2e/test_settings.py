@@ -15,13 +15,23 @@ FOLDER = "[folder f]\nspace = s\npath = here\n"
 
 
 def grouped_help(checks):
-    groups = [re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", text, re.M)
-              for text in command(None, "--help").out.split("\n\n")[1:-1]]
-    names = sum(groups, [])
-    checks.that(len(groups[0]) <= 12 and {"run", "import"} <= set(groups[0]), "everyday commands")
-    checks.equal(len(names), len(set(names)), "each command is listed once")
-    checks.equal(sorted(groups[-1]), ["completion", "config check", "demo", "id", "init", "reload",
-                                      "ui", "version"], "every other command has a subject")
+    def names(text):
+        return re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", text, re.M)
+
+    screen = command(None, "--help").out
+    lines = screen.splitlines()
+    checks.that(len(lines) < 24 and max(map(len, lines)) <= 80, "--help fits one screen", screen)
+    checks.that({"push", "pull", "share", "clone"} <= set(names(screen)), "everyday commands")
+    groups = [names(command(None, "help", topic).out)
+              for topic in re.findall(r"\w+", re.search(r"Topics:([^']*)", screen)[1])]
+    listed = sum(groups, [])
+    checks.equal(listed, names(command(None, "help", "--all").out), "the topics are all commands")
+    checks.equal(sorted(listed), sorted(line["name"] for line in
+                                        command(None, "help", "--json").lines()),
+                 "each command is listed once")
+    checks.equal(sorted(groups[-1]), ["completion", "config check", "demo", "doctor", "id", "init",
+                                      "reload", "run", "status", "ui", "version"],
+                 "every other command has a subject")
 
 
 def help_agrees_with_readme(checks):

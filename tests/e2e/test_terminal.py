@@ -208,7 +208,8 @@ def cases(world):
 
 def commands():
     """The names in the command table, as --help lists them."""
-    names = re.findall(r"^  ([a-z]+(?: [a-z-]+)?)(?= |$)", command(None, "--help").out, re.M)
+    names = re.findall(r"^  ([a-z]+(?: [a-z-]+)?)(?= |$)",
+                       command(None, "help", "--all").out, re.M)
     return set(names)
 
 

@@ -76,7 +76,8 @@ def test(checks):
             os.makedirs(place.path(name))
         for shell, setup in SHELLS:
             try_shell(checks, place, shell, setup)
-    for name in re.findall(r"^  ([a-z]+(?: [a-z-]+)?) ", command(None, "--help").out, re.M):
+    everything = command(None, "help", "--all").out
+    for name in re.findall(r"^  ([a-z]+(?: [a-z-]+)?) ", everything, re.M):
         *group, word = name.split()
         checks.equal(offered(*group, "").count(word), 1, f"{name} is offered once")
         listed = re.findall(r"^  (?:-\w,|   ) (--[\w-]+)", command(None, "help", *group, word).out,
