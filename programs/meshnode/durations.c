@@ -92,3 +92,20 @@ int read_deadline(struct cli_context *ctx, const char *name, const char *text, u
                : cli_usage(ctx, "%s: '%.80s' is not in the future; give a later time or a duration",
                            name, text);
 }
+
+int read_past(struct cli_context *ctx, enum cli_option option, uint64_t now_ms, uint64_t *ms)
+{
+    const char *text = cli_text(&ctx->args, option);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    uint64_t ago_ms = 0;
+    if (text == NULL || meshsync_time_parse(text, ms, &error) == MESHSYNC_OK) {
+        return CLI_EXIT_DONE;
+    }
+    /* A bare 0 could mean 1970 or now. */
+    if (strcmp(text, "0") == 0 || meshsync_duration_parse(text, 0, &ago_ms, NULL) != MESHSYNC_OK) {
+        return cli_usage(ctx, "--%s: %s; a duration such as 2h means that long ago",
+                         cli_option_name(option), error.message);
+    }
+    *ms = ago_ms < now_ms ? now_ms - ago_ms : 0;
+    return CLI_EXIT_DONE;
+}

@@ -13,5 +13,8 @@ int read_seconds(struct cli_context *ctx, const char *name, const char *text, ui
 /* Parses a future time, or a duration from now as in read_seconds(), into Unix milliseconds.
  * 'never' gives 0. */
 int read_deadline(struct cli_context *ctx, const char *name, const char *text, uint64_t *ms);
+/* Parses the option's time, or a duration that means so long before now_ms, into Unix milliseconds.
+ * Leaves *ms alone if the option was not given. */
+int read_past(struct cli_context *ctx, enum cli_option option, uint64_t now_ms, uint64_t *ms);
 
 #endif

@@ -61,7 +61,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_DAY_BYTES] = {"day-bytes", "BYTES", "send at most BYTES of changes per day (UTC)", 0},
     [CLI_OPT_METERED] = {"metered", "WHAT",
                          "limit automatic sync to 'critical' changes, or to 'notes' (announcements "
-                         "of changes, without data)",
+                         "of changes, without data); the default is 'off'",
                          0},
     [CLI_OPT_BUDGET] = {"budget", "BYTES",
                         "transfer at most BYTES in each direction, by priority (e.g. 40kB)", 0},
@@ -118,7 +118,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_REVERSE] = {"reverse", NULL, "list keys in descending order", 0},
     [CLI_OPT_FORMAT_IN] = {"format", "FORMAT",
                            "jsonl, json or csv (default: from the file extension)", 0},
-    [CLI_OPT_FORMAT_OUT] = {"format", "FORMAT", "jsonl (default) or csv", 0},
+    [CLI_OPT_FORMAT_OUT] = {"format", "FORMAT", "jsonl (default), json or csv", 0},
     [CLI_OPT_KEY] = {"key", "FIELD", "use this JSON member or CSV column as the key", 0},
     [CLI_OPT_ENCODING] =
         {"encoding", "NAME",
@@ -162,9 +162,10 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_AT] = {"at", "VERSION",
                     "use this version: a tag, a token, or a time such as 2026-07-01T12:00Z", 0},
     [CLI_OPT_BY] = {"by", "DEVICE", "only commits by this device (ID or ID prefix)", 0},
-    [CLI_OPT_SINCE_TIME] = {"since", "T", "only commits made at or after time T", 0},
+    [CLI_OPT_SINCE_TIME] = {"since", "T", "only commits made at or after time T, or this long ago",
+                            0},
     [CLI_OPT_LOAD] = {"load", "ID", "only the commits of the import or load with this ID", 0},
-    [CLI_OPT_UNTIL] = {"until", "T", "only commits made before time T", 0},
+    [CLI_OPT_UNTIL] = {"until", "T", "only commits made before time T, or this long ago", 0},
     [CLI_OPT_TO] = {"to", "VERSION", "revert to this version: a tag, a token, or a time", 0},
     [CLI_OPT_DRY_RUN] = {"dry-run", NULL, "report what would be done, but change nothing", 0},
     [CLI_OPT_SPACE] = {"space", "SPACE", "only this space", 0},
@@ -256,7 +257,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                        "verify that this node's data at the tag matches that of the tag's creator",
                        0},
     [CLI_OPT_SPACE_VERSION] = {"version", "N",
-                               "space version: 2 for a strict space, 3 for members of 0.5", 0},
+                               "space version: 2 for a strict space, 3 or 4 (default)", 0},
     [CLI_OPT_COMPACTABLE] = {"compactable", NULL, "allow compaction in a strict space", 0},
     [CLI_OPT_LEVEL] = {"level", "N",
                        "administrator level, from 2 (default) to 15; level 2 outranks level 3", 0},
@@ -285,8 +286,10 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                                "only delete the copy that --at previous-copy reads", 0},
     [CLI_OPT_KEEP_SPAN] = {"keep", "SPAN",
                            "keep all versions from this period, e.g. 30d, 12h or 90min", 0},
-    [CLI_OPT_HISTORY] = {"history", "SPAN",
-                         "periodically run 'space compact --keep SPAN' (default: never)", 0},
+    [CLI_OPT_HISTORY] =
+        {"history", "SPAN",
+         "periodically run 'space compact --keep SPAN'; also 'live', or 'all' or 'off' (default)",
+         0},
     [CLI_OPT_RETENTION] =
         {"history", "SPAN",
          "retention period: a duration such as 30d, 'all', 'live' (no history), or "

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A configuration sets folders, the device name and every node option, and --help is grouped."""
 
+import json
 import os
 import re
 from pathlib import Path
@@ -60,6 +61,33 @@ def options(checks, place):
                 "commands have room in a stopped store that is above the default")
 
 
+def same_values(checks, place):
+    """An option takes the values that it takes in other commands."""
+    node = place.node("values")
+    node.run("space", "create", "s")
+    checks.equal(node.json("token", "create", "t", "--role", "writer").one().get("role"), "write",
+                 "a token takes the role of a device")
+    node.run("space", "invite", "s", "--role", "read")
+    checks.equal(node.json("space", "invite", "s", "--list").one().get("rights"), ["read"],
+                 "a ticket takes the role of a token")
+    node.run("collection", "s", "empty", "--type", "register")
+    checks.equal(node.run("export", "s", "empty", "--format", "json").out, "[]\n", "no rows")
+    node.run("put", "s", "empty", "k", "v")
+    checks.equal(json.loads(node.run("export", "s", "empty", "--format", "json").out),
+                 [{"key": "k", "value": "v"}], "values as one array")
+    node.run("import", "s", "a", "-", "--key", "id", data='{"id":1,"x":"p"}\n{"id":2,"x":"q"}\n')
+    node.run("collection", "s", "b", "--key", "id:i8", "--columns", "x:str")
+    array = node.run("export", "s", "a", "--format", "json").out
+    node.run("import", "s", "b", "-", "--format", "json", data=array)
+    checks.equal(node.run("export", "s", "b", "--format", "csv").out.split(),
+                 ["id,x", "1,p", "2,q"], "a table survives --format json")
+    undo = ("undo", "s", "--dry-run", "--by", node.json("id").one()["id"], "--collection", "a")
+    checks.equal([node.json(*undo, option, "1d").one().get("changes", -1) > 0
+                  for option in ("--since", "--until")], [True, False], "so long ago")
+    for word in ("off", "all", "live"):
+        checks.that(node.start(extra=("--history", word)) and node.stop() == 0, f"--history {word}")
+
+
 def problems(checks, place):
     for text, words in {
             "[node]\nkeepalive_ms = 1": "100 to 60000",
@@ -115,7 +143,7 @@ def test(checks):
     grouped_help(checks)
     help_agrees_with_readme(checks)
     with Place("settings") as place:
-        for part in (options, problems, folders_and_names):
+        for part in (options, same_values, problems, folders_and_names):
             part(checks, place)
 
 

@@ -6,6 +6,7 @@
 #include "audit/local.h"
 #include "audit/segments.h"
 #include "commands.h"
+#include "durations.h"
 #include "print.h"
 #include "values/values.h"
 
@@ -147,24 +148,6 @@ static meshsync_status log_merge(struct log_run *run)
     return status;
 }
 
-/* Reads a time, or a duration that means so long ago. */
-static int log_time(struct cli_context *ctx, enum cli_option option, uint64_t now_ms, uint64_t *ms)
-{
-    const char *text = cli_text(&ctx->args, option);
-    meshsync_error error = {.status = MESHSYNC_OK};
-    uint64_t ago_ms = 0;
-    if (text == NULL || meshsync_time_parse(text, ms, &error) == MESHSYNC_OK) {
-        return CLI_EXIT_DONE;
-    }
-    /* A bare 0 could mean 1970 or now. */
-    if (strcmp(text, "0") == 0 || meshsync_duration_parse(text, 0, &ago_ms, NULL) != MESHSYNC_OK) {
-        return cli_usage(ctx, "--%s: %s; a duration such as 2h means that long ago",
-                         cli_option_name(option), error.message);
-    }
-    *ms = ago_ms < now_ms ? now_ms - ago_ms : 0;
-    return CLI_EXIT_DONE;
-}
-
 static int log_options(struct log_run *run)
 {
     struct cli_context *ctx = run->ctx;
@@ -173,8 +156,8 @@ static int log_options(struct log_run *run)
     if (limit != NULL && (!parse_u64(limit, UINT64_MAX, &run->limit) || run->limit == 0)) {
         return cli_usage(ctx, "--limit takes a positive integer, not '%s'", limit);
     }
-    int code = log_time(ctx, CLI_OPT_SINCE_TIME, now_ms, &run->since_ms);
-    code = code == CLI_EXIT_DONE ? log_time(ctx, CLI_OPT_UNTIL, now_ms, &run->until_ms) : code;
+    int code = read_past(ctx, CLI_OPT_SINCE_TIME, now_ms, &run->since_ms);
+    code = code == CLI_EXIT_DONE ? read_past(ctx, CLI_OPT_UNTIL, now_ms, &run->until_ms) : code;
     if (code == CLI_EXIT_DONE && run->since_ms > run->until_ms) {
         return cli_usage(ctx, "--since is later than --until; swap them");
     }

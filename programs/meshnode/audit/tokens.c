@@ -53,8 +53,9 @@ const char *token_role_name(enum token_role role)
 
 bool token_role_parse(const char *name, enum token_role *role)
 {
+    static const char *const device_names[] = {"", "reader", "writer", "admin"};
     for (int i = TOKEN_READ; i <= TOKEN_ADMIN; i++) {
-        if (strcmp(name, role_names[i]) == 0) {
+        if (strcmp(name, role_names[i]) == 0 || strcmp(name, device_names[i]) == 0) {
             *role = (enum token_role)i;
             return true;
         }

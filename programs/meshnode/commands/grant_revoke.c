@@ -26,7 +26,10 @@ static const struct {
 } grant_roles[] = {{"reader", MESHSYNC_ROLE_READER},
                    {"writer", MESHSYNC_ROLE_WRITER},
                    {"pusher", ROLE_PUSHER},
-                   {"member", MESHSYNC_ROLE_MEMBER}};
+                   {"member", MESHSYNC_ROLE_MEMBER},
+                   /* The spelling of API tokens. Output uses the first name of a role. */
+                   {"read", MESHSYNC_ROLE_READER},
+                   {"write", MESHSYNC_ROLE_WRITER}};
 enum { GRANT_ROLES_COUNT = sizeof grant_roles / sizeof grant_roles[0] };
 
 uint64_t role_by_name(const char *name)

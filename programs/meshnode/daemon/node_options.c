@@ -104,10 +104,11 @@ static int node_options_history(struct cli_context *ctx, meshsync_options *optio
     const char *text = cli_text(&ctx->args, CLI_OPT_HISTORY);
     uint64_t ms = 0;
     char number[24];
-    if (text == NULL) {
+    /* The words of 'collection --history'. A node's shortest period stands for "live". */
+    if (text == NULL || strcmp(text, "off") == 0 || strcmp(text, "all") == 0) {
         return CLI_EXIT_DONE;
     }
-    const int code = read_span(ctx, "--history", text, &ms);
+    const int code = read_span(ctx, "--history", strcmp(text, "live") == 0 ? "1s" : text, &ms);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -188,7 +189,7 @@ int node_options_read(struct cli_context *ctx, meshsync_options *options)
     const char *metered_text = cli_text(&ctx->args, CLI_OPT_METERED);
     meshsync_metered metered = MESHSYNC_METERED_NOT;
     if (metered_text != NULL && !metered_by_name(metered_text, &metered)) {
-        return cli_usage(ctx, "--metered takes critical or notes, not '%s'", metered_text);
+        return cli_usage(ctx, "--metered takes off, critical or notes, not '%s'", metered_text);
     }
     options->metered = metered;
     const char *syncs = cli_text(&ctx->args, CLI_OPT_SYNCS_PER_DAY);

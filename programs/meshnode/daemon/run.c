@@ -185,9 +185,9 @@ static void run_warn_history(struct cli_context *ctx)
     const meshsync_compact_options probe = {
         .size = sizeof probe, .keep_ms = RUN_CENTURY_MS, .dry_run = 1};
     meshsync_space *space = NULL;
-    for (uint32_t i = 0; cli_given(&ctx->args, CLI_OPT_HISTORY) &&
-                         meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK;
-         i++) {
+    const char *span = cli_text(&ctx->args, CLI_OPT_HISTORY);
+    const bool discards = span != NULL && strcmp(span, "off") != 0 && strcmp(span, "all") != 0;
+    for (uint32_t i = 0; discards && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
         meshsync_compact_report report = {.size = sizeof report};
         if (meshsync_space_compact(space, &probe, &report, NULL) == MESHSYNC_E_UNSUPPORTED) {
             cli_warn(ctx, "--history has no effect on space '%s', which keeps all history",

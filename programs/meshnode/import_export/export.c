@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'export' command, which writes a collection as JSON lines or CSV that 'import' can read
+/* The 'export' command, which writes a collection as JSON or CSV that 'import' can read
  * back. */
 #include "import_export/export.h"
 
@@ -28,6 +28,17 @@ bool export_set_value(struct export_run *run, json_t *line, const meshsync_value
                                            json_put(line, "value", export_reference(run, value)));
 }
 
+bool export_json_row(struct export_run *run, json_t *row)
+{
+    if (!run->array) {
+        return json_line(run->reading.ctx, row);
+    }
+    io_text(&run->reading.ctx->io, run->array_rows++ == 0 ? "[\n" : ",\n");
+    json_print(&run->reading.ctx->io, row);
+    json_decref(row);
+    return true;
+}
+
 static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
 {
     json_t *line = json_object();
@@ -48,7 +59,7 @@ static bool export_jsonl(struct export_run *run, const meshsync_entry *entry)
         json_decref(line);
         return false;
     }
-    return json_line(run->reading.ctx, line);
+    return export_json_row(run, line);
 }
 
 void export_start_line(struct export_run *run)
@@ -329,10 +340,12 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     (void)argc;
     const char *format = cli_text(&ctx->args, CLI_OPT_FORMAT_OUT);
     bool csv = format != NULL && strcmp(format, "csv") == 0;
-    if (format != NULL && !csv && strcmp(format, "jsonl") != 0) {
-        return cli_usage(ctx, "--format takes jsonl or csv, not '%s'", format);
+    const bool array = format != NULL && strcmp(format, "json") == 0;
+    if (format != NULL && !csv && !array && strcmp(format, "jsonl") != 0) {
+        return cli_usage(ctx, "--format takes jsonl, json or csv, not '%s'", format);
     }
-    struct export_run run = {.collection = argv[1], .bare = ctx->command->handler != cmd_export};
+    struct export_run run = {
+        .collection = argv[1], .bare = ctx->command->handler != cmd_export, .array = array};
     int code = export_read_style(ctx, csv, &run);
     if (code != CLI_EXIT_DONE) {
         return code;
@@ -345,6 +358,9 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         run.type = info.type;
         code = export_all(&run, csv);
+        if (array && code == CLI_EXIT_DONE) { /* After a failure, it must not look complete. */
+            io_text(&ctx->io, run.array_rows == 0 ? "[]\n" : "\n]\n");
+        }
         export_note(&run, "texts that a spreadsheet would run as formulas", run.runs,
                     "use --spreadsheet to keep them as text");
         export_note(&run, "texts too long to protect from the spreadsheet, written as base64url",

@@ -17,6 +17,8 @@ struct export_run {
     bool sheet;    /* True if --spreadsheet was given. */
     bool bare;     /* True for the copy of a shared file, which gets no marks of types. */
     struct sheet_row row;
+    bool array; /* True for --format json, which prints the rows as one array. */
+    uint64_t array_rows;
     uint64_t encoded; /* Number of text cells written as base64url, because they were too long for a
                          spreadsheet formula. */
     bool long_text;   /* True if a formula-like text cell was too long to be escaped for a
@@ -31,6 +33,8 @@ struct export_run {
 int export_read_style(struct cli_context *ctx, bool csv, struct export_run *run);
 /* Like json_set_value(), but writes a reference in the form that 'import' accepts. */
 bool export_set_value(struct export_run *run, json_t *line, const meshsync_value *value);
+/* Prints a row as JSON, and releases it. Returns false if out of memory. */
+bool export_json_row(struct export_run *run, json_t *row);
 void export_start_line(struct export_run *run);
 /* Writes the separator, unless the next field is the first of its row. */
 void export_separate(struct export_run *run);

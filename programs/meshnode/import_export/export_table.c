@@ -156,7 +156,7 @@ static int export_row_jsonl(struct table_export *export, const meshsync_table_ro
     good = good && (due_ms == 0 || json_put(line, "due_ms", json_of_u64(due_ms))) &&
            (object == NULL || export->run->bare ||
             export_state_types(export, line, row, cells, count)) &&
-           json_line(ctx, json_incref(line));
+           export_json_row(export->run, json_incref(line));
     json_decref(line);
     return good ? CLI_EXIT_DONE : no_memory(ctx);
 }
