@@ -20,6 +20,9 @@ enum {
     PULL_MESSAGES = 8192,
     PULL_BYTES = 8 << 20,
     MESSAGE_OVERHEAD_BYTES = 128, /* The reply subject and the protocol's line. */
+    /* Each such part of a round trip allows one more payload in a pull. A busy server nearby
+     * answers sooner. */
+    DISTANT_MS = 20,
     /* An idle source checks its stream this often. */
     IDLE_MS = 5000,
     /* Allows for the election of a stream's leader. */
@@ -167,7 +170,7 @@ static int64_t at_most(int64_t value, int64_t limit)
  * but which is at least max_payload. Only a distant server needs larger pulls. */
 static int64_t pull_bytes(void)
 {
-    const int64_t factor = at_most(++source.pulls, 1 + source.round_trip_ms / 2);
+    const int64_t factor = at_most(++source.pulls, 1 + source.round_trip_ms / DISTANT_MS);
     return at_most(
         at_most(factor * natsConnection_GetMaxPayload(source.connection) * 3 / 4, PULL_BYTES),
         source.consumer->Config->MaxRequestMaxBytes);
