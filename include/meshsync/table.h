@@ -276,6 +276,9 @@ typedef struct meshsync_table_write {
                                        update of one cell can have one. It applies to that field. */
     int32_t mode;                 /**< enum meshsync_row_mode. */
     int32_t reserved;             /**< Must be 0. */
+    meshsync_bytes object; /**< In place of cells, for a table without columns: a canonical msgpack
+                                map, which reads return as a MESHSYNC_VALUE_MSGPACK. Its members
+                                merge as cells do. Since 0.6. */
 } meshsync_table_write;
 
 /**
@@ -293,6 +296,7 @@ typedef struct meshsync_table_write {
  * @retval MESHSYNC_E_INVALID  A cell is malformed or repeated, or has a name that is not a column.
  * @retval MESHSYNC_E_TYPE     A cell does not fit its column.
  * @retval MESHSYNC_E_LIMIT    The row or the transaction exceeds its limit.
+ * @retval MESHSYNC_E_UNSUPPORTED  An update of an `object` cannot merge with the stored value.
  * @threads One at a time per table and transaction. May read the store.
  * @since 0.3
  */

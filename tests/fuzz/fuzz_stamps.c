@@ -3,6 +3,7 @@
  * columns. Accepted stamps must be written as they were read. */
 #include <stdlib.h>
 
+#include "table/object.h"
 #include "table/row_encoding.h"
 #include "table/row_stamps.h"
 #include "wire/value.h"
@@ -32,6 +33,20 @@ static void take_stamps(meshsync_bytes bytes, uint32_t columns, struct msy_arena
     }
 }
 
+static void take_object(const meshsync_value *value, meshsync_bytes stamps, struct msy_arena *arena,
+                        struct msy_buf *again)
+{
+    struct msy_object object;
+    meshsync_value written;
+    must(msy_object_decode(value, stamps, arena, &object));
+    for (uint32_t i = 0; i < object.count; i++) {
+        must(msy_object_find(&object, object.cells[i].name) == i);
+    }
+    must(msy_object_encode(&object, again, &written) == MESHSYNC_OK);
+    must(msy_bytes_equal(written.bytes, value->bytes));
+    take_stamps(object.stamps, object.count, arena, again);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct msy_alloc alloc;
@@ -54,6 +69,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const meshsync_bytes stamps = msy_value_stamps(input, &value);
         must(stamps.len < input.len);
         take_stamps(stamps, data[0], &arena, &again);
+        if (msy_object_is(&value)) {
+            take_object(&value, stamps, &arena, &again);
+        }
         if (msy_row_open(&value, id, &body) && msy_row_open_inline(id, &body, &layout)) {
             must(layout.len + body.len < value.bytes.len);
         }

@@ -74,7 +74,14 @@ static int write_prepare(struct core_table *self, PyObject *key, PyObject *given
     if (!self->has_columns) {
         write->kind = CORE_PUT;
         write->value = &prepared->value.value;
-        return core_value_from(given, &prepared->value);
+        if (core_value_from(given, &prepared->value) != 0) {
+            return -1;
+        }
+        if (!PyDict_Check(given) || self->handle == NULL || self->by_column ||
+            write->path->parts_count != 1) {
+            return 0;
+        }
+        prepared->row.object = write->value->bytes;
     }
     if (write->path->parts_count != 1) {
         PyErr_Format(PyExc_TypeError, "the key of a row must be one str, not a tuple of %zu items",
@@ -85,7 +92,8 @@ static int write_prepare(struct core_table *self, PyObject *key, PyObject *given
     prepared->row.key = write->path->parts[0];
     prepared->row.condition = write->condition;
     write->perform = write_row;
-    if (core_row_from(self, key, given, false, &prepared->arena, &prepared->row) != 0) {
+    if (self->has_columns &&
+        core_row_from(self, key, given, false, &prepared->arena, &prepared->row) != 0) {
         return -1;
     }
     prepared->handle = core_table_borrow(self);

@@ -103,8 +103,6 @@ class Contested:
             return value, self._seen
         with closing(_core.Snapshot(self._space)) as snapshot:
             table = converter(self._space, self.table, snapshot)
-            if not table._describe()[0].names:
-                return value, self._seen
             try:
                 seen, siblings = read_siblings(table, self.key)
             except KeyError:

@@ -40,7 +40,7 @@ _REGISTER, _COUNTER, _SET, _MAP = 1, 2, 3, 4
 _KEYS, _VALUES, _ITEMS = 0, 1, 2
 _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
-_UPDATE = 1
+_REPLACE, _UPDATE = 0, 1
 _BATCH_ROWS_MAX = 2**32 - 1
 _BATCH_BYTES, _SAMPLE_ROWS = 4 << 20, 32
 _EXACT_BATCH_ROWS_MAX = 4096  # Later rows may be larger than those of the sample.
@@ -352,10 +352,15 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
                 self.merge_conflicts()
 
     def _patch(self, key: Key, columns: dict[str, Any]) -> None:
-        if self.columns_kinds is not None and self._merge in (None, list):
-            self._put(key, columns, _IF_ANY, b"", _UPDATE)
-            return
-        # The library knows neither a Python merge function nor how Python stores a dict.
+        has_columns = self.columns_kinds is not None
+        if self._merge in (None, list):
+            try:
+                self._put(key, columns, _IF_ANY, b"", _UPDATE)
+                return
+            except Unsupported:
+                if has_columns:
+                    raise
+        # The library has no Python merge function, and merges only dicts that can have stamps.
         row, (seen, siblings) = self._entry(key, True)
         due_ms = self._source()._due(self.name, self._pack(key, True))
         if not siblings:  # Correcting a quarantined row keeps its other columns.
@@ -366,7 +371,7 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         if len(siblings) > 1 and self._reads_last_writer():
             _check_hidden_edits(key, row, [other[0] for other in siblings], columns)
         with keeping_expiry(self.space, due_ms):
-            self._put(key, row, _IF_SEEN, seen, _UPDATE)
+            self._put(key, row, _IF_SEEN, seen, _UPDATE if has_columns else _REPLACE)
 
     def _reads_last_writer(self) -> bool:
         """Tell whether nothing but their order decides between concurrent values."""

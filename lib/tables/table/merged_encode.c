@@ -121,10 +121,33 @@ static meshsync_status encode_value(struct msy_merged_row *row, const struct msy
                                 : msy_row_encode)(layout, cells, &row->encoded, value, NULL);
 }
 
+/* Encodes the chosen members. `object` gets them, and the removed ones that the stamps need. */
+static meshsync_status encode_object(const struct encode_choice *choice, struct msy_object *object,
+                                     meshsync_value *value)
+{
+    struct msy_merged_row *row = choice->row;
+    *object = (struct msy_object){
+        .cells = msy_arena_take(&row->arena, row->columns_count * sizeof *object->cells)};
+    if (object->cells == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = MSY_COLUMN_FIRST; i < row->columns_count; i++) {
+        if (encode_needs(choice, &row->columns[i])) {
+            object->cells[object->count] = *encode_cell(choice, &row->columns[i]);
+            object->cells[object->count++].name = row->columns[i].name;
+        }
+    }
+    msy_object_sort(object);
+    return msy_object_encode(object, &row->encoded, value);
+}
+
 meshsync_status msy_merged_value(struct msy_merged_row *row, uint32_t stamp, meshsync_value *value)
 {
     const struct encode_choice choice = {row, stamp, false};
     const struct msy_layout *layout = NULL;
+    if (row->is_object) {
+        return encode_object(&choice, &(struct msy_object){.count = 0}, value);
+    }
     const meshsync_status status = encode_layout(&choice, &layout);
     if (status != MESHSYNC_OK) {
         return status;
@@ -211,15 +234,48 @@ meshsync_status msy_merged_stamps(struct msy_merged_row *row, const struct msy_l
     return status == MESHSYNC_OK ? msy_stamps_write(&stamps, out) : status;
 }
 
-meshsync_status msy_merged_payload(struct msy_merged_row *row, struct msy_buf *out)
+meshsync_status msy_merged_object(struct msy_merged_row *row, meshsync_value *value,
+                                  struct msy_buf *stamps)
+{
+    const struct encode_choice choice = {row, MSY_NAME_ABSENT, stamps != NULL};
+    struct msy_object object;
+    meshsync_cell *cells = NULL;
+    meshsync_status status = encode_object(&choice, &object, value);
+    if (status != MESHSYNC_OK || stamps == NULL) {
+        return status;
+    }
+    meshsync_column *columns = msy_arena_take(&row->arena, (object.count + 1) * sizeof *columns);
+    if (columns == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < object.count; i++) {
+        columns[i] = (meshsync_column){object.cells[i].name, object.cells[i].type};
+    }
+    const struct msy_layout names = {.columns = columns, .columns_count = object.count};
+    status = msy_merged_stamps(row, &names, &cells, stamps);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    object.stamps = msy_bytes(msy_arena_text(&row->arena, msy_buf_bytes(stamps)), stamps->len);
+    return object.stamps.data != NULL ? msy_object_encode_stamps(&object, stamps)
+                                      : MESHSYNC_E_NO_MEMORY;
+}
+
+static meshsync_status encode_stamped_row(struct msy_merged_row *row, meshsync_value *value)
 {
     const struct msy_layout *layout = NULL;
     meshsync_cell *cells = NULL;
-    meshsync_value value;
-    uint64_t due_ms = 0;
     meshsync_status status = msy_merged_layout(row, NULL, &layout);
     status = status == MESHSYNC_OK ? msy_merged_stamps(row, layout, &cells, &row->scratch) : status;
-    status = status == MESHSYNC_OK ? encode_value(row, layout, cells, &value) : status;
+    return status == MESHSYNC_OK ? encode_value(row, layout, cells, value) : status;
+}
+
+meshsync_status msy_merged_payload(struct msy_merged_row *row, struct msy_buf *out)
+{
+    meshsync_value value;
+    uint64_t due_ms = 0;
+    meshsync_status status = row->is_object ? msy_merged_object(row, &value, &row->scratch)
+                                            : encode_stamped_row(row, &value);
     msy_buf_reset(out);
     if (status == MESHSYNC_OK) {
         status = msy_value_encode_stamped(value.bytes, msy_buf_bytes(&row->scratch), out, NULL);

@@ -136,6 +136,10 @@ static meshsync_status merged_decode_hidden(struct msy_merged_row *row,
         uint64_t due_ms = 0;
         if (bytes.len > 0 && stamps->hidden[i].position < stamps->columns) {
             status = msy_field_decode(bytes, &row->arena, &source->hidden[i]);
+            if (status == MESHSYNC_OK && row->is_object &&
+                !msy_object_accepts(&source->hidden[i])) {
+                status = MESHSYNC_E_TYPE;
+            }
             continue;
         }
         const uint8_t *end = bytes.data + bytes.len;
@@ -148,29 +152,43 @@ static meshsync_status merged_decode_hidden(struct msy_merged_row *row,
     return status;
 }
 
-static meshsync_status merged_decode(struct msy_merged_row *row, struct msy_row_source *source,
-                                     meshsync_bytes key, const struct msy_row_sibling *sibling)
+static meshsync_status merged_decode_cells(const struct msy_merged_row *row,
+                                           struct msy_row_source *source, meshsync_bytes key,
+                                           const meshsync_value *value)
 {
     struct msy_row_reader *reader = &source->reader;
-    meshsync_value value;
-    source->expiry = merged_expiry_cell(msy_value_decode_timed(sibling->payload, &value));
-    source->lsn = sibling->lsn;
     reader->as_written = true;
     meshsync_status status = msy_row_begin(reader, key, NULL);
     if (status == MESHSYNC_OK) {
-        status = msy_row_from_value(reader, row->at, &value, sibling->lsn, NULL);
+        status = msy_row_from_value(reader, row->at, value, source->lsn, NULL);
     }
-    if (status != MESHSYNC_OK || !reader->is_row) {
-        return status == MESHSYNC_OK || status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_INVALID
-                   ? MESHSYNC_E_TYPE
-                   : status;
+    return (status == MESHSYNC_OK && !reader->is_row) || status == MESHSYNC_E_LIMIT ||
+                   status == MESHSYNC_E_INVALID
+               ? MESHSYNC_E_TYPE
+               : status;
+}
+
+static meshsync_status merged_decode(struct msy_merged_row *row, struct msy_row_source *source,
+                                     meshsync_bytes key, const struct msy_row_sibling *sibling)
+{
+    meshsync_value value;
+    source->expiry = merged_expiry_cell(msy_value_decode_timed(sibling->payload, &value));
+    source->lsn = sibling->lsn;
+    const meshsync_bytes stamps = msy_value_stamps(sibling->payload, &value);
+    meshsync_status status = !row->is_object ? merged_decode_cells(row, source, key, &value)
+                             : msy_object_decode(&value, stamps, &row->arena, &source->object)
+                                 ? MESHSYNC_OK
+                                 : MESHSYNC_E_NO_MEMORY;
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    status = MESHSYNC_E_TYPE;
-    if (reader->layout != NULL) {
-        status = msy_stamps_parse(msy_value_stamps(sibling->payload, &value),
-                                  reader->layout->columns_count, &row->arena, &source->stamps);
-        status = status == MESHSYNC_OK ? merged_decode_hidden(row, source) : status;
-    }
+    const struct msy_layout *layout = source->reader.layout;
+    status = row->is_object ? msy_stamps_parse(source->object.stamps, source->object.count,
+                                               &row->arena, &source->stamps)
+             : layout != NULL
+                 ? msy_stamps_parse(stamps, layout->columns_count, &row->arena, &source->stamps)
+                 : MESHSYNC_E_TYPE;
+    status = status == MESHSYNC_OK ? merged_decode_hidden(row, source) : status;
     if (status == MESHSYNC_E_TYPE) { /* Without usable stamps, the row counts as an insert. */
         status = msy_stamps_parse(msy_bytes(NULL, 0), 0, &row->arena, &source->stamps);
     }
@@ -282,7 +300,11 @@ static uint32_t merged_gather(const struct msy_merged_row *row, struct msy_row_s
     const struct msy_stamps *stamps = &source->stamps;
     meshsync_cell cell = column == MSY_COLUMN_EXPIRY ? source->expiry : (meshsync_cell){0};
     uint32_t position = stamps->columns + (column != MSY_COLUMN_EXPIRY);
-    if (column >= MSY_COLUMN_FIRST) {
+    if (column >= MSY_COLUMN_FIRST && row->is_object) {
+        const uint32_t place = msy_object_find(&source->object, row->columns[column].name);
+        cell = place != MSY_NAME_ABSENT ? source->object.cells[place] : cell;
+        position = place < stamps->columns ? place : position;
+    } else if (column >= MSY_COLUMN_FIRST) {
         const meshsync_bytes name = msy_key_name(row->columns[column].name);
         uint32_t place = MSY_NAME_ABSENT;
         (void)msy_row_place(&source->reader, name, false, &place); /* Its names are indexed. */
@@ -411,6 +433,17 @@ static meshsync_status merged_list_columns(struct msy_merged_row *row,
     return status;
 }
 
+static meshsync_status merged_list_members(struct msy_merged_row *row,
+                                           const struct msy_object *object)
+{
+    const meshsync_type type = msy_type_of(MESHSYNC_KIND_BYTES);
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < object->count && status == MESHSYNC_OK; i++) {
+        status = merged_list_column(row, object->cells[i].name, &type);
+    }
+    return status;
+}
+
 static meshsync_status merged_cells(struct msy_merged_row *row)
 {
     const meshsync_type none = {.kind = MESHSYNC_KIND_NULL};
@@ -419,7 +452,8 @@ static meshsync_status merged_cells(struct msy_merged_row *row)
     status = status == MESHSYNC_OK ? merged_list_column(row, NULL, &none) : status;
     for (uint32_t i = 0; i < row->sources_count && status == MESHSYNC_OK; i++) {
         most += row->sources[i].stamps.count;
-        status = merged_list_columns(row, &row->sources[i]);
+        status = row->is_object ? merged_list_members(row, &row->sources[i].object)
+                                : merged_list_columns(row, &row->sources[i]);
         status = status == MESHSYNC_OK ? merged_find_seen(row, &row->sources[i]) : status;
     }
     struct merged_work work = {
@@ -435,6 +469,32 @@ static meshsync_status merged_cells(struct msy_merged_row *row)
     return status;
 }
 
+/* Sets row->is_object. Returns E_TYPE if the siblings cannot have the wanted form. */
+static meshsync_status merged_choose_form(struct msy_merged_row *row,
+                                          const struct msy_row_sibling *siblings, uint32_t count)
+{
+    bool objects = true, merges = false;
+    row->is_object = false;
+    for (uint32_t i = 0; i < count; i++) {
+        uint8_t id[MSY_LAYOUT_ID_BYTES];
+        meshsync_bytes body;
+        meshsync_value value;
+        const meshsync_bytes payload = siblings[i].payload;
+        (void)msy_value_decode_timed(payload, &value);
+        if (msy_row_open(&value, id, &body)) {
+            return row->form != MSY_MERGED_OBJECTS ? MESHSYNC_OK : MESHSYNC_E_TYPE;
+        }
+        objects = objects && msy_object_is(&value);
+        merges = merges || (count > 1 ? msy_value_stamps(payload, &value).len > 0
+                                      : msy_value_hides_cells(payload, &value));
+    }
+    row->is_object = objects && row->form != MSY_MERGED_ROWS;
+    /* Typed cells cannot use the stamps of objects, and would show another result than reads. */
+    return row->is_object || (row->form == MSY_MERGED_ROWS && !(objects && merges))
+               ? MESHSYNC_OK
+               : MESHSYNC_E_TYPE;
+}
+
 meshsync_status msy_merged_read(struct msy_merged_row *row, struct msy_table_view at,
                                 meshsync_bytes key, const struct msy_row_sibling *siblings,
                                 uint32_t count)
@@ -442,7 +502,8 @@ meshsync_status msy_merged_read(struct msy_merged_row *row, struct msy_table_vie
     merged_clear(row);
     row->at = at;
     row->sources = msy_arena_take(&row->arena, count * sizeof *row->sources);
-    meshsync_status status = row->sources != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    meshsync_status status =
+        row->sources != NULL ? merged_choose_form(row, siblings, count) : MESHSYNC_E_NO_MEMORY;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_row_source *source = &row->sources[row->sources_count++];
         msy_row_reader_init(&source->reader, row->catalog);

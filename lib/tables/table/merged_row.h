@@ -5,6 +5,7 @@
 #ifndef MSY_TABLE_MERGED_ROW_H
 #define MSY_TABLE_MERGED_ROW_H
 
+#include "table/object.h"
 #include "table/row_read.h"
 #include "table/row_stamps.h"
 
@@ -27,12 +28,21 @@ enum {
     MSY_COLUMN_FIRST
 };
 
+/* How a merge treats siblings that are objects. */
+enum msy_merged_form {
+    MSY_MERGED_ROWS,    /* Each is an inserted row with typed cells. */
+    MSY_MERGED_OBJECTS, /* All siblings must be objects, and the result is one. */
+    MSY_MERGED_STORED   /* The result is a row only if a sibling has a layout. */
+};
+
 struct msy_row_source;
 
 /* It points into the payloads of its siblings, and into the layouts of the catalog. */
 struct msy_merged_row {
     struct msy_catalog *catalog; /* Borrowed. */
     struct msy_table_view at;    /* Of the last merge. */
+    enum msy_merged_form form;   /* The caller sets it before a merge. */
+    bool is_object; /* Of the last merge. Its cells are then those of table/object.h. */
     struct msy_arena arena;
     /* Every stamp that a sibling lists, ascending. The last stands for the next write. */
     struct msy_stamp *stamps;
@@ -102,6 +112,10 @@ meshsync_status msy_merged_layout(struct msy_merged_row *row, const struct msy_l
  * stamps. Returns E_LIMIT for too many stamps. */
 meshsync_status msy_merged_stamps(struct msy_merged_row *row, const struct msy_layout *layout,
                                   meshsync_cell **cells, struct msy_buf *out);
+/* The same for an object, which *value gets in row->encoded. `stamps` may be NULL. Returns E_LIMIT
+ * for too many members. */
+meshsync_status msy_merged_object(struct msy_merged_row *row, meshsync_value *value,
+                                  struct msy_buf *stamps);
 /* Replaces the content of `out` with the payload of an op that supersedes all siblings. It needs no
  * new layout record. Returns E_STATE if msy_merged_expiry() fails, or E_LIMIT. */
 meshsync_status msy_merged_payload(struct msy_merged_row *row, struct msy_buf *out);
@@ -123,6 +137,7 @@ meshsync_status msy_merged_read_sorted(struct msy_merged_row *row, struct msy_ta
 
 struct msy_row_source {
     struct msy_row_reader reader;
+    struct msy_object object; /* Replaces the reader in the merge of an object. */
     struct msy_stamps stamps;
     uint32_t *numbers;     /* The position of each entry in msy_merged_row.stamps. */
     meshsync_cell *hidden; /* The decoded values of stamps.hidden. */

@@ -34,6 +34,7 @@ static void merger_open_table(struct msy_row_merger *merger, const struct msy_vi
     msy_catalog_init(&merger->catalog, view->alloc, merger->name);
     merger->catalog.naming = MESHSYNC_NAMING_CURRENT; /* To know the dropped columns. */
     msy_merged_init(&merger->row, &merger->catalog);
+    merger->row.form = MSY_MERGED_STORED;
 }
 
 static void merger_free(struct msy_row_merger *merger)
@@ -177,7 +178,7 @@ static bool merger_is_row(const meshsync_value *value)
 {
     uint8_t id[MSY_LAYOUT_ID_BYTES];
     meshsync_bytes body;
-    return msy_row_open(value, id, &body);
+    return msy_row_open(value, id, &body) || msy_object_is(value);
 }
 
 const struct msy_row_hooks msy_row_hooks = {merger_merge, merger_sibling, merger_is_row,

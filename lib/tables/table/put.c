@@ -51,8 +51,11 @@ static meshsync_status put_rebuild(meshsync_txn *txn, const struct msy_request *
             table = NULL;
         }
         table = table != NULL ? table : msy_table_new(txn->space, intent.collection);
-        status = table != NULL ? msy_row_write_again(table, txn, &intent, error)
-                               : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        meshsync_value value;
+        (void)msy_value_decode_timed(intent.payload, &value);
+        status = table == NULL ? msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory")
+                 : msy_value_is_object(&value) ? msy_object_write_again(table, txn, &intent, error)
+                                               : msy_row_write_again(table, txn, &intent, error);
     }
     if (table != NULL) {
         msy_table_free(table);
@@ -488,6 +491,37 @@ static meshsync_status put_record_types(const struct msy_row_write *write, meshs
     return status;
 }
 
+static meshsync_status put_object(struct msy_row_write *write, const meshsync_table_write *row,
+                                  meshsync_error *error)
+{
+    meshsync_table *table = write->table;
+    meshsync_txn *txn = write->txn;
+    const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = row->object};
+    int32_t type = 0;
+    if (row->cells_count > 0 || row->object.data == NULL || !msy_value_is_object(&value) ||
+        msy_msgpack_check(row->object) != row->object.len) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "row: object must be a canonical msgpack map, in place of cells");
+    }
+    meshsync_status status = msy_txn_type(txn, msy_key_name(table->name), &type, error);
+    if (status == MESHSYNC_OK && type != MESHSYNC_REGISTER) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "only a register stores objects, and \"%s\" is a %s", table->name,
+                        msy_schema_type_name(type));
+    }
+    status =
+        status == MESHSYNC_OK ? msy_txn_rows_open(txn, &put_hooks, &write->rows, error) : status;
+    if (status == MESHSYNC_OK) { /* The merge reads no layout, so the catalog may be outdated. */
+        msy_store_release(write->rows->view.txn, 0);
+        msy_arena_reset(&table->write_arena);
+        write->complete = row->mode == MESHSYNC_ROW_REPLACE;
+        write->forces = !write->complete;
+        write->keeps_expiry = write->forces && (txn->ttl_ms | txn->due_ms) == 0;
+        status = msy_object_write(write, &value, error);
+    }
+    return status;
+}
+
 static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
                                const meshsync_table_write *row, struct msy_typed_cells *typed,
                                meshsync_error *error)
@@ -499,6 +533,13 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
     meshsync_status status = msy_table_check_space(table, txn->space, error);
     status = status == MESHSYNC_OK ? put_check(row, error) : status;
     status = status == MESHSYNC_OK ? msy_check_path(&key, encoded, &write.path, error) : status;
+    write.condition.kind = row->condition.kind;
+    if (row->condition.kind > MESHSYNC_IF_ABSENT) {
+        write.condition.context = row->condition.context;
+    }
+    if (status == MESHSYNC_OK && row->object.len > 0) {
+        return put_object(&write, row, error);
+    }
     status = status == MESHSYNC_OK ? put_prepare_current(&write, row, error) : status;
     status =
         status == MESHSYNC_OK ? msy_txn_type(txn, msy_key_name(table->name), &type, error) : status;
@@ -509,10 +550,6 @@ static meshsync_status put_row(meshsync_table *table, meshsync_txn *txn,
     write.keeps_expiry = (txn->ttl_ms | txn->due_ms) == 0 &&
                          (row->mode == MESHSYNC_ROW_UPDATE || !msy_row_write_is_whole(&write));
     write.forces = typed != NULL ? typed->rewrite : row->mode == MESHSYNC_ROW_UPDATE;
-    write.condition.kind = row->condition.kind;
-    if (row->condition.kind > MESHSYNC_IF_ABSENT) {
-        write.condition.context = row->condition.context;
-    }
     const struct msy_txn_mark mark = msy_txn_rows_mark(txn);
     status = put_record_types(&write, error);
     status = status == MESHSYNC_OK ? msy_form_put(&write, error) : status;

@@ -6,8 +6,8 @@
 #include "table/cell_same.h"
 #include "table/row_encoding.h"
 
-static meshsync_status edit_fail(const struct msy_row_write *write, meshsync_status status,
-                                 meshsync_error *error)
+meshsync_status msy_row_edit_fail(const struct msy_row_write *write, meshsync_status status,
+                                  meshsync_error *error)
 {
     const char *cause =
         status == MESHSYNC_E_STATE
@@ -20,19 +20,21 @@ static meshsync_status edit_fail(const struct msy_row_write *write, meshsync_sta
     return msy_row_fail(&write->table->stored, NULL, status, cause, error);
 }
 
-static meshsync_status edit_merge(const struct msy_row_write *write, struct msy_write_base *base)
+static meshsync_status edit_merge(const struct msy_row_write *write, struct msy_write_base *base,
+                                  enum msy_merged_form form)
 {
     const struct msy_table_view at = {&write->rows->view, write->txn};
     const struct msy_row_sibling pending = {.payload = base->payload, .lsn = UINT64_MAX};
     struct msy_merged_row *row = &write->table->edited;
+    row->form = form;
     const meshsync_status status = base->pending ? msy_merged_read(row, at, write->key, &pending, 1)
                                                  : msy_merged_read_entry(row, at, write->key);
     base->edits = base->merged = status == MESHSYNC_OK;
     return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_row_edit_begin(const struct msy_row_write *write, struct msy_write_base *base,
-                                   meshsync_error *error)
+/* Sets base->edits, as far as it does not depend on the stored values. */
+static meshsync_status edit_decide(const struct msy_row_write *write, struct msy_write_base *base)
 {
     meshsync_table *table = write->table;
     const struct msy_view *view = &write->rows->view;
@@ -54,10 +56,17 @@ meshsync_status msy_row_edit_begin(const struct msy_row_write *write, struct msy
         base->edits =
             base->edits && msy_context_has(write->condition.context, entry->lsn, entry->index);
     }
-    if (base->edits && view->leaf.entries_count > 1) {
-        status = edit_merge(write, base);
+    return status;
+}
+
+meshsync_status msy_row_edit_begin(const struct msy_row_write *write, struct msy_write_base *base,
+                                   meshsync_error *error)
+{
+    meshsync_status status = edit_decide(write, base);
+    if (base->edits && !base->pending && write->rows->view.leaf.entries_count > 1) {
+        status = edit_merge(write, base, MSY_MERGED_ROWS);
     }
-    return status == MESHSYNC_OK ? status : edit_fail(write, status, error);
+    return status == MESHSYNC_OK ? status : msy_row_edit_fail(write, status, error);
 }
 
 /* ---- Which cells are written ---- */
@@ -182,12 +191,26 @@ static meshsync_status edit_in_place(const struct msy_row_write *write,
 
 /* ---- Any row ---- */
 
-static meshsync_status edit_set_cells(const struct msy_row_write *write,
-                                      const struct msy_write_result *result)
+static void edit_set_cell(const struct msy_row_write *write, struct msy_merged_column *column,
+                          const meshsync_cell *cell)
 {
     struct msy_merged_row *row = &write->table->edited;
     /* A context shows that the caller has read the conflicts, and has chosen these values. */
     const bool resolves = write->condition.kind > MESHSYNC_IF_ABSENT;
+    meshsync_cell *visible = &column->versions[column->count - 1].cell;
+    if (edit_forces(write, column->name) || !edit_is_same(write, visible, cell) ||
+        (resolves && msy_merged_conflicts(row, column))) {
+        column->count = 0;
+        msy_merged_write(row, column, cell);
+    } else if (msy_merged_same(row, visible, cell)) {
+        *visible = *cell; /* Its type may be wider. */
+    }
+}
+
+static meshsync_status edit_set_cells(const struct msy_row_write *write,
+                                      const struct msy_write_result *result)
+{
+    struct msy_merged_row *row = &write->table->edited;
     for (uint32_t i = 0; i < result->layout->columns_count; i++) {
         const meshsync_column *given = &result->layout->columns[i];
         if (result->roles[i] == MSY_CELL_KEPT) {
@@ -197,16 +220,21 @@ static meshsync_status edit_set_cells(const struct msy_row_write *write,
         if (column == NULL) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        meshsync_cell *visible = &column->versions[column->count - 1].cell;
-        if (edit_forces(write, given->name) || !edit_is_same(write, visible, &result->cells[i]) ||
-            (resolves && msy_merged_conflicts(row, column))) {
-            column->count = 0;
-            msy_merged_write(row, column, &result->cells[i]);
-        } else if (msy_merged_same(row, visible, &result->cells[i])) {
-            *visible = result->cells[i]; /* Its type may be wider. */
-        }
+        edit_set_cell(write, column, &result->cells[i]);
     }
     return MESHSYNC_OK;
+}
+
+static void edit_set_expiry(const struct msy_row_write *write, struct msy_write_base *base)
+{
+    struct msy_merged_row *row = &write->table->edited;
+    struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
+    const bool certain = msy_merged_expiry(row, &base->due_ms);
+    if (edit_sets_expiry(write, base->due_ms) ||
+        (!write->keeps_expiry && (!certain || msy_merged_conflicts(row, expiry)))) {
+        expiry->count = 0; /* The time itself is in the payload, not in the stamps. */
+        msy_merged_write(row, expiry, &(meshsync_cell){.name = NULL});
+    }
 }
 
 static meshsync_status edit_merged(const struct msy_row_write *write, struct msy_write_base *base,
@@ -214,14 +242,8 @@ static meshsync_status edit_merged(const struct msy_row_write *write, struct msy
 {
     meshsync_table *table = write->table;
     struct msy_merged_row *row = &table->edited;
-    struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
     const struct msy_write_result given = *result;
-    const bool certain = msy_merged_expiry(row, &base->due_ms);
-    if (edit_sets_expiry(write, base->due_ms) ||
-        (!write->keeps_expiry && (!certain || msy_merged_conflicts(row, expiry)))) {
-        expiry->count = 0; /* The time itself is in the payload, not in the stamps. */
-        msy_merged_write(row, expiry, &(meshsync_cell){.name = NULL});
-    }
+    edit_set_expiry(write, base);
     meshsync_status status = edit_set_cells(write, result);
     status = status == MESHSYNC_OK ? msy_merged_layout(row, given.layout, &result->layout) : status;
     if (status == MESHSYNC_OK) {
@@ -243,8 +265,62 @@ meshsync_status msy_row_edit_stamp(const struct msy_row_write *write, struct msy
 {
     meshsync_status status = base->merged ? MESHSYNC_E_TYPE : edit_in_place(write, base, result);
     if (status == MESHSYNC_E_TYPE) {
-        status = base->merged ? MESHSYNC_OK : edit_merge(write, base);
+        status = base->merged ? MESHSYNC_OK : edit_merge(write, base, MSY_MERGED_ROWS);
         status = status == MESHSYNC_OK && base->edits ? edit_merged(write, base, result) : status;
     }
-    return status == MESHSYNC_OK ? status : edit_fail(write, status, error);
+    return status == MESHSYNC_OK ? status : msy_row_edit_fail(write, status, error);
+}
+
+/* ---- Objects ---- */
+
+/* Sets the given members. A complete write also removes the others. */
+static meshsync_status edit_set_members(const struct msy_row_write *write,
+                                        const struct msy_object *given)
+{
+    struct msy_merged_row *row = &write->table->edited;
+    const meshsync_type type = msy_type_of(MESHSYNC_KIND_BYTES);
+    for (uint32_t i = 0; i < given->count; i++) {
+        if (msy_merged_add(row, given->cells[i].name, &type) == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
+    for (uint32_t i = MSY_COLUMN_FIRST; i < row->columns_count; i++) {
+        const meshsync_cell removed = {.name = row->columns[i].name};
+        const uint32_t at = msy_object_find(given, removed.name);
+        if (at != MSY_NAME_ABSENT || write->complete) {
+            edit_set_cell(write, &row->columns[i],
+                          at != MSY_NAME_ABSENT ? &given->cells[at] : &removed);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct msy_write_base *base,
+                                    meshsync_value *value)
+{
+    meshsync_table *table = write->table;
+    struct msy_object given;
+    meshsync_status status = edit_decide(write, base);
+    const bool stamped = base->edits;
+    /* An update of the transaction's own insert is still an insert. */
+    if (status == MESHSYNC_OK && (stamped || (base->pending && !write->complete))) {
+        status = edit_merge(write, base, MSY_MERGED_OBJECTS);
+    }
+    if (status != MESHSYNC_OK || !base->merged) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_TYPE;
+    }
+    base->edits = stamped;
+    if (!msy_object_decode(value, msy_bytes(NULL, 0), &table->write_arena, &given)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    edit_set_expiry(write, base);
+    status = edit_set_members(write, &given);
+    if (status == MESHSYNC_OK) {
+        status = msy_merged_object(&table->edited, value, stamped ? &table->stamps : NULL);
+    }
+    return status == MESHSYNC_OK && stamped &&
+                   MSY_VALUE_FRONT_BYTES + value->bytes.len + table->stamps.len >
+                       MESHSYNC_VALUE_BYTES_MAX
+               ? MESHSYNC_E_LIMIT
+               : status;
 }

@@ -149,11 +149,9 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 
 /* ---- Shared steps ---- */
 
-/* Encodes a value and its stamps, if any, as the payload of an intent. It gets the expiry time
- * *kept_ms, where 0 means none, or if that is NULL, the one of the transaction or the policy. */
-static meshsync_status write_payload(meshsync_txn *txn, const meshsync_value *value,
-                                     meshsync_bytes stamps, const uint64_t *kept_ms,
-                                     meshsync_bytes *payload, meshsync_error *error)
+meshsync_status msy_row_write_payload(meshsync_txn *txn, const meshsync_value *value,
+                                      meshsync_bytes stamps, const uint64_t *kept_ms,
+                                      meshsync_bytes *payload, meshsync_error *error)
 {
     msy_buf_reset(&txn->value);
     meshsync_status status =
@@ -251,8 +249,8 @@ static meshsync_status write_check_rules(const struct msy_row_write *write,
 
 /* ---- Rows as values ---- */
 
-static meshsync_status value_find_base(const struct msy_row_write *write,
-                                       struct msy_write_base *base, meshsync_error *error)
+meshsync_status msy_row_write_find_base(const struct msy_row_write *write,
+                                        struct msy_write_base *base, meshsync_error *error)
 {
     const meshsync_bytes name = msy_key_name(write->table->name);
     struct msy_view *view = &write->rows->view;
@@ -483,7 +481,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
                                 .context = write->condition.context};
     meshsync_value value;
     meshsync_error inner;
-    meshsync_status status = value_find_base(write, &base, error);
+    meshsync_status status = msy_row_write_find_base(write, &base, error);
     if (status == MESHSYNC_OK) {
         status =
             base.exists ? msy_row_edit_begin(write, &base, error) : write_check_new(write, error);
@@ -517,7 +515,8 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     if (status == MESHSYNC_OK) {
         const uint64_t *kept_ms = write->keeps_expiry && base.exists ? &base.due_ms : NULL;
         const meshsync_bytes stamps = {table->stamps.data, base.edits ? table->stamps.len : 0};
-        status = write_payload(write->txn, &value, stamps, kept_ms, &intent.payload, &inner);
+        status =
+            msy_row_write_payload(write->txn, &value, stamps, kept_ms, &intent.payload, &inner);
     }
     if (status == MESHSYNC_OK && intent.condition == MESHSYNC_IF_ANY) {
         status = value_guard(write, &base, &result, &intent);
@@ -603,7 +602,7 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
 struct fields_batch {
     const struct msy_row_write *write;
     struct msy_request request;
-    const uint64_t *kept_ms; /* See write_payload(). */
+    const uint64_t *kept_ms; /* See msy_row_write_payload(). */
 };
 
 /* Adds a write of the row itself, or of the cell's field. */
@@ -638,9 +637,10 @@ static meshsync_status fields_add(struct fields_batch *batch, enum msy_intent_ty
             (kind == MESHSYNC_KIND_TIME || (kind >= MESHSYNC_KIND_U1 && kind <= MESHSYNC_KIND_U4));
         value = meshsync_value_int(cell->integer);
         status = as_integer ? status : msy_field_encode(cell, &table->encoded, &value, &inner);
-        status = status == MESHSYNC_OK ? write_payload(write->txn, &value, msy_bytes(NULL, 0),
-                                                       batch->kept_ms, &intent.payload, &inner)
-                                       : status;
+        status = status == MESHSYNC_OK
+                     ? msy_row_write_payload(write->txn, &value, msy_bytes(NULL, 0), batch->kept_ms,
+                                             &intent.payload, &inner)
+                     : status;
     }
     status = status == MESHSYNC_OK ? msy_request_add(&batch->request, &intent) : status;
     return status == MESHSYNC_OK

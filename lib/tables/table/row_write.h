@@ -44,6 +44,23 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
                                     const struct msy_intent *intent, meshsync_error *error);
 
+/* The same for an object (table/object.h), which takes the place of the write's layout and cells.
+ * Unless write->complete is set, it has only the members to set. */
+meshsync_status msy_object_write(const struct msy_row_write *write, const meshsync_value *given,
+                                 meshsync_error *error);
+meshsync_status msy_object_write_again(meshsync_table *table, meshsync_txn *txn,
+                                       const struct msy_intent *intent, meshsync_error *error);
+
+struct msy_write_base;
+/* Finds the value that the transaction or the store has at the write's key. */
+meshsync_status msy_row_write_find_base(const struct msy_row_write *write,
+                                        struct msy_write_base *base, meshsync_error *error);
+/* Encodes a value and its stamps, if any, as the payload of an intent. It gets the expiry time
+ * *kept_ms, where 0 means none, or if that is NULL, the one of the transaction or the policy. */
+meshsync_status msy_row_write_payload(meshsync_txn *txn, const meshsync_value *value,
+                                      meshsync_bytes stamps, const uint64_t *kept_ms,
+                                      meshsync_bytes *payload, meshsync_error *error);
+
 /* Returns true if the write sets every column of the table. */
 bool msy_row_write_is_whole(const struct msy_row_write *write);
 /* Returns true if the transaction or the policy gives new values an expiry time. */

@@ -56,7 +56,7 @@ static bool trace_is_row(meshsync_bytes payload)
     meshsync_value value;
     meshsync_bytes body;
     (void)msy_value_decode_timed(payload, &value);
-    return msy_row_open(&value, id, &body);
+    return msy_row_open(&value, id, &body) || msy_object_is(&value);
 }
 
 static void trace_release(struct msy_undo_row *row)

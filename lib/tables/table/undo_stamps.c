@@ -58,8 +58,29 @@ static void replay_add(struct replay_siblings *list, const struct msy_undo_value
 static meshsync_status replay_merge(struct msy_undo_stamps *work, struct msy_merged_row *row,
                                     struct replay_siblings list)
 {
+    row->form = work->form;
     return list.count > 0 ? msy_merged_read(row, work->at, msy_key_name(""), list.items, list.count)
                           : MESHSYNC_E_TYPE;
+}
+
+/* Chooses the form of the next merges. Returns E_TYPE for a mixture of rows and objects, and for
+ * objects that nobody has edited, which are restored as any other values are. */
+static meshsync_status replay_choose_form(struct msy_undo_stamps *work, struct msy_undo_values one,
+                                          struct msy_undo_values other)
+{
+    uint32_t objects = 0;
+    bool stamped = false;
+    for (uint32_t i = 0; i < one.count + other.count; i++) {
+        const meshsync_bytes payload =
+            (i < one.count ? one.items[i] : other.items[i - one.count]).payload;
+        meshsync_value value;
+        (void)msy_value_decode_timed(payload, &value);
+        objects += msy_object_is(&value);
+        stamped = stamped || msy_value_stamps(payload, &value).len > 0;
+    }
+    work->form = objects > 0 ? MSY_MERGED_OBJECTS : MSY_MERGED_ROWS;
+    return objects == 0 || (objects == one.count + other.count && stamped) ? MESHSYNC_OK
+                                                                           : MESHSYNC_E_TYPE;
 }
 
 /* Returns the column of `row` that corresponds to one of `of`. */
@@ -186,7 +207,9 @@ meshsync_status msy_undo_stamps_replay(struct msy_undo_stamps *work, uint32_t at
     for (uint32_t i = 0; i < version->parents_count; i++) {
         replay_add(&parents, &versions[version->parents[i]].value, false);
     }
-    meshsync_status status = replay_find_base(work, at, &base);
+    meshsync_status status = replay_choose_form(work, (struct msy_undo_values){&version->value, 1},
+                                                (struct msy_undo_values){NULL, 0});
+    status = status == MESHSYNC_OK ? replay_find_base(work, at, &base) : status;
     status = status == MESHSYNC_OK ? replay_merge(work, &work->stored, own) : status;
     status = status == MESHSYNC_OK ? replay_merge(work, &work->before, parents) : status;
     status = status == MESHSYNC_OK ? replay_merge(work, &work->result, base) : status;
@@ -287,7 +310,8 @@ meshsync_status msy_undo_stamps_combine(struct msy_undo_stamps *work, struct msy
     for (uint32_t i = 0; i < current.count; i++) {
         replay_add(&all, &current.items[i], false);
     }
-    meshsync_status status = replay_merge(work, &work->stored, all);
+    meshsync_status status = replay_choose_form(work, live, wanted);
+    status = status == MESHSYNC_OK ? replay_merge(work, &work->stored, all) : status;
     for (uint32_t i = 0; i < wanted.count; i++) {
         replay_add(&all, &wanted.items[i], true);
     }

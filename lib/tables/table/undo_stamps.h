@@ -11,6 +11,7 @@ struct msy_undo_stamps {
     struct msy_undo_row *row;
     struct msy_table_view at;
     struct msy_merged_row stored, before, result, toggled;
+    enum msy_merged_form form; /* Of those four, for the current step. */
     struct msy_buf payload;
 };
 

@@ -971,15 +971,17 @@ type TableWrite struct {
 	Condition  Condition
 	Mode       int32
 	Reserved   int32
+	Object     Bytes
 }
 
-var _ [72]int = [unsafe.Sizeof(TableWrite{})]int{}
+var _ [88]int = [unsafe.Sizeof(TableWrite{})]int{}
 var _ [8]int = [unsafe.Offsetof(TableWrite{}.Key)]int{}
 var _ [24]int = [unsafe.Offsetof(TableWrite{}.Cells)]int{}
 var _ [32]int = [unsafe.Offsetof(TableWrite{}.CellsCount)]int{}
 var _ [40]int = [unsafe.Offsetof(TableWrite{}.Condition)]int{}
 var _ [64]int = [unsafe.Offsetof(TableWrite{}.Mode)]int{}
 var _ [68]int = [unsafe.Offsetof(TableWrite{}.Reserved)]int{}
+var _ [72]int = [unsafe.Offsetof(TableWrite{}.Object)]int{}
 
 type Tag struct {
 	Size       int
@@ -1647,7 +1649,7 @@ func (c *Call) TableDecode(table_ Table, snapshot_ Snapshot, path_ *Path, value_
 
 func (c *Call) TablePut(table_ Table, txn_ Txn, row_ *TableWrite) bool {
 	if row_ != nil {
-		row_.Size = 72
+		row_.Size = 88
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_table_put(C.uintptr_t(table_), C.uintptr_t(txn_), unsafe.Pointer(row_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

@@ -2716,9 +2716,11 @@ pub struct meshsync_table_write {
     pub mode: i32,
     /// Must be 0.
     pub reserved: i32,
+    /// In place of cells, for a table without columns: a canonical msgpack map, which reads return as a MESHSYNC_VALUE_MSGPACK. Its members merge as cells do. Since 0.6.
+    pub object: meshsync_bytes,
 }
 default!(meshsync_table_write, size);
-layout!(meshsync_table_write 72: size 0, key 8, cells 24, cells_count 32, condition 40, mode 64, reserved 68);
+layout!(meshsync_table_write 88: size 0, key 8, cells 24, cells_count 32, condition 40, mode 64, reserved 68, object 72);
 /// Options for meshsync_table_drop().
 #[repr(C)]
 #[derive(Clone, Copy)]
