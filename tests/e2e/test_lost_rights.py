@@ -47,6 +47,43 @@ def revoked(checks: support.Checks, place: support.Place) -> None:
     checks.that(b.tree("d").items() >= mine.items(), "the files stay", sorted(b.tree("d")))
 
 
+def reinstated(checks: support.Checks, place: support.Place, loss: str = "revoke") -> None:
+    """Only the file that the owner has also edited conflicts, whenever the others were edited."""
+    a, b = Machine(place, "a"), Machine(place, "b")
+    for name in "once", "twice", "before", "after", "both":
+        a.write(f"d/{name}", name)
+    ticket = a.serve("d", "--write")[1]
+    b.must("clone", ticket)
+    for names in ("twice", "both"), ("once", "twice", "before", "after", "new", "new-after"):
+        for name in names:
+            b.write(f"d/{name}", os.urandom(200))
+        b.must("folder", "sync", "d")
+    device = b.must("id").out.strip()
+    a.must("access", loss, "d", device, *["reader"][:loss == "grant"])
+    a.write("d/both", "theirs")
+    a.must("folder", "sync", "d")
+    b.write("d/before", "edited before the device knew")
+    for names in (), ("after", "new-after"):
+        for name in names:
+            b.write(f"d/{name}", "edited after the device knew")
+        checks.that(b.run("clone", ticket).code != 0, f"{loss}: the copy is not synced")
+        b.run("folder", "sync", "d")
+    mine = b.tree("d")
+    a.must("access", "grant", "d", device, "writer")
+    b.must("clone", ticket)
+    a.must("folder", "sync", "d")
+    for machine in a, b:
+        tree = machine.tree("d")
+        both = {tree.pop(name) for name in list(tree) if name.startswith("both")}
+        checks.equal(both, {b"theirs", mine["both"]}, f"{loss}: a true conflict stays one")
+        checks.that(tree == {name: data for name, data in mine.items() if name != "both"},
+                    f"{loss}: there is no other conflict", sorted(tree))
+
+
+def promoted(checks: support.Checks, place: support.Place) -> None:
+    reinstated(checks, place, "grant")
+
+
 def edited_and_deleted(checks: support.Checks, place: support.Place) -> None:
     a, b = Machine(place, "a"), Machine(place, "b")
     for name in "edited", "other":
@@ -95,7 +132,7 @@ def revoked_pusher(checks: support.Checks, place: support.Place) -> None:
     checks.that("work" in unsent.tree("d"), "the unsent file stays")
 
 
-CASES = [demoted, revoked, edited_and_deleted, occupied, revoked_pusher]
+CASES = [demoted, revoked, reinstated, promoted, edited_and_deleted, occupied, revoked_pusher]
 
 
 def test(checks: support.Checks) -> None:

@@ -5,8 +5,12 @@
 
 #include "folder/versions.h"
 
+/* The recorded version of such a file if it was new. No file has this content. */
+#define MSY_UNSENT_NO_VERSION ((struct msy_folder_content){.kind = MSY_CONTENT_FILE})
+
 /* Turns each file whose own commit was excluded back into a local edit, since it may be the only
- * copy. Returns true if there was one. The key is then queued to be examined again. */
+ * copy, and reverses that if the commit takes effect again. Returns true if there was one. The key
+ * is then queued to be examined again. */
 bool msy_unsent_keep(struct msy_folder *folder, struct msy_folder_entry *entry);
 
 #endif

@@ -28,6 +28,8 @@
 
 enum { CLONE_FOLLOW_MS = 250, CLONE_REASON_BYTES = 272 };
 
+enum { CLONE_REINSTATED_MS = 2000 }; /* For the sharer to say that a revocation has ended. */
+
 struct clone {
     struct sharing sharing; /* First, so that a callback can cast it. */
     struct {                /* The parts of the ticket that are not secret. */
@@ -43,6 +45,7 @@ struct clone {
     meshsync_snapshot *snapshot; /* During the check of a folder. */
     uint64_t connected_ms;       /* When a source of the data was last connected. */
     uint64_t moved_ms, moved;    /* When the measure of progress last changed, and its value. */
+    uint64_t refusal_ms;         /* Until then, a refusal may be one that the node remembers. */
     int code;
     bool was_connected; /* A source that was reached once gets time to come back. */
     bool has_joined;    /* True if this command has made the node join. */
@@ -109,10 +112,16 @@ static int clone_join(struct clone *clone)
     /* A device that has joined needs only the addresses, so the ticket may have expired. */
     if (known != NULL && info.left == 0 &&
         (status == MESHSYNC_E_EXISTS || status == MESHSYNC_E_INVALID)) {
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        if (meshsync_space_refusal(known, &refusal, NULL) == MESHSYNC_OK &&
+            refusal.reason == MESHSYNC_REFUSAL_REMOVED) {
+            clone->refusal_ms = monotonic_ms() + CLONE_REINSTATED_MS;
+        }
         ctx->space = known;
         status = clone_want_files(clone);
         status = status == MESHSYNC_OK ? clone_dial(clone) : status;
-        if ((clone->ticket.rights & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
+        if (clone->refusal_ms == 0 &&
+            (clone->ticket.rights & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
             cli_warn(ctx, "this device stays a reader; the sharer can change that with 'meshnode "
                           "access grant'");
         }
@@ -226,7 +235,8 @@ static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_cont
                 : "the relay is reachable, but 'meshnode share' must run to admit this device";
     }
     int code = sharing_report(sharing, connected ? "cloning" : "connecting", now);
-    code = code == CLI_EXIT_DONE ? clone_check_access(sharing) : code;
+    code =
+        code == CLI_EXIT_DONE && now_ms >= clone->refusal_ms ? clone_check_access(sharing) : code;
     const bool patient = cli_given(&ctx->args, CLI_OPT_TIMEOUT) || clone->was_connected;
     if (code != CLI_EXIT_DONE ||
         !(progress_is_late(&sharing->progress, clone->moved_ms) ||
