@@ -495,6 +495,58 @@ def renamed_and_edited(lab: Lab, is_open: bool) -> None:
     lab.equal(lab.erasure_leaves(), [], "until it is deleted")
 
 
+def committed_steps(lab: Lab, steps: str) -> None:
+    """Before the erasure, b renames (r) and edits (e) the file offline, and commits (c) that. An
+    editor (s) saves it as a new file. With p, the device is also late to learn of the erasure."""
+    path, keys = lab.there / "erased", set()
+    lab.begin()
+    if subprocess.check_output(["stat", "-c", "%W", path]).strip() == b"0":
+        return  # The file system records no times of birth.
+    lab.a.stop()
+    lab.b.stop()
+    (lab.there / "same").rename(lab.there / "moved")
+    for step in steps.rstrip("p"):
+        text = path.read_text() + "more\n"
+        if step == "r":
+            path = path.rename(path.with_name(path.name + "+"))
+        elif step == "c":
+            do(lab.b, "folder", "sync", "s")
+            keys.add(path.name)
+        else:
+            if step == "s":
+                path.rename(lab.backup)
+            path.write_text(text)
+    text = path.read_text()
+    do(lab.a, "erase", "s", "f", "erased")
+    if steps.endswith("p"):
+        do(lab.b, "bundle", "create", "s", lab.backup)
+        do(lab.a, "bundle", "apply", lab.backup)
+        lab.equal(lab.a.run("erase", "s").code, 1, "the erasing node needs no help from b")
+    lab.a.start()
+    for _ in range(2):
+        lab.settle()
+    is_traced = "s" not in steps
+    lab.equal(set(tree(lab.here)), {"deleted", "edited", "moved", *[path.name][:not is_traced]},
+              "the copy stays on its device, and other work arrives")
+    lab.equal(path.read_text(), text, "the only copy is safe")
+    lab.checks.that(path.name in lab.erasure_leaves(), f"{lab.name}: its device lists it")
+    while keys:  # Each key stays listed when an earlier name is erased.
+        copies = lab.a.json("erase", "s").one()["copies"]
+        lab.equal({shlex.split(one["command"])[-1] for one in copies}, keys, "the listed keys")
+        do(lab.a, "erase", "s", "f", min(keys))
+        keys.remove(min(keys))
+    do(lab.a, "erase", "s")
+    lab.settle()
+    lab.equal(subprocess.run(["grep", "-rl", "erased-data", lab.here, lab.a.folder],
+                             capture_output=True, check=False).stdout, b"", "no trace elsewhere")
+    if is_traced:
+        lab.b.stop()
+        path.rename(lab.there / "last").write_text(text + "more\n")
+        lab.settle()
+        lab.equal((lab.erasure_leaves(), "last" in tree(lab.here)), (["last"], False),
+                  "a held file stays held through a rename with an edit")
+
+
 def restored_alone(lab: Lab) -> None:
     """The backup is all that is left of both devices."""
     lab.begin()
@@ -587,6 +639,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((case, (flag,)) for case in (old_directory, copied_node, ignored_at_first,
                                    renamed_while_asleep, renamed_and_edited)
       for flag in (False, True)),
+    *((committed_steps, (steps,)) for steps in ("recp", "ecrc", "rcecrecre", "rsc")),
     *((edited_while_asleep, (commits,)) for commits in range(3)),
     (running_job, ("repair", "delete")), (running_job, ("restore", "wal")),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),

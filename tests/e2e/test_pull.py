@@ -8,6 +8,7 @@ import os
 import random
 import re
 import shutil
+import subprocess
 import sys
 import tarfile
 from pathlib import Path
@@ -195,6 +196,28 @@ def pruned_and_erased(ada):
     ada.pulls(rest, "--allow-erased", "--at", "main", path="f")
     ada.write("e/a", "edited")
     ada.refuses("not pushed", "--allow-erased", path="e")
+    ada.refuses("'a' in 'e' may come from", "--allow-erased", "--merge", path="e")
+
+
+def erased_under_another_name(ada):
+    def listed():
+        return [one["command"].split("/")[-1].strip("'")
+                for one in ada.run("erase", "d", "--json").one()["copies"]]
+
+    ada.push({"a": noise(1), "other": noise(2)})
+    if subprocess.check_output(["stat", "-c", "%W", ada.d / "a"]).strip() == b"0":
+        return  # The file system records no times of birth.
+    (ada.d / "other").rename(ada.d / "moved")
+    (ada.d / "a").rename(ada.d / "b").write_bytes(noise(1) + b"more")
+    ada.write("d/new", "unrelated")
+    ada.must("erase", "d", "files", "a")
+    ada.checks.equal(listed(), ["b"], "a renamed and edited file is a listed copy")
+    pushed = ada.run("push", "d")
+    ada.checks.that(pushed.code == 5 and "may come from" in pushed.err, "it is not pushed", pushed)
+    ada.refuses("'b' in 'd' may come from", "--allow-erased", "--merge")
+    (ada.d / "b").unlink()
+    ada.checks.equal(listed(), [], "the other files are no copies")
+    ada.must("push", "d")
 
 
 def restored_node(ada):
@@ -383,8 +406,9 @@ def kept(ada):
 
 
 def test(checks):
-    for case in (shapes, edits, ignored, links, pins, forged, pruned_and_erased, in_git,
-                 restored_node, selected_merge, partial_push, three_heads, model, kept):
+    for case in (shapes, edits, ignored, links, pins, forged, pruned_and_erased,
+                 erased_under_another_name, in_git, restored_node, selected_merge, partial_push,
+                 three_heads, model, kept):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("pull") as place:
                 case(User(checks, place, case.__name__))

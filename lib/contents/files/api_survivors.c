@@ -2,8 +2,27 @@
 /* The public function that lists the concurrent copies of erased files. */
 #include "files/api_call.h"
 #include "files/spaces.h"
-#include "files/survivors.h"
+#include "files/survivor_moves.h"
 #include "files/worker.h"
+
+/* Searches an erased place, and then each place to which its file may have been renamed. */
+static meshsync_status survivors_follow(const struct msy_survivors *at,
+                                        struct msy_cstore_place place,
+                                        struct msy_content_call *call)
+{
+    struct msy_buf *trail = &at->moves->trail;
+    meshsync_status status = msy_survivors_walk(at, place);
+    while (status == MESHSYNC_OK && trail->len > 0) {
+        struct msy_buf round = *trail; /* The walks add to the trail, which could move it. */
+        msy_buf_init(trail, at->moves->alloc, SIZE_MAX / 2);
+        for (size_t i = 0; i < round.len && status == MESHSYNC_OK;) {
+            status = msy_survivors_walk(at, msy_survivors_next(&round, &i));
+            status = status == MESHSYNC_OK ? msy_content_call_tick(call) : status;
+        }
+        msy_buf_fini(&round);
+    }
+    return status;
+}
 
 static meshsync_status survivors_list_renames(struct msy_survivors at,
                                               struct msy_content_call *call)
@@ -11,15 +30,16 @@ static meshsync_status survivors_list_renames(struct msy_survivors at,
     struct msy_alloc *alloc = &at.space->node->alloc;
     struct msy_erased erased = {.done = false};
     struct msy_buf stamp;
-    struct msy_pathlog whole;
+    struct msy_moves moves;
     const uint32_t space = msy_space_in(at.txn, at.space->number);
     msy_buf_init(&stamp, alloc, SIZE_MAX / 2);
-    msy_pathlog_init(&whole, alloc, at.txn, space);
-    at.whole = &whole;
+    msy_moves_init(&moves, alloc, at.txn, space);
+    at.moves = &moves;
     meshsync_status status = msy_erased_init(&erased, alloc, at.txn, space);
     while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
         const struct msy_pathlog_change *change = erased.change;
         status = msy_content_call_tick(call);
+        moves.done.count = 0; /* Other commits are concurrent with this erasure. */
         for (uint32_t i = 0; change->authorized && i < change->ops_count && status == MESHSYNC_OK;
              i++) {
             const meshsync_bytes name = change->collections[change->ops[i].collection];
@@ -28,12 +48,12 @@ static meshsync_status survivors_list_renames(struct msy_survivors at,
             status = msy_survivors_stamp(&erased, &op, &stamp);
             at.stamp = msy_buf_bytes(&stamp);
             if (status == MESHSYNC_OK && stamp.len > 0 && name.len > 0) {
-                status = msy_survivors_walk(&at, (struct msy_cstore_place){name, op.path});
+                status = survivors_follow(&at, (struct msy_cstore_place){name, op.path}, call);
             }
         }
     }
     msy_erased_fini(&erased);
-    msy_pathlog_fini(&whole);
+    msy_moves_fini(&moves);
     msy_buf_fini(&stamp);
     return msy_files_ended(status);
 }
@@ -84,11 +104,10 @@ static meshsync_status survivors_list(struct msy_content_call *call, meshsync_su
     status = status == MESHSYNC_OK ? survivors_list_noted(&at, use) : status;
     msy_node_end_read(at.txn);
     for (size_t i = 0; i < found.len && status == MESHSYNC_OK;) {
-        const char *name = (const char *)found.data + i;
-        i += strlen(name) + 3;
-        const meshsync_bytes key = {found.data + i, msy_get_be16(found.data + i - 2)};
-        i += key.len;
-        status = callback(user, name, key) == 0 ? MESHSYNC_OK : MESHSYNC_E_CANCELLED;
+        const struct msy_cstore_place place = msy_survivors_next(&found, &i);
+        status = callback(user, (const char *)place.collection.data, place.path) == 0
+                     ? MESHSYNC_OK
+                     : MESHSYNC_E_CANCELLED;
     }
     msy_buf_fini(&found);
     return status;

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A node that had both the file and its copy records the content. Every node can also recognize an
- * edit, or a rename that has a commit to itself, from the history of the erased key. */
+ * edit, or what may be a rename, from the history of the erased key. */
 #include "files/survivors.h"
 
 #include <stdio.h>
 
 #include "files/references.h"
+#include "files/survivor_moves.h"
 
 enum { SURVIVORS_HEAD_BYTES = 16 }; /* Of a stamp. */
 
@@ -38,6 +39,15 @@ meshsync_status msy_survivors_add(struct msy_buf *found, struct msy_cstore_place
     (void)msy_buf_append_be16(found, (uint16_t)place.path.len);
     (void)msy_buf_append(found, place.path.data, place.path.len);
     return msy_buf_end(found, start);
+}
+
+struct msy_cstore_place msy_survivors_next(const struct msy_buf *found, size_t *offset)
+{
+    const meshsync_bytes name = msy_key_name((const char *)found->data + *offset);
+    const uint8_t *path = name.data + name.len + 3;
+    const size_t len = msy_get_be16(path - 2);
+    *offset += name.len + 3 + len;
+    return (struct msy_cstore_place){name, msy_bytes(path, len)};
 }
 
 /* Loads a change if it is concurrent with the erasure. */
@@ -119,24 +129,11 @@ static meshsync_status survivors_visit(const struct msy_survivors *at, struct ms
     if (!matches || at->stamp.len == 0) {
         return matches ? MESHSYNC_E_EXISTS : MESHSYNC_OK;
     }
-    meshsync_status status = survivors_load(at, keylog, change, &loaded);
+    const meshsync_status status = survivors_load(at, keylog, change, &loaded);
     if (loaded == NULL || at->root != NULL) {
         return loaded == NULL ? status : MESHSYNC_E_EXISTS;
     }
-    status = msy_pathlog_change(at->whole, change->lsn, &loaded);
-    for (uint32_t i = 0; status == MESHSYNC_OK && loaded->ops_count == 2 && i < 2; i++) {
-        struct msy_pathlog_decoded op;
-        meshsync_value value = {.type = 0};
-        msy_pathlog_read(loaded, &loaded->ops[i], &op);
-        if (op.kind == MSY_OP_VALUE) {
-            (void)msy_value_decode_timed(op.payload, &value);
-        }
-        if (value.type == MESHSYNC_VALUE_CONTENT) {
-            const meshsync_bytes name = loaded->collections[loaded->ops[i].collection];
-            return msy_survivors_add(at->found, (struct msy_cstore_place){name, op.path});
-        }
-    }
-    return status;
+    return msy_moves_search(at->moves, change->lsn, place, at->found);
 }
 
 meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cstore_place place)

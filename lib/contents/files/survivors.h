@@ -11,11 +11,13 @@ struct msy_survivors {
     struct msy_store_txn *txn;
     meshsync_bytes stamp;
     const struct msy_content_root *root; /* The content to find, or NULL for renames and edits. */
-    struct msy_buf *found;     /* For each copy a zero-terminated name, a be16 length and a path. */
-    struct msy_pathlog *whole; /* For renames: reads changes with all their ops. */
+    struct msy_buf *found;   /* For each copy a zero-terminated name, a be16 length and a path. */
+    struct msy_moves *moves; /* For renames (files/survivor_moves.h). */
 };
 
 meshsync_status msy_survivors_add(struct msy_buf *found, struct msy_cstore_place place);
+/* Reads the place that was added at *offset, and advances that. */
+struct msy_cstore_place msy_survivors_next(const struct msy_buf *found, size_t *offset);
 /* Searches the history of a place. Returns E_EXISTS for the content, or adds renames and edits. */
 meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cstore_place place);
 /* Sets `stamp` to the LSN and HLC of the current erasure, and the vector of one of its ops. */

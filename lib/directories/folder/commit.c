@@ -89,6 +89,7 @@ static void commit_record(struct msy_folder_batch *batch, const struct msy_folde
         }
     } else {
         msy_folder_copy_drop(&record, action->copy.local);
+        record.origin = record.hold == MSY_HOLD_NONE ? NULL : record.origin;
         folder->has_removed = true;
         if (folder->progress.totals.problems > 0) {
             folder->retry_ms = 0;

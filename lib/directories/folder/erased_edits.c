@@ -6,6 +6,7 @@
 #include <meshsync/version.h>
 
 #include "base/path_encoding.h"
+#include "folder/unsent.h"
 
 enum edits_relation {
     EDITS_CLEAN,   /* The key was not erased, or got the content afterwards. */
@@ -143,10 +144,17 @@ bool msy_erased_edits_is_version(struct msy_folder *folder, meshsync_bytes key,
     return edits_relate(folder, key, content) == EDITS_UNAWARE;
 }
 
+bool msy_erased_edits_was_erased(struct msy_folder *folder, meshsync_bytes key,
+                                 const struct msy_folder_content *content)
+{
+    return edits_relate(folder, key, content) != EDITS_CLEAN;
+}
+
 bool msy_erased_edits_is_file(struct msy_folder *folder, const struct msy_folder_entry *entry)
 {
     const struct msy_folder_file *file = &entry->facts.files[0];
-    if (!file->has_base || file->now.kind == MSY_CONTENT_DIRECTORY) {
+    if (!file->has_base || file->now.kind == MSY_CONTENT_DIRECTORY ||
+        msy_folder_content_equal(&file->base, &MSY_UNSENT_NO_VERSION)) {
         return msy_erased_edits_is_version(folder, entry->record.key, &file->now);
     }
     const enum edits_relation base = edits_relate(folder, entry->record.key, &file->base);
@@ -164,4 +172,79 @@ bool msy_erased_edits_withholds(struct msy_folder *folder, const struct msy_fold
         }
     }
     return msy_erased_edits_is_version(folder, entry->record.key, &version->content);
+}
+
+/* ---- Renames ---- */
+
+struct edits_name {
+    struct edits_commit erasure, put, removal; /* The last of each. The removal is this node's. */
+    struct edits_commit creation;              /* The first put after the last deletion. */
+};
+
+static struct edits_name edits_read_name(struct msy_folder *folder, meshsync_bytes key)
+{
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    struct edits_name found = {.put.lsn = 0};
+    bool is_live = true;
+    meshsync_status status = meshsync_history_open(folder->space->handle, folder->collection,
+                                                   &(meshsync_path){&key, 1}, &history, NULL);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
+        const struct edits_commit commit = {change.lsn, change.hlc};
+        if (change.excluded || change.ops_count == 0) {
+            continue;
+        }
+        const int32_t type = change.ops[change.ops_count - 1].type;
+        is_live &= type == MESHSYNC_EVENT_PUT;
+        found.creation = is_live ? commit : found.creation;
+        if (change.erasure != 0) {
+            found.erasure = found.erasure.lsn == 0 ? commit : found.erasure;
+        } else if (type == MESHSYNC_EVENT_PUT) {
+            found.put = found.put.lsn == 0 ? commit : found.put;
+        } else if (type == MESHSYNC_EVENT_DELETE && change.local) {
+            found.removal = found.removal.lsn == 0 ? commit : found.removal;
+        }
+    }
+    meshsync_history_close(history);
+    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
+    return found;
+}
+
+static bool edits_races(struct msy_folder *folder, struct edits_commit commit,
+                        struct edits_commit erasure)
+{
+    return commit.lsn != 0 && !edits_follows(folder, commit, erasure) &&
+           !edits_follows(folder, erasure, commit);
+}
+
+/* A rename that the erasing node had received is a copy, which the user may have chosen to keep. */
+static bool edits_has_left(struct msy_folder *folder, const struct msy_folder_entry *entry,
+                           meshsync_bytes key, bool is_last)
+{
+    if (!msy_erased_edits_may_apply(folder, key)) {
+        return false;
+    }
+    const struct edits_name name = edits_read_name(folder, key);
+    if (name.erasure.lsn == 0 || edits_races(folder, name.removal, name.erasure)) {
+        return name.erasure.lsn != 0;
+    }
+    /* The two halves of the last rename need not have been committed together, or at all. */
+    return is_last && (name.put.lsn == 0 || !edits_follows(folder, name.put, name.erasure)) &&
+           (!entry->facts.files[0].has_base ||
+            edits_races(folder, edits_read_name(folder, entry->record.key).creation, name.erasure));
+}
+
+bool msy_erased_edits_is_renamed(struct msy_folder *folder, const struct msy_folder_entry *entry)
+{
+    const char *origin = entry->record.origin;
+    for (const char *key = origin; key != NULL;) {
+        const char *end = strstr(key, MSY_ORIGIN_SEPARATOR);
+        const size_t len = end != NULL ? (size_t)(end - key) : strlen(key);
+        if (edits_has_left(folder, entry, msy_bytes(key, len), key == origin)) {
+            return true;
+        }
+        key = end != NULL ? end + strlen(MSY_ORIGIN_SEPARATOR) : NULL;
+    }
+    return false;
 }

@@ -70,7 +70,7 @@ struct msy_folder_record {
     uint64_t wait_time;
     enum msy_folder_hold hold;   /* Outlasts the note, as while the file is open or ignored. */
     struct msy_folder_copy held; /* The file to which `hold` applies. */
-    const char *origin;          /* The key from which the file was renamed here, or NULL. */
+    const char *origin;          /* The file's previous keys here, the last one first, or NULL. */
     meshsync_bytes stored;       /* The row as it was read, or empty. */
 };
 

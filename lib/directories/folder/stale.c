@@ -17,6 +17,11 @@
 #define STALE_NAME_TEXT "or name it in 'meshnode folder approve --publish'"
 #define STALE_ALL_KEYS "/"
 
+enum {
+    STALE_ORIGINS_MAX = 8, /* The previous keys of a file. Only the log shows older ones. */
+    STALE_TWINS_MAX = 8    /* Missing files with equal bytes to try. Each new twin tries them. */
+};
+
 /* ---- The history of the collection ---- */
 
 /* Updates folder->erased_ms from the erasures that it does not cover yet. */
@@ -206,70 +211,80 @@ static bool stale_is_uncovered(const struct msy_folder *folder,
            !stale_is_written_after(&entry->found[0].stamp, progress->dated_ms);
 }
 
-/* Returns the key of a missing file that had this file's content and mtime, or NULL. */
-static const char *stale_find_origin(struct msy_folder *folder, const struct msy_folder_copy *found)
+/* Gets the record of a missing file that had this file's content and mtime. */
+static bool stale_find_source(struct msy_folder *folder, const struct msy_folder_copy *found,
+                              struct msy_folder_record *source)
 {
     uint8_t prefix[MSY_FOLDER_HINT_BYTES];
     struct msy_row hint = {.kind = MSY_ROW_HINT,
                            .prefix = msy_folder_hint(&found->content, prefix)};
-    struct msy_folder_record source;
-    if (folder->missing == 0 || found->content.root.size == 0 ||
-        !msy_rows_next(&folder->rows, &hint)) {
-        return NULL;
+    for (int i = 0;
+         i < STALE_TWINS_MAX && found->content.root.size > 0 && msy_rows_next(&folder->rows, &hint);
+         i++) {
+        const meshsync_bytes key = {hint.bytes + sizeof prefix, hint.key.len - sizeof prefix};
+        msy_folder_record_get(&folder->rows, msy_key_name(msy_rows_text(&folder->rows, key)),
+                              source);
+        if (source->copies_count > 0 && source->copies[0].stamp.mtime_ns == found->stamp.mtime_ns) {
+            return true;
+        }
     }
-    msy_folder_record_get(&folder->rows,
-                          msy_bytes(hint.bytes + sizeof prefix, hint.key.len - sizeof prefix),
-                          &source);
-    return source.copies_count > 0 && source.copies[0].stamp.mtime_ns == found->stamp.mtime_ns
-               ? msy_rows_text(&folder->rows, source.key)
-               : NULL;
+    return false;
 }
 
-/* True if the file is an erased one that was renamed and edited. Its time of birth shows that it
- * has not merely got the inode of a deleted file. */
-static bool stale_is_erased_inode(struct msy_folder *folder, const struct msy_folder_copy *found)
+/* The same by the inode, which an edit may keep. The time of birth then shows that the file has not
+ * merely got the inode of a deleted one. */
+static bool stale_find_inode(struct msy_folder *folder, const struct msy_folder_copy *found,
+                             struct msy_folder_record *source)
 {
     struct msy_folder_copy moved;
     int64_t birth_ns = INT64_MAX;
-    if (folder->erased_ms == 0 || !msy_folder_find_moved(folder, found->stamp.inode, &moved)) {
+    if (!msy_folder_find_moved(folder, found->stamp.inode, &moved)) {
         return false;
     }
-    msy_fs_get_birth(msy_folder_absolute(folder, found->local), &birth_ns);
-    const char *origin =
-        birth_ns <= moved.stamp.ctime_ns ? stale_find_origin(folder, &moved) : NULL;
-    if (origin == NULL) {
-        return false;
+    const bool is_same = msy_disk_same(&moved.stamp, &found->stamp);
+    if (!is_same) {
+        msy_fs_get_birth(msy_folder_absolute(folder, found->local), &birth_ns);
     }
-    const struct stale_history history = stale_read_history(folder, msy_key_name(origin), &moved);
-    return history.erasure_hlc != 0 && !history.has_content;
+    return (is_same || birth_ns <= moved.stamp.ctime_ns) &&
+           stale_find_source(folder, &moved, source);
 }
 
-void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *record,
-                           const struct msy_folder_copy *found)
+/* Records that a file was renamed from `source`, and holds it if it was erased there. */
+static void stale_inherit(struct msy_folder *folder, struct msy_folder_record *record,
+                          const struct msy_folder_copy *found,
+                          const struct msy_folder_record *source)
 {
-    struct msy_folder_copy moved;
-    if (record->origin != NULL || !msy_folder_find_moved(folder, found->stamp.inode, &moved)) {
+    const char *earlier = source->origin != NULL ? source->origin : "";
+    const size_t size = source->key.len + sizeof MSY_ORIGIN_SEPARATOR + strlen(earlier);
+    char *keys = msy_rows_take(&folder->rows, size);
+    if (keys == NULL || msy_bytes_equal(source->key, record->key)) {
         return;
     }
-    if (msy_disk_same(&moved.stamp, &found->stamp)) {
-        record->origin = stale_find_origin(folder, &moved);
-    } else if (record->hold == MSY_HOLD_NONE && stale_is_erased_inode(folder, found)) {
+    (void)snprintf(keys, size, "%s" MSY_ORIGIN_SEPARATOR "%s", (const char *)source->key.data,
+                   earlier);
+    char *end = keys;
+    for (int i = 0; i < STALE_ORIGINS_MAX && end != NULL; i++) {
+        end = strstr(end + 1, MSY_ORIGIN_SEPARATOR);
+    }
+    end = earlier[0] == '\0' ? keys + source->key.len : end;
+    if (end != NULL) {
+        *end = '\0';
+    }
+    record->origin = keys;
+    if (msy_erased_edits_was_erased(folder, source->key, &source->copies[0].content)) {
         record->hold = MSY_HOLD_ERASED;
         record->held = (struct msy_folder_copy){.local = found->local, .stamp = found->stamp};
     }
 }
 
-/* True if the file was erased under its previous name, earlier than `hlc`. */
-static bool stale_is_origin_erased(struct msy_folder *folder, const struct msy_folder_entry *entry,
-                                   uint64_t hlc)
+void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *record,
+                           const struct msy_folder_copy *found)
 {
-    if (entry->record.origin == NULL || folder->erased_ms == 0) {
-        return false;
+    struct msy_folder_record source;
+    if (folder->missing > 0 && record->origin == NULL && record->hold == MSY_HOLD_NONE &&
+        stale_find_inode(folder, found, &source)) {
+        stale_inherit(folder, record, found, &source);
     }
-    const struct stale_history history =
-        stale_read_history(folder, msy_key_name(entry->record.origin), &entry->found[0]);
-    return history.erasure_hlc != 0 && history.erasure_hlc < hlc && !history.has_content &&
-           !stale_is_written_after(&entry->found[0].stamp, history.erasure_hlc >> 16);
 }
 
 /* A former conflict copy was a version of the key that its name has without the label. */
@@ -320,9 +335,9 @@ static meshsync_bytes stale_hint(const struct msy_disk_stamp *stamp, uint8_t key
     return msy_bytes(key, 17);
 }
 
-/* Identifies a private file after an edit too, if the file system records times of birth. */
-static meshsync_bytes stale_private_hint(struct msy_folder *folder,
-                                         const struct msy_folder_copy *found, uint8_t key[17])
+/* Identifies a held file after an edit too, if the file system records times of birth. */
+static meshsync_bytes stale_birth_hint(struct msy_folder *folder,
+                                       const struct msy_folder_copy *found, uint8_t key[17])
 {
     struct msy_disk_stamp stamp = found->stamp;
     msy_fs_get_birth(msy_folder_absolute(folder, found->local), &stamp.mtime_ns);
@@ -339,9 +354,9 @@ static enum msy_folder_hold stale_private_hold(struct msy_folder *folder,
     meshsync_bytes value;
     if (record->hold >= MSY_HOLD_PRIVATE) { /* The marks decide again. */
         record->hold = MSY_HOLD_NONE;
-        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_private_hint(folder, found, key));
+        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_birth_hint(folder, found, key));
     } else if (folder->has_marks &&
-               msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_private_hint(folder, found, key),
+               msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_birth_hint(folder, found, key),
                             &value) &&
                value.data[0] >= MSY_HOLD_PRIVATE) {
         msy_private_mark(folder, found->local); /* A held file was renamed. */
@@ -364,6 +379,11 @@ static enum msy_folder_hold stale_earlier_hold(struct msy_folder *folder,
     if (record->hold == MSY_HOLD_NONE && folder->has_held &&
         msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key), &value)) {
         return value.data[0] == MSY_HOLD_ERASED ? MSY_HOLD_ERASED : MSY_HOLD_UNKNOWN;
+    }
+    if (record->hold == MSY_HOLD_NONE && folder->has_held &&
+        msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_birth_hint(folder, found, key), &value) &&
+        value.data[0] == MSY_HOLD_ERASED) {
+        return MSY_HOLD_ERASED;
     }
     const bool is_copied =
         msy_folder_content_equal(&record->held.content, &found->content) &&
@@ -439,6 +459,13 @@ static enum msy_folder_hold stale_classify(struct msy_folder *folder,
                : MSY_HOLD_NONE;
 }
 
+static void stale_put_hint(struct msy_folder *folder, meshsync_bytes hint, uint8_t hold)
+{
+    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, hint, NULL)) {
+        msy_rows_put(&folder->rows, MSY_ROW_HINT, hint, msy_bytes(&hold, 1));
+    }
+}
+
 static void stale_hold(struct msy_folder *folder, struct msy_folder_record *record,
                        const struct msy_folder_copy *found)
 {
@@ -481,11 +508,26 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
                                  msy_cstore_erase(folder->contents, &info.root, UINT64_MAX), NULL);
         }
     }
-    const meshsync_bytes hint = hold >= MSY_HOLD_PRIVATE ? stale_private_hint(folder, found, key)
-                                                         : stale_hint(&found->stamp, key);
-    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, hint, NULL)) {
-        msy_rows_put(&folder->rows, MSY_ROW_HINT, hint, msy_bytes(&hold, 1));
+    if (hold < MSY_HOLD_PRIVATE) {
+        stale_put_hint(folder, stale_hint(&found->stamp, key), hold);
     }
+    if (hold >= MSY_HOLD_PRIVATE || hold == MSY_HOLD_ERASED) { /* An edit does not end these. */
+        stale_put_hint(folder, stale_birth_hint(folder, found, key), hold);
+    }
+}
+
+/* Notes where a new or changed file comes from. Returns true if it may contain erased data. */
+static bool stale_trace(struct msy_folder *folder, struct msy_folder_entry *entry)
+{
+    struct msy_folder_record *record = &entry->record;
+    const struct msy_folder_copy *found = &entry->found[0];
+    struct msy_folder_record source;
+    if (folder->missing > 0 && record->hold == MSY_HOLD_NONE &&
+        (stale_find_inode(folder, found, &source) || stale_find_source(folder, found, &source))) {
+        stale_inherit(folder, record, found, &source);
+    }
+    return (record->hold == MSY_HOLD_ERASED && record->origin != NULL) ||
+           msy_erased_edits_is_renamed(folder, entry) || msy_erased_edits_is_file(folder, entry);
 }
 
 bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
@@ -496,7 +538,10 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
     bool is_obsolete = false;
     uint8_t key[17];
     if (entry->facts.files_count == 0 || !file->is_present) {
-        record->origin = NULL;
+        /* Until its deletion is committed, the file may turn up under yet another name. */
+        const bool is_live = entry->facts.files_count > 0 && file->has_base &&
+                             msy_folder_version_find(&entry->facts, &file->base) >= 0;
+        record->origin = is_live ? record->origin : NULL;
         record->hold = MSY_HOLD_NONE;
         return false;
     }
@@ -507,20 +552,15 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         record->hold = MSY_HOLD_NONE;
     } else if (record->hold == MSY_HOLD_APPROVED) {
         msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key));
-        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_private_hint(folder, found, key));
+        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_birth_hint(folder, found, key));
         record->origin = NULL;
         return false; /* The approval lasts until the commit. */
     } else {
-        if (record->hold == MSY_HOLD_NONE && (file->has_base || record->origin == NULL)) {
-            record->origin = stale_find_origin(folder, found);
-        }
+        const bool is_erased = stale_trace(folder, entry);
         const enum msy_folder_hold marked = stale_private_hold(folder, entry);
         record->hold = marked != MSY_HOLD_NONE ? marked
-                       : stale_is_origin_erased(folder, entry, UINT64_MAX) ||
-                               (!file->has_base && stale_is_erased_inode(folder, found)) ||
-                               msy_erased_edits_is_file(folder, entry)
-                           ? MSY_HOLD_ERASED
-                           : stale_classify(folder, entry, is_inherited, &is_obsolete);
+                       : is_erased             ? MSY_HOLD_ERASED
+                                   : stale_classify(folder, entry, is_inherited, &is_obsolete);
         if (record->hold == MSY_HOLD_NONE && !file->has_base && folder->may_write &&
             !S_ISDIR(found->stamp.mode) &&
             (uint64_t)(found->stamp.ctime_ns / 1000000) < folder->progress.private_ms) {
@@ -553,9 +593,7 @@ bool msy_stale_withdraw(struct msy_folder *folder, struct msy_folder_entry *entr
         return false;
     }
     const struct msy_folder_version *version = &entry->facts.versions[live];
-    /* A rename from before the erasure is a copy, which the user may have chosen to keep. */
-    const bool is_renamed = msy_folder_content_equal(&file->base, &file->now) &&
-                            stale_is_origin_erased(folder, entry, version->hlc);
+    const bool is_renamed = msy_erased_edits_is_renamed(folder, entry);
     const bool is_own =
         memcmp(version->device, folder->space->node->id, sizeof version->device) == 0;
     if (!is_renamed &&

@@ -12,6 +12,7 @@
 #include "api/check_arguments.h"
 #include "archive/working_files.h"
 #include "workcopy/erased.h"
+#include "workcopy/erased_traces.h"
 #include "workcopy/manifest.h"
 #include "workcopy/project.h"
 #include "workcopy/versions.h"
@@ -113,6 +114,35 @@ static meshsync_status paths_report_file(const struct paths *at, const struct ms
                : MESHSYNC_OK;
 }
 
+/* Reports the files that have erased data under other names. */
+static meshsync_status paths_report_traces(const struct paths *at,
+                                           const struct msy_wc_listing *base,
+                                           const struct msy_wc_listing *erased)
+{
+    struct msy_wc_call *call = at->call;
+    struct msy_wc_cache cache;
+    struct msy_wc_scan scan = {.cache = &cache, .base = base, .defers_hashes = true};
+    struct msy_wc_listing traces = {0};
+    meshsync_workcopy_report unused = {.path = call->shown};
+    call->report = &unused;
+    msy_wc_cache_open(&cache, &call->record);
+    meshsync_status status = msy_wc_scan(call, &scan);
+    status = status == MESHSYNC_OK ? msy_wc_erased_traces(call, &scan, &scan.files, erased, &traces)
+                                   : status;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < traces.count; i++) {
+        struct msy_wc_entry entry;
+        msy_wc_listing_at(&traces, i, &entry);
+        if (!msy_wc_listing_find(erased, entry.path, NULL)) {
+            status = paths_report_file(at, &entry, false);
+        }
+    }
+    msy_wc_listing_fini(&traces);
+    msy_wc_scan_fini(&scan);
+    msy_wc_cache_close(&cache);
+    call->report = NULL;
+    return status;
+}
+
 static meshsync_status paths_report(const struct paths *at)
 {
     struct msy_wc_call *call = at->call;
@@ -129,6 +159,9 @@ static meshsync_status paths_report(const struct paths *at)
         if (files == &erased || !msy_wc_listing_find(&erased, entry.path, NULL)) {
             status = paths_report_file(at, &entry, files->is_file);
         }
+    }
+    if (status == MESHSYNC_OK && files == &erased && erased.count > 0 && !erased.is_file) {
+        status = paths_report_traces(at, &base, &erased);
     }
     msy_wc_listing_fini(&base);
     msy_wc_listing_fini(&erased);

@@ -3,6 +3,7 @@
 #include "files/bulk.h"
 #include "storage/packs.h"
 #include "workcopy/erased.h"
+#include "workcopy/erased_traces.h"
 #include "workcopy/manifest.h"
 #include "workcopy/push.h"
 #include "workcopy/report.h"
@@ -10,11 +11,12 @@
 
 struct push_store {
     struct msy_wc_push *push;
-    struct msy_wc_listing held;       /* The base as the node has it. */
-    struct msy_wc_listing erased;     /* Files of the base. */
-    struct msy_wc_listing erased_ids; /* Their contents, with hexadecimal ids as paths. */
+    struct msy_wc_listing held;   /* The base as the node has it. */
+    struct msy_wc_listing erased; /* Files of the base. */
+    struct msy_wc_listing traces; /* The scanned files that may have their data. */
     enum msy_wc_sink sink;
     char first_erased[MSY_WC_SHOWN_BYTES];
+    bool is_renamed; /* That file has another path than the erased one. */
     uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX];
 };
 
@@ -38,25 +40,17 @@ static bool push_store_is_hashed(const struct msy_wc_entry *entry)
     return memcmp(entry->root.id, none, sizeof none) != 0;
 }
 
-/* A renamed copy of an erased file would bring its bytes back too. */
-static bool push_store_refuses(struct push_store *store, const struct msy_wc_entry *entry,
-                               const struct msy_wc_entry *held)
+static bool push_store_refuses(struct push_store *store, const struct msy_wc_entry *entry)
 {
-    char id[2 * MSY_CONTENT_ID_BYTES + 1];
-    if (store->erased.count == 0 || entry->kind == MSY_CONTENT_DIRECTORY) {
+    if (!msy_wc_listing_find(&store->traces, entry->path, NULL)) {
         return false;
     }
-    msy_hex_encode(id, entry->root.id, sizeof entry->root.id);
-    if (msy_wc_listing_find(&store->erased, entry->path, NULL) ||
-        (!msy_wc_entry_equal(entry, held) && entry->root.size > MSY_CONTENT_INLINE_BYTES_MAX &&
-         msy_wc_listing_find(&store->erased_ids, id, NULL))) {
-        msy_wc_report_file(store->push->call, entry, MESHSYNC_WORKCOPY_ERASED);
-        if (store->first_erased[0] == '\0') {
-            (void)msy_wc_show(entry->path, store->first_erased);
-        }
-        return true;
+    msy_wc_report_file(store->push->call, entry, MESHSYNC_WORKCOPY_ERASED);
+    if (store->first_erased[0] == '\0') {
+        (void)msy_wc_show(entry->path, store->first_erased);
+        store->is_renamed = !msy_wc_listing_find(&store->erased, entry->path, NULL);
     }
-    return false;
+    return true;
 }
 
 /* Completes a scanned entry. `held` is the base's entry at its path, or NULL. */
@@ -68,12 +62,11 @@ static meshsync_status push_store_entry(struct push_store *store, struct msy_wc_
     const uint64_t done_bytes = call->progress.done_bytes;
     meshsync_status status = MESHSYNC_OK;
     /* Hashing first spares a clone a copy of a file that was only touched. */
-    if (!push_store_is_hashed(entry) &&
-        (store->erased.count > 0 ||
-         (push->trusts_base && held != NULL && held->root.size == entry->root.size))) {
+    if (!push_store_is_hashed(entry) && push->trusts_base && held != NULL &&
+        held->root.size == entry->root.size) {
         status = msy_wc_scan_read(call, &push->edits.scan, MSY_WC_NOWHERE, entry, store->data);
     }
-    if (status != MESHSYNC_OK || push_store_refuses(store, entry, held)) {
+    if (status != MESHSYNC_OK || push_store_refuses(store, entry)) {
         return status;
     }
     bool is_kept = held != NULL && msy_wc_entry_equal(entry, held);
@@ -133,8 +126,6 @@ static meshsync_status push_store_read_base(struct push_store *store)
 {
     const struct msy_wc_push *push = store->push;
     struct msy_wc_call *call = push->call;
-    char id[2 * MSY_CONTENT_ID_BYTES + 1];
-    struct msy_wc_entry entry;
     bool is_exact = false;
     meshsync_status status = push->base.is_pruned
                                  ? MESHSYNC_OK
@@ -144,13 +135,12 @@ static meshsync_status push_store_read_base(struct push_store *store)
         status = msy_wc_erased_files(call, MSY_WC_FILES, call->record.state.base.name,
                                      &push->edits.base, &store->erased);
     }
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < store->erased.count; i++) {
-        msy_wc_listing_at(&store->erased, i, &entry);
-        msy_hex_encode(id, entry.root.id, sizeof entry.root.id);
-        entry.path = id;
-        status = msy_wc_listing_add(call, &store->erased_ids, &entry);
-    }
-    return status == MESHSYNC_OK ? msy_wc_listing_finish(call, &store->erased_ids) : status;
+    /* Without a selection, the edits have taken over the scan's listing. */
+    const struct msy_wc_scan *scan = &push->edits.scan;
+    const struct msy_wc_listing *files = scan->files.count > 0 ? &scan->files : &push->edits.files;
+    return status == MESHSYNC_OK
+               ? msy_wc_erased_traces(call, scan, files, &store->erased, &store->traces)
+               : status;
 }
 
 meshsync_status msy_wc_push_store(struct msy_wc_push *push)
@@ -167,12 +157,13 @@ meshsync_status msy_wc_push_store(struct msy_wc_push *push)
     status = status == MESHSYNC_OK ? push_store_all(&store) : status;
     msy_wc_listing_fini(&store.held);
     msy_wc_listing_fini(&store.erased);
-    msy_wc_listing_fini(&store.erased_ids);
+    msy_wc_listing_fini(&store.traces);
     if (status == MESHSYNC_OK && store.first_erased[0] != '\0') {
         return msy_fail(call->error, MESHSYNC_E_REFUSED,
-                        "%s in %s was erased for all members, and a push would bring it back; "
-                        "delete it, and push again",
-                        store.first_erased, call->shown);
+                        "%s in %s %s erased for all members, and a push would bring it back; "
+                        "delete it or move it away, and push again",
+                        store.first_erased, call->shown,
+                        store.is_renamed ? "may come from a file that was" : "was");
     }
     status = status == MESHSYNC_OK ? meshsync_content_sync(call->space, call->error) : status;
     return status == MESHSYNC_OK && call->storage.is_prepared

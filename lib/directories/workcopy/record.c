@@ -181,7 +181,7 @@ static meshsync_status record_load(struct msy_wc_record *record, meshsync_error 
     const struct msy_wc_place *place = record->place;
     struct msy_buf bytes;
     msy_buf_init(&bytes, place->alloc, RECORD_BYTES_MAX);
-    const int failure = msy_wc_read_file(record->dir_fd, "record", &bytes);
+    const int failure = msy_wc_read_file(record->dir_fd, MSY_WC_RECORD_NAME, &bytes);
     const meshsync_status status = msy_wc_state_decode(msy_buf_bytes(&bytes), &record->state);
     msy_buf_fini(&bytes);
     record->exists = status == MESHSYNC_OK;
@@ -236,10 +236,10 @@ meshsync_status msy_wc_record_save(struct msy_wc_record *record, meshsync_error 
     MSY_ASSERT(record->lock_fd >= 0);
     struct msy_buf bytes;
     msy_buf_init(&bytes, record->place->alloc, RECORD_BYTES_MAX);
-    const int failure =
-        msy_wc_state_encode(&record->state, &bytes) == MESHSYNC_OK
-            ? msy_wc_write_file(record->dir_fd, "record", "record.new", msy_buf_bytes(&bytes))
-            : ENOMEM;
+    const int failure = msy_wc_state_encode(&record->state, &bytes) == MESHSYNC_OK
+                            ? msy_wc_write_file(record->dir_fd, MSY_WC_RECORD_NAME, "record.new",
+                                                msy_buf_bytes(&bytes))
+                            : ENOMEM;
     msy_buf_fini(&bytes);
     record->exists = record->exists || failure == 0;
     return failure == 0 ? MESHSYNC_OK

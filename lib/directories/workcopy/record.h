@@ -5,6 +5,8 @@
 
 #include "workcopy/place.h"
 
+#define MSY_WC_RECORD_NAME "record"
+
 enum { MSY_WC_MERGED_MAX = 15, MSY_WC_ONLY_BYTES_MAX = 16384 };
 
 struct msy_wc_ref {

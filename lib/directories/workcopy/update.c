@@ -14,6 +14,7 @@
 #include "node/git_ignore.h"
 #include "workcopy/edits.h"
 #include "workcopy/erased.h"
+#include "workcopy/erased_traces.h"
 #include "workcopy/remote.h"
 #include "workcopy/session.h"
 #include "workcopy/storage.h"
@@ -252,6 +253,31 @@ static meshsync_status update_scan(struct msy_wc_update *update)
     update->scan.finds_base = true;
     update->scan.follows_no_links = update->forces && !update->merges;
     return msy_wc_scan(call, &update->scan);
+}
+
+/* The new base lacks the erased files, so no later push could recognize what a merge keeps. */
+static meshsync_status update_refuse_traces(struct msy_wc_update *update)
+{
+    struct msy_wc_call *call = update->call;
+    struct msy_wc_listing traces = {0};
+    struct msy_wc_join join = {.listings = {&traces, &update->erased, &update->target}};
+    char first[MSY_WC_SHOWN_BYTES] = "", later[MSY_WC_SHOWN_BYTES];
+    const meshsync_status status =
+        msy_wc_erased_traces(call, &update->scan, &update->scan.files, &update->erased, &traces);
+    while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
+        if (join.at[0] != NULL && !msy_wc_entry_equal(join.at[0], join.at[1]) &&
+            !msy_wc_entry_equal(join.at[0], join.at[2])) {
+            (void)msy_wc_blame(update, join.at[0], MESHSYNC_WORKCOPY_ERASED,
+                               first[0] == '\0' ? first : later);
+        }
+    }
+    msy_wc_listing_fini(&traces);
+    return first[0] == '\0'
+               ? status
+               : msy_fail(call->error, MESHSYNC_E_REFUSED,
+                          "'%s' in '%s' may come from a file that was erased for all members; "
+                          "delete it or move it away, and merge again",
+                          first, call->shown);
 }
 
 /* True if the base comes from a push that has failed, so that no pin names the user's work. A later
@@ -514,6 +540,7 @@ static meshsync_status update_run(struct msy_wc_update *update, const struct msy
     status = status == MESHSYNC_OK ? update_read_base(update) : status;
     status = status == MESHSYNC_OK ? update_scan(update) : status;
     status = status == MESHSYNC_OK ? update_protect_push(update, goal) : status;
+    status = status == MESHSYNC_OK && update->merges ? update_refuse_traces(update) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
