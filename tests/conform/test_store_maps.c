@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that a store from a system with another page size keeps its checks, and that a map grows
- * while a reader holds a snapshot. */
+/* Shows that a store from a system with another page size keeps its checks, that a map grows
+ * while a reader holds a snapshot, and that an unknown LMDB is not written to. */
 #include "conform/store_fixture.h"
 
 #include <fcntl.h>
@@ -143,11 +143,42 @@ static void a_map_grows_beside_a_reader(void **state)
     check_growth(FIXTURE_ENCRYPTED);
 }
 
+/* Another build of LMDB may have a word more or less anywhere before its list of spare buffers. */
+static void buffers_of_another_layout_stay_untouched(void **state)
+{
+    enum { WORDS = 40, SPARE_WORD = 24 };
+    struct fixture fixture;
+    struct msy_store_txn *writer = NULL;
+    (void)state;
+    fixture_init(&fixture, FIXTURE_LMDB);
+    fixture.options.key = NULL;
+    fixture_open(&fixture);
+    struct msy_store *base = journaled_store(fixture.store)->tree;
+    struct msy_lmdb_store *tree = (struct msy_lmdb_store *)base;
+    OK(msy_store_begin(base, MSY_TXN_WRITE, &writer));
+    MDB_env *env = tree->env;
+    for (size_t at = 0; sizeof(void *) == 8 && at <= SPARE_WORD; at++) {
+        for (int shift = -1; shift <= 1; shift += 2) {
+            uintptr_t words[WORDS] = {0};
+            memcpy(words, env, at * sizeof *words);
+            memcpy(words + at + (shift > 0), (uintptr_t *)env + at + (shift < 0),
+                   (SPARE_WORD + 4 - at) * sizeof *words);
+            tree->env = (MDB_env *)words;
+            assert_false(msy_lmdb_wipe_buffers(tree));
+        }
+    }
+    tree->env = env;
+    assert_true(msy_lmdb_wipe_buffers(tree));
+    msy_store_abort(writer);
+    fixture_fini(&fixture);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_page_size_is_checked_and_salvaged),
         cmocka_unit_test(a_map_grows_beside_a_reader),
+        cmocka_unit_test(buffers_of_another_layout_stay_untouched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

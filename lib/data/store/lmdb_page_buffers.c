@@ -28,13 +28,23 @@ struct buffers_env {
     int freed_per_page;
 };
 
+/* Confirms the layout without following a pointer, by values that LMDB's functions report and by
+ * those that a new write transaction must have. They lie before, beside and after `spare`. */
+static bool buffers_is_known(const struct msy_lmdb_store *store, const struct buffers_env *env)
+{
+    const size_t body_bytes = (size_t)store->page_bytes - MSY_PAGE_HEAD_BYTES;
+    return env->page_bytes == (uint32_t)store->page_bytes && env->txn == store->writer.txn &&
+           env->pages_max == env->map_bytes / store->page_bytes &&
+           env->oldest < mdb_txn_id(store->writer.txn) && env->reclaimed == NULL &&
+           env->reclaimed_last == 0 && env->freed != NULL && env->dirty != NULL &&
+           env->freed_per_page == (int)(body_bytes / sizeof(size_t)) - 1;
+}
+
 bool msy_lmdb_wipe_buffers(struct msy_lmdb_store *store)
 {
     const struct buffers_env *env = (const struct buffers_env *)store->env;
     const size_t body_bytes = (size_t)store->page_bytes - MSY_PAGE_HEAD_BYTES;
-    /* Known values before and after `spare` confirm the layout. */
-    if (env->txn != store->writer.txn || env->pages_max != env->map_bytes / store->page_bytes ||
-        env->freed_per_page != (int)(body_bytes / sizeof(size_t)) - 1) {
+    if (!buffers_is_known(store, env)) {
         return false;
     }
     for (struct buffers_page *page = env->spare; page != NULL; page = page->next) {

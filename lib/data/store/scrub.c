@@ -122,7 +122,7 @@ static meshsync_status scrub_used(struct scrub *at, uint64_t *commit)
     meshsync_status status = scrub_lock(at, true);
     if (status == MESHSYNC_OK && !msy_lmdb_wipe_buffers(at->tree)) {
         status = msy_fail(at->error, MESHSYNC_E_UNSUPPORTED,
-                          "this release of LMDB is unknown, so shrink the data file instead");
+                          "the loaded LMDB has an unknown layout; install an unmodified LMDB 0.9");
     }
     /* A commit would copy the spare ends of the free lists as if they were data. */
     if (status == MESHSYNC_OK) {
