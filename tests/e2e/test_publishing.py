@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import sys
+import tarfile
 
 from support import Place, main, until
 from working_copies import User, noise, read_tree, remove
@@ -28,6 +29,13 @@ def keys_of(user, space):
     return sorted(line.split()[0] for line in user.must("scan", space, space).out.splitlines())
 
 
+def archive(user, *names):
+    with tarfile.open(user.home / "archive", "w") as tar:
+        for name in names:
+            tar.add(user.home / name, name)
+    return (user.home / "archive").read_bytes()
+
+
 def make_secrets(user):
     """Returns the files that hold another node's keys, and files that only resemble them."""
     user.must("-d", "other", "init")
@@ -37,11 +45,14 @@ def make_secrets(user):
     secrets = {"monday.jpg": (user.home / "open").read_bytes(),
                "notes": (user.home / "other/identity.key").read_bytes(),
                "paper.txt": f"Recovery key: {recovery}\n".encode()}
+    user.write("open.txt", noise(1, 5000))
+    secrets["node"] = archive(user, "open.txt", "other")
     user.write("secret", os.urandom(16).hex())
     user.must("-d", "other", "key", "protect", "--cost", "minimal", "--new-secret-file", "secret")
     user.must("-d", "other", "backup", "locked", "--secret-file", "secret")
     return secrets, {"identity.key": b"MSYKEY is no key", "guide": b"msr1-" + b"abcd-" * 14,
-                     "locked": (user.home / "locked").read_bytes()}
+                     "locked": (user.home / "locked").read_bytes(),
+                     "protected": archive(user, "open.txt", "other")}
 
 
 def pushed_keys(ada, _):

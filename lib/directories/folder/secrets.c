@@ -25,6 +25,12 @@ enum { SECRETS_DEPTH_MAX = 200 }; /* Each level holds a descriptor. */
 
 #define SECRETS_KEY_MAGIC "MSYKEY"
 enum { SECRETS_KEY_VERSION_AT = 6, SECRETS_KEY_FLAGS_AT = 7 };
+enum {
+    SECRETS_TAR_BLOCK_BYTES = 512,
+    SECRETS_TAR_SIZE_AT = 124,
+    SECRETS_TAR_SIZE_BYTES = 12,
+    SECRETS_TAR_MAGIC_AT = 257
+};
 
 /* ---- Keys ---- */
 
@@ -65,17 +71,47 @@ static bool secrets_has_recovery_key(const char *text)
     return has;
 }
 
+/* `start` has room for a terminator. */
+static bool secrets_starts_key(char *start, size_t len)
+{
+    start[len] = '\0';
+    return secrets_is_open_key(msy_bytes(start, len)) ||
+           secrets_is_open_backup(msy_bytes(start, len)) ||
+           (len < SECRETS_START_BYTES && secrets_has_recovery_key(start));
+}
+
+/* Gets the size of a tar archive's member. Returns false if the bytes are no header. */
+static bool secrets_read_tar_header(const char *header, size_t len, uint64_t *size)
+{
+    const uint8_t *field = (const uint8_t *)header + SECRETS_TAR_SIZE_AT;
+    char octal[SECRETS_TAR_SIZE_BYTES + 1] = "";
+    if (len < SECRETS_TAR_BLOCK_BYTES || memcmp(header + SECRETS_TAR_MAGIC_AT, "ustar", 5) != 0) {
+        return false;
+    }
+    memcpy(octal, field, SECRETS_TAR_SIZE_BYTES);
+    *size = field[0] == 0x80 ? msy_get_be64(field + 4) : strtoull(octal, NULL, 8);
+    return *size < UINT64_C(1) << 62;
+}
+
 bool msy_secrets_has_key(int file)
 {
-    char start[SECRETS_START_BYTES + 1];
+    char bytes[SECRETS_TAR_BLOCK_BYTES + SECRETS_START_BYTES + 1];
+    uint64_t offset = 0, size = 0;
     size_t len = 0;
     /* A file that cannot be read cannot be published either. */
-    (void)msy_fs_read_at(file, start, SECRETS_START_BYTES, 0, &len);
-    start[len] = '\0';
-    const bool has = secrets_is_open_key(msy_bytes(start, len)) ||
-                     secrets_is_open_backup(msy_bytes(start, len)) ||
-                     (len < SECRETS_START_BYTES && secrets_has_recovery_key(start));
-    msy_wipe(start, len);
+    (void)msy_fs_read_at(file, bytes, SECRETS_START_BYTES, 0, &len);
+    bool has = secrets_starts_key(bytes, len);
+    bool is_member = secrets_read_tar_header(bytes, len, &size);
+    const size_t used = is_member ? sizeof bytes : len;
+    while (!has && is_member && offset < UINT64_C(1) << 62) {
+        is_member = msy_fs_read_at(file, bytes, sizeof bytes - 1, offset, &len) == 0 &&
+                    secrets_read_tar_header(bytes, len, &size);
+        len -= is_member ? SECRETS_TAR_BLOCK_BYTES : len;
+        has = secrets_starts_key(bytes + SECRETS_TAR_BLOCK_BYTES, size < len ? (size_t)size : len);
+        offset += (size + 2 * SECRETS_TAR_BLOCK_BYTES - 1) / SECRETS_TAR_BLOCK_BYTES *
+                  SECRETS_TAR_BLOCK_BYTES;
+    }
+    msy_wipe(bytes, used);
     return has;
 }
 
