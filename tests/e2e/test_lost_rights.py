@@ -84,6 +84,23 @@ def promoted(checks: support.Checks, place: support.Place) -> None:
     reinstated(checks, place, "grant")
 
 
+def erased_meanwhile(checks: support.Checks, place: support.Place) -> None:
+    """The erasure arrives while the renames of its file are excluded."""
+    a, b, ticket = writer_with_unsent_files(place)
+    (b.home / "d/renamed").rename(b.home / "d/again")
+    for _ in range(2):
+        b.must("folder", "sync", "d")
+        b.write("d/again", "moved, and edited")
+    device = b.must("id").out.strip()
+    a.must("access", "grant", "d", device, "reader")
+    b.run("clone", ticket)
+    a.must("erase", "d", "d", "moved")
+    a.must("access", "grant", "d", device, "writer")
+    checks.that("again" in b.run("clone", ticket).err, "the renamed file is held")
+    a.must("folder", "sync", "d")
+    checks.equal(sorted(a.tree("d")), ["edited", "thesis"], "only the other work arrives")
+
+
 def edited_and_deleted(checks: support.Checks, place: support.Place) -> None:
     a, b = Machine(place, "a"), Machine(place, "b")
     for name in "edited", "other":
@@ -132,7 +149,8 @@ def revoked_pusher(checks: support.Checks, place: support.Place) -> None:
     checks.that("work" in unsent.tree("d"), "the unsent file stays")
 
 
-CASES = [demoted, revoked, reinstated, promoted, edited_and_deleted, occupied, revoked_pusher]
+CASES = [demoted, revoked, reinstated, promoted, erased_meanwhile, edited_and_deleted, occupied,
+         revoked_pusher]
 
 
 def test(checks: support.Checks) -> None:

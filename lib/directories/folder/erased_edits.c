@@ -150,11 +150,15 @@ bool msy_erased_edits_was_erased(struct msy_folder *folder, meshsync_bytes key,
     return edits_relate(folder, key, content) != EDITS_CLEAN;
 }
 
+static bool edits_has_base(const struct msy_folder_file *file)
+{
+    return file->has_base && !msy_folder_content_equal(&file->base, &MSY_UNSENT_NO_VERSION);
+}
+
 bool msy_erased_edits_is_file(struct msy_folder *folder, const struct msy_folder_entry *entry)
 {
     const struct msy_folder_file *file = &entry->facts.files[0];
-    if (!file->has_base || file->now.kind == MSY_CONTENT_DIRECTORY ||
-        msy_folder_content_equal(&file->base, &MSY_UNSENT_NO_VERSION)) {
+    if (!edits_has_base(file) || file->now.kind == MSY_CONTENT_DIRECTORY) {
         return msy_erased_edits_is_version(folder, entry->record.key, &file->now);
     }
     const enum edits_relation base = edits_relate(folder, entry->record.key, &file->base);
@@ -178,6 +182,7 @@ bool msy_erased_edits_withholds(struct msy_folder *folder, const struct msy_fold
 
 struct edits_name {
     struct edits_commit erasure, put, removal; /* The last of each. The removal is this node's. */
+    bool is_unsent;                            /* A removal by this node was excluded. */
     struct edits_commit creation;              /* The first put after the last deletion. */
 };
 
@@ -192,10 +197,11 @@ static struct edits_name edits_read_name(struct msy_folder *folder, meshsync_byt
     while (status == MESHSYNC_OK &&
            (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
         const struct edits_commit commit = {change.lsn, change.hlc};
+        const int32_t type = change.ops_count > 0 ? change.ops[change.ops_count - 1].type : 0;
+        found.is_unsent |= change.excluded && change.local && type == MESHSYNC_EVENT_DELETE;
         if (change.excluded || change.ops_count == 0) {
             continue;
         }
-        const int32_t type = change.ops[change.ops_count - 1].type;
         is_live &= type == MESHSYNC_EVENT_PUT;
         found.creation = is_live ? commit : found.creation;
         if (change.erasure != 0) {
@@ -229,10 +235,13 @@ static bool edits_has_left(struct msy_folder *folder, const struct msy_folder_en
     if (name.erasure.lsn == 0 || edits_races(folder, name.removal, name.erasure)) {
         return name.erasure.lsn != 0;
     }
-    /* The two halves of the last rename need not have been committed together, or at all. */
-    return is_last && (name.put.lsn == 0 || !edits_follows(folder, name.put, name.erasure)) &&
-           (!entry->facts.files[0].has_base ||
-            edits_races(folder, edits_read_name(folder, entry->record.key).creation, name.erasure));
+    /* The halves of the last rename, or of an excluded one, need not both have taken effect. */
+    if (!(is_last || name.is_unsent) ||
+        (name.put.lsn != 0 && edits_follows(folder, name.put, name.erasure))) {
+        return false;
+    }
+    return !edits_has_base(&entry->facts.files[0]) ||
+           edits_races(folder, edits_read_name(folder, entry->record.key).creation, name.erasure);
 }
 
 bool msy_erased_edits_is_renamed(struct msy_folder *folder, const struct msy_folder_entry *entry)

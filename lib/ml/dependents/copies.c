@@ -29,14 +29,7 @@ enum {
 };
 
 /* If a path is found twice, the first of these kinds is reported. */
-enum copies_kind {
-    COPIES_EQUAL,
-    COPIES_RACED,
-    COPIES_LINKED,
-    COPIES_PROFILE,
-    COPIES_SAME_KEY,
-    COPIES_UNSEEN
-};
+enum copies_kind { COPIES_EQUAL, COPIES_LINKED, COPIES_PROFILE, COPIES_SAME_KEY, COPIES_UNSEEN };
 
 struct copies_hit {
     struct msy_relative *collection;
@@ -179,9 +172,6 @@ static const char *copies_explain(const struct copies *search, const struct copi
     if (hit->kind == COPIES_EQUAL) {
         kind = "copy";
         text = "has or had the same file or value";
-    } else if (hit->kind == COPIES_RACED) {
-        kind = "copy";
-        text = "was written without knowing of the erasure, and may have erased data";
     } else if (hit->kind == COPIES_LINKED) {
         kind = "link";
         text = "still has a file to which an erased symbolic link led";
@@ -685,7 +675,7 @@ static int32_t copies_visit_survivor(void *user, const char *collection, meshsyn
         msy_relatives_named(&search->relatives, search->relatives.all->space, collection);
     if (one != NULL) {
         const struct msy_versions at = copies_walk(search, one);
-        search->call.status = copies_add(&at, key, COPIES_RACED);
+        search->call.status = copies_add(&at, key, COPIES_EQUAL);
     }
     return search->call.status != MESHSYNC_OK;
 }
