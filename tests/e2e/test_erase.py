@@ -237,6 +237,29 @@ def other_copies(checks):
         checks.equal(node.run("get", "scans", "files", "p70").out.strip(), "public", "others stay")
 
 
+def concurrent_branch(checks):
+    with Place("erase-branch") as place:
+        ann, bob = place.node("ann"), place.node("bob")
+        ann.run("space", "create", "home")
+        ann.run("collection", "home", "notes", "--type", "register")
+        ann.run("put", "home", "notes", "key", "SECRET")
+        ann.start()
+        bob.run("space", "join", ann.run("space", "invite", "home").out.strip())
+        bob.run("sync")
+        checks.equal(bob.run("branch", "home", "notes", "draft").code, 0, "an offline branch")
+        ann.run("erase", "home", "notes", "key")
+        bob.run("sync")
+        for node in ann, bob:
+            told = node.json("erase", "home")
+            checks.equal((told.code, [one["command"].split()[-2:] for one in told.one()["copies"]]),
+                         (1, [["draft", "key"]]), "its copy of the value is listed")
+        ann.run("erase", "home", "draft", "key")
+        bob.run("sync")
+        for node in ann, bob:
+            checks.equal((node.run("erase", "home").code, on_disk(node.folder, b"SECRET")), (0, []),
+                         "until it is erased too")
+
+
 def killed_while_scrubbing(checks):
     with Place("erase-killed") as place:
         node, shim = place.node("node"), place.path("killer.so")
@@ -268,6 +291,7 @@ def test(checks):
     killed_while_scrubbing(checks)
     what_matches(checks)
     other_copies(checks)
+    concurrent_branch(checks)
     everywhere(checks)
     with_administrators(checks)
 

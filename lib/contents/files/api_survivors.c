@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public function that lists the concurrent copies of erased files. */
+#include <stdio.h>
+
+#include "api/erase_targets.h"
 #include "files/api_call.h"
 #include "files/spaces.h"
 #include "files/survivor_moves.h"
@@ -24,6 +27,34 @@ static meshsync_status survivors_follow(const struct msy_survivors *at,
     return status;
 }
 
+struct survivors_family {
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* The collection whose branches these are. */
+    struct msy_erase_targets related;
+};
+
+/* A branch that is created, or merged into, concurrently with an erasure copies the value. */
+static meshsync_status survivors_list_branches(struct msy_survivors at,
+                                               struct msy_cstore_place place,
+                                               struct survivors_family *family,
+                                               struct msy_content_call *call)
+{
+    struct msy_erase_targets *related = &family->related;
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_bytes_equal(place.collection, msy_key_name(family->name))) {
+        msy_erase_targets_fini(at.space, related);
+        *related = (struct msy_erase_targets){.count = 0};
+        (void)snprintf(family->name, sizeof family->name, "%.*s", (int)place.collection.len,
+                       (const char *)place.collection.data);
+        status = msy_erase_targets_related(at.space, family->name, related, &call->error);
+    }
+    at.is_branch = true;
+    for (uint32_t i = 1; status == MESHSYNC_OK && i < related->count; i++) {
+        place.collection = msy_key_name(related->items[i].collection.name);
+        status = msy_survivors_walk(&at, place);
+    }
+    return status;
+}
+
 static meshsync_status survivors_list_renames(struct msy_survivors at,
                                               struct msy_content_call *call)
 {
@@ -31,6 +62,7 @@ static meshsync_status survivors_list_renames(struct msy_survivors at,
     struct msy_erased erased = {.done = false};
     struct msy_buf stamp;
     struct msy_moves moves;
+    struct survivors_family family = {.name = ""};
     const uint32_t space = msy_space_in(at.txn, at.space->number);
     msy_buf_init(&stamp, alloc, SIZE_MAX / 2);
     msy_moves_init(&moves, alloc, at.txn, space);
@@ -48,11 +80,15 @@ static meshsync_status survivors_list_renames(struct msy_survivors at,
             status = msy_survivors_stamp(&erased, &op, &stamp);
             at.stamp = msy_buf_bytes(&stamp);
             if (status == MESHSYNC_OK && stamp.len > 0 && name.len > 0) {
-                status = survivors_follow(&at, (struct msy_cstore_place){name, op.path}, call);
+                const struct msy_cstore_place place = {name, op.path};
+                status = survivors_follow(&at, place, call);
+                status = status == MESHSYNC_OK ? survivors_list_branches(at, place, &family, call)
+                                               : status;
             }
         }
     }
     msy_erased_fini(&erased);
+    msy_erase_targets_fini(at.space, &family.related);
     msy_moves_fini(&moves);
     msy_buf_fini(&stamp);
     return msy_files_ended(status);

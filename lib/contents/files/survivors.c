@@ -110,6 +110,14 @@ static meshsync_status survivors_visit(const struct msy_survivors *at, struct ms
     struct msy_pathlog_change *loaded = NULL;
     struct msy_reference reference;
     bool matches = false;
+    if (at->is_branch) {
+        for (size_t i = 0; i < change->ops_count; i++) {
+            matches |= change->ops[i].type == MESHSYNC_EVENT_PUT;
+        }
+        const meshsync_status status =
+            matches ? survivors_load(at, keylog, change, &loaded) : MESHSYNC_OK;
+        return loaded != NULL ? msy_survivors_add(at->found, place) : status;
+    }
     /* An edit of the erased file or row is likely to contain its data. */
     const int32_t put = change->ops_count > 0 && change->ops[0].type == MESHSYNC_EVENT_PUT
                             ? change->ops[0].value.type
@@ -165,8 +173,9 @@ meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cs
 meshsync_status msy_survivors_search(meshsync_space *space, struct msy_store_txn *txn,
                                      const struct msy_cstore_use *use, meshsync_bytes stamp)
 {
-    return msy_survivors_walk(&(struct msy_survivors){space, txn, stamp, &use->root, NULL, NULL},
-                              use->place);
+    return msy_survivors_walk(
+        &(struct msy_survivors){.space = space, .txn = txn, .stamp = stamp, .root = &use->root},
+        use->place);
 }
 
 meshsync_status msy_survivors_note(struct msy_files_space *own, struct msy_store_txn *txn,

@@ -13,6 +13,7 @@ struct msy_survivors {
     const struct msy_content_root *root; /* The content to find, or NULL for renames and edits. */
     struct msy_buf *found;   /* For each copy a zero-terminated name, a be16 length and a path. */
     struct msy_moves *moves; /* For renames (files/survivor_moves.h). */
+    bool is_branch;          /* The place is in a branch of the erased one, so any value counts. */
 };
 
 meshsync_status msy_survivors_add(struct msy_buf *found, struct msy_cstore_place place);

@@ -225,6 +225,21 @@ static meshsync_status targets_find_branches(struct targets *at, bool is_upward)
     return status;
 }
 
+static meshsync_status targets_find_related(struct targets *at)
+{
+    const meshsync_status status = targets_find_branches(at, true);
+    return status == MESHSYNC_OK ? targets_find_branches(at, false) : status;
+}
+
+meshsync_status msy_erase_targets_related(meshsync_space *space, const char *collection,
+                                          struct msy_erase_targets *targets, meshsync_error *error)
+{
+    struct targets at = {
+        .space = space, .alloc = &space->node->alloc, .error = error, .found = targets};
+    const meshsync_status status = targets_add(&at, collection);
+    return status == MESHSYNC_OK ? targets_find_related(&at) : targets_ended(status);
+}
+
 /* ---- The history of a path ---- */
 
 static void targets_note_op(const meshsync_history_op *op, struct targets_trace *trace)
@@ -536,8 +551,7 @@ static meshsync_status targets_run(struct targets *at)
     }
     status = status == MESHSYNC_OK ? targets_add(at, erasure->collection) : status;
     if (status == MESHSYNC_OK && (erasure->flags & MESHSYNC_ERASE_ONLY_HERE) == 0) {
-        status = targets_find_branches(at, true);
-        status = status == MESHSYNC_OK ? targets_find_branches(at, false) : status;
+        status = targets_find_related(at);
     }
     for (size_t i = 0; i < erasure->paths_count && status == MESHSYNC_OK; i++) {
         status = msy_check_path(&erasure->paths[i], bytes, &path.encoded, at->error);

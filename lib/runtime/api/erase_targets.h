@@ -29,6 +29,9 @@ struct msy_erase_path {
  * msy_erase_targets_fini() after a failure too. */
 meshsync_status msy_erase_targets_find(meshsync_space *space, const meshsync_erasure *erasure,
                                        struct msy_erase_targets *targets, meshsync_error *error);
+/* The same for a collection and its related branches, without any paths. */
+meshsync_status msy_erase_targets_related(meshsync_space *space, const char *collection,
+                                          struct msy_erase_targets *targets, meshsync_error *error);
 void msy_erase_targets_fini(meshsync_space *space, struct msy_erase_targets *targets);
 meshsync_status msy_erase_keys_add(struct msy_buf *keys, meshsync_bytes encoded);
 /* Takes the next path from such a list. Returns false at its end. */
