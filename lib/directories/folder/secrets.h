@@ -8,8 +8,8 @@
 #define MSY_SECRETS_KEY_TEXT "holds an unprotected secret key of a node or space"
 
 /* True if an open file (a descriptor or handle) is a key file or backup whose key has no secret, or
- * a short text with a recovery key, or an uncompressed tar archive with one of those. Reads only the
- * start of the file and of each member, and does not move the offset. */
+ * a short text with a recovery key, or a plain tar archive with one of those. Reads only the start
+ * of the file and of each member, and does not move the offset. */
 bool msy_secrets_has_key(int file);
 /* True if the bytes begin like a key file, protected or not. */
 bool msy_secrets_is_key_file(meshsync_bytes start);

@@ -5,8 +5,8 @@
 
 #include "workcopy/scan.h"
 
-/* Lists those `files` of a scan that have an erased file's path or bytes, or that may be one which was
- * renamed and edited. `erased` is from msy_wc_erased_files(), and scan->base must be its base. */
+/* Lists those `files` of a scan that have an erased file's path or bytes, or that may be one which
+ * was renamed and edited. `erased` is from msy_wc_erased_files() for scan->base. */
 meshsync_status msy_wc_erased_traces(struct msy_wc_call *call, const struct msy_wc_scan *scan,
                                      const struct msy_wc_listing *files,
                                      const struct msy_wc_listing *erased,
