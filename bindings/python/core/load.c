@@ -294,11 +294,6 @@ static void load_file(struct load_call *call)
     (void)load_raise(status, &error, described ? call->file.reason : meshsync_error_reason(&error),
                      described ? call->file.message : error.message);
     csv_notes_warn(&call->file.notes, load_warn, call->warnings);
-    for (int i = 0; i < FILE_WARNINGS; i++) {
-        if (call->file.warnings[i][0] != '\0') {
-            load_warn(call->warnings, call->file.warnings[i]);
-        }
-    }
     if (call->file.notes.sums) {
         load_warn(call->warnings, "the last row looks like a total, but was loaded as a row");
     }

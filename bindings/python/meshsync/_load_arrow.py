@@ -18,8 +18,7 @@ from ._load_column import is_number, key_text, key_value
 from ._optional import installed, require
 from ._portable import restored_field
 
-# pandas and Dask store an index without a name under these names. A DataFrame's is not loaded.
-_UNNAMED_INDEX = re.compile(r"__index_level_\d+__|__null_dask_index__")
+_DASK_NO_NAME = "__null_dask_index__"  # Dask's metadata has this where that of pandas has null.
 ARROW_STREAM = b"\xff" * 4  # The start of the .arrow files that `datasets` writes.
 _HELD_BYTES = 1 << 26  # A stream that yields more than this is copied to a temporary file.
 _READ_BYTES = 1 << 20  # Parquet columns are read in pieces, because a row group may be huge.
@@ -139,9 +138,17 @@ def unspooled(spool: IO[bytes], start: int) -> Iterator[Any]:
     yield from require("pyarrow.ipc", "Arrow data").open_stream(spool)
 
 
-def _is_dask_counter(field: Any) -> bool:
-    """Dask stores even the row numbers that pandas leaves out of a file."""
-    return bool(field.name == "__null_dask_index__" and str(field.type) == "int64")
+def _unwanted_indexes(schema: Any, target: Target) -> set[str]:
+    """Return the fields that the metadata declares as indexes without a name, unless they are kept.
+
+    A new table keeps those that pandas thought worth storing. Dask stores even plain row numbers.
+    """
+    described = schema.pandas_metadata or {}
+    return {column["field_name"] for column in described.get("columns", ())
+            if column.get("field_name") in described.get("index_columns", ())
+            and column.get("name") in (None, _DASK_NO_NAME)
+            and (not target.creates or column.get("name") and column.get("pandas_type") == "int64")
+            } - {*target.key, *target.columns}
 
 
 def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
@@ -162,9 +169,8 @@ def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int |
         for name, part in _keys(target, batch.to_pylist()).items():
             keys[name] += part
     computed = {name: pyarrow.array(part) for name, part in keys.items()}
-    fields = [restored_field(field) for field in schema
-              if field.name in target.key or not _UNNAMED_INDEX.fullmatch(field.name)
-              or field.name in target.columns or target.creates and not _is_dask_counter(field)]
+    unwanted = _unwanted_indexes(schema, target)
+    fields = [restored_field(field) for field in schema if field.name not in unwanted]
     fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
               is_number(target.columns.get(field.name, "")) else field for field in fields]
     result = pyarrow.schema([*fields, *((name, part.type) for name, part in computed.items())],

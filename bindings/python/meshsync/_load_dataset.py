@@ -343,14 +343,10 @@ class ParquetFiles:
         needed = {*target.key, *target.columns, *self.schema.names}
         if not target.columns:
             needed.update(name for name, values in found.values() if values)
-        for name in sorted(lost):
-            message = (f"the pandas index {name!r} cannot be loaded, because its values were not "
-                       "stored when the frame was split: write the files again after "
-                       "frame.reset_index()")
-            if name in needed:
-                raise Invalid(message)
-            if not target.columns:  # All that the files hold is loaded.
-                target.warnings.append(message)
+        if missed := lost & needed:
+            raise Invalid(f"the pandas index {min(missed)!r} cannot be loaded, because its values "
+                          "were not stored when the frame was split: write the files again after "
+                          "frame.reset_index()")
         return {path: index for path, index in found.items() if index[0] in needed}
 
     def _schema(self, indexes: dict[str, tuple[str, range]], target: Target) -> Any:

@@ -42,6 +42,17 @@ def test_partitions_that_dask_wrote(space, site, tmp_path):
     assert [step.table for step in space.downstream(site.url)] == ["results"]
 
 
+def test_only_the_metadata_makes_a_column_an_index(space, tmp_path):
+    dd.from_pandas(pd.DataFrame({"id": [1], "x": [2]})).to_parquet(tmp_path / "dask")
+    space.table("dask").load(tmp_path / "dask", key="id")
+    named = {"__null_dask_index__": 3, "__index_level_0__": 4}
+    pd.DataFrame([{"id": 1, **named}]).to_parquet(tmp_path / "named")
+    space.table("named").load(tmp_path / "named", key="id")
+    assert (space.table("dask")[1], space.table("named")[1]) == ({"x": 2}, named)
+    with pytest.raises(ms.Invalid, match="has no columns for"):
+        space.table("dask").load(tmp_path / "named")
+
+
 def test_versions_of_a_partitioned_delta_table(space, site):
     site.write_delta(ROWS + [{"id": 99, "site": "x", "year": 1, "x": 0.0}],
                      partition_by=["site", "year"])
@@ -301,8 +312,7 @@ def test_a_range_index_that_partitioning_has_lost(space, tmp_path, parts):
     for table, key in ((results(space), None), (space.table("t", {"id": "i8", "p": "i8"}), "x")):
         with pytest.raises(ms.Invalid, match="index 'id' cannot be loaded.*reset_index"):
             table.load(tmp_path / "lost", key=key)
-    with pytest.warns(ms.ArgumentWarning, match="index 'id' cannot be loaded"):
-        space.table("blank").load(tmp_path / "lost", key="x")
+    assert space.table("blank").load(tmp_path / "lost", key="x") == 3
     assert space.table("without", {"p": "i8"}).load(tmp_path / "lost", key="x") == 3
     frame.reset_index().to_parquet(tmp_path / "kept", partition_cols=["p"])
     assert results(space).load(tmp_path / "kept") == 3

@@ -81,9 +81,8 @@ def test_a_declaration_or_a_row_also_gives_the_type(space):
         space.table("b").load([{"id": 3, "v": 1}], key="id")
 
 
-def test_a_column_of_missing_value_markers_warns(space):
-    with pytest.warns(ms.ArgumentWarning, match="column 'v' has only blanks or words such as NA"):
-        space.table("a").load(io.StringIO("id,v\n1,NA\n"), key="id")
+def test_a_column_of_missing_value_markers_is_text(space):
+    space.table("a").load(io.StringIO("id,v\n1,NA\n"), key="id")
     space.table("b").load(io.StringIO("id,v\n1,NA\n"), key="id", missing="NA")
     space.table("b").load(io.StringIO("id,v\n2,3\n"), key="id")
     assert (space.table("a")[1], space.table("b")[2]) == ({"v": "NA"}, {"v": 3})
@@ -213,21 +212,22 @@ def test_a_dropped_table_keeps_its_history(space):
 
 
 @pytest.mark.parametrize("value", ["$12.5", "12,50 €", "-£3", "45%", "12.5-", "(12.5)", "3 kg"])
-def test_amounts_that_stay_text_warn(space, value):
-    with pytest.warns(ms.ArgumentWarning, match="'v' was loaded as text because of .* in line 3"):
-        space.table("t").load(io.StringIO(f"id;v\n1;7\n2;{value}\n"), key="id")
+@pytest.mark.filterwarnings("error")
+def test_amounts_stay_text(space, value):
+    space.table("t").load(io.StringIO(f"id;v\n1;7\n2;{value}\n"), key="id")
     assert space.table("t")[2] == {"v": value}
 
 
-def test_numbers_in_json_strings_warn(space):
-    with pytest.warns(ms.ArgumentWarning, match="because of '12.5' in line 1.*without quotes"):
-        space.table("t").load(io.StringIO('{"id":1,"v":"12.5"}\n'), key="id")
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("name", ["x", "version", "Order Date"])
+def test_a_name_does_not_decide_a_type(space, name):
+    space.table("t").load(io.StringIO(f"id,{name}\n1,3.10\n2,3.11\n"), key="id")
+    space.table("u").load(io.StringIO(f"id,{name}\n1,45322\n"), key="id")
+    assert (space.table("t")[1], space.table("u")[1]) == ({name: 3.1}, {name: 45322})
 
 
-def test_date_serials_warn_or_fail(space):
+def test_a_date_column_refuses_serial_numbers(space):
     text = "id,Order Date\n1,45322\n2,45325.5\n"
-    with pytest.warns(ms.ArgumentWarning, match="'Order Date' .* serial numbers of dates"):
-        space.table("t").load(io.StringIO(text), key="id")
     with pytest.raises(ms.Invalid, match="line 2.*serial number"):
         space.table("d", {"Order Date": "date"}).load(io.StringIO(text), key="id")
 
@@ -277,8 +277,9 @@ def test_lists_and_durations_as_python_prints_them(space):
     shortened = "id,v\n1,[0.1 0.2 ... 0.8 0.9]\n"
     with pytest.raises(ms.Invalid, match="replaces some of its numbers"):
         table.load(io.StringIO(shortened), key="id")
-    with pytest.warns(ms.ArgumentWarning, match="line 2.*replaces some of its numbers"):
+    with pytest.raises(ms.Invalid, match="line 2.*replaces some of its numbers"):
         space.table("u").load(io.StringIO(shortened), key="id")
+    assert space.table("u").load(io.StringIO(shortened + "2,words\n"), key="id") == 2
 
 
 @pytest.mark.optional

@@ -92,12 +92,12 @@ def test_lists_keep_their_missing_items(space):
         space.table("declared", {"e": "list[f8]"}).load(source, key="id")
 
 
-@pytest.mark.parametrize("name, values", [("x", ["1.9", "1.10"]), ("version", ["3.10", "3.11"]),
+@pytest.mark.parametrize("name, values", [("x", ["1.9", "1.10"]), ("x", ["3.10", "3.1"]),
                                           ("x", ["1,2", "3,10"])])
+@pytest.mark.filterwarnings("error")
 def test_numbers_that_may_be_text_stay_text(space, name, values):
     text = f'id,{name}\na,"{values[0]}"\nb,"{values[1]}"\n'
-    with pytest.warns(ms.ArgumentWarning, match="loaded as text.*load it with decimal="):
-        space.table("inferred").load(io.StringIO(text), key="id")
+    space.table("inferred").load(io.StringIO(text), key="id")
     assert [row[name] for row in space.table("inferred").values()] == values
     space.table("t", {name: str}).load(io.StringIO(text), key="id")
     assert [row[name] for row in space.table("t").values()] == values

@@ -57,8 +57,7 @@ def test_a_new_column_keeps_its_values(space, write, name, values, kind, read):
 @pytest.mark.parametrize("values, decimal, numbers", [
     (["3.9", "3.10"], ".", [3.9, 3.1]), (['"1,2"', '"30,4"'], ",", [1.2, 30.4])])
 def test_doubtful_numbers_stay_text(space, write, values, decimal, numbers):
-    with pytest.warns(ms.ArgumentWarning, match="loaded as text.* line . may be a"):
-        assert cells(created(space, write, "a.csv", values)) == [one.strip('"') for one in values]
+    assert cells(created(space, write, "a.csv", values)) == [one.strip('"') for one in values]
     space.drop("t")
     assert cells(created(space, write, "a.csv", values, decimal=decimal)) == numbers
 

@@ -72,13 +72,11 @@ struct column {
     bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
     bool has_zoned, has_local; /* True if a time has an offset, or has none. */
     bool has_marked;           /* True if the current file has a value in quotes, as in "7". */
-    uint64_t numbers, words;   /* Number of CSV values that resemble a number, and of others. */
-    uint64_t others; /* Number of values that are neither numbers nor amounts such as $5. */
-    struct column_sample ambiguous, mixed, word, amount;
+    struct column_sample ambiguous, mixed;
     struct column_sample local;     /* A time without an offset. */
     struct column_sample comma;     /* A number that has a comma, in the current file. */
     struct column_sample padded;    /* A number such as 1.10. */
-    struct column_sample doubt;     /* The value for which numbers were kept as text. */
+    struct column_sample shortened; /* An array that was printed without its middle. */
     struct column_sample nonfinite; /* A JSON string such as "NaN". */
     uint64_t majors[2];             /* Bit n % 64: n.d is a value, and n.d0 is one. */
     int64_t whole_digits, scale; /* The most digits of JSON numbers before and after the point. */
@@ -101,12 +99,6 @@ uint64_t column_settle(struct column *column, const struct notation *notation, u
                        char message[COLUMN_MESSAGE_BYTES]);
 /* Chooses the type after the last file. `zones` is true if the table may keep time zones. */
 uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_MESSAGE_BYTES]);
-/* Returns the first value that kept a column of mostly numbers from being numeric, or NULL. */
-const struct column_sample *column_stray(const struct column *column);
-/* Returns the first amount of a text column that has only numbers and amounts, or NULL. */
-const struct column_sample *column_amount(const struct column *column);
-/* Returns true if a column of numbers has the name and the values of a spreadsheet's dates. */
-bool column_has_serials(const struct column *column);
 /* Converts a field. Nested values become "json" cells; see
  * column_cell_kind(). The cell is valid until the next call. Returns REASON_NONE, or the enum
  * meshsync_reason for which the field does not fit. */
@@ -145,8 +137,6 @@ enum column_reading {
 unsigned field_own_reading(const struct field *field);
 /* Returns true if the field is a missing value. `typed` is false in a text column. */
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed);
-/* Returns true for a number of days that a spreadsheet shows as a date from 1954 to 2064. */
-bool field_is_serial(const struct field *field);
 /* Returns true for an array of numbers that was printed with "..." in place of some. */
 bool field_is_shortened(const struct field *field);
 #define FIELD_SHORTENED_ADVICE                                                                     \

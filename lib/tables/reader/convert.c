@@ -39,7 +39,8 @@ bool field_is_missing(const struct field *field, const struct notation *notation
     return typed && len == 0;
 }
 
-bool field_is_serial(const struct field *field)
+/* Returns true for a number of days that a spreadsheet shows as a date from 1954 to 2064. */
+static bool field_is_serial(const struct field *field)
 {
     return field->text[0] >= '2' && field->text[0] <= '5' &&
            strspn(field->text, "0123456789") == 5 &&

@@ -291,7 +291,6 @@ static bool load_observe(struct load *load)
             if (!load_note_example(load, column, field)) {
                 return file_fail(load, file_place(load), NULL, LOAD_NO_MEMORY);
             }
-            file_note_field(load, column, field);
         }
         load->rows_count++;
     }
@@ -396,7 +395,6 @@ static bool load_decide(struct load *load)
         if (place != 0) {
             return file_fail(load, place, column->name, message);
         }
-        file_note_column(load, column);
     }
     return true;
 }

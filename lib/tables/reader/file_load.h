@@ -11,16 +11,6 @@
 #include "reader/file_rows.h"
 
 enum { FILE_MESSAGE_BYTES = 1024 };
-/* A load reports the first case of each kind. */
-enum {
-    FILE_WARNING_STRAY,
-    FILE_WARNING_EMPTY,
-    FILE_WARNING_SHORTENED,
-    FILE_WARNING_AMOUNT,
-    FILE_WARNING_SERIAL,
-    FILE_WARNING_DOUBT,
-    FILE_WARNINGS
-};
 
 /* Computes a row's key: one "bytes" cell, or one cell of the exact type for each column of a typed
  * key. The cells must stay valid until the next call. Returns false to cancel the load. */
@@ -58,9 +48,8 @@ struct file_load {
     bool plain_values; /* True if `exported` is set and the file holds keys with values that are not
                           simply rows. The load then fails without writing. */
     bool wrapped;      /* True if `exported` is set and some row has an object as its value. */
-    char warnings[FILE_WARNINGS][FILE_MESSAGE_BYTES]; /* For spell_options(), or "". */
-    char message[FILE_MESSAGE_BYTES];                 /* The message of a failure. */
-    int32_t reason;                                   /* Its enum meshsync_reason. */
+    char message[FILE_MESSAGE_BYTES]; /* The message of a failure. */
+    int32_t reason;                   /* Its enum meshsync_reason. */
 };
 
 /* `options` are those of meshsync_table_load(). Without key columns or a key function, the key is

@@ -82,12 +82,6 @@ const struct field *file_field(const struct load *load, size_t column);
 /* Runs the first pass. */
 bool file_infer_columns(struct load *load);
 
-/* ---- file_notes.c ---- */
-
-/* These add the warnings about one field, and about a column whose type is settled. */
-void file_note_field(struct load *load, const struct column *column, const struct field *field);
-void file_note_column(struct load *load, const struct column *column);
-
 /* ---- file_stream.c ---- */
 
 /* Converts the current row to load->cells. */

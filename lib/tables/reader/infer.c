@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Infers the type and the notation of a column from all of its fields. A column gets a type other
  * than text only if that alters none of its values. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,16 +17,15 @@ enum trait {
     TRAIT_CLOCK = 32,
     TRAIT_NANOS = 64,
     TRAIT_NOT_NS = 128,
-    TRAIT_NOT_SERIAL = 256,
-    TRAIT_NOT_LIST = 512,     /* A decimal comma that cannot separate two numbers. */
-    TRAIT_NOT_VERSION = 1024, /* A number that is not of the form 3.10. */
-    TRAIT_ZERO_MINOR = 2048,  /* A number such as 3.05, which few versions resemble. */
-    TRAIT_RESPELLED = 4096    /* A number that is not written as its type would write it. */
+    TRAIT_NOT_LIST = 256,    /* A decimal comma that cannot separate two numbers. */
+    TRAIT_NOT_VERSION = 512, /* A number that is not of the form 3.10. */
+    TRAIT_ZERO_MINOR = 1024, /* A number such as 3.05, which few versions resemble. */
+    TRAIT_RESPELLED = 2048   /* A number that is not written as its type would write it. */
 };
 
 enum { DOUBLE_DIGITS = 17 }; /* This many digits identify a double. */
 enum { DECIMAL_DIGITS_MAX = 38 };
-enum { UNIT_LETTERS_MAX = 3, MINOR_DIGITS_MAX = 3 };
+enum { MINOR_DIGITS_MAX = 3 };
 
 void column_init(struct column *column, const char *name, const meshsync_type *declared)
 {
@@ -210,6 +208,9 @@ static unsigned infer_date(struct column *column, const struct notation *notatio
 static unsigned infer_list(struct column *column, const struct field *field)
 {
     struct list_shape list;
+    if (field_is_shortened(field)) {
+        return READ_LIST; /* column_decide() refuses it, unless other values make the column text. */
+    }
     if (!list_read(field->text, field->len, &column->scratch, &list) ||
         (list.items & (LIST_STRINGS | LIST_BOOLS | LIST_NESTED)) != 0) {
         return 0;
@@ -269,43 +270,6 @@ static unsigned infer_readings(struct column *column, const struct notation *not
     return allowed | (column->readings >= READ_CLOCK ? infer_own(column, field) : 0);
 }
 
-/* Returns the length of the currency sign, minus or bracket at the start of a text, or 0. */
-static size_t infer_sign(const char *text)
-{
-    static const char *const signs[] = {"$", "\u20ac", "\u00a3", "\u00a5", "\u20b9", "\u00a0",
-                                        "%", "-",      "(",      ")",      " "};
-    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
-        if (strncmp(text, signs[i], strlen(signs[i])) == 0) {
-            return strlen(signs[i]);
-        }
-    }
-    return 0;
-}
-
-/* Returns true for $5, 5%, (5), 5- and 5 kg, and for a JSON string that holds a fraction. */
-static bool infer_is_amount(const struct field *field)
-{
-    const char *at = field->text;
-    while (infer_sign(at) > 0) {
-        at += infer_sign(at);
-    }
-    const size_t digits = at[0] >= '0' && at[0] <= '9' ? strspn(at, "0123456789.,") : 0;
-    const char *point = memchr(at, '.', digits);
-    const bool fraction = point != NULL && strchr(point + 1, '.') == NULL;
-    const size_t marks = strspn(field->text, " -");
-    const bool decorated =
-        field->text + marks != at || at[digits + strspn(at + digits, " ")] != '\0';
-    for (at += digits; infer_sign(at) > 0;) {
-        at += infer_sign(at);
-    }
-    size_t unit = 0;
-    while (digits > 0 && at[-1] == ' ' && unit < UNIT_LETTERS_MAX && isalpha((uint8_t)at[unit])) {
-        unit++;
-    }
-    return digits > 0 && at[unit] == '\0' &&
-           (decorated || (field->form == FIELD_STRING && fraction));
-}
-
 /* Notes the signs that numbers are versions such as 3.10, or lists such as 1,2. */
 static void infer_doubts(struct column *column, const struct field *field, uint64_t line)
 {
@@ -332,24 +296,6 @@ static void infer_doubts(struct column *column, const struct field *field, uint6
         if (digits > 1) {
             infer_sample(&column->padded, field, line);
         }
-    }
-}
-
-/* Counts a value as a number, an amount or a word, for the warnings about text columns. */
-static void infer_count(struct column *column, const struct field *field, uint64_t line)
-{
-    const bool amount =
-        column->others == 0 && field->form <= FIELD_STRING && infer_is_amount(field);
-    const bool number = strspn(field->text, "0123456789+-.,eE ") == field->len;
-    if (amount) {
-        infer_sample(&column->amount, field, line);
-    }
-    column->others += amount || number ? 0 : 1;
-    column->traits[0] |= field_is_serial(field) ? 0 : TRAIT_NOT_SERIAL;
-    if (field->form == FIELD_TEXT && number) {
-        column->numbers++;
-    } else if (column->words++ == 0) {
-        infer_sample(&column->word, field, line);
     }
 }
 
@@ -388,9 +334,6 @@ void column_observe(struct column *column, const struct notation *notation,
         infer_sample(&column->nonfinite, field, line);
         return;
     }
-    if (!column->declared) {
-        infer_count(column, field, line);
-    }
     if (column->readings == 0 && field->form == FIELD_TEXT) {
         column->forms |= 1U << FIELD_TEXT;
         column->values++;
@@ -412,6 +355,9 @@ void column_observe(struct column *column, const struct notation *notation,
     }
     if ((allowed & READ_DATE) != 0 && column->has_local) {
         infer_sample(&column->local, field, line);
+    }
+    if (allowed == READ_LIST && field->form == FIELD_TEXT && field_is_shortened(&trimmed)) {
+        infer_sample(&column->shortened, field, line);
     }
     if (differs) {
         infer_sample(&column->ambiguous, field, line);
@@ -455,10 +401,8 @@ static bool infer_may_be_versions(const struct column *column, const struct nota
 {
     const bool uneven =
         (column->majors[0] & column->majors[1]) != 0 && (column->traits[0] & TRAIT_ZERO_MINOR) == 0;
-    const bool named = strcasestr(column->name, "version") != NULL &&
-                       strcasestr(column->name, "conversion") == NULL;
     return column->readings == READ_POINT && column->padded.line != 0 && notation->decimal == 0 &&
-           (column->traits[0] & TRAIT_NOT_VERSION) == 0 && (uneven || named);
+           (column->traits[0] & TRAIT_NOT_VERSION) == 0 && uneven;
 }
 
 unsigned column_shown(const struct column *column, const struct notation *notation)
@@ -604,16 +548,12 @@ uint64_t column_settle(struct column *column, const struct notation *notation, u
         return column->padded.line;
     }
     if (!column->declared && (lists || versions)) {
-        column->doubt = lists ? column->comma : column->padded;
         column->readings = 0;
     }
     *reading = (uint8_t)column->readings;
     column->has_text |= column->has_empty && notation->empty_strings;
     /* The next file may use the other notation. */
-    column->traits[0] = *reading != READ_COMMA
-                            ? column->traits[0]
-                            : column->traits[1] | (column->traits[0] & TRAIT_NOT_SERIAL);
-    column->traits[1] = column->traits[0];
+    column->traits[*reading != READ_COMMA] = column->traits[*reading == READ_COMMA];
     column->readings |= (*reading & READ_NUMBER) != 0 ? READ_NUMBER : 0;
     column->readings |= (*reading & READ_DATE) != 0 ? READ_DATE : 0;
     column->ambiguous = column->comma = (struct column_sample){.line = 0};
@@ -670,6 +610,12 @@ uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_ME
                        column->mixed.text);
         return column->mixed.line;
     }
+    if (column->readings == READ_LIST && column->shortened.line != 0) {
+        (void)snprintf(message, COLUMN_MESSAGE_BYTES,
+                       "the array '%s' is incomplete: " FIELD_SHORTENED_ADVICE,
+                       column->shortened.text);
+        return column->shortened.line;
+    }
     if (!column->declared && column->has_text) {
         column->type = infer_type(column);
     }
@@ -681,31 +627,4 @@ uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_ME
         column->nested = false;
     }
     return infer_zone(column, zones, message);
-}
-
-const struct column_sample *column_stray(const struct column *column)
-{
-    const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
-    return text && column->words > 0 && column->numbers > column->words ? &column->word : NULL;
-}
-
-const struct column_sample *column_amount(const struct column *column)
-{
-    const bool text = !column->declared && column->type.kind == MESHSYNC_KIND_STR;
-    return text && column->others == 0 && column->amount.line != 0 ? &column->amount : NULL;
-}
-
-bool column_has_serials(const struct column *column)
-{
-    static const char *const words[] = {"date", "datum", "fecha", "day", "time",
-                                        "born", "birth", "dob",   "_at", "_on"};
-    const bool number =
-        column->type.kind == MESHSYNC_KIND_I8 || column->type.kind == MESHSYNC_KIND_F8;
-    bool named = false;
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        named = named || strcasestr(column->name, words[i]) != NULL;
-    }
-    return named && number && !column->declared &&
-           column->type.lists + column->type.dims_count == 0 &&
-           (column->traits[0] & TRAIT_NOT_SERIAL) == 0;
 }

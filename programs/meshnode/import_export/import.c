@@ -442,7 +442,7 @@ static int import_csv_options(struct import *import, const char *file)
     return code;
 }
 
-void import_warning(void *ctx, const char *message)
+static void import_warning(void *ctx, const char *message)
 {
     char spelled[CLI_MESSAGE_BYTES_MAX];
     cli_warn(ctx, "%s", spell_options(message, SPELLING_FLAGS, spelled, sizeof spelled));

@@ -71,8 +71,6 @@ int import_fail(struct import *import, meshsync_status status, int32_t reason, c
  * far. */
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes);
 
-/* Prints a warning of the file reader. `ctx` is the struct cli_context. */
-void import_warning(void *ctx, const char *message);
 void import_progress(struct import *import, bool last);
 
 /* Imports rows if the collection is a table with columns or if the options ask for it. Otherwise

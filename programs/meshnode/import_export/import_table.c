@@ -244,11 +244,6 @@ static void typed_take_result(struct table_file *file)
 {
     struct import *import = file->import;
     const meshsync_load_report *report = &file->report;
-    for (int i = 0; i < FILE_WARNINGS; i++) {
-        if (file->load.warnings[i][0] != '\0') {
-            import_warning(import->ctx, file->load.warnings[i]);
-        }
-    }
     if (file->options.mirror != 0) {
         typed_warn_of_drops(file);
     }
