@@ -54,9 +54,22 @@ def test_the_refusal_of_leading_zeros_names_the_remedy(space, tmp_path):
     assert table.load(first).unchanged == 1
 
 
-@pytest.mark.parametrize("kind", [bool, dt.date, dt.datetime, bytes])
-def test_nothing_else_becomes_text(space, kind):
-    space.table("t", {"zip": kind})
+@pytest.mark.parametrize("value, text", [
+    (True, "true"), (dt.date(2024, 1, 31), "2024-01-31"), (dt.time(9, 30), "09:30:00"),
+    (dt.datetime(2024, 1, 31), "2024-01-31T00:00:00"), (dt.timedelta(hours=36), "PT129600S"),
+    (dt.datetime(2024, 1, 31, 9, tzinfo=dt.UTC), "2024-01-31T09:00:00Z")])
+@pytest.mark.parametrize("mode", ["update", "mirror"])
+def test_times_and_booleans_become_text(space, pa, value, text, mode):
+    old = space.create_table("t", pa.table({"id": [1], "zip": [value]}), key="id")
+    kind = dict(old.columns_kinds)["zip"]
+    to_text(space).load(pa.table({"id": [1], "zip": [value]}), mode=mode)
+    space.table("t").load([{"id": 2, "zip": "soon"}])
+    assert zips(space.table("t")) == [text, "soon"]
+    assert space.table("t", {"zip": kind})[1] == {"zip": value}
+
+
+def test_bytes_do_not_become_text(space):
+    space.table("t", {"zip": bytes})
     with pytest.raises(ms.WrongType):
         to_text(space)
 

@@ -22,7 +22,8 @@ struct msy_field msy_retype_resolve(const struct msy_catalog *catalog,
 
 /* ---- retype_text.c ---- */
 
-/* Returns `from` with text for the numbers for which `to` has text. If some change and `only` is
+/* Here, times and booleans count as numbers.
+ * Returns `from` with text for the numbers for which `to` has text. If some change and `only` is
  * true, structs lose their other members. */
 meshsync_type msy_retype_text(const meshsync_type *from, const meshsync_type *to, bool only);
 /* Like msy_cell_convert(). If `text` is true, as for a column that was widened to text, a number

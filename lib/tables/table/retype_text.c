@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Widens the numbers in types and in cells to text. See retype.h. */
+/* Widens the numbers, times and booleans in types and in cells to text. See retype.h. */
 #include "base/error.h"
 #include "table/cell_convert.h"
 #include "table/cell_items.h"
 #include "table/cell_text.h"
 #include "table/number.h"
 #include "table/retype.h"
+#include "table/time_text.h"
 #include "table/type_members.h"
 
-static bool textual_is_number(int32_t kind)
+static bool textual_has_text(int32_t kind)
 {
-    return msy_kind_is_integer(kind) || msy_kind_is_float(kind) || kind == MESHSYNC_KIND_DECIMAL;
+    return msy_kind_is_integer(kind) || msy_kind_is_float(kind) || kind == MESHSYNC_KIND_DECIMAL ||
+           kind == MESHSYNC_KIND_BOOL || msy_kind_is_temporal(kind);
 }
 
 /* ---- Types ---- */
@@ -22,7 +24,7 @@ meshsync_type msy_retype_text(const meshsync_type *from, const meshsync_type *to
     struct msy_members_draft draft;
     meshsync_status status = MESHSYNC_E_END; /* Until a member differs. */
     if (own == NULL || more == NULL || from->kind != to->kind || from->lists != to->lists) {
-        const bool widens = to->kind == MESHSYNC_KIND_STR && textual_is_number(from->kind) &&
+        const bool widens = to->kind == MESHSYNC_KIND_STR && textual_has_text(from->kind) &&
                             from->lists + from->dims_count == to->lists;
         return widens ? *to : *from;
     }
@@ -64,7 +66,7 @@ static meshsync_status textual_print(const meshsync_cell *cell, struct msy_arena
     return status;
 }
 
-/* Leaves the cell unchanged unless it is the very text of a number of the type. */
+/* Leaves the cell unchanged unless it is the very text of a value of the type. */
 static meshsync_status textual_parse(meshsync_cell *cell, const meshsync_type *type,
                                      struct msy_arena *arena)
 {
@@ -105,7 +107,7 @@ static meshsync_type textual_item_type(meshsync_type type, const meshsync_cell *
     return type;
 }
 
-/* Exchanges numbers and text where the type has the other. The type bounds the recursion. */
+/* Exchanges values and their text where the type has the other. The type bounds the recursion. */
 static meshsync_status textual_exchange(meshsync_cell *cell, const meshsync_type *type,
                                         struct msy_arena *arena)
 {
@@ -116,9 +118,9 @@ static meshsync_status textual_exchange(meshsync_cell *cell, const meshsync_type
     }
     if (msy_type_is_scalar(type) || msy_type_is_scalar(&cell->type)) {
         const bool both = msy_type_is_scalar(type) && msy_type_is_scalar(&cell->type);
-        return both && type->kind == MESHSYNC_KIND_STR && textual_is_number(cell->type.kind)
+        return both && type->kind == MESHSYNC_KIND_STR && textual_has_text(cell->type.kind)
                    ? textual_print(cell, arena, cell)
-               : both && cell->type.kind == MESHSYNC_KIND_STR && textual_is_number(type->kind)
+               : both && cell->type.kind == MESHSYNC_KIND_STR && textual_has_text(type->kind)
                    ? textual_parse(cell, type, arena)
                    : MESHSYNC_OK;
     }
