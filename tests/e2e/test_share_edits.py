@@ -127,8 +127,7 @@ def lasting_base(checks, a, _):
     a.must("space", "compact", "t")
     share_again(3)
     a.must("backup", a.home / "saved")
-    shutil.rmtree(a.home / "meshnode-data")
-    a.must("-d", "meshnode-data", "restore", a.home / "saved")
+    restore(a)
     share_again(4)
     checks.equal(table(a), ["id,x,y", "1,4,mine", "2,2,secret"], "after compaction and a restore")
     a.run("erase", "t", "t", "2")
@@ -138,6 +137,87 @@ def lasting_base(checks, a, _):
     checks.that(count_bases(a) > 0, "there is a base")
     a.must("space", "leave", "t", "--erase", "--force")
     checks.equal(count_bases(a), 0, "it ends with the share")
+
+
+def restore(machine):
+    shutil.rmtree(machine.home / "meshnode-data")
+    machine.must("-d", "meshnode-data", "restore", machine.home / "saved")
+
+
+def restored_sharer(checks, a, b):
+    a.write("t.csv", "id,x,y,z\n1,1,1,1\n2,2,2,2\n3,3,3,3\n")
+    node, ticket = a.serve(*SHARE)
+    b.must("clone", ticket, "t.csv")
+    a.must("backup", a.home / "saved")
+    lost = ["id,x,y,z", "1,10,10,10", "2,2,2,2", "4,4,4,4", "5,5,5,5"]
+    reshare(a, *lost)
+    b.must("clone", ticket, "t.csv")
+    node.stop()
+    patch(b, "1", '{"x":1,"y":20}')
+    b.must("del", "t", "t", "4")
+    restore(a)
+    refused(checks, reshare(a, *lost), "may have lost edits", "caught-up")
+    address = f"unix:{a.place.path('a.sock')}"
+    a.start("run", "--shares", "--listen", address)
+    until(lambda: os.path.exists(address[5:]), 30)
+    b.run("clone", ticket, "t.csv", "--peer", address)
+    checks.that(until(lambda: a.run("space", "caught-up", "t").code == 0, 30), "it catches up")
+    for older, says in ((["id,x,y,z", "1,10,10,1", *lost[2:]], 'column "z"'),
+                        ([*lost, "3,3,3,3"], "this row"), (lost[:-1], 'key "5"')):
+        refused(checks, reshare(a, *older), "may be an older copy", says, "--prefer file")
+    done = reshare(a, "id,x,y,z", "1,10,10,11", *lost[2:])
+    checks.that("0 rows added, 1 changed, 0 removed" in done.err, "only the new edit", done)
+    checks.equal(table(a), ["id,x,y,z", "1,1,20,11", "2,2,2,2", "5,5,5,5"], "later edits stay")
+    reshare(a, "id,x,y,z", "1,10,10,1", *lost[2:])
+    checks.equal(table(a)[1], "1,1,20,1", "the base is current again")
+
+
+def restored_writer(checks, a, b):
+    def edit(old, new):
+        b.write("t.csv", b.text("t.csv").replace(old, new))
+        return b.run("clone", ticket, "t.csv")
+
+    a.write("t.csv", "id,x,y,z\n1,a,b,c\n")
+    ticket = a.serve(*SHARE)[1]
+    b.must("clone", ticket, "t.csv")
+    for old, new, x in (("c", "d", "sent"), ("d", "e", "a")):  # One lost clone only receives.
+        b.must("backup", b.home / "saved")
+        patch(a, "1", '{"y":"received"}')
+        edit(",a,", f",{x},")
+        patch(a, "1", '{"x":"a","y":"later"}')
+        restore(b)
+        done = edit(f",{old}\n", f",{new}\n")
+        checks.that(done.code == 0, "the clone succeeds", done)
+        checks.equal(table(a)[1], f"1,a,later,{new}", "only the new edit is sent")
+        (b.home / "saved").unlink()
+
+
+def stale_columns(checks, a, b):
+    a.write("t.csv", "id,day,code,x,y\n1,01/02/2024,1.50,1,1\n2,03/04/2024,a,2,2\n")
+    ticket = a.serve(*SHARE, "--date-order", "dmy")[1]
+    a.must("put", "t", "t", "2", '{"code":"2.50"}', "--json-value", "--update")
+    b.must("clone", ticket, "t.csv")
+    a.must("collection", "t", "t", "--drop-column", "code")
+    a.must("collection", "t", "t", "--rename-column", "x=z")
+    copy = b.text("t.csv")
+    b.write("t.csv", copy.replace("1.50", "7"))
+    refused(checks, b.run("clone", ticket, "t.csv"), "dropped from the table", "line 2")
+    b.write("t.csv", copy.replace("1.50,1", "1.50,10") + "3,,,3,3\n")
+    b.must("clone", ticket, "t.csv")
+    for y in 20, 21:
+        done = reshare(a, "id,day,code,x,y", "1,01/02/2024,1.50,1,1", f"2,05/06/2024,a,2,{y}")
+        checks.that(done.code == 0, "a file with former columns is shared", done)
+    checks.equal(table(a), ["id,day,z,y", "1,2024-02-01,10,1", "2,2024-06-05,2,21", "3,,3,3"],
+                 "both files apply, with the first order of day and month")
+
+
+def times_become_text(checks, a, _):
+    a.write("t.csv", "id,day,at\n1,2024-01-31,2024-01-31T09:00+01:00\n2,2024-02-01,\n")
+    a.serve(*SHARE)
+    patch(a, "2", '{"day":"2025-01-01"}')
+    done = reshare(a, "id,day,at", "1,soon,later", "2,2024-02-01,")
+    checks.that(done.code == 0, "a widening is no edit of the table", done)
+    checks.equal(table(a), ["id,day,at", "1,soon,later", "2,2025-01-01,"], "the other edit stays")
 
 
 def erased_rows(checks, a, b):
@@ -178,7 +258,8 @@ def damaged_file(checks, a, b):
 
 
 def test(checks):
-    for case in (both_edit, edited_copy, lasting_base, erased_rows, damaged_file):
+    for case in (both_edit, edited_copy, lasting_base, restored_sharer, restored_writer,
+                 stale_columns, times_become_text, erased_rows, damaged_file):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share-edits") as place:
                 case(checks, Machine(place, "a"), Machine(place, "b"))

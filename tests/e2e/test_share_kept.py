@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A kept sharer and a kept clone of a folder, a table and a single file continue in another
-directory. With --keep, this build writes them into tests/vectors instead."""
+directory, as does the base of a table that others have edited. With --keep or --keep-base, this
+build writes them into tests/vectors instead."""
 
 import json
 import subprocess
@@ -12,6 +13,7 @@ from support import ROOT, Place, main
 from test_share_lasting import SHARES, contents, run, share_all
 
 KEPT = f"{ROOT}/tests/vectors/shares-1.tar.xz"
+KEPT_BASE = f"{ROOT}/tests/vectors/share-base-1.tar.xz"
 
 
 def fill(a, word):
@@ -33,7 +35,27 @@ def keep(place, a, b):
                    check=True)
 
 
+def kept_base(checks, place):
+    a = Machine(place, "a")
+    rows = "id,day,x,y\n1,01/02/2024,1.5,a\n2,03/04/2024,2.5,b\n3,05/06/2024,3.5,c\n"
+    if "--keep-base" in sys.argv:
+        a.write("t.csv", rows)
+        a.serve("t.csv", "--key", "id", "--date-order", "dmy")[0].stop()
+        a.must("put", "t", "t", "1", '{"y":"edited"}', "--json-value", "--update")
+        subprocess.run(["tar", "-cSJf", KEPT_BASE, "--format=posix", "-C", place.folder, "a"],
+                       check=True)
+        return
+    subprocess.run(["tar", "-xpf", KEPT_BASE, "-C", place.folder], check=True)
+    a.write("t.csv", rows.replace("1.5", "7.5").replace("3,05/06", "4,07/08"))
+    a.serve("t.csv", "--key", "id")
+    checks.equal(a.must("export", "t", "t", "--format", "csv").out.split()[1:],
+                 ["1,2024-02-01,7.5,edited", "2,2024-04-03,2.5,b", "4,2024-08-07,3.5,c"],
+                 "the kept base shows the file's edits")
+
+
 def test(checks):
+    with Place("share-base") as place:
+        kept_base(checks, place)
     with Place("shares") as place:
         a, b = (Machine(place, name) for name in "ab")
         if "--keep" in sys.argv:

@@ -119,7 +119,7 @@ static void load_create(struct load *load, const char *name, int part)
     const meshsync_type *type = chosen != NULL ? chosen
                                 : at < table->columns_count - table->untyped_count
                                     ? &table->columns[at].type
-                                    : NULL;
+                                    : load_type_among(file->former, file->former_count, name);
     if (part >= 0 && type != NULL && file->creates && table->key_count == 0) {
         load->key[part] = name;
         load_add(load, name, type)->key = true;

@@ -24,6 +24,8 @@ struct file_load {
     meshsync_table_info table;     /* The table's columns and key, which must outlive the load. */
     const meshsync_column *chosen; /* The handle's own columns, which decide in a clash. */
     size_t chosen_count;
+    const meshsync_column *former; /* Dropped and renamed columns that the file may still have. */
+    size_t former_count;
     bool creates; /* True if the table has no recorded columns, no recorded key and no rows. */
     /* Replaces `input` by one of `files_count` files, or is NULL if `input` is the only file. Each
      * pass opens the files in order, and is done with one when it opens the next. The function

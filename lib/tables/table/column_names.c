@@ -86,8 +86,7 @@ static bool names_drops(const struct msy_alteration *record)
     return record->kind == (record->active ? MSY_ALTER_DROP : MSY_ALTER_ADD);
 }
 
-/* Unlike msy_names_current(), this also knows the dropped columns that a handle still shows. */
-static bool names_is_dropped(const struct msy_catalog *catalog, const char *stored)
+bool msy_names_is_dropped(const struct msy_catalog *catalog, const char *stored)
 {
     bool dropped = false;
     for (uint32_t i = 0; i < catalog->alterations.count && !dropped; i++) {
@@ -102,7 +101,7 @@ meshsync_status msy_names_for_write(const struct msy_catalog *catalog, const cha
 {
     const meshsync_column_name *found = catalog->translates ? msy_names_find(catalog, name) : NULL;
     *stored = found != NULL ? found->stored : name;
-    if (has_value && found != NULL && names_is_dropped(catalog, *stored)) {
+    if (has_value && found != NULL && msy_names_is_dropped(catalog, *stored)) {
         return names_refuse(catalog, &(meshsync_column_name){.name = name}, error);
     }
     return names_is_former(found) &&

@@ -37,6 +37,8 @@ meshsync_status msy_names_finish(struct msy_catalog *catalog);
 const meshsync_column_name *msy_names_find(const struct msy_catalog *catalog, const char *name);
 /* Returns the current name for a stored one, or NULL if the column was dropped. */
 const char *msy_names_current(const struct msy_catalog *catalog, const char *stored);
+/* Unlike msy_names_current(), this also knows the dropped columns that a handle still shows. */
+bool msy_names_is_dropped(const struct msy_catalog *catalog, const char *stored);
 /* Returns the stored name for a name that was given to the handle. */
 const char *msy_names_stored(const struct msy_catalog *catalog, const char *name);
 /* Returns true if a column has an alteration of this kind, even a cancelled one. */

@@ -3,6 +3,7 @@
 #include "table/load_mirror.h"
 
 #include <meshsync/version.h>
+#include <stdio.h>
 
 #include "base/dynamic_array.h"
 #include "state/erasure_list.h"
@@ -11,6 +12,7 @@
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/records_write.h"
+#include "table/retype.h"
 
 /* The survey calls the progress callback after this many rows, so that it can be cancelled. */
 enum { MIRROR_PROGRESS_ROWS = 16384 };
@@ -45,12 +47,11 @@ static meshsync_status mirror_read(struct msy_load *load, meshsync_txn *txn, mes
     return status;
 }
 
-/* Returns the cell with this stored name in a row that was just read. */
-static const meshsync_cell *mirror_cell(const struct msy_load *load, const meshsync_table_row *row,
-                                        const char *stored)
+const meshsync_cell *msy_mirror_cell(const meshsync_table *table, const meshsync_table_row *row,
+                                     const char *stored)
 {
     static const meshsync_cell missing = {.name = NULL};
-    const struct msy_catalog *catalog = &mirror_table(load)->catalog;
+    const struct msy_catalog *catalog = &table->catalog;
     const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(stored));
     const uint32_t place = slot != MSY_NAME_ABSENT ? msy_catalog_shown_place(catalog, slot) : slot;
     return place < row->cells_count ? &row->cells[place] : &missing;
@@ -68,8 +69,85 @@ static meshsync_status mirror_is_edited(struct msy_load *load, const meshsync_ce
     struct msy_load_mirror *mirror = load->mirror;
     const uint32_t column = msy_name_index_find(&mirror->base.names, msy_key_name(stored));
     uint64_t print = 0;
-    const meshsync_status status = msy_base_fingerprint(cell, &mirror->text, &print);
+    meshsync_status status = msy_base_fingerprint(cell, &mirror->text, &print);
     *edited = print != msy_base_cell(&mirror->base, was, column);
+    /* The base may be older than a widening, and these kinds have another fingerprint as text. */
+    static const int32_t kinds[] = {MESHSYNC_KIND_BOOL,       MESHSYNC_KIND_TIME_OF_DAY,
+                                    MESHSYNC_KIND_TIME,       MESHSYNC_KIND_TIME_NS,
+                                    MESHSYNC_KIND_LOCAL_TIME, MESHSYNC_KIND_LOCAL_TIME_NS,
+                                    MESHSYNC_KIND_DURATION,   MESHSYNC_KIND_DURATION_NS};
+    const bool is_text = *edited && msy_retype_is_text(&mirror_table(load)->catalog, stored);
+    for (size_t i = 0;
+         is_text && *edited && status == MESHSYNC_OK && i < sizeof kinds / sizeof *kinds; i++) {
+        const meshsync_type type = msy_type_of(kinds[i]);
+        meshsync_cell former;
+        if (msy_retype_write(true, cell, &type, &load->reader.arena, &former, NULL) ==
+            MESHSYNC_OK) {
+            status = msy_base_fingerprint(&former, &mirror->text, &print);
+            *edited = print != msy_base_cell(&mirror->base, was, column);
+        }
+    }
+    return status;
+}
+
+/* ---- Outdated bases ---- */
+
+/* Fills mirror->recalled. `now` is the stored row, or NULL. An equal row needs no history. */
+static meshsync_status mirror_recall(struct msy_load *load, meshsync_bytes key, const uint8_t *was,
+                                     const meshsync_table_row *now, bool is_given)
+{
+    struct msy_load_mirror *mirror = load->mirror;
+    meshsync_status status = MESHSYNC_OK;
+    bool differs = now == NULL || !is_given;
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        struct msy_recalled *cell = &mirror->recalled[i];
+        *cell = (struct msy_recalled){.stored = mirror_stored_name(load, i)};
+        if (now != NULL) {
+            status = msy_base_fingerprint(msy_mirror_cell(mirror_table(load), now, cell->stored),
+                                          &mirror->text, &cell->now);
+        }
+        differs = differs || cell->now != mirror->prints[i];
+    }
+    mirror->recalled[load->columns_count] = (struct msy_recalled){.now = now != NULL};
+    return status == MESHSYNC_OK && differs ? msy_recall_row(load, key, was) : status;
+}
+
+/* The input may have taken back its edit, or may itself be from a backup. */
+static meshsync_status mirror_check_reversal(struct msy_load *load, const char *subject)
+{
+    return load->options.overwrite != 0
+               ? MESHSYNC_OK
+               : msy_fail(&load->error, MESHSYNC_E_CONFLICT,
+                          "the input lacks its own earlier edit of %s, so it may be an older copy: "
+                          "take the table's version, or set overwrite",
+                          subject);
+}
+
+/* Corrects mirror->same. A value that the table has had since the base is no new edit. */
+static meshsync_status mirror_apply_recall(struct msy_load *load, bool *is_edited)
+{
+    struct msy_load_mirror *mirror = load->mirror;
+    const struct msy_recalled *row = &mirror->recalled[load->columns_count];
+    meshsync_status status = MESHSYNC_OK;
+    bool is_new = false;
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        const struct msy_recalled *cell = &mirror->recalled[i];
+        const bool is_old = mirror->same[i] || cell->was_held;
+        is_new = is_new || !is_old;
+        mirror->same[i] = cell->now == mirror->prints[i] || (is_old && !cell->is_own);
+        if (row->now != 0 && is_old && !mirror->same[i]) {
+            char shown[48];
+            char subject[64];
+            msy_text_escape(load->columns[i].name, shown, sizeof shown);
+            (void)snprintf(subject, sizeof subject, "column \"%s\"", shown);
+            status = mirror_check_reversal(load, subject);
+        }
+    }
+    *is_edited = *is_edited && (is_new || !row->was_held);
+    if (row->now == 0 && row->is_own && !*is_edited) {
+        *is_edited = true;
+        status = mirror_check_reversal(load, "this row");
+    }
     return status;
 }
 
@@ -90,7 +168,7 @@ static meshsync_status mirror_check_cell(struct msy_load *load, const meshsync_t
                                          const uint8_t *was, uint32_t column)
 {
     const char *name = mirror_stored_name(load, column);
-    const meshsync_cell *cell = mirror_cell(load, now, name);
+    const meshsync_cell *cell = msy_mirror_cell(mirror_table(load), now, name);
     char texts[2][MSY_CELL_DESCRIPTION_BYTES];
     char shown[48];
     bool edited = false;
@@ -139,6 +217,29 @@ static meshsync_status mirror_check_not_erased(struct msy_load *load, meshsync_b
                : status;
 }
 
+/* An input may still have a column that others have dropped, unless it edits that column. */
+static meshsync_status mirror_skip_dropped(struct msy_load *load)
+{
+    struct msy_load_mirror *mirror = load->mirror;
+    const struct msy_catalog *catalog = &mirror_table(load)->catalog;
+    for (uint32_t i = 0; catalog->translates && i < load->columns_count; i++) {
+        char shown[48];
+        if (!msy_names_is_dropped(catalog, mirror_stored_name(load, i))) {
+            continue;
+        }
+        if (!mirror->same[i] && mirror->prints[i] != 0) {
+            msy_text_escape(load->columns[i].name, shown, sizeof shown);
+            return msy_fail(&load->error, MESHSYNC_E_CONFLICT,
+                            "column \"%s\" was changed in the input, but dropped from the table: "
+                            "leave it out, or give it a new name",
+                            shown);
+        }
+        mirror->same[i] = true;
+        load->cells[i] = (meshsync_cell){.name = load->cells[i].name};
+    }
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
                                   const struct msy_load_row *row, struct msy_typed_cells *typed)
 {
@@ -158,18 +259,26 @@ meshsync_status msy_mirror_select(struct msy_load *load, meshsync_txn *txn,
     }
     typed->absent = NULL;
     typed->unchanged = !differs && !renews;
-    if (status != MESHSYNC_OK || typed->unchanged) {
+    status = status == MESHSYNC_OK ? mirror_skip_dropped(load) : status;
+    if (status != MESHSYNC_OK || (typed->unchanged && mirror->recall == NULL)) {
         return status;
     }
     status = mirror_read(load, txn, msy_load_key(row), &now);
-    if (status == MESHSYNC_E_NOT_FOUND) { /* An edit brings a deleted row back whole. */
+    const bool exists = status != MESHSYNC_E_NOT_FOUND;
+    status = exists ? status : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && mirror->recall != NULL) {
+        status = mirror_recall(load, msy_load_key(row), was, exists ? &now : NULL, true);
+        status = status == MESHSYNC_OK ? mirror_apply_recall(load, &is_edited) : status;
+        typed->unchanged = !renews && memchr(mirror->same, false, load->columns_count) == NULL;
+    }
+    if (status == MESHSYNC_OK && !exists) { /* An edit brings a deleted row back whole. */
         typed->unchanged = !is_edited;
         return is_edited && txn == NULL && load->options.overwrite == 0
                    ? mirror_check_not_erased(load, msy_load_key(row))
                    : MESHSYNC_OK;
     }
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
-        if (!mirror->same[i] && load->options.overwrite == 0) {
+        if (!mirror->same[i] && load->options.overwrite == 0 && !mirror->recalled[i].is_own) {
             status = mirror_check_cell(load, &now, was, i);
         }
     }
@@ -186,9 +295,9 @@ static meshsync_status mirror_count_cleared(struct msy_load *load, meshsync_byte
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         if (msy_cell_is_null(&load->cells[i]) && (absent == NULL || !absent[i])) {
             status = now.size == 0 ? mirror_read(load, NULL, key, &now) : status;
-            load->deletions +=
-                status == MESHSYNC_OK &&
-                !msy_cell_is_null(mirror_cell(load, &now, mirror_stored_name(load, i)));
+            load->deletions += status == MESHSYNC_OK &&
+                               !msy_cell_is_null(msy_mirror_cell(mirror_table(load), &now,
+                                                                 mirror_stored_name(load, i)));
         }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -229,8 +338,9 @@ static meshsync_status mirror_row_is_edited(struct msy_load *load, const meshsyn
                          status == MESHSYNC_OK;
          i++) {
         const char *name = catalog->slots[i].name;
-        if (msy_names_current(catalog, name) != NULL) {
-            status = mirror_is_edited(load, mirror_cell(load, now, name), was, name, edited);
+        if (!msy_names_is_dropped(catalog, name)) {
+            status = mirror_is_edited(load, msy_mirror_cell(mirror_table(load), now, name), was,
+                                      name, edited);
         }
     }
     return status;
@@ -243,7 +353,7 @@ static meshsync_status mirror_check_drops(struct msy_load *load, const meshsync_
     const struct msy_load_mirror *mirror = load->mirror;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < mirror->drops_count && status == MESHSYNC_OK; i++) {
-        const meshsync_cell *cell = mirror_cell(load, now, mirror->drops[i]);
+        const meshsync_cell *cell = msy_mirror_cell(mirror_table(load), now, mirror->drops[i]);
         char key[MSY_KEY_DESCRIPTION_BYTES];
         char shown[48];
         bool edited = false;
@@ -278,16 +388,24 @@ static meshsync_status mirror_survey_stored(struct msy_load *load, meshsync_byte
     const bool checks = mirror->has_base && mirror->drops_count > 0 && load->options.overwrite == 0;
     meshsync_table_row now = {.cells_count = 0};
     uint64_t position = 0;
-    bool removes = !msy_key_set_find(&load->earlier, key, &position);
+    const bool is_missing = !msy_key_set_find(&load->earlier, key, &position);
     bool edited = false;
-    if (!removes && !checks) {
+    if (!is_missing && !checks) {
         return MESHSYNC_OK;
     }
     const uint8_t *was = mirror->has_base ? msy_base_row(&mirror->base, key) : NULL;
-    removes = removes && (was != NULL || !mirror->has_base);
+    bool removes = is_missing && (was != NULL || !mirror->has_base);
     meshsync_status status = mirror->has_base || (load->by_column && load->guarded)
                                  ? mirror_read(load, NULL, key, &now)
                                  : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && is_missing && !removes && mirror->recall != NULL) {
+        char text[MSY_KEY_DESCRIPTION_BYTES];
+        char subject[MSY_KEY_DESCRIPTION_BYTES + 8];
+        (void)snprintf(subject, sizeof subject, "key \"%s\"", msy_key_describe(key, text));
+        status = mirror_recall(load, key, NULL, &now, false);
+        removes = status == MESHSYNC_OK && mirror->recalled[load->columns_count].is_own;
+        status = removes ? mirror_check_reversal(load, subject) : status;
+    }
     if (status == MESHSYNC_OK && removes && mirror->has_base) {
         status = mirror_row_is_edited(load, &now, was, &edited);
     }

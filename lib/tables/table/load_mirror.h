@@ -15,6 +15,15 @@
 #include "table/load_base.h"
 #include "table/table.h"
 
+/* What the history since an outdated base shows about one cell, or about a row's existence. */
+struct msy_recalled {
+    const char *stored; /* The column's stored name. */
+    uint64_t now;       /* The table's fingerprint, or 1 if it has the row. */
+    bool was_held;      /* True if the table has had the input's value. */
+    bool is_own;        /* True if an earlier mirror of this input has written the table's value. */
+    bool has_differed;  /* True if the table has had another value than now. */
+};
+
 struct msy_load_mirror {
     bool has_base;
     struct msy_base base;
@@ -22,9 +31,11 @@ struct msy_load_mirror {
     struct msy_buf saved;      /* The next base. */
     struct msy_buf text;
     /* These have an item for each stored column of the load. */
-    uint32_t *in_base; /* Its position in base.names. */
-    uint64_t *prints;  /* The fingerprints of the current row. */
-    bool *same;        /* True if the base has that fingerprint too. */
+    uint32_t *in_base;             /* Its position in base.names. */
+    uint64_t *prints;              /* The fingerprints of the current row. */
+    bool *same;                    /* True if the base has that fingerprint too. */
+    struct msy_recalled *recalled; /* With one more item, for the row. */
+    struct msy_recall *recall;     /* Owned. NULL unless the base is outdated. */
     /* The stored names of the columns to drop. */
     const char **drops;
     uint32_t drops_count;
@@ -50,8 +61,18 @@ meshsync_status msy_mirror_plan(struct msy_load *load, meshsync_table *table);
 meshsync_status msy_mirror_save(struct msy_load *load);
 void msy_mirror_free(struct msy_load *load);
 
+/* ---- load_recall.c ---- */
+
+meshsync_status msy_recall_open(struct msy_load *load, const char *table, const char *version);
+/* Sets the flags in mirror->recalled, which must be clear. `was` is the base's row, or NULL. */
+meshsync_status msy_recall_row(struct msy_load *load, meshsync_bytes key, const uint8_t *was);
+void msy_recall_free(struct msy_load *load);
+
 /* ---- load_mirror.c ---- */
 
+/* Returns the cell with this stored name in a row that the table has just read. */
+const meshsync_cell *msy_mirror_cell(const meshsync_table *table, const meshsync_table_row *row,
+                                     const char *stored);
 /* Judges a group without repeated keys, and appends the rows to delete to the last one. */
 meshsync_status msy_mirror_survey(struct msy_load *load, bool last);
 /* Compares load->cells with the base and the row that `txn` reads. Sets typed->absent and

@@ -79,14 +79,29 @@ static meshsync_status mirror_read_version(struct msy_load *load, const char *na
                : status;
 }
 
+/* Removes the prefix of an outdated base, and returns its version, or NULL. */
+static const char *mirror_take_outdated(meshsync_bytes *bytes)
+{
+    const size_t len = strlen(MSY_BASE_OUTDATED);
+    const bool has_prefix = bytes->len > len && memcmp(bytes->data, MSY_BASE_OUTDATED, len) == 0;
+    const uint8_t *end = has_prefix ? memchr(bytes->data, 0, bytes->len) : NULL;
+    if (end == NULL) {
+        return NULL;
+    }
+    const char *version = (const char *)bytes->data + len;
+    *bytes = msy_bytes(end + 1, bytes->len - (size_t)(end + 1 - bytes->data));
+    return version;
+}
+
 /* If no base fits the table, the empty one keeps the rows of others, and adds the input's. */
 static meshsync_status mirror_plan_base(struct msy_load *load, const meshsync_table *table)
 {
     struct msy_base *base = &load->mirror->base;
     const uint64_t id = mirror_table_id(table);
     const bool blank = table->catalog.recorded_count == 0 && table->catalog.keys_count == 0;
-    meshsync_status status =
-        load->options.base.len > 0 ? msy_base_parse(base, load->options.base) : MESHSYNC_OK;
+    meshsync_bytes bytes = load->options.base;
+    const char *since = mirror_take_outdated(&bytes);
+    meshsync_status status = bytes.len > 0 ? msy_base_parse(base, bytes) : MESHSYNC_OK;
     if (status == MESHSYNC_E_INVALID) {
         return msy_fail(&load->error, status,
                         "the record of the earlier input is damaged: load without a base");
@@ -98,7 +113,32 @@ static meshsync_status mirror_plan_base(struct msy_load *load, const meshsync_ta
     if (base->table != id || blank) {
         msy_base_clear(base);
     }
-    return status;
+    return status == MESHSYNC_OK && since != NULL && !blank
+               ? msy_recall_open(load, table->name, since)
+               : status;
+}
+
+meshsync_status msy_base_former_columns(meshsync_table *handle, meshsync_bytes bytes,
+                                        meshsync_column *columns, size_t *count)
+{
+    const meshsync_table *table = msy_handle_object(handle, MSY_HANDLE_TABLE);
+    const struct msy_catalog *catalog = &table->catalog;
+    struct msy_base base = {.rows.alloc = catalog->alloc};
+    (void)mirror_take_outdated(&bytes);
+    const meshsync_status status = bytes.len > 0 ? msy_base_parse(&base, bytes) : MESHSYNC_OK;
+    *count = 0;
+    for (uint32_t i = 0; i < catalog->names.count; i++) {
+        const meshsync_column_name *name = &catalog->names.items[i];
+        const meshsync_bytes stored = msy_key_name(name->stored);
+        const uint32_t slot = msy_name_index_find(&catalog->index, stored);
+        if (slot < catalog->recorded_count &&
+            (name->current == NULL || strcmp(name->current, name->name) != 0) &&
+            (bytes.len == 0 || msy_name_index_find(&base.names, stored) != MSY_NAME_ABSENT)) {
+            columns[(*count)++] = (meshsync_column){name->name, catalog->slots[slot].type};
+        }
+    }
+    msy_base_clear(&base);
+    return status == MESHSYNC_E_INVALID ? MESHSYNC_OK : status; /* The load reports that. */
 }
 
 /* With a base, a column that others have added is not the input's to drop. */
@@ -140,10 +180,13 @@ static meshsync_status mirror_plan_columns(struct msy_load *load, const meshsync
     mirror->prints = msy_arena_take(&load->plan, (inputs + 1) * sizeof *mirror->prints);
     mirror->same = msy_arena_take(&load->plan, (inputs + 1) * sizeof *mirror->same);
     mirror->drops = msy_arena_take(&load->plan, (catalog->slots_count + 1) * sizeof *mirror->drops);
-    if (mirror->in_base == NULL || mirror->prints == NULL || mirror->same == NULL ||
-        mirror->drops == NULL) {
+    mirror->recalled = msy_arena_take(&load->plan, (inputs + 1) * sizeof *mirror->recalled);
+    if (mirror->recalled == NULL || mirror->in_base == NULL || mirror->prints == NULL ||
+        mirror->same == NULL || mirror->drops == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    memset(mirror->recalled, 0, (inputs + 1) * sizeof *mirror->recalled);
+    memset(mirror->prints, 0, (inputs + 1) * sizeof *mirror->prints);
     /* The names of all input columns follow the hashed ones, because some have no type yet. */
     msy_base_begin(&mirror->saved, mirror_table_id(table), load->columns_count,
                    load->columns_count + inputs);
@@ -287,6 +330,7 @@ void msy_mirror_free(struct msy_load *load)
     struct msy_load_mirror *mirror = load->mirror;
     if (mirror != NULL) {
         load->schema.children = mirror->fields != NULL ? mirror->fields : load->schema.children;
+        msy_recall_free(load);
         msy_base_clear(&mirror->base);
         msy_buf_fini(&mirror->of_version);
         msy_buf_fini(&mirror->saved);

@@ -4,7 +4,7 @@
 
 #include "api/check_arguments.h"
 #include "table/handle.h"
-#include "table/load.h"
+#include "table/load_mirror.h"
 #include "table/retype.h"
 
 enum { PLAN_NAME_BYTES = 48 };
@@ -156,7 +156,8 @@ static void plan_known(struct msy_load *load, struct plan_input *inputs, struct 
     }
 }
 
-/* Applies renames to the input, if the handle declares the former names. */
+/* Applies renames to the input, if the handle declares the former names. A mirror with a base may
+ * always use them, because its input is older than the table. */
 static meshsync_status plan_renamed(struct msy_load *load, const struct msy_catalog *catalog,
                                     const struct plan_input *inputs)
 {
@@ -164,8 +165,12 @@ static meshsync_status plan_renamed(struct msy_load *load, const struct msy_cata
     for (uint32_t i = 0; i < load->input.children_count && status == MESHSYNC_OK; i++) {
         const char *name = load->input.children[i].name;
         if (catalog->translates && !inputs[i].in_key && i != load->line_input) {
-            status = msy_names_for_write(catalog, name, !load->input.children[i].valueless, &name,
-                                         &load->error);
+            if (msy_mirror_has_base(load)) {
+                name = msy_names_stored(catalog, name);
+            } else {
+                status = msy_names_for_write(catalog, name, !load->input.children[i].valueless,
+                                             &name, &load->error);
+            }
             name = msy_names_current(catalog, name);
             if (name != NULL && msy_name_index_add(&load->input_names, load->alloc,
                                                    msy_key_name(name), i) == MESHSYNC_E_NO_MEMORY) {
@@ -176,7 +181,7 @@ static meshsync_status plan_renamed(struct msy_load *load, const struct msy_cata
     return status;
 }
 
-/* Stores the declared input columns that were dropped. */
+/* Stores the input columns that were dropped, if they are declared or are compared with a base. */
 static void plan_dropped(struct msy_load *load, const struct msy_catalog *catalog,
                          struct plan_input *inputs)
 {
@@ -186,6 +191,14 @@ static void plan_dropped(struct msy_load *load, const struct msy_catalog *catalo
         const uint32_t input = msy_name_index_find(&load->input_names, msy_key_name(column->name));
         if (input != MSY_NAME_ABSENT && input != load->line_input && !inputs[input].stored) {
             plan_store(load, inputs, input, &column->type);
+        }
+    }
+    for (uint32_t i = 0; msy_mirror_has_base(load) && i < load->input.children_count; i++) {
+        const char *name = msy_names_stored(catalog, load->input.children[i].name);
+        const uint32_t slot = msy_name_index_find(&catalog->index, msy_key_name(name));
+        if (slot < catalog->recorded_count && msy_names_current(catalog, name) == NULL &&
+            !inputs[i].stored && !inputs[i].in_key) {
+            plan_store(load, inputs, i, &catalog->slots[slot].type);
         }
     }
 }

@@ -9,12 +9,15 @@
 
 #include "share/sharing.h"
 
+enum { BASE_VERSION_BYTES = 2 * MESHSYNC_TOKEN_BYTES_MAX + 1 };
+
 /* Stored as it is. All zeros if the share is new, or from an earlier release. */
 struct base_record {
     uint64_t generation; /* Part of the keys of the fingerprints. */
     uint64_t bytes;      /* Their size. With 0, the table holds nothing that must survive. */
     uint64_t is_edited;  /* 1 if the table may have edits that are not from the file. */
     char load[MESHSYNC_LOAD_ID_BYTES]; /* The id of the load of that file. */
+    char version[BASE_VERSION_BYTES];  /* Of the last commit that the base accounts for, or "". */
 };
 
 /* The caller frees *fingerprints, also after a failure. */

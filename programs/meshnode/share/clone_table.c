@@ -221,7 +221,7 @@ static int saving_send_edits(struct sharing *sharing)
         status = saving_recall_version(sharing, last.file, version);
     }
     const bool sends = version[0] != '\0' && !saving_is_newer_copy(sharing, fd, now.file, version);
-    const int code = sends ? share_table_send(sharing, fd, version) : CLI_EXIT_DONE;
+    const int code = sends ? share_table_send(sharing, fd, version, &last) : CLI_EXIT_DONE;
     (void)close(fd);
     if (code == CLI_EXIT_DONE && sends) {
         status = saving_remember_version(sharing, now.file, version);

@@ -2,6 +2,7 @@
 /* The names, the manifest and the local file records of shares. */
 #include <ctype.h>
 #include <errno.h>
+#include <meshsync/catch_up.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -301,7 +302,12 @@ meshsync_status file_record_write(struct sharing *sharing, struct file_record *r
     char aliases[2][RECORD_ALIAS_BYTES];
     meshsync_space_info info = {.size = sizeof info};
     meshsync_status status = meshsync_space_get_info(sharing->ctx->space, &info, &sharing->error);
+    meshsync_catch_up gap = {.size = sizeof gap};
+    if (status == MESHSYNC_OK) {
+        status = meshsync_space_catch_up_get(sharing->ctx->space, &gap, &sharing->error);
+    }
     memcpy(record->space, info.id, sizeof record->space);
+    record->gap_ms = gap.since_ms;
     if (status == MESHSYNC_OK) {
         status = local_record_write(sharing, sharing->ctx->command->name,
                                     file_record_key(sharing->path, hash),

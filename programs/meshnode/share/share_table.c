@@ -3,6 +3,7 @@
  * 'clone'. The loader applies the file's difference from a base, so the edits of others survive. */
 #include <errno.h>
 #include <inttypes.h>
+#include <meshsync/catch_up.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,10 +14,13 @@
 #include "share/base.h"
 #include "share/source.h"
 #include "share/table_shape.h"
+#include "table/load_base.h"
 
 #define SHARE_JOB "meshnode share" /* In the lineage of the loads. */
 
 enum { SHARE_GUARD_KEYS = 100, SHARE_GUARD_PERCENT = 50 }; /* As for a folder. */
+/* The remembered arguments of --date-order and --decimal, each with zeros after it. */
+enum { SHARE_ARGUMENT_BYTES = 8, SHARE_NOTATION_BYTES = 2 * SHARE_ARGUMENT_BYTES };
 
 struct table_share {
     struct sharing *sharing;
@@ -27,8 +31,11 @@ struct table_share {
     uint8_t *fingerprints; /* Of the base. Owned. */
     uint8_t *saved;        /* Those of the file, after the load. Owned. */
     size_t saved_len;
-    char version[2 * MESHSYNC_TOKEN_BYTES_MAX + 1]; /* Of the last commit of this node's shares. */
-    char load[MESHSYNC_LOAD_ID_BYTES];              /* The load of that commit, or "". */
+    uint8_t *outdated;       /* The base with the prefix MSY_BASE_OUTDATED, or NULL. Owned. */
+    meshsync_column *former; /* Owned. */
+    bool may_have_lost; /* True if the node was restored or repaired since it last read the file. */
+    char version[BASE_VERSION_BYTES];  /* Of the last commit from this file. */
+    char load[MESHSYNC_LOAD_ID_BYTES]; /* The load of that commit, or "". */
     bool replaces;
 };
 
@@ -51,64 +58,6 @@ static bool edits_hash_file(struct sharing *sharing, uint8_t hash[SHARING_HASH_B
     return good && lseek(sharing->fd, 0, SEEK_SET) == 0;
 }
 
-/* Sets share->version and share->load, unless the history no longer has them. */
-static void edits_find_last_share(struct table_share *share)
-{
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    meshsync_status status = meshsync_history_open(share->import.space, NULL, NULL, &history, NULL);
-    while (status == MESHSYNC_OK && share->version[0] == '\0' &&
-           (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
-        const meshsync_lineage *lineage = change.lineage;
-        if (!change.local || lineage == NULL || lineage->job == NULL ||
-            strcmp(lineage->job, SHARE_JOB) != 0) {
-            continue;
-        }
-        meshsync_token_format(&change.version, share->version);
-        for (size_t i = 0; i < lineage->notes_count; i++) {
-            if (strcmp(lineage->notes[i].name, "meshsync.load") == 0) {
-                (void)snprintf(share->load, sizeof share->load, "%s", lineage->notes[i].text);
-            }
-        }
-    }
-    meshsync_history_close(history);
-}
-
-/* Makes sure that every difference of the table from its base is somebody's edit. */
-static int edits_prepare_base(struct table_share *share, bool is_edited)
-{
-    struct sharing *sharing = share->sharing;
-    struct base_record *base = &share->base;
-    meshsync_status status = base_read(sharing, base, &share->fingerprints);
-    const bool is_old = base->generation == 0;
-    if (status != MESHSYNC_OK || cli_given(&sharing->ctx->args, CLI_OPT_OVERWRITE) ||
-        (is_old ? !is_edited : base->bytes == 0)) {
-        base->is_edited = 0;
-        return sharing_check(sharing, status);
-    }
-    base->is_edited |= is_edited;
-    share->file.options.base = (meshsync_bytes){share->fingerprints, base->bytes};
-    if (is_old || !sharing->manifest.ready) {
-        edits_find_last_share(share);
-    }
-    /* Earlier releases made the table equal the file, so a finished share's version is a base. */
-    if (is_old && (!sharing->manifest.ready || share->version[0] == '\0')) {
-        return cli_fail(sharing->ctx, MESHSYNC_E_CONFLICT,
-                        "both the file and its table have changed, and the last shared version is "
-                        "unknown; 'meshnode export %s %s' shows the table, and --overwrite "
-                        "replaces it with the file",
-                        meshsync_space_name(share->import.space), sharing->manifest.collection);
-    }
-    share->file.options.base_version = is_old ? share->version : NULL;
-    if (!is_old && share->load[0] != '\0' && strcmp(share->load, base->load) != 0) {
-        const meshsync_undo_selection interrupted = {
-            .size = sizeof interrupted, .load = share->load, .mass = 1};
-        status = meshsync_undo(share->import.space, &interrupted, NULL, &sharing->error);
-    }
-    /* The load's writes then count as edits, which can only cause a conflict. */
-    return sharing_check(sharing, status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status);
-}
-
 /* Returns E_END if no other device may write, or may have joined to do so. */
 static meshsync_status edits_find_writer(const struct cli_context *ctx, meshsync_error *error)
 {
@@ -129,6 +78,161 @@ static meshsync_status edits_find_writer(const struct cli_context *ctx, meshsync
         status = meshsync_invite_next(ctx->space, &invite, error);
     }
     return status == MESHSYNC_E_UNSUPPORTED ? MESHSYNC_OK : status; /* Any member may write. */
+}
+
+/* Sets share->version and share->load, unless the history has no such commit after `since`, which
+ * may be "". */
+static meshsync_status edits_find_last_load(struct table_share *share, const char *since)
+{
+    meshsync_space *space = share->import.space;
+    meshsync_error *error = &share->sharing->error;
+    meshsync_version_position position = {.size = sizeof position};
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    meshsync_status status = meshsync_node_id(share->sharing->ctx->node, self);
+    if (status == MESHSYNC_OK && since[0] != '\0') {
+        status = meshsync_version_locate(space, since, NULL, 0, &position, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_history_open(space, NULL, NULL, &history, error);
+    }
+    while (status == MESHSYNC_OK && share->version[0] == '\0' &&
+           (status = meshsync_history_next(history, &change, error)) == MESHSYNC_OK &&
+           change.lsn > position.last) {
+        if (!msy_base_is_own(&change, self, share->file.options.lineage)) {
+            continue;
+        }
+        meshsync_token_format(&change.version, share->version);
+        for (size_t i = 0; i < change.lineage->notes_count; i++) {
+            const meshsync_note *note = &change.lineage->notes[i];
+            if (strcmp(note->name, "meshsync.load") == 0) {
+                (void)snprintf(share->load, sizeof share->load, "%s", note->text);
+            }
+        }
+    }
+    meshsync_history_close(history);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Edits that the node has sent and lost would be written again, beside later edits of others. */
+static int edits_check_gap(struct table_share *share, const struct file_record *last)
+{
+    struct sharing *sharing = share->sharing;
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_catch_up gap = {.size = sizeof gap};
+    meshsync_status status = meshsync_space_catch_up_get(ctx->space, &gap, &sharing->error);
+    share->may_have_lost = gap.cause >= MESHSYNC_GAP_RESTORED && gap.since_ms != last->gap_ms &&
+                           gap.route != MESHSYNC_ROUTE_ALONE;
+    if (status != MESHSYNC_OK || gap.caught_up != 0 || cli_given(&ctx->args, CLI_OPT_OVERWRITE)) {
+        return sharing_check(sharing, status);
+    }
+    status = edits_find_writer(ctx, &sharing->error);
+    return status != MESHSYNC_OK
+               ? sharing_check(sharing, status == MESHSYNC_E_END ? MESHSYNC_OK : status)
+               : cli_fail(ctx, MESHSYNC_E_STATE,
+                          "this node may have lost edits of the file that others already have; "
+                          "let it sync with another member first, as under 'meshnode run "
+                          "--shares', or run 'meshnode space caught-up %s --assume'",
+                          meshsync_space_name(ctx->space));
+}
+
+/* Tells the loader that the file may have been applied again after the version `since`. */
+static int edits_mark_outdated(struct table_share *share, const char *since)
+{
+    struct sharing *sharing = share->sharing;
+    meshsync_bytes *base = &share->file.options.base;
+    meshsync_snapshot *snapshot = NULL;
+    const meshsync_status status =
+        meshsync_snapshot_open_at(share->import.space, since, &snapshot, &sharing->error);
+    meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_E_FORGOTTEN) {
+        return share->file.options.overwrite != 0
+                   ? CLI_EXIT_DONE
+                   : cli_fail(sharing->ctx, MESHSYNC_E_CONFLICT,
+                              "this node may have lost its record of the file's last edits, and "
+                              "their history is compacted; compare the file with 'meshnode export "
+                              "%s %s', and add --prefer file to apply its edits",
+                              meshsync_space_name(share->import.space),
+                              sharing->manifest.collection);
+    }
+    const size_t len = sizeof MSY_BASE_OUTDATED + strlen(since);
+    if ((share->outdated = malloc(len + base->len)) == NULL) {
+        return no_memory(sharing->ctx);
+    }
+    (void)snprintf((char *)share->outdated, len, "%s%s", MSY_BASE_OUTDATED, since);
+    if (base->len > 0) {
+        memcpy(share->outdated + len, base->data, base->len);
+    }
+    *base = (meshsync_bytes){share->outdated, len + base->len};
+    return sharing_check(sharing, status);
+}
+
+/* The base must then pass the load, or a later share would take its values for shared ones. */
+static meshsync_status edits_undo_interrupted(struct table_share *share)
+{
+    struct sharing *sharing = share->sharing;
+    const meshsync_undo_selection load = {.size = sizeof load, .load = share->load, .mass = 1};
+    const meshsync_status status = meshsync_undo(share->import.space, &load, NULL, &sharing->error);
+    memcpy(share->base.version, share->version, sizeof share->version);
+    /* Without the history, the load's writes count as edits, which can only cause a conflict. */
+    return status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN
+               ? base_write(sharing, &share->base, share->file.options.base)
+               : status;
+}
+
+/* Makes sure that every difference of the table from its base is somebody's edit. */
+static int edits_prepare_base(struct table_share *share, bool is_edited)
+{
+    struct sharing *sharing = share->sharing;
+    struct base_record *base = &share->base;
+    meshsync_status status = base_read(sharing, base, &share->fingerprints);
+    const bool is_old = base->generation == 0;
+    if (status != MESHSYNC_OK || cli_given(&sharing->ctx->args, CLI_OPT_OVERWRITE) ||
+        (is_old ? !is_edited : base->bytes == 0)) {
+        base->is_edited = 0;
+        return sharing_check(sharing, status);
+    }
+    base->is_edited |= is_edited;
+    share->file.options.base = (meshsync_bytes){share->fingerprints, base->bytes};
+    if ((status = edits_find_last_load(share, base->version)) != MESHSYNC_OK) {
+        return sharing_check(sharing, status);
+    }
+    /* Earlier releases made the table equal the file, so a finished share's version is a base. */
+    if (is_old && (!sharing->manifest.ready || share->version[0] == '\0' || share->may_have_lost)) {
+        return cli_fail(sharing->ctx, MESHSYNC_E_CONFLICT,
+                        "both the file and its table have changed, and the last shared version is "
+                        "unknown; 'meshnode export %s %s' shows the table, and --overwrite "
+                        "replaces it with the file",
+                        meshsync_space_name(share->import.space), sharing->manifest.collection);
+    }
+    share->file.options.base_version = is_old ? share->version : NULL;
+    if (is_old || (!share->may_have_lost && share->load[0] == '\0')) {
+        return CLI_EXIT_DONE;
+    }
+    return share->may_have_lost || sharing->manifest.ready
+               ? edits_mark_outdated(share, base->version)
+               : sharing_check(sharing, edits_undo_interrupted(share));
+}
+
+/* Describes the table, with the former columns that a file with a base may still have. */
+static int edits_describe(struct table_share *share)
+{
+    struct table_file *file = &share->file;
+    const int code = table_file_describe(file);
+    free(share->former);
+    file->load.former = share->former = NULL;
+    file->load.former_count = 0;
+    if (code != CLI_EXIT_DONE || file->load.table.names_count == 0 ||
+        (file->options.base.len == 0 && file->options.base_version == NULL)) {
+        return code;
+    }
+    file->load.former = share->former = calloc(file->load.table.names_count, sizeof *share->former);
+    return share->former != NULL &&
+                   msy_base_former_columns(file->description, file->options.base, share->former,
+                                           &file->load.former_count) == MESHSYNC_OK
+               ? CLI_EXIT_DONE
+               : no_memory(share->sharing->ctx);
 }
 
 /* Gives the table a folder's delete guard once, so that its owner can remove that. */
@@ -185,7 +289,7 @@ static int edits_plan(struct table_share *share)
 {
     struct table_shape *shape = &share->shape;
     meshsync_policy policy = {.size = sizeof policy};
-    int code = table_file_describe(&share->file);
+    int code = edits_describe(share);
     if (code != CLI_EXIT_DONE || share->file.load.creates) {
         return code;
     }
@@ -219,7 +323,7 @@ static int edits_reshape(struct table_share *share)
         status = meshsync_table_drop(share->import.space, sharing->manifest.collection, &drop, NULL,
                                      &sharing->error);
     }
-    return status == MESHSYNC_OK ? table_file_describe(file) : sharing_check(sharing, status);
+    return status == MESHSYNC_OK ? edits_describe(share) : sharing_check(sharing, status);
 }
 
 static int32_t edits_keep_fingerprints(void *user, meshsync_bytes fingerprints)
@@ -245,7 +349,7 @@ static void edits_report(struct table_share *share, const char *verb)
     for (size_t i = 0; i < share->file.load.chosen_count; i++) {
         const meshsync_column *column = &share->file.load.chosen[i];
         if (column->type.kind == MESHSYNC_KIND_STR) {
-            cli_warn(ctx, "column '%s' is now text, because not all its values are numbers",
+            cli_warn(ctx, "column '%s' is now text, because not all its values fit its former type",
                      column->name);
         }
     }
@@ -258,6 +362,22 @@ static void edits_report(struct table_share *share, const char *verb)
                 group_digits(report->added, digits[0]), plural_s(report->added),
                 group_digits(report->changed, digits[1]), group_digits(report->removed, digits[2]));
     }
+}
+
+/* Moves the base to the newest change, which is the load's last one or follows it. */
+static meshsync_status edits_note_version(struct table_share *share)
+{
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    meshsync_error *error = &share->sharing->error;
+    meshsync_status status =
+        meshsync_history_open(share->import.space, NULL, NULL, &history, error);
+    status = status == MESHSYNC_OK ? meshsync_history_next(history, &change, error) : status;
+    if (status == MESHSYNC_OK) {
+        meshsync_token_format(&change.version, share->base.version);
+    }
+    meshsync_history_close(history);
+    return status;
 }
 
 static int edits_load(struct table_share *share)
@@ -290,6 +410,7 @@ static int edits_load(struct table_share *share)
     }
     status = edits_set_guard(share, &policy);
     memcpy(share->base.load, file->report.id, sizeof share->base.load);
+    status = status == MESHSYNC_OK ? edits_note_version(share) : status;
     if (status == MESHSYNC_OK) {
         status =
             base_write(sharing, &share->base, (meshsync_bytes){share->saved, share->saved_len});
@@ -318,9 +439,12 @@ static void edits_close(struct table_share *share)
     import_close(&share->import);
     free(share->fingerprints);
     free(share->saved);
+    free(share->outdated);
+    free(share->former);
 }
 
-static int edits_share(struct table_share *share, bool is_edited, struct file_record *now)
+static int edits_share(struct table_share *share, bool is_edited, const struct file_record *last,
+                       struct file_record *now)
 {
     static const meshsync_lineage lineage = {.size = sizeof lineage, .job = SHARE_JOB};
     struct sharing *sharing = share->sharing;
@@ -330,6 +454,7 @@ static int edits_share(struct table_share *share, bool is_edited, struct file_re
     int code = edits_open(share, sharing->ctx->args.argv[0], io_input(&sharing->ctx->io));
     share->file.options.lineage = &lineage;
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, source_mark(sharing, &marks)) : code;
+    code = code == CLI_EXIT_DONE ? edits_check_gap(share, last) : code;
     code = code == CLI_EXIT_DONE ? edits_prepare_base(share, is_edited) : code;
     code = code == CLI_EXIT_DONE ? edits_plan(share) : code;
     code = code == CLI_EXIT_DONE ? edits_load(share) : code;
@@ -349,7 +474,7 @@ static int edits_share(struct table_share *share, bool is_edited, struct file_re
     return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
 }
 
-int share_table(struct sharing *sharing)
+static int edits_share_if_changed(struct sharing *sharing)
 {
     static const uint8_t never[SHARING_HASH_BYTES] = {0};
     struct cli_context *ctx = sharing->ctx;
@@ -377,9 +502,44 @@ int share_table(struct sharing *sharing)
         sharing->update.unit = "row";
         return CLI_EXIT_DONE;
     }
-    const int code = edits_share(&share, is_edited, &now);
+    const int code = edits_share(&share, is_edited, &last, &now);
     edits_close(&share);
     return code;
+}
+
+/* The values of a file may not show their notation, so its options apply until they are given
+ * again. Adds the remembered ones to the command, and the given ones to the record. */
+static meshsync_status edits_recall_notation(struct sharing *sharing, char *remembered)
+{
+    static const enum cli_option options[] = {CLI_OPT_DATE_ORDER, CLI_OPT_DECIMAL};
+    struct cli_args *args = &sharing->ctx->args;
+    const meshsync_bytes id = {meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
+    const meshsync_status status =
+        local_record_read(sharing, "notations", id, remembered, SHARE_NOTATION_BYTES);
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        char *text = remembered + i * SHARE_ARGUMENT_BYTES;
+        if (cli_given(args, options[i])) {
+            (void)snprintf(text, SHARE_ARGUMENT_BYTES, "%s", cli_text(args, options[i]));
+        } else if (text[0] != '\0' && args->given_count < CLI_GIVEN_MAX) {
+            args->given[args->given_count++] = (struct cli_use){options[i], text, NULL};
+        }
+    }
+    return status;
+}
+
+int share_table(struct sharing *sharing)
+{
+    const meshsync_bytes id = {meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
+    const int given_count = sharing->ctx->args.given_count;
+    char notation[SHARE_NOTATION_BYTES] = "";
+    int code = sharing_check(sharing, edits_recall_notation(sharing, notation));
+    const bool is_given = notation[0] != '\0' || notation[SHARE_ARGUMENT_BYTES] != '\0';
+    code = code == CLI_EXIT_DONE ? edits_share_if_changed(sharing) : code;
+    sharing->ctx->args.given_count = given_count;
+    const meshsync_bytes record = {(const uint8_t *)notation, sizeof notation};
+    return code == CLI_EXIT_DONE && is_given
+               ? sharing_check(sharing, local_record_write(sharing, "notations", id, record))
+               : code;
 }
 
 static ssize_t edits_read(void *fd, void *data, size_t len)
@@ -387,10 +547,16 @@ static ssize_t edits_read(void *fd, void *data, size_t len)
     return io_read_fd(*(const int *)fd, data, len);
 }
 
-int share_table_send(struct sharing *sharing, int fd, const char *version)
+int share_table_send(struct sharing *sharing, int fd, const char *version,
+                     const struct file_record *last)
 {
-    static const meshsync_lineage lineage = {.size = sizeof lineage, .job = "meshnode clone"};
+    uint8_t hash[crypto_generichash_BYTES_MIN];
+    char run[2 * sizeof hash + 1]; /* Tells this copy's commits from those of the node's others. */
+    const meshsync_lineage lineage = {.size = sizeof lineage, .job = "meshnode clone", .run = run};
     struct table_share share = {.sharing = sharing};
+    (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)sharing->path,
+                             strlen(sharing->path), NULL, 0);
+    (void)sodium_bin2hex(run, sizeof run, hash, sizeof hash);
     if (import_format(sharing->ctx, sharing->path) == NULL) {
         share.import.format = sharing->manifest.format;
     }
@@ -398,7 +564,13 @@ int share_table_send(struct sharing *sharing, int fd, const char *version)
     share.file.load.exported = false;
     share.file.options.lineage = &lineage;
     share.file.options.base_version = version;
-    code = code == CLI_EXIT_DONE ? table_file_describe(&share.file) : code;
+    code = code == CLI_EXIT_DONE ? edits_check_gap(&share, last) : code;
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, edits_find_last_load(&share, version))
+                                 : code;
+    if (code == CLI_EXIT_DONE && (share.may_have_lost || share.load[0] != '\0')) {
+        code = edits_mark_outdated(&share, version);
+    }
+    code = code == CLI_EXIT_DONE ? edits_describe(&share) : code;
     const meshsync_status status =
         code == CLI_EXIT_DONE ? table_file_load(&share.file) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {

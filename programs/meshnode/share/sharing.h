@@ -93,6 +93,7 @@ struct file_record {
     /* For 'share', the table's digest after the import, which reveals later edits of the table. For
      * 'clone', the hash of the file that was about to be replaced, which a crash may leave. */
     uint8_t other[SHARING_HASH_BYTES];
+    uint64_t gap_ms; /* The start of the node's last gap in the history, as of this record. */
 };
 
 struct sharing {
@@ -173,7 +174,8 @@ void share_print_server(struct sharing *sharing);
 /* Applies the edits that sharing->fd has had since it was last shared. */
 int share_table(struct sharing *sharing);
 /* Applies the edits of a copy that was written from a data version. */
-int share_table_send(struct sharing *sharing, int fd, const char *version);
+int share_table_send(struct sharing *sharing, int fd, const char *version,
+                     const struct file_record *last);
 
 /* ---- clone_table.c ---- */
 /* Writes the table or single file. Sets *written unless the sharer was changing the table. */
