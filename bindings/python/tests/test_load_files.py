@@ -67,15 +67,15 @@ def test_a_column_stays_text_if_a_type_would_alter_it(space):
     for fields in (["007", "7"], ["1_23"], ["+1"], ["555 123 456"], ["192.168.100.200"], ["12E3"],
                    ["18446744073709551616"], ["-1", "18446744073709551615"], ["1e999"], ["1."],
                    ["0." + "123456789" * 5], ["1.2.10"], ["Nan"],
-                   ["2024-02-30"], ["NA"], ["1", "true"], ["[0.1 ... 0.9]"], ["1/2/24"]):
+                   ["2024-02-30"], ["NA"], ["1", "true"], ["[0.1 ... 0.9]", "a"], ["1/2/24"]):
         assert column(space, fields) == ("str", fields)
     for fields, scale in (["9007199254740993", "0.5"], 1), (["0.1234567890123456789"], 19):
         assert column(space, fields) == (f"decimal(38,{scale})", list(map(Decimal, fields)))
 
 
-def test_a_stray_word_among_numbers_causes_a_warning(space):
-    with pytest.warns(ms.ArgumentWarning, match="column 'x' .* '#DIV/0!' in line 3"):
-        assert column(space, ["1", "#DIV/0!", "2"]) == ("str", ["1", "#DIV/0!", "2"])
+@pytest.mark.filterwarnings("error")
+def test_a_stray_word_keeps_numbers_as_text(space):
+    assert column(space, ["1", "#DIV/0!", "2"]) == ("str", ["1", "#DIV/0!", "2"])
 
 
 def test_a_declared_column_is_parsed_as_its_type(space):

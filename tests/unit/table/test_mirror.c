@@ -383,7 +383,9 @@ static void test_a_dropped_column_returns_without_its_old_cells(void **state)
     assert_string_equal(ROWS(0), "a{x:1} b{x:3 y:6}");
     assert_string_equal(COLUMNS(0), "x:i8 y:i8");
     API_OK(meshsync_table_drop_column(kit_open(0, "", 0), "y", NULL, NULL, &error));
-    refused(share("x y|a 1 7|b 3 6"), MESHSYNC_E_INVALID, "dropped");
+    refused(share("x y|a 1 7|b 3 6"), MESHSYNC_E_CONFLICT, "dropped");
+    API_OK(share("x y|a 2 null|b 3 6"));
+    assert_string_equal(ROWS(0), "a{x:2} b{x:3}");
 }
 
 static void test_a_mirror_creates_a_table(void **state)
