@@ -209,7 +209,7 @@ static unsigned infer_list(struct column *column, const struct field *field)
 {
     struct list_shape list;
     if (field_is_shortened(field)) {
-        return READ_LIST; /* column_decide() refuses it, unless other values make the column text. */
+        return READ_LIST; /* column_decide() refuses it, unless other values are text. */
     }
     if (!list_read(field->text, field->len, &column->scratch, &list) ||
         (list.items & (LIST_STRINGS | LIST_BOOLS | LIST_NESTED)) != 0) {
@@ -529,8 +529,6 @@ uint64_t column_settle(struct column *column, const struct notation *notation, u
 {
     if (column->has_marked && !notation->idle_quotes && !column->declared) {
         column->readings = 0;
-        column->others++; /* Its type needs no warning. */
-        column->numbers = 0;
     }
     column->has_marked = false;
     const bool lists = infer_may_be_lists(column, notation) && (notation->shown & READ_COMMA) == 0;

@@ -4,6 +4,7 @@
 
 #include "secure/crypto.h"
 #include "table/cell_text.h"
+#include "table/handle.h"
 
 enum { BASE_MAGIC = 0x4D534231, BASE_KEY_BYTES = 16, BASE_CRC_BYTES = 4 };
 
@@ -94,6 +95,56 @@ meshsync_status msy_base_fingerprint(const meshsync_cell *cell, struct msy_buf *
     }
     *print = status == MESHSYNC_OK ? msy_hash_short(seed, text) | 1 : 0;
     return status;
+}
+
+const char *msy_base_take_outdated(meshsync_bytes *bytes)
+{
+    const size_t len = strlen(MSY_BASE_OUTDATED);
+    const bool has_prefix = bytes->len > len && memcmp(bytes->data, MSY_BASE_OUTDATED, len) == 0;
+    const uint8_t *end = has_prefix ? memchr(bytes->data, 0, bytes->len) : NULL;
+    if (end == NULL) {
+        return NULL;
+    }
+    const char *version = (const char *)bytes->data + len;
+    *bytes = msy_bytes(end + 1, bytes->len - (size_t)(end + 1 - bytes->data));
+    return version;
+}
+
+static bool base_same_text(const char *a, const char *b)
+{
+    return strcmp(a != NULL ? a : "", b != NULL ? b : "") == 0;
+}
+
+bool msy_base_is_own(const meshsync_history_change *change, const uint8_t *device,
+                     const meshsync_lineage *lineage)
+{
+    return change->lineage != NULL && lineage != NULL &&
+           memcmp(change->device, device, sizeof change->device) == 0 &&
+           base_same_text(change->lineage->job, lineage->job) &&
+           base_same_text(change->lineage->run, lineage->run);
+}
+
+meshsync_status msy_base_former_columns(meshsync_table *handle, meshsync_bytes bytes,
+                                        meshsync_column *columns, size_t *count)
+{
+    const meshsync_table *table = msy_handle_object(handle, MSY_HANDLE_TABLE);
+    const struct msy_catalog *catalog = &table->catalog;
+    struct msy_base base = {.rows.alloc = catalog->alloc};
+    (void)msy_base_take_outdated(&bytes);
+    const meshsync_status status = bytes.len > 0 ? msy_base_parse(&base, bytes) : MESHSYNC_OK;
+    *count = 0;
+    for (uint32_t i = 0; i < catalog->names.count; i++) {
+        const meshsync_column_name *name = &catalog->names.items[i];
+        const meshsync_bytes stored = msy_key_name(name->stored);
+        const uint32_t slot = msy_name_index_find(&catalog->index, stored);
+        if (slot < catalog->recorded_count &&
+            (name->current == NULL || strcmp(name->current, name->name) != 0) &&
+            (bytes.len == 0 || msy_name_index_find(&base.names, stored) != MSY_NAME_ABSENT)) {
+            columns[(*count)++] = (meshsync_column){name->name, catalog->slots[slot].type};
+        }
+    }
+    msy_base_clear(&base);
+    return status == MESHSYNC_E_INVALID ? MESHSYNC_OK : status; /* The load reports that. */
 }
 
 void msy_base_begin(struct msy_buf *out, uint64_t table, uint64_t hashed, uint64_t names)

@@ -43,6 +43,8 @@ uint64_t msy_base_cell(const struct msy_base *base, const uint8_t *row, uint32_t
 meshsync_status msy_base_fingerprint(const meshsync_cell *cell, struct msy_buf *scratch,
                                      uint64_t *print);
 
+/* Removes the prefix of an outdated base, and returns its version, or NULL. */
+const char *msy_base_take_outdated(meshsync_bytes *bytes);
 /* Returns true if a device has made a change with the job and the run of this lineage. */
 bool msy_base_is_own(const meshsync_history_change *change, const uint8_t *device,
                      const meshsync_lineage *lineage);

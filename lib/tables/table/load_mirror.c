@@ -112,7 +112,7 @@ static meshsync_status mirror_recall(struct msy_load *load, meshsync_bytes key, 
     return status == MESHSYNC_OK && differs ? msy_recall_row(load, key, was) : status;
 }
 
-/* The input may have taken back its edit, or may itself be from a backup. */
+/* The input may have undone its edit, or may itself be from a backup. */
 static meshsync_status mirror_check_reversal(struct msy_load *load, const char *subject)
 {
     return load->options.overwrite != 0

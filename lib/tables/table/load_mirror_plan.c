@@ -79,20 +79,6 @@ static meshsync_status mirror_read_version(struct msy_load *load, const char *na
                : status;
 }
 
-/* Removes the prefix of an outdated base, and returns its version, or NULL. */
-static const char *mirror_take_outdated(meshsync_bytes *bytes)
-{
-    const size_t len = strlen(MSY_BASE_OUTDATED);
-    const bool has_prefix = bytes->len > len && memcmp(bytes->data, MSY_BASE_OUTDATED, len) == 0;
-    const uint8_t *end = has_prefix ? memchr(bytes->data, 0, bytes->len) : NULL;
-    if (end == NULL) {
-        return NULL;
-    }
-    const char *version = (const char *)bytes->data + len;
-    *bytes = msy_bytes(end + 1, bytes->len - (size_t)(end + 1 - bytes->data));
-    return version;
-}
-
 /* If no base fits the table, the empty one keeps the rows of others, and adds the input's. */
 static meshsync_status mirror_plan_base(struct msy_load *load, const meshsync_table *table)
 {
@@ -100,7 +86,7 @@ static meshsync_status mirror_plan_base(struct msy_load *load, const meshsync_ta
     const uint64_t id = mirror_table_id(table);
     const bool blank = table->catalog.recorded_count == 0 && table->catalog.keys_count == 0;
     meshsync_bytes bytes = load->options.base;
-    const char *since = mirror_take_outdated(&bytes);
+    const char *since = msy_base_take_outdated(&bytes);
     meshsync_status status = bytes.len > 0 ? msy_base_parse(base, bytes) : MESHSYNC_OK;
     if (status == MESHSYNC_E_INVALID) {
         return msy_fail(&load->error, status,
@@ -116,29 +102,6 @@ static meshsync_status mirror_plan_base(struct msy_load *load, const meshsync_ta
     return status == MESHSYNC_OK && since != NULL && !blank
                ? msy_recall_open(load, table->name, since)
                : status;
-}
-
-meshsync_status msy_base_former_columns(meshsync_table *handle, meshsync_bytes bytes,
-                                        meshsync_column *columns, size_t *count)
-{
-    const meshsync_table *table = msy_handle_object(handle, MSY_HANDLE_TABLE);
-    const struct msy_catalog *catalog = &table->catalog;
-    struct msy_base base = {.rows.alloc = catalog->alloc};
-    (void)mirror_take_outdated(&bytes);
-    const meshsync_status status = bytes.len > 0 ? msy_base_parse(&base, bytes) : MESHSYNC_OK;
-    *count = 0;
-    for (uint32_t i = 0; i < catalog->names.count; i++) {
-        const meshsync_column_name *name = &catalog->names.items[i];
-        const meshsync_bytes stored = msy_key_name(name->stored);
-        const uint32_t slot = msy_name_index_find(&catalog->index, stored);
-        if (slot < catalog->recorded_count &&
-            (name->current == NULL || strcmp(name->current, name->name) != 0) &&
-            (bytes.len == 0 || msy_name_index_find(&base.names, stored) != MSY_NAME_ABSENT)) {
-            columns[(*count)++] = (meshsync_column){name->name, catalog->slots[slot].type};
-        }
-    }
-    msy_base_clear(&base);
-    return status == MESHSYNC_E_INVALID ? MESHSYNC_OK : status; /* The load reports that. */
 }
 
 /* With a base, a column that others have added is not the input's to drop. */

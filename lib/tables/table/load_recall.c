@@ -18,20 +18,6 @@ struct msy_recall {
     uint32_t opened;
 };
 
-static bool recall_same_text(const char *a, const char *b)
-{
-    return strcmp(a != NULL ? a : "", b != NULL ? b : "") == 0;
-}
-
-bool msy_base_is_own(const meshsync_history_change *change, const uint8_t *device,
-                     const meshsync_lineage *lineage)
-{
-    return change->lineage != NULL && lineage != NULL &&
-           memcmp(change->device, device, sizeof change->device) == 0 &&
-           recall_same_text(change->lineage->job, lineage->job) &&
-           recall_same_text(change->lineage->run, lineage->run);
-}
-
 meshsync_status msy_recall_open(struct msy_load *load, const char *table, const char *version)
 {
     meshsync_space *space = (meshsync_space *)load->space->handle;
