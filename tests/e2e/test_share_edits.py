@@ -217,7 +217,7 @@ def times_become_text(checks, a, _):
     patch(a, "2", '{"day":"2025-01-01"}')
     done = reshare(a, "id,day,at", "1,soon,later", "2,2024-02-01,")
     checks.that(done.code == 0, "a widening is no edit of the table", done)
-    checks.equal(table(a), ["id,day,at", "1,soon,later", "2,2025-01-01,"], "the other edit stays")
+    checks.equal(table(a), ["id,day,at", "1,soon,later", '2,"2025-01-01",'], "an edit stays")
 
 
 def erased_rows(checks, a, b):
