@@ -13,7 +13,8 @@
 
 MESHSYNC_BEGIN_DECLS
 
-/** The basis of a snapshot. For a snapshot of an earlier version, only `space` is set. */
+/** The basis of a snapshot. For a snapshot of an earlier version, only `space` and
+ * `version4_ms` are set. */
 typedef struct meshsync_basis {
     size_t size;            /**< Set this to the sizeof of the struct. */
     uint64_t since;         /**< Input: 0, or an earlier `writes_bytes` of the same transaction.
@@ -31,6 +32,9 @@ typedef struct meshsync_basis {
     uint8_t last[MESHSYNC_PATH_BYTES_MAX];  /**< The highest such path. */
     uint64_t textless; /**< 1 if the collection has certainly never held an edit of a text. It is 0
                             in a transaction. Since 0.6. */
+    uint64_t version4_ms; /**< The Unix time in milliseconds at which the space was upgraded to
+                               version 4. It is 0 if the space was created with that version, and
+                               UINT64_MAX if it has an earlier one. Since 0.6. */
 } meshsync_basis;
 
 /**
@@ -70,6 +74,40 @@ typedef struct meshsync_field_secret {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_snapshot_secrets(meshsync_snapshot *snapshot, const char *collection, meshsync_bytes key,
                           meshsync_field_secret *secrets, size_t count, meshsync_error *error);
+
+/**
+ * Get the slot in which a library keeps its state for a transaction. If the slot is not NULL when
+ * the transaction ends, @p finish is called once, with its value as `user`, and must free it.
+ * Before a commit, it can still read and write, and its failure fails the commit. After an abort,
+ * its `txn` and `error` are NULL.
+ *
+ * @param[out] slot  Receives the address of a pointer that is NULL at first.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_STATE  The slot holds the state of another function.
+ * @threads One at a time per transaction. Does not block.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_attach(meshsync_txn *txn,
+                                                                    meshsync_transact_fn finish,
+                                                                    void ***slot,
+                                                                    meshsync_error *error);
+
+/**
+ * Drop the uncommitted writes at or below @p path, so that the transaction's snapshot shows the
+ * committed data there again. Earlier values of `writes_bytes` then no longer serve as `since`.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TYPE   The collection does not hold maps.
+ * @retval MESHSYNC_E_STATE  The transaction has written with a time to live, which would be lost.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per transaction. Makes a pass over its writes.
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_discard(meshsync_txn *txn,
+                                                                     const char *collection,
+                                                                     const meshsync_path *path,
+                                                                     meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

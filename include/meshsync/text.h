@@ -63,9 +63,10 @@ typedef struct meshsync_text {
  * Replace a range of a list with other values. A key that does not exist is an empty list. The time
  * grows with the distance of the range from the end that its index counts from.
  *
- * A value that equals a removed item is that item, and moves. Concurrent sorts and moves therefore
- * never copy an item, or restore a removed one. While a list has moved items, all calls except an
- * append read all of it.
+ * A value that equals an item that this call or its transaction removes is that item, and moves.
+ * Concurrent reorderings therefore never copy an item, or restore a removed one. Other values that
+ * replace as many items are assigned to them, and concurrent assignments leave one item with a
+ * conflict. See docs/reference/behaviour/text.md.
  *
  * The range {0, MESHSYNC_LIST_ALL} replaces the whole list, however long it is.
  *

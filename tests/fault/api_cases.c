@@ -893,7 +893,8 @@ const struct api_case api_cases[] = {
     {"meshsync_txn_set_ttl meshsync_txn_set_due meshsync_entry_due meshsync_snapshot_ended",
      api_case_expiry},
     {"meshsync_transact meshsync_txn_begin_checked meshsync_txn_retry meshsync_txn_retry_for "
-     "meshsync_txn_pause_reads meshsync_txn_resume_reads",
+     "meshsync_txn_pause_reads meshsync_txn_resume_reads meshsync_txn_attach "
+     "meshsync_txn_discard",
      api_case_transact},
     {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
     {"meshsync_tag_create meshsync_tag_alias meshsync_tag_warn meshsync_tag_next "

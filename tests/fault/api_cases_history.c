@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include <meshsync/basis.h>
 #include <meshsync/cache.h>
 
 static meshsync_status history_of_space(struct api_world *world, const char *version)
@@ -95,6 +96,20 @@ meshsync_status api_case_policy(struct api_world *world)
     return status;
 }
 
+static meshsync_status discard_map(void *user, meshsync_txn *txn, meshsync_error *error)
+{
+    const meshsync_bytes parts[] = {meshsync_bytes_of("discarded"), meshsync_bytes_of("field")};
+    const meshsync_value value = meshsync_value_int(1);
+    (void)user;
+    if (txn == NULL) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        meshsync_txn_put(txn, "m", &(meshsync_path){parts, 2}, &value, NULL, error);
+    return status == MESHSYNC_OK ? meshsync_txn_discard(txn, "m", &(meshsync_path){parts, 1}, error)
+                                 : status;
+}
+
 static meshsync_status read_then_write(void *user, meshsync_txn *txn, meshsync_error *error)
 {
     const meshsync_bytes key = meshsync_bytes_of("checked");
@@ -102,8 +117,13 @@ static meshsync_status read_then_write(void *user, meshsync_txn *txn, meshsync_e
     const meshsync_value value = meshsync_value_int(1);
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
-    (void)user;
-    meshsync_status status = meshsync_txn_pause_reads(txn, error);
+    void **slot = NULL;
+    meshsync_status status = meshsync_txn_attach(txn, discard_map, &slot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *slot = user;
+    status = meshsync_txn_pause_reads(txn, error);
     status = status == MESHSYNC_OK ? meshsync_txn_snapshot(txn, &snapshot, error) : status;
     status = status == MESHSYNC_OK ? meshsync_get(snapshot, "r", &path, &entry, error) : status;
     meshsync_txn_resume_reads(txn);
@@ -114,7 +134,7 @@ static meshsync_status read_then_write(void *user, meshsync_txn *txn, meshsync_e
 
 meshsync_status api_case_transact(struct api_world *world)
 {
-    return meshsync_transact(world->spaces[0], NULL, read_then_write, NULL, NULL, &world->error);
+    return meshsync_transact(world->spaces[0], NULL, read_then_write, world, NULL, &world->error);
 }
 
 /* Values that end long after the test, so that no node writes by itself meanwhile. */

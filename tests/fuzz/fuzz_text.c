@@ -34,7 +34,6 @@ static void check_positions(meshsync_bytes left, meshsync_bytes right, uint8_t k
         const meshsync_bytes position = msy_position_bytes(&made);
         must(right.len == 0 || msy_bytes_compare(position, right) < 0);
         must(position.len > MESHSYNC_PATH_BYTES_MAX || msy_position_valid(position, kind));
-        must(msy_position_is_own(&author, position));
     }
 }
 

@@ -177,7 +177,7 @@ class List(MutableSequence[Any]):
         """Insert an item before an index. As with `list`, the index may lie beyond either end."""
         at = _index(index)
         self._lists._edit(lambda: self._splice(
-            at if self._read(at, 1) else 0 if at < 0 else _END, 0, (value,)))
+            at if self._read(at, 1) else 0 if at < 0 else len(self), 0, (value,)))
 
     def append(self, value: Any) -> None:
         """Add an item at the end, in a time that does not depend on the length."""
@@ -212,10 +212,7 @@ class List(MutableSequence[Any]):
         self._lists[self._key] = ()
 
     def move(self, index: SupportsIndex, to: SupportsIndex) -> None:
-        """Move the item at `index`, so that it has the index `to`.
-
-        Unlike pop() and insert(), this never copies an item that another device moves or removes.
-        """
+        """Move the item at `index`, so that it has the index `to`."""
         def edit() -> None:
             indices = range(len(self))
             try:
@@ -252,6 +249,13 @@ class Lists(_Sequences, MutableMapping[str, List]):
             raise TypeError(f"expected a list, not {type(values).__name__}: put it in brackets")
         items = tuple(values)
         self._edit(lambda: self[key]._splice(0, _ALL, items))
+
+    def __delitem__(self, key: str | bytes) -> None:
+        def edit() -> None:
+            if key not in self:
+                raise KeyError(key)
+            self[key]._splice(0, _ALL)
+        self._edit(edit)
 
     def get(self, key: Any, default: Any = None) -> Any:
         """Return the list at a key, or `default` if it is empty."""

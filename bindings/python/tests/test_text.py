@@ -6,6 +6,7 @@ import contextlib
 import itertools
 import random
 import re
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -190,7 +191,8 @@ def test_random_concurrent_splices(space, join, exchange):
             for _ in range(3):
                 items = site.lists("l")["k"][:]
                 part = slice(at := rng.randint(0, len(items)), at + rng.randrange(3))
-                added = [next(names) for _ in range(rng.randrange(5))]
+                count = rng.choice([n for n in range(5) if n != len(items[part])])  # No assignment.
+                added = [next(names) for _ in range(count)]
                 alive = alive - set(items[part]) | set(added)
                 items[part] = site.lists("l")["k"][part] = added
             views.append((site, items))
@@ -225,6 +227,65 @@ def test_concurrent_sorts_and_moves(space, join, exchange):
     exchange(space, other)
     for n, (*_, results) in enumerate(cases):
         assert space.lists("l")[str(n)] == other.lists("l")[str(n)][:] in results, n
+
+
+def assign(*changes):
+    def edit(items):
+        for index, value in changes:
+            items[index] = value
+    return edit
+
+
+def test_an_item_keeps_its_identity(space, join, exchange):
+    (other,) = join(1)
+    swap, swap_last = assign((0, 1), (1, 3)), assign((3, 2), (4, 5))
+    cases = [  # The transactions of two sites, and the possible results.
+        (assign((1, 7)), assign((1, 8)), [[3, 7, 4, 5, 2], [3, 8, 4, 5, 2]]),
+        (assign((slice(1, 3), [7, 4])), assign((slice(None), [3, 8, 4, 5, 9])),
+         [[3, 7, 4, 5, 9], [3, 8, 4, 5, 9]]),
+        (assign((0, 7)), ms.List.sort, [[1, 2, 7, 4, 5]]),
+        (assign((0, 7)), swap, [[1, 7, 4, 5, 2]]),
+        (assign((0, 7)), lambda items: items.pop(0), [[7, 1, 4, 5, 2]]),
+        (swap, swap, [[1, 3, 4, 5, 2]]),
+        (swap, swap_last, [[1, 3, 4, 2, 5]]),
+        (swap, lambda items: items.pop(0), [[1, 4, 5, 2]]),
+        (assign((0, 1), (2, 9), (1, 3)), assign((0, 7)), [[1, 7, 9, 5, 2]]),
+        (assign((0, 1), (1, 9)), assign((2, 7)), [[1, 9, 7, 5, 2]]),
+        (assign((0, 9), (1, 3)), ms.List.reverse, [[2, 5, 4, 3, 9]]),  # The 3 is a coincidence.
+        (lambda items: items.insert(3, items.pop(0)), lambda items: items.pop(0), [[1, 4, 5, 2]])]
+    space.lists("l").update({str(n): [3, 1, 4, 5, 2] for n in range(len(cases))})
+    exchange(space, other)
+    for side, site in enumerate([space, other]):
+        with site.txn():
+            for n, case in enumerate(cases):
+                case[side](site.lists("l")[str(n)])
+    exchange(space, other)
+    for n, (*_, results) in enumerate(cases):
+        assert space.lists("l")[str(n)] == other.lists("l")[str(n)][:] in results, n
+    conflicts = list(space.conflicts())
+    assert [(one.key[0], sorted(one.values)) for one in conflicts] == [("0", [7, 8]), ("1", [7, 8])]
+    conflicts[0].resolve(6)
+    assert (space.lists("l")["0"], len(space.lists("l")["0"])) == ([3, 6, 4, 5, 2], 5)
+
+
+def test_a_reordering_leaves_the_other_writes_of_its_transaction(space):
+    lists, rows = space.lists("l"), space.table("rows")
+    lists.update(k=[1, 2], kk=[1, 2], gone=[1, 2])
+    with space.txn():
+        lists["k"][0], rows["a"], lists["kk"][0] = 2, {"x": 1}, 2
+        lists["k"][1], rows["b"] = 1, {"y": 2}
+        rows.patch("a", {"z": 3})
+        del lists["gone"]
+        lists["gone"] += [2, 1]
+    assert {key: items[:] for key, items in lists.items()} == {
+        "k": [2, 1], "kk": [2, 2], "gone": [2, 1]}
+    assert (rows["a"]["x"], rows["a"]["z"], rows["b"]["y"]) == (1, 3, 2)
+    assert len(space.maps("l")["k"]) == len(space.maps("l")["gone"]) == 2 + 2  # With a record.
+    with space.txn(ttl=3600):  # A move would not expire.
+        lists["kk"].append(lists["kk"].pop(0) + 1), lists["kk"].append(lists["kk"].pop(0))
+    assert list(space.maps("l")["kk"].values()) == [3, 2]
+    lists["kk"].insert(0, lists["kk"].pop(0))  # Putting an item back needs no record.
+    assert list(space.maps("l")["kk"].values()) == [3, 2]
 
 
 def test_making_room_for_inserts_copies_no_item(space, join, exchange):
@@ -294,6 +355,33 @@ def test_windows_of_a_long_moved_list(space, join, exchange, batch):
     with space.txn():
         assert [stored.pop(0) for _ in model] == model
     assert not space.maps("l").get("k")
+
+
+def test_pops_notice_each_change_of_a_remembered_order(space, join, exchange):
+    (other,), stored = join(1), space.lists("l")["k"]
+    stored.extend(range(3000))
+    stored.reverse()
+
+    def pops():
+        return [stored.pop(0), stored.pop(0), stored[0], stored[-1]]
+    assert pops() == [2999, 2998, 2997, 0]
+    with space.snapshot() as earlier:
+        stored.move(-1, 0)
+        assert (pops(), earlier.lists("l")["k"][0]) == ([0, 2997, 2996, 1], 2997)
+    with contextlib.suppress(KeyError), space.txn():
+        stored.reverse()
+        raise KeyError(pops())
+    assert pops() == [2996, 2995, 2994, 1]
+    with space.txn() as move:
+        stored.move(0, -1)
+    assert stored[-1] == 2994
+    space.undo(move.version)
+    assert pops() == [2994, 2993, 2992, 1]
+    exchange(space, other)
+    assert pops() == [2992, 2991, 2990, 1]
+    other.lists("l")["k"].sort()
+    exchange(space, other)
+    assert pops() == [1, 2, 3, 2990]
 
 
 def test_the_ends_of_a_moved_list_read_no_other_fields(space):
@@ -423,14 +511,25 @@ def test_removing_a_device_removes_only_its_edits(space, join, exchange):
     assert space.texts("t")["k"] == honest.texts("t")["k"] == "be very polite always"
 
 
-def test_concurrent_values_of_one_field_are_all_items(space, join, exchange):
-    (other,) = join(1)
+def test_concurrent_values_from_before_version_4_are_all_items(node, tmp_path, exchange):
+    space = node.space("old", version=3)
+    space.lists("l"), space.texts("t")
+    with ms.open(tmp_path / "other", network=False) as second:
+        check_concurrent_values(space, second.join(space.invite()), exchange)
+
+
+def check_concurrent_values(space, other, exchange):
+    exchange(space, other)
     for site, word in ((space, " a"), (other, " b")):
         site.maps("l")["k"].update({"+9AAAAA9": word, "+9AAAAAA": "same"})
         site.maps("t")["k"][",9AAAAA9"] = word
     exchange(space, other)
     stored = space.lists("l")["k"]
     first, second, _ = stored
+    space.tag("before")
+    time.sleep(0.002)  # The upgrade must be in a later millisecond.
+    space.upgrade(version=4, anyway=True)
+    assert space.at("before").lists("l")["k"] == stored == [first, second, "same"]
     assert (stored.pop(-2), stored) == (second, [first, "same"])
     space.texts("t")["k"] = text = space.texts("t")["k"].replace(" ", " and ")
     assert space.texts("t")["k"] == text in ("a and b", "b and a")

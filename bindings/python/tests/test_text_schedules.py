@@ -153,7 +153,7 @@ def edit_list(rng, names, stored, model):
         stored.extend(added := list(itertools.islice(names, rng.randint(1, 4))))
         model.extend(added)
     elif step == 1:
-        stored[at:at + to % 2] = model[at:at + to % 2] = [next(names)]
+        stored[at:at + to % 2] = model[at:at + to % 2] = [*itertools.islice(names, 1 + to % 2)]
     elif step == 2:
         assert stored.pop(at - len(model) * (to % 2)) == model.pop(at)
     elif step == 3:
@@ -166,7 +166,7 @@ def edit_list(rng, names, stored, model):
         stored.reverse(), model.reverse()
     else:
         part = slice(None) if step == 6 else slice(at, at + 4)
-        values = [*model[part][to % 2:], *itertools.islice(names, at % 2)]
+        values = [*model[part][to % 2:], *itertools.islice(names, at % 2 * (1 + to % 2))]
         stored[part] = model[part] = rng.sample(values, len(values))
     assert (stored[:], stored[at:at + 2], stored[-2:], len(stored)) == (
         model, model[at:at + 2], model[-2:], len(model))
@@ -195,3 +195,80 @@ def test_moves_neither_copy_nor_restore_items(sites, exchange, seed):
     wanted = sites[0].lists("l")["k"][:]
     sites[0].compact(keep=0)
     assert (sites[0].lists("l")["k"], listed(sites[0])) == (wanted, {})
+
+
+def permute(rng, items, way):
+    """Reorder a stored or plain list. The first four ways take several calls."""
+    i, j = rng.randrange(len(items)), rng.randrange(len(items))
+    part = slice(min(i, j), max(i, j) + 1)
+    if way == 0:
+        items[i], items[j] = items[j], items[i]
+    elif way == 1:
+        rng.shuffle(items)
+    elif way == 2:
+        items.insert(j, items.pop(i))
+    elif way == 3:
+        items[i::2] = items[i::2][::-1]
+    elif way == 4:
+        items[part] = rng.sample(items[part], len(items[part]))
+    elif way == 5:
+        items.reverse()
+    elif way == 6:
+        items.sort(key=lambda item: item * (i + 1) % 11)
+    elif way == 7:
+        items.append(items.pop(i))
+    elif way == 8:
+        items.extend([items.pop() for _ in range(i)])
+    else:
+        copy = rng.sample(items[:], len(items))
+        items.clear()
+        items.extend(copy)
+
+
+def permute_both(rng, stored, way):
+    model, seed = stored[:], rng.random()
+    permute(random.Random(seed), model, way), permute(random.Random(seed), stored, way)
+    assert stored[:] == model
+    return model
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_concurrent_permutations_merge_to_a_permutation(sites, exchange, seed):
+    """Odd keys have equal items. A site sometimes also removes or adds an item."""
+    rng, names = random.Random(seed), itertools.count(100)
+    wanted = {key: [n % 4 if int(key) % 2 else n for n in range(9)] for key in KEYS}
+    sites[0].lists("l").update(wanted)
+    exchange(*sites)
+    for step in range(8):
+        for site in sites:
+            models = {}
+            with site.txn():
+                for key in rng.choices(KEYS, k=20):
+                    models[key] = permute_both(rng, site.lists("l")[key], rng.randrange(10))
+            assert {key: site.lists("l")[key][:] for key in models} == models
+        stored = sites[0].lists("l")[key := KEYS[step % 6 * 2]]
+        wanted[key].remove(stored.pop(rng.randrange(len(stored))))
+        stored.insert(rng.randrange(9), name := next(names)), wanted[key].append(name)
+        exchange(*(group := rng.sample(sites, 3)[:2 + step % 2]))
+        for key in KEYS if step % 2 else ():
+            merged = group[0].lists("l")[key][:]
+            assert sorted(merged) == sorted(wanted[key])
+            for stored in (site.lists("l")[key] for site in group):
+                assert (stored[:], stored[:2], stored[-1]) == (merged, merged[:2], merged[-1])
+        assert not list(group[0].conflicts())
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_reordering_in_separate_commits_loses_nothing_silently(sites, exchange, seed):
+    rng, start = random.Random(seed), list(range(7))
+    sites[0].lists("l").update(dict.fromkeys(KEYS, start))
+    exchange(*sites)
+    for site, key in itertools.product(sites, KEYS):
+        permute_both(rng, site.lists("l")[key], int(key) if int(key) < 4 else rng.randrange(7))
+    exchange(*sites)
+    conflicts = list(sites[0].conflicts())
+    for key in KEYS:
+        merged = sites[0].lists("l")[key][:]
+        hidden = {value for one in conflicts if one.key[0] == key for value in one.values}
+        assert (len(merged), {*merged, *hidden}) == (len(start), set(start))
+        assert all(site.lists("l")[key] == merged for site in sites)

@@ -591,14 +591,14 @@ struct access_upgrade {
     uint32_t space;
     const uint8_t *founder;
     bool *upgraded;
+    uint64_t at_ms; /* The time of the last record. */
 };
 
 static meshsync_status access_see_upgrade(void *user, const struct access_value *value, bool *stop)
 {
-    const struct access_upgrade *at = (const struct access_upgrade *)user;
+    struct access_upgrade *at = (struct access_upgrade *)user;
     uint8_t author[32];
-    uint64_t at_ms = 0;
-    meshsync_status status = msy_access_author(at->txn, at->space, value->lsn, author, &at_ms);
+    meshsync_status status = msy_access_author(at->txn, at->space, value->lsn, author, &at->at_ms);
     *at->upgraded = status == MESHSYNC_OK && memcmp(author, at->founder, sizeof author) == 0;
     *stop = *at->upgraded;
     return status;
@@ -609,6 +609,7 @@ struct access_version {
     uint32_t *version;
     msy_access_has_fn has;
     const void *user;
+    uint64_t cells_ms; /* The time of the first upgrade to version 4, or 0. */
 };
 
 static meshsync_status access_see_version(void *user, const struct access_value *value, bool *stop)
@@ -620,6 +621,10 @@ static meshsync_status access_see_version(void *user, const struct access_value 
     const uint32_t version = msy_control_upgrade_version(value->array);
     const meshsync_status status = access_see_upgrade(&at->upgrade, value, stop);
     *at->version = *stop && version > *at->version ? version : *at->version;
+    if (*stop && version >= MSY_SPACE_VERSION_CELLS &&
+        (at->cells_ms == 0 || at->upgrade.at_ms < at->cells_ms)) {
+        at->cells_ms = at->upgrade.at_ms;
+    }
     *stop = false;
     return status;
 }
@@ -629,9 +634,24 @@ meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
                                     const void *user, uint32_t *version)
 {
     bool upgraded = false;
-    struct access_version at = {{txn, space, founder, &upgraded}, version, has, user};
+    struct access_version at = {{txn, space, founder, &upgraded, 0}, version, has, user, 0};
     *version = 0;
     return access_all(txn, space, "upgrade", NULL, access_see_version, &at);
+}
+
+meshsync_status msy_access_cells_since(struct msy_store_txn *txn, uint32_t space, uint64_t *ms)
+{
+    struct msy_space_row_descriptor row = {.version = 0};
+    bool upgraded = false;
+    uint32_t version = 0;
+    struct access_version at = {{txn, space, row.founder, &upgraded, 0}, &version, NULL, NULL, 0};
+    meshsync_status status = msy_access_row(txn, space, &row);
+    if (status == MESHSYNC_OK && row.version >= MSY_SPACE_VERSION_CELLS) {
+        status = access_all(txn, space, "upgrade", NULL, access_see_version, &at);
+    }
+    *ms = row.version >= MSY_SPACE_VERSION_CELLS ? at.cells_ms : UINT64_MAX;
+    msy_wipe(&row, sizeof row);
+    return status;
 }
 
 struct access_totals {
@@ -676,7 +696,7 @@ meshsync_status msy_access_totals(struct msy_store_txn *txn, uint32_t space, msy
     struct msy_space_row_descriptor row;
     struct msy_access_terms terms = {.version = 0};
     struct access_totals at = {.founding = {.found = &terms},
-                               .upgrade = {txn, space, row.founder, totals},
+                               .upgrade = {txn, space, row.founder, totals, 0},
                                .has = has,
                                .user = user};
     *totals = false;

@@ -119,6 +119,8 @@ typedef bool (*msy_access_has_fn)(const void *user, uint64_t lsn);
 meshsync_status msy_access_upgraded(struct msy_store_txn *txn, uint32_t space,
                                     const uint8_t founder[32], msy_access_has_fn has,
                                     const void *user, uint32_t *version);
+/* Gets the time from which a space has had version 4: 0 if always, and UINT64_MAX if not yet. */
+meshsync_status msy_access_cells_since(struct msy_store_txn *txn, uint32_t space, uint64_t *ms);
 /* Checks whether the space's digests hash each counter's total instead of its increments
  * (replica/digest_totals.h). This format is chosen when the space is created or upgraded. If `has`
  * is not NULL, only the changes for which it returns true are considered. */

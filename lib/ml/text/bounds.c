@@ -38,6 +38,11 @@ void msy_bounds_clear(struct msy_bounds *bounds)
     bounds->high.len = 0;
 }
 
+bool msy_bounds_are_unlimited(const struct msy_bounds *bounds)
+{
+    return bounds->low.len == 0 && bounds->high.len > 0 && bounds->high.bytes[0] == UINT8_MAX;
+}
+
 void msy_bounds_include(struct msy_bounds *bounds, meshsync_bytes position)
 {
     if (msy_bytes_compare(position, msy_position_bytes(&bounds->low)) < 0) {
@@ -185,14 +190,14 @@ void msy_bounds_get(const struct msy_sequence *sequence, struct msy_bounds *boun
     bounds->used_ns = bounds_now_ns();
 }
 
-void msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bounds)
+bool msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bounds)
 {
     const uint64_t cost_ns = bounds_now_ns() - bounds->used_ns;
     bounds->cost_ns = cost_ns > bounds->cost_ns ? cost_ns : bounds->cost_ns;
     bounds->lsn = sequence->basis.lsn;
     if (!bounds_apply_to(sequence) || bounds->cost_ns < BOUNDS_COST_NS_MIN ||
         meshsync_snapshot_cursor(sequence->snapshot, &bounds->cursor, NULL) != MESHSYNC_OK) {
-        return;
+        return false;
     }
     bounds->snapshot = (uintptr_t)sequence->snapshot;
     bounds->writes_bytes = sequence->basis.writes_bytes;
@@ -206,4 +211,5 @@ void msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bou
         atomic_store(&bounds_owners[i], msy_get_be64(bounds->id));
         atomic_store(&bounds_busy[i], false);
     }
+    return true;
 }

@@ -22,8 +22,10 @@ struct msy_bounds {
 
 /* Gets a range that includes every item that the snapshot shows. */
 void msy_bounds_get(const struct msy_sequence *sequence, struct msy_bounds *bounds);
-/* Remembers the range, which the caller has narrowed, if scanning without it is slow. */
-void msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bounds);
+/* Remembers the range, which the caller has narrowed, if scanning without it is slow. Returns
+ * true in that case. */
+bool msy_bounds_keep(const struct msy_sequence *sequence, struct msy_bounds *bounds);
+bool msy_bounds_are_unlimited(const struct msy_bounds *bounds);
 void msy_bounds_clear(struct msy_bounds *bounds);
 void msy_bounds_include(struct msy_bounds *bounds, meshsync_bytes position);
 

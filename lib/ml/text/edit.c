@@ -4,6 +4,7 @@
 
 #include <sodium.h>
 #include <string.h>
+#include <time.h>
 
 enum {
     EDIT_REBALANCE_ITEMS = 16, /* The neighbours on each side that the first attempt moves. */
@@ -32,6 +33,11 @@ meshsync_status msy_edit_open(struct msy_edit *edit)
         return msy_fail(sequence->error, status, "the node is closed");
     }
     msy_position_author_init(&edit->author, sequence->kind, device);
+    if (sequence->kind == MSY_POSITION_LIST) {
+        struct timespec now = {0};
+        (void)clock_gettime(CLOCK_REALTIME, &now);
+        edit->author.first_slot = (int64_t)now.tv_sec * MSY_EDIT_SLOTS_PER_SECOND;
+    }
     return MESHSYNC_OK;
 }
 
@@ -86,34 +92,6 @@ static void edit_extend(const struct msy_items *items, struct run *run)
             at[run->end].position.data == at[run->end - 1].position.data)) {
         run->end++;
     }
-}
-
-/* Stores the added items in the fields of the removed ones, if there are enough. Only the device
- * that created a position reuses it, so concurrent replacements never share a field. */
-static bool edit_place_over(struct msy_edit *edit, struct run run)
-{
-    struct msy_item *at = edit->items.at;
-    const uint8_t *taken = NULL;
-    size_t old = run.start;
-    for (size_t i = run.start; i < run.end; i++) {
-        if ((at[i].change & MSY_ITEM_ADD) == 0) {
-            continue;
-        }
-        while (old < run.end && (at[old].position.len == 0 || at[old].position.data == taken)) {
-            old++;
-        }
-        /* The field of an item that has moved, or moves now, is still that item's. */
-        if (old == run.end || (at[i].home.len > 0 && !at[i].shares) ||
-            (at[old].change != MSY_ITEM_REMOVE && !at[old].shares) ||
-            !msy_bytes_equal(at[old].position, at[old].home) ||
-            !msy_position_is_own(&edit->author, at[old].position)) {
-            return false;
-        }
-        taken = at[old].position.data;
-        at[i].target = at[old].position;
-        at[i].overwrites = at[old].overwritten = true;
-    }
-    return true;
 }
 
 /* Gives the added items new positions after `left`. Returns E_END if one exceeds bytes_max. They
@@ -306,9 +284,6 @@ static meshsync_status edit_place_text(struct msy_edit *edit, struct run run)
 
 static meshsync_status edit_place_list(struct msy_edit *edit, struct run run)
 {
-    if (edit_place_over(edit, run)) {
-        return MESHSYNC_OK;
-    }
     /* Following the removed items keeps concurrent replacements of adjacent items in order. */
     meshsync_bytes left = edit_left(&edit->items, run);
     for (size_t i = run.start; i < run.end; i++) {
@@ -353,6 +328,16 @@ static bool edit_deletes(const struct msy_item *item, const uint8_t **field)
     return !item->overwritten;
 }
 
+static bool edit_puts(const struct msy_item *item)
+{
+    return item->assigned || (item->change & MSY_ITEM_ADD) != 0;
+}
+
+static meshsync_bytes edit_field(const struct msy_item *item)
+{
+    return item->assigned ? item->home : item->target;
+}
+
 struct edit_size {
     size_t deletes, puts, bytes;
 };
@@ -370,9 +355,9 @@ static struct edit_size edit_measure(const struct msy_edit *edit)
             size.bytes +=
                 size.deletes++ <= MSY_EDIT_CHECKS_MAX ? each + MESHSYNC_PATH_BYTES_MAX : 0;
         }
-        if ((item->change & MSY_ITEM_ADD) != 0) {
+        if (edit_puts(item)) {
             size.puts++;
-            size.bytes += each + item->target.len + item->value.bytes.len;
+            size.bytes += each + edit_field(item).len + item->value.bytes.len;
         }
     }
     return size;
@@ -435,11 +420,12 @@ meshsync_status msy_edit_delete(struct msy_edit *edit, meshsync_bytes position, 
 static meshsync_status edit_put(struct msy_edit *edit, const struct msy_item *item)
 {
     const struct msy_sequence *sequence = &edit->sequence;
-    const meshsync_bytes parts[] = {sequence->key, item->target};
+    const meshsync_bytes parts[] = {sequence->key, edit_field(item)};
     const meshsync_path path = {parts, 2};
     meshsync_condition condition = {.kind = MESHSYNC_IF_ABSENT};
-    const meshsync_status status =
-        item->overwrites ? edit_unchanged(edit, &path, &condition) : MESHSYNC_OK;
+    const meshsync_status status = item->overwrites || (item->assigned && !item->returns)
+                                       ? edit_unchanged(edit, &path, &condition)
+                                       : MESHSYNC_OK;
     return status == MESHSYNC_OK ? meshsync_txn_put(edit->txn, sequence->collection, &path,
                                                     &item->value, &condition, sequence->error)
                                  : status;
@@ -465,7 +451,7 @@ meshsync_status msy_edit_write(struct msy_edit *edit)
                                           : MESHSYNC_OK;
     for (size_t i = 0; i < edit->items.count && status == MESHSYNC_OK; i++) {
         const struct msy_item *item = &edit->items.at[i];
-        if (item->change != MSY_ITEM_KEEP) {
+        if (item->change != MSY_ITEM_KEEP || item->assigned) {
             meshsync_snapshot_release(sequence->snapshot);
         }
         if (edit_deletes(item, &field)) {
@@ -474,7 +460,7 @@ meshsync_status msy_edit_write(struct msy_edit *edit)
                                          deleted + 1 == size.deletes);
             deleted++;
         }
-        if (status == MESHSYNC_OK && (item->change & MSY_ITEM_ADD) != 0) {
+        if (status == MESHSYNC_OK && edit_puts(item)) {
             status = edit_put(edit, item);
         }
     }

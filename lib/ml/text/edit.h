@@ -9,6 +9,9 @@
  * write, so larger edits check evenly spaced items, including the first and last. */
 enum { MSY_EDIT_CHECKS_MAX = 256 };
 
+/* A list starts at the slot of the current time. */
+enum { MSY_EDIT_SLOTS_PER_SECOND = 1 << 16 };
+
 struct msy_edit {
     meshsync_txn *txn;
     struct msy_sequence sequence;

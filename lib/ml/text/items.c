@@ -2,6 +2,7 @@
 /* Scans the fields of a list or text, and validates them. */
 #include "ml/text/items.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,6 +64,19 @@ meshsync_status msy_sequence_open(struct msy_sequence *sequence)
     }
     sequence->position_bytes_max = MESHSYNC_PATH_BYTES_MAX - TERMINATORS_BYTES - len;
     return MESHSYNC_OK;
+}
+
+uint64_t msy_sequence_id(const struct msy_sequence *sequence)
+{
+    const uintptr_t space = (uintptr_t)sequence->basis.space;
+    uint8_t key[crypto_shorthash_KEYBYTES] = {0}, hash[crypto_shorthash_BYTES];
+    memcpy(key, &space, sizeof space);
+    (void)crypto_shorthash(hash, (const uint8_t *)sequence->collection,
+                           strlen(sequence->collection), key);
+    memcpy(key + sizeof key - sizeof hash, hash, sizeof hash);
+    (void)crypto_shorthash(hash, sequence->key.len > 0 ? sequence->key.data : key,
+                           sequence->key.len, key);
+    return msy_get_be64(hash) | 1;
 }
 
 struct items_scan {
@@ -143,8 +157,22 @@ static bool items_same(const meshsync_value *a, const meshsync_value *b)
            a->real >= b->real && msy_bytes_equal(a->bytes, b->bytes);
 }
 
-/* Each concurrent value of a field is an item. Equal ones count once, because they result from two
- * devices that undo the same deletion. */
+meshsync_status msy_sequence_is_one_item(const struct msy_sequence *sequence,
+                                         const meshsync_entry *entry, bool *one)
+{
+    meshsync_sibling last = {.hlc = 0};
+    const meshsync_status status =
+        entry->siblings_count > 1
+            ? meshsync_sibling_at(sequence->snapshot, entry->siblings_count - 1, &last,
+                                  sequence->error)
+            : MESHSYNC_OK;
+    *one = entry->siblings_count <= 1 ||
+           (sequence->kind == MSY_POSITION_LIST && last.hlc >> 16 >= sequence->basis.version4_ms);
+    return status;
+}
+
+/* Where each concurrent value of a field is an item, equal ones count once, because they result
+ * from two devices that undo the same deletion. */
 static meshsync_status items_visit_siblings(struct items_scan *scan, meshsync_bytes position)
 {
     const struct msy_sequence *sequence = scan->sequence;
@@ -154,6 +182,11 @@ static meshsync_status items_visit_siblings(struct items_scan *scan, meshsync_by
     meshsync_sibling sibling = {.value.type = -1};
     meshsync_status status =
         meshsync_get(sequence->snapshot, sequence->collection, &path, &entry, sequence->error);
+    bool one = false;
+    status = status == MESHSYNC_OK ? msy_sequence_is_one_item(sequence, &entry, &one) : status;
+    if (status == MESHSYNC_OK && one) {
+        return items_visit(scan, position, &entry.value);
+    }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < entry.siblings_count; i++) {
         const meshsync_value previous = sibling.value;
         status = meshsync_sibling_at(sequence->snapshot,
@@ -262,7 +295,7 @@ meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct ms
     if (complete || (window->seen > 0 && !window->descending)) {
         bounds.low = scan.found.low;
     }
-    msy_bounds_keep(sequence, &bounds);
+    (void)msy_bounds_keep(sequence, &bounds);
     for (size_t i = 0; window->descending && i < items->count / 2; i++) {
         const struct msy_item item = items->at[i];
         items->at[i] = items->at[items->count - 1 - i];

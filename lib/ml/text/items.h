@@ -34,10 +34,13 @@ struct msy_item {
     meshsync_bytes position; /* Empty for a new item. Items of one field share the pointer. */
     meshsync_bytes target;   /* The position at which it will be added. */
     meshsync_value value;
+    uint64_t replaced;            /* If it is `assigned`, the hash of its previous value. */
     meshsync_bytes home;          /* The field that holds it, which a move in a list keeps. */
     const struct msy_item *order; /* The record that gives its position, or NULL. */
     size_t index;                 /* Its number in the order of the fields. */
     bool shares;                  /* True if its field has other values. */
+    bool assigned;                /* True if the edit writes `value` to `home`. */
+    bool returns;                 /* True if that field is absent. */
     bool reordered;               /* True if the edit records its position. */
     const meshsync_field_secret *secret; /* The key for the name of the passage that starts here. */
     uint8_t was, now;                    /* The states of a token. */
@@ -65,11 +68,14 @@ struct msy_window {
     bool edits;               /* True if `has_all_moved` must be set whenever it holds. */
     /* Results. */
     uint64_t seen;      /* The lesser of `end` and the number of items. */
+    size_t records;     /* The number of records of moves, if msy_window_read() met any. */
     bool siblings;      /* True if an item that was read shares its field. */
     bool has_all_moved; /* True if records exist, and place no item outside the window. */
 };
 
 meshsync_status msy_sequence_open(struct msy_sequence *sequence);
+/* Returns a hash of the space, the collection and the key, which is never 0. */
+uint64_t msy_sequence_id(const struct msy_sequence *sequence);
 /* Copies a window into empty `items`, in the order of the fields. The scan of a list with moves
  * meets one of their records first, from either end. */
 meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct msy_window *window,
@@ -77,6 +83,10 @@ meshsync_status msy_sequence_read(const struct msy_sequence *sequence, struct ms
 /* Copies a window of the fields within the bounds, in the order of the scan. */
 meshsync_status msy_sequence_scan(const struct msy_sequence *sequence, struct msy_window *window,
                                   const struct msy_bounds *bounds, struct msy_items *items);
+/* Sets *one unless the concurrent values of the field that was just got are separate items. They
+ * are in a text, and in a list if they date from before space version 4. */
+meshsync_status msy_sequence_is_one_item(const struct msy_sequence *sequence,
+                                         const meshsync_entry *entry, bool *one);
 /* Copies the records of a list's moves, without their marks. */
 meshsync_status msy_sequence_read_orders(const struct msy_sequence *sequence,
                                          struct msy_items *orders);

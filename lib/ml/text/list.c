@@ -3,15 +3,16 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
+#include "ml/text/net.h"
 #include "ml/text/order.h"
+#include "ml/text/removal.h"
 #include "ml/text/splice.h"
 #include "ml/text/window.h"
 
 /* An append looks for the last item only among the slots of the last minute and above. Without one,
  * it starts a run at the current time. It therefore never scans the older part of a queue. */
-enum { LIST_RUN_SECONDS = 60, LIST_SLOTS_PER_SECOND = 1 << 16 };
+enum { LIST_RUN_SECONDS = 60 };
 
 /* Items that only move need no ops, but no record holds more than this many. */
 enum { LIST_SPLICE_ITEMS_MAX = 1 << 20 };
@@ -46,27 +47,35 @@ static struct msy_window list_window(meshsync_list_range range)
         .start = list_subtract(distance, range.count), .end = distance, .descending = true};
 }
 
-/* Reads all items in the order of the list. */
-static meshsync_status list_read_all(const struct msy_sequence *sequence, struct msy_items *orders,
-                                     struct msy_items *items)
-{
-    struct msy_window all = {.end = UINT64_MAX, .orders = orders};
-    msy_items_fini(orders);
-    msy_items_fini(items);
-    const meshsync_status status = msy_sequence_read(sequence, &all, items);
-    return status == MESHSYNC_OK ? msy_order_apply(orders, items, sequence->error) : status;
-}
-
 struct list_edit {
     struct msy_edit edit;
     struct msy_items added, orders;
     meshsync_bytes record, highest; /* See msy_order_plan(). */
+    struct msy_removal last;        /* The item that the edit puts back, if `home` is not empty. */
 };
+
+/* Makes the new item at an index the one that was last removed. It moves, unless it can simply take
+ * its old place. */
+static void list_put_back(struct list_edit *list, size_t index)
+{
+    struct msy_items *items = &list->edit.items;
+    struct msy_item *item = &items->at[index];
+    item->home = msy_position_bytes(&list->last.home);
+    item->assigned = item->returns = true;
+    if (!list->last.moved && (index == 0 || msy_bytes_compare(item[-1].position, item->home) < 0) &&
+        (index + 1 == items->count || msy_bytes_compare(item->home, item[1].position) < 0)) {
+        item->position = item->home;
+        item->change = MSY_ITEM_KEEP;
+    }
+}
 
 static meshsync_status list_place(struct list_edit *list, struct msy_splice *splice)
 {
     struct msy_edit *edit = &list->edit;
     meshsync_status status = msy_splice_mark(&edit->items, splice, edit->sequence.error);
+    if (status == MESHSYNC_OK && list->last.home.len > 0) {
+        list_put_back(list, splice->start);
+    }
     status = status == MESHSYNC_OK ? msy_edit_place(edit) : status;
     return status == MESHSYNC_OK ? msy_order_plan(edit, &list->record, &list->highest) : status;
 }
@@ -79,7 +88,7 @@ static meshsync_status list_plan_append(struct list_edit *list)
     struct msy_position floor;
     struct msy_window window = {.end = 1, .descending = true, .orders = &list->orders};
     struct msy_item moved = {.change = MSY_ITEM_KEEP};
-    earlier.first_slot -= (int64_t)LIST_RUN_SECONDS * LIST_SLOTS_PER_SECOND;
+    earlier.first_slot -= (int64_t)LIST_RUN_SECONDS * MSY_EDIT_SLOTS_PER_SECOND;
     if (msy_position_between(&earlier, msy_bytes(NULL, 0), msy_bytes(NULL, 0), &floor)) {
         window.floor = msy_position_bytes(&floor);
     }
@@ -110,7 +119,7 @@ static meshsync_status list_plan(struct list_edit *list, meshsync_list_range rem
                                 .edits = true};
     meshsync_status status = edit->partial
                                  ? msy_window_read(&edit->sequence, &window, &edit->items)
-                                 : list_read_all(&edit->sequence, &list->orders, &edit->items);
+                                 : msy_order_read_all(&edit->sequence, &list->orders, &edit->items);
     if (status != MESHSYNC_OK || (edit->partial && (window.siblings || window.has_all_moved))) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
@@ -130,7 +139,7 @@ static meshsync_status list_plan(struct list_edit *list, meshsync_list_range rem
     const size_t first = range.descending ? window.seen - end : range.start - window.start;
     struct msy_splice splice = {first, first + (end - range.start), &list->added, false, 0};
     status = list_place(list, &splice);
-    const bool prunes = list->record.len > 0 && (list->orders.count + 1) % LIST_PRUNE_RECORDS == 0;
+    const bool prunes = list->record.len > 0 && (window.records + 1) % LIST_PRUNE_RECORDS == 0;
     return status == MESHSYNC_OK && edit->partial && prunes ? MESHSYNC_E_END : status;
 }
 
@@ -144,7 +153,7 @@ static meshsync_status list_plan_whole(struct list_edit *list)
     edit->partial = false;
     meshsync_status status = list->added.count == 0
                                  ? msy_sequence_read(&edit->sequence, &first, &edit->items)
-                                 : list_read_all(&edit->sequence, &list->orders, &edit->items);
+                                 : msy_order_read_all(&edit->sequence, &list->orders, &edit->items);
     splice.end = edit->items.count;
     status = status == MESHSYNC_OK ? list_place(list, &splice) : status;
     if (status != MESHSYNC_OK || (splice.kept > 0 && msy_edit_fits(edit))) {
@@ -160,18 +169,23 @@ static meshsync_status list_apply(struct list_edit *list, meshsync_list_range re
 {
     struct msy_edit *edit = &list->edit;
     const bool appends = remove.index == MESHSYNC_LIST_END && remove.count == 0;
-    struct timespec now = {0};
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    edit->author.first_slot = (int64_t)now.tv_sec * LIST_SLOTS_PER_SECOND;
-    meshsync_status status = remove.index == 0 && remove.count == MESHSYNC_LIST_ALL
-                                 ? list_plan_whole(list)
-                             : appends ? list_plan_append(list)
-                                       : list_plan(list, remove);
+    const bool inserts = remove.count == 0 && !appends && list->added.count == 1;
+    meshsync_status status =
+        msy_removal_take(&edit->sequence, inserts ? &list->added.at->value : NULL, &list->last);
+    if (status == MESHSYNC_OK) {
+        status = remove.index == 0 && remove.count == MESHSYNC_LIST_ALL ? list_plan_whole(list)
+                 : appends                                              ? list_plan_append(list)
+                                                                        : list_plan(list, remove);
+    }
     if (status == MESHSYNC_E_END) {
         edit->partial = false;
         status = list_plan(list, remove);
     }
     status = status == MESHSYNC_OK ? msy_edit_write(edit) : status;
+    status = status == MESHSYNC_OK ? msy_net_note(edit) : status;
+    if (status == MESHSYNC_OK && remove.count == 1 && list->added.count == 0) {
+        msy_removal_keep(edit);
+    }
     return status == MESHSYNC_OK ? msy_order_write(edit, &list->orders, list->record, list->highest)
                                  : status;
 }
@@ -234,7 +248,7 @@ static meshsync_status list_read_window(const struct msy_sequence *sequence,
     window.orders = &orders;
     meshsync_status status = all ? MESHSYNC_E_END : msy_window_read(sequence, &window, items);
     if (status == MESHSYNC_E_END) {
-        status = list_read_all(sequence, &orders, items);
+        status = msy_order_read_all(sequence, &orders, items);
         const size_t end = window.end < items->count ? window.end : items->count;
         const size_t count = list_subtract(end, window.start);
         if (count > 0) {

@@ -105,8 +105,8 @@ bool msy_order_sort(struct msy_items *items)
     return ties;
 }
 
-meshsync_status msy_order_apply(const struct msy_items *orders, struct msy_items *items,
-                                meshsync_error *error)
+static meshsync_status order_apply(const struct msy_items *orders, struct msy_items *items,
+                                   meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     for (size_t i = orders->count; i-- > 0 && status == MESHSYNC_OK;) {
@@ -118,6 +118,16 @@ meshsync_status msy_order_apply(const struct msy_items *orders, struct msy_items
         (void)msy_order_sort(items);
     }
     return status;
+}
+
+meshsync_status msy_order_read_all(const struct msy_sequence *sequence, struct msy_items *orders,
+                                   struct msy_items *items)
+{
+    struct msy_window all = {.end = UINT64_MAX, .orders = orders};
+    msy_items_fini(orders);
+    msy_items_fini(items);
+    const meshsync_status status = msy_sequence_read(sequence, &all, items);
+    return status == MESHSYNC_OK ? order_apply(orders, items, sequence->error) : status;
 }
 
 meshsync_status msy_order_highest(const struct msy_items *orders, meshsync_bytes *position,
@@ -265,7 +275,7 @@ static meshsync_status order_prune(struct msy_edit *edit, struct msy_items *orde
         mark += order_is_record(&at[i]);
     }
     for (const struct msy_item *item = items->at; item < items->at + items->count; item++) {
-        if (item->order != NULL && (item->change == MSY_ITEM_KEEP || item->overwritten)) {
+        if (item->order != NULL && item->change == MSY_ITEM_KEEP) {
             at[item->order - at].change = MSY_ITEM_KEEP;
         }
     }

@@ -6,9 +6,9 @@
 
 #include "ml/text/edit.h"
 
-/* Gives all items of a list the positions that its `orders` assign, and sorts them. */
-meshsync_status msy_order_apply(const struct msy_items *orders, struct msy_items *items,
-                                meshsync_error *error);
+/* Replaces `items` with all items in the order of the list, and `orders` with its records. */
+meshsync_status msy_order_read_all(const struct msy_sequence *sequence, struct msy_items *orders,
+                                   struct msy_items *items);
 /* Sorts items by their positions. Returns true if some have the same. */
 bool msy_order_sort(struct msy_items *items);
 /* Gets the highest position that the marks among `orders` name, which is empty without marks. */

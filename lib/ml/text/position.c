@@ -144,18 +144,6 @@ bool msy_position_valid(meshsync_bytes position, uint8_t kind)
     return valid;
 }
 
-bool msy_position_is_own(const struct msy_position_author *author, meshsync_bytes position)
-{
-    struct segment segment = {.end = 1};
-    bool own = false;
-    while (position_segment(position, &segment)) {
-        if (segment.tag[0] != NONCE_MARK) {
-            own = position_same_tag(segment.tag, author->tag);
-        }
-    }
-    return own;
-}
-
 /* Replaces everything from segment `at` of `left` with one segment of the author. */
 static bool position_branch(const struct msy_position_author *author, meshsync_bytes left,
                             const struct segment *at, int64_t slot, int64_t counter,

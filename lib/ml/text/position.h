@@ -39,8 +39,6 @@ static inline meshsync_bytes msy_position_bytes(const struct msy_position *posit
 void msy_position_author_init(struct msy_position_author *author, uint8_t kind,
                               const uint8_t *device);
 bool msy_position_valid(meshsync_bytes position, uint8_t kind);
-/* Returns true if the author created this valid position. */
-bool msy_position_is_own(const struct msy_position_author *author, meshsync_bytes position);
 /* Makes a position above `left` and below `right`, of which it is no prefix. Each neighbour is
  * valid or empty. Returns false if the integers are exhausted. */
 bool msy_position_between(const struct msy_position_author *author, meshsync_bytes left,

@@ -2,6 +2,7 @@
 /* Pairs the new values of a splice with the items that it removes. See splice.h. */
 #include "ml/text/splice.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,8 +16,7 @@ struct splice_work {
     bool reorders;                    /* True if several do. */
 };
 
-/* Compares only the member that the type uses. Floats compare by their bits. */
-static int splice_compare(const meshsync_value *a, const meshsync_value *b)
+int msy_splice_compare(const meshsync_value *a, const meshsync_value *b)
 {
     if (a->type != b->type) {
         return a->type < b->type ? -1 : 1;
@@ -32,11 +32,25 @@ static int splice_compare(const meshsync_value *a, const meshsync_value *b)
                : msy_bytes_compare(a->bytes, b->bytes);
 }
 
-static int splice_by_value(const void *left, const void *right)
+uint64_t msy_splice_hash(const meshsync_value *value)
+{
+    const uint8_t key[crypto_shorthash_KEYBYTES] = {(uint8_t)value->type};
+    uint8_t hash[crypto_shorthash_BYTES];
+    const meshsync_bytes bytes =
+        value->type == MESHSYNC_VALUE_FLOAT
+            ? msy_bytes((const uint8_t *)&value->real, sizeof value->real)
+        : value->type == MESHSYNC_VALUE_INT || value->type == MESHSYNC_VALUE_BOOL
+            ? msy_bytes((const uint8_t *)&value->integer, sizeof value->integer)
+            : value->bytes;
+    (void)crypto_shorthash(hash, bytes.len > 0 ? bytes.data : key, bytes.len, key);
+    return msy_get_be64(hash);
+}
+
+int msy_splice_by_value(const void *left, const void *right)
 {
     const struct msy_item *a = *(const struct msy_item *const *)left;
     const struct msy_item *b = *(const struct msy_item *const *)right;
-    const int order = splice_compare(&a->value, &b->value);
+    const int order = msy_splice_compare(&a->value, &b->value);
     return order != 0 ? order : (a > b) - (a < b);
 }
 
@@ -55,11 +69,11 @@ static size_t splice_pair(struct splice_work *work, const struct msy_item **sort
     for (size_t i = 0; i < work->added_count; i++) {
         added[i] = &work->added[i];
     }
-    qsort(sorted, work->count, sizeof(struct msy_item *), splice_by_value);
-    qsort(added, work->added_count, sizeof(struct msy_item *), splice_by_value);
+    qsort(sorted, work->count, sizeof(struct msy_item *), msy_splice_by_value);
+    qsort(added, work->added_count, sizeof(struct msy_item *), msy_splice_by_value);
     for (size_t x = 0, y = 0; x < work->count && y < work->added_count;) {
         const int order =
-            sorted[x]->shares ? -1 : splice_compare(&sorted[x]->value, &added[y]->value);
+            sorted[x]->shares ? -1 : msy_splice_compare(&sorted[x]->value, &added[y]->value);
         if (order == 0) {
             work->sources[added[y] - work->added] = sorted[x];
             work->old[sorted[x] - work->old].change = MSY_ITEM_KEEP;
@@ -132,8 +146,40 @@ static struct msy_item *splice_emit(const struct splice_work *work, struct msy_i
     return out;
 }
 
-/* Equal positions cannot express a new order. */
-static void splice_move_ties(struct msy_items *items)
+/* Returns the length of the run of items with a change. Items with a field count only if removed. */
+static size_t splice_run(const struct msy_item *at, const struct msy_item *end, uint8_t change)
+{
+    size_t count = 0;
+    while (at + count < end && at[count].change == change && !at[count].shares &&
+           (change == MSY_ITEM_REMOVE || at[count].home.len == 0)) {
+        count++;
+    }
+    return count;
+}
+
+/* New values that take the place of as many items are assigned to them. Returns the new end. */
+static struct msy_item *splice_assign(struct msy_item *at, const struct msy_item *end, size_t *kept)
+{
+    struct msy_item *out = at;
+    while (at < end) {
+        const size_t removed = splice_run(at, end, MSY_ITEM_REMOVE);
+        const bool assigns = removed > 0 && splice_run(at + removed, end, MSY_ITEM_ADD) == removed;
+        const size_t count = removed > 0 ? removed : 1;
+        for (size_t i = 0; assigns && i < count; i++) {
+            at[i].replaced = msy_splice_hash(&at[i].value);
+            at[i].value = at[count + i].value;
+            at[i].change = MSY_ITEM_KEEP;
+            at[i].assigned = true;
+        }
+        memmove(out, at, count * sizeof *at);
+        out += count;
+        at += assigns ? 2 * count : count;
+        *kept += assigns ? count : 0;
+    }
+    return out;
+}
+
+void msy_splice_move_ties(struct msy_items *items)
 {
     for (size_t i = 1; i < items->count; i++) {
         struct msy_item *a = &items->at[i - 1], *b = &items->at[i];
@@ -160,10 +206,13 @@ meshsync_status msy_splice_mark(struct msy_items *items, struct msy_splice *spli
         memcpy(work.old, items->at + splice->start, count * sizeof *work.old);
         splice->kept = splice_pair(&work, work.sources + added);
         splice_classify(&work, splice->whole);
-        memmove(items->at + splice->end + added - splice->kept, items->at + splice->end,
-                after * sizeof *items->at);
-        items->count = (size_t)(splice_emit(&work, items->at + splice->start) - items->at) + after;
-        splice_move_ties(items);
+        struct msy_item *start = items->at + splice->start;
+        struct msy_item *rest = items->at + splice->end + added - splice->kept;
+        memmove(rest, items->at + splice->end, after * sizeof *rest);
+        struct msy_item *end = splice_assign(start, splice_emit(&work, start), &splice->kept);
+        memmove(end, rest, after * sizeof *rest);
+        items->count = (size_t)(end - items->at) + after;
+        msy_splice_move_ties(items);
     }
     free(work.old);
     free((void *)work.sources);

@@ -3,6 +3,7 @@
  * window.h. */
 #include "ml/text/window.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,12 +12,13 @@
 #include "ml/text/order.h"
 
 enum {
-    WINDOW_SLACK = 4,          /* A first attempt allows for this many removed or moved items. */
-    WINDOW_GROWTH = 8,         /* Each further one reads this many times as much. */
-    WINDOW_GETS_FREE = 64,     /* Beyond these, a scan of the list is cheaper than getting... */
-    WINDOW_GETS_SHARE = 8,     /* ...one in this many moved items. */
-    WINDOW_STRIDE = 64,        /* Visits the moves out of order, so that a reversal is as cheap. */
-    WINDOW_BYTES_MAX = 1 << 26 /* Of the decoded positions. */
+    WINDOW_SLACK = 4,      /* A first attempt allows for this many removed or moved items. */
+    WINDOW_GROWTH = 8,     /* Each further one reads this many times as much. */
+    WINDOW_GETS_FREE = 64, /* Beyond these, a scan of the list is cheaper than getting... */
+    WINDOW_GETS_SHARE = 8, /* ...one in this many moved items. */
+    WINDOW_KEPT_MAX = 16,  /* The lists whose decoded moves the process keeps... */
+    WINDOW_KEPT_BYTES_MAX = 1 << 23, /* ...if their positions take no more than this. */
+    WINDOW_BYTES_MAX = 1 << 26       /* Of the decoded positions. */
 };
 
 struct window_move {
@@ -27,10 +29,14 @@ struct window_move {
 struct window_search {
     const struct msy_sequence *sequence;
     struct msy_window *window;
-    int sign;                  /* -1 if the window counts from the end. */
+    int sign; /* -1 if the window counts from the end. */
+    /* The decoded records, which later calls reuse. */
     struct window_move *moves; /* By field, and then the latest record first. */
-    size_t count, capacity;
-    struct msy_items memory;
+    size_t count, capacity, bytes;
+    const struct window_move **places; /* The moves that apply, by position. */
+    size_t places_count;
+    struct msy_items orders;
+    uint64_t id, lsn;
     struct msy_position home, place;
     struct msy_sequence placed; /* The list, for the bounds of its positions. */
     struct msy_bounds bounds;
@@ -79,10 +85,10 @@ static meshsync_status window_merge(struct window_search *search, size_t first)
 /* Leaves the report of a malformed record to the read of the whole list. */
 static meshsync_status window_decode(struct window_search *search)
 {
-    const struct msy_items *orders = search->window->orders;
+    const struct msy_items *orders = &search->orders;
     struct msy_position *home = &search->home, *place = &search->place;
     meshsync_error *error = search->sequence->error;
-    size_t first = 0, bytes = 0;
+    size_t first = 0;
     for (size_t i = 0; i < orders->count; i++) {
         const struct msy_item *record = &orders->at[i];
         const size_t start = search->count;
@@ -93,14 +99,14 @@ static meshsync_status window_decode(struct window_search *search)
         for (meshsync_bytes in = record->value.bytes; in.len > 0;) {
             if (!msy_notes_take_position(&in, home) || !msy_notes_take_position(&in, place) ||
                 home->len == 0 || place->len == 0 ||
-                (bytes += home->len + place->len) > WINDOW_BYTES_MAX) {
+                (search->bytes += home->len + place->len) > WINDOW_BYTES_MAX) {
                 return MESHSYNC_E_END;
             }
             if (search->count > start && msy_bytes_compare(search->moves[search->count - 1].home,
                                                            msy_position_bytes(home)) >= 0) {
                 return MESHSYNC_E_END;
             }
-            uint8_t *copy = msy_ml_arena_alloc(&search->memory.arena, home->len + place->len);
+            uint8_t *copy = msy_ml_arena_alloc(&search->orders.arena, home->len + place->len);
             if (copy == NULL ||
                 (search->count == search->capacity &&
                  msy_ml_reserve(&search->moves, &search->capacity, search->count + 1,
@@ -173,41 +179,19 @@ static bool window_precedes(const struct window_search *search, meshsync_bytes p
     return limit.len == 0 || search->sign * msy_bytes_compare(position, limit) < 0;
 }
 
-/* Keeps the first `most` moves, and makes the next one the limit. */
-static size_t window_trim(struct window_search *search, const struct window_move **chosen,
-                          size_t count, size_t most)
+/* Returns the number of moves whose position is below `place`, or equal to it if `inclusive`. */
+static size_t window_rank(const struct window_search *search, meshsync_bytes place, bool inclusive)
 {
-    if (count <= most) {
-        return count;
-    }
-    qsort((void *)chosen, count, sizeof(struct window_move *), window_by_place);
-    search->limit = chosen[search->sign > 0 ? most : count - most - 1]->place;
-    if (search->sign < 0) {
-        memmove((void *)chosen, (const void *)(chosen + count - most),
-                most * sizeof(struct window_move *));
-    }
-    return most;
-}
-
-/* Chooses the first `most` moves within the bounds. `chosen` has room for twice as many. */
-static size_t window_choose(struct window_search *search, const struct window_move **chosen,
-                            size_t most)
-{
-    const meshsync_bytes start =
-        msy_position_bytes(search->sign > 0 ? &search->bounds.low : &search->bounds.high);
-    size_t count = 0;
-    for (size_t offset = 0; offset < WINDOW_STRIDE; offset++) {
-        for (size_t i = offset; i < search->count; i += WINDOW_STRIDE) {
-            const struct window_move *move = &search->moves[i];
-            if (window_precedes(search, move->place, search->limit) &&
-                search->sign * msy_bytes_compare(move->place, start) >= 0 &&
-                window_applies(search, move)) {
-                chosen[count++] = move;
-                count = count == 2 * most ? window_trim(search, chosen, count, most) : count;
-            }
+    size_t low = 0;
+    for (size_t high = search->places_count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (msy_bytes_compare(search->places[middle]->place, place) < (inclusive ? 1 : 0)) {
+            low = middle + 1;
+        } else {
+            high = middle;
         }
     }
-    return window_trim(search, chosen, count, most);
+    return low;
 }
 
 /* Adds a moved item, unless it has been removed. */
@@ -227,8 +211,10 @@ static meshsync_status window_get(struct window_search *search, const struct win
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (entry.kind != 0 || entry.siblings_count > 1) {
-        return MESHSYNC_E_END;
+    bool one = false;
+    status = entry.kind == 0 ? msy_sequence_is_one_item(sequence, &entry, &one) : status;
+    if (status != MESHSYNC_OK || !one) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
     struct msy_item item = {
         .position = move->place, .home = move->home, .order = move->record, .value = entry.value};
@@ -242,21 +228,23 @@ static size_t window_gets_max(const struct window_search *search)
     return WINDOW_GETS_FREE + search->count / WINDOW_GETS_SHARE;
 }
 
+/* Adds the first `most` moves within the bounds, and makes the next one the limit. */
 static meshsync_status window_add_moved(struct window_search *search, size_t most)
 {
-    most = most < search->count ? most : search->count;
-    const struct window_move **chosen = calloc(2 * most + 1, sizeof(struct window_move *));
-    if (chosen == NULL) {
-        return msy_ml_no_memory(search->sequence->error);
-    }
-    const size_t count = window_choose(search, chosen, most);
+    const size_t low = window_rank(search, msy_position_bytes(&search->bounds.low), false);
+    const size_t high = window_rank(search, msy_position_bytes(&search->bounds.high), true);
+    const size_t within = high > low ? high - low : 0;
+    const size_t count = within < most ? within : most;
+    const size_t first = search->sign > 0 ? low : high - count;
     meshsync_status status = count > window_gets_max(search) ? MESHSYNC_E_END : MESHSYNC_OK;
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = window_get(search, chosen[i]);
+        status = window_get(search, search->places[first + i]);
     }
     search->moved = search->found.count;
-    search->more_moves = search->limit.len > 0;
-    free((void *)chosen);
+    search->more_moves = count < within;
+    if (search->more_moves) {
+        search->limit = search->places[search->sign > 0 ? first + count : first - 1]->place;
+    }
     return status;
 }
 
@@ -319,6 +307,7 @@ static meshsync_status window_copy_out(struct window_search *search, struct msy_
         struct msy_item item =
             search->found.at[(window->descending ? count - window->seen : window->start) + i];
         moved += item.order != NULL;
+        item.order = item.order != NULL ? window->orders->at : NULL;
         status = msy_items_copy(items, &item.position, error);
         status = status == MESHSYNC_OK ? msy_items_copy(items, &item.home, error) : status;
         status = status == MESHSYNC_OK ? msy_items_copy(items, &item.value.bytes, error) : status;
@@ -343,23 +332,29 @@ static bool window_narrow(struct window_search *search)
     return true;
 }
 
+/* Returns true if an edit may remove the last moved item, but only more moves can tell. */
+static bool window_may_take_last(const struct window_search *search)
+{
+    const struct msy_items *found = &search->found;
+    size_t moved = 0;
+    for (size_t i = search->window->start; i < search->window->end && i < found->count; i++) {
+        moved += found->at[search->sign > 0 ? i : found->count - 1 - i].order != NULL;
+    }
+    return search->window->edits && search->more_moves && moved > 0 && moved == search->moved;
+}
+
 static meshsync_status window_run(struct window_search *search, struct msy_items *items)
 {
     const uint64_t end = search->window->end;
     meshsync_status status = MESHSYNC_OK;
-    search->placed = *search->sequence;
-    search->placed.widen = window_widen;
-    search->placed.moves = search;
-    msy_bounds_get(&search->placed, &search->bounds);
     for (size_t most = end + WINDOW_SLACK;;) {
         status = window_attempt(search, most);
         if (status != MESHSYNC_OK) {
             break;
         }
         const bool passed = window_narrow(search) && search->found.count == 0;
-        const bool may_take_last = search->window->edits && search->more_moves &&
-                                   search->moved > 0 && search->moved <= end;
-        if ((search->found.count >= end && !may_take_last) || search->limit.len == 0) {
+        if ((search->found.count >= end && !window_may_take_last(search)) ||
+            search->limit.len == 0) {
             status = window_copy_out(search, items);
             break;
         }
@@ -368,8 +363,121 @@ static meshsync_status window_run(struct window_search *search, struct msy_items
         most =
             passed && most <= cheap && most * WINDOW_GROWTH > cheap ? cheap : most * WINDOW_GROWTH;
     }
-    msy_bounds_keep(&search->placed, &search->bounds);
     return status;
+}
+
+/* ---- Keeping the decoded moves ---- */
+
+/* A caller takes its entry out, so no thread waits, and a fork() cannot cause a deadlock. */
+static struct window_search *_Atomic window_kept[WINDOW_KEPT_MAX];
+static _Atomic uint64_t window_owners[WINDOW_KEPT_MAX];
+static atomic_uint window_next;
+
+static void window_drop_moves(struct window_search *search)
+{
+    msy_items_fini(&search->orders);
+    free(search->moves);
+    free((void *)search->places);
+    search->moves = NULL;
+    search->places = NULL;
+    search->count = search->capacity = search->bytes = search->places_count = search->lsn = 0;
+}
+
+static void window_free(struct window_search *search)
+{
+    if (search != NULL) {
+        window_drop_moves(search);
+        free(search);
+    }
+}
+
+static size_t window_slot(uint64_t id)
+{
+    size_t i = 0;
+    while (i < WINDOW_KEPT_MAX && atomic_load(&window_owners[i]) != id) {
+        i++;
+    }
+    return i;
+}
+
+static struct window_search *window_take(uint64_t id)
+{
+    const size_t i = window_slot(id);
+    struct window_search *search =
+        i < WINDOW_KEPT_MAX ? atomic_exchange(&window_kept[i], NULL) : NULL;
+    if (search == NULL || search->id != id) {
+        window_free(search);
+        search = calloc(1, sizeof *search);
+    }
+    return search;
+}
+
+static void window_keep(struct window_search *search)
+{
+    size_t i = window_slot(search->id);
+    i = i < WINDOW_KEPT_MAX ? i : atomic_fetch_add(&window_next, 1) % WINDOW_KEPT_MAX;
+    atomic_store(&window_owners[i], search->id);
+    window_free(atomic_exchange(&window_kept[i], search));
+}
+
+/* Returns true unless the snapshot's transaction has written a record, or deleted the key. */
+static bool window_is_committed(const meshsync_basis *basis)
+{
+    uint8_t field[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    return basis->first_len == 0 || (meshsync_entry_part(msy_bytes(basis->first, basis->first_len),
+                                                         1, field, &len) == MESHSYNC_OK &&
+                                     len > 0 && field[0] == MSY_POSITION_LIST);
+}
+
+static meshsync_status window_read_moves(struct window_search *search)
+{
+    window_drop_moves(search);
+    meshsync_status status = msy_sequence_read_orders(search->sequence, &search->orders);
+    status = status == MESHSYNC_OK ? window_decode(search) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    search->places = calloc(search->count + 1, sizeof(struct window_move *));
+    if (search->places == NULL) {
+        return msy_ml_no_memory(search->sequence->error);
+    }
+    for (size_t i = 0; i < search->count; i++) {
+        search->places[search->places_count] = &search->moves[i];
+        search->places_count += window_applies(search, &search->moves[i]);
+    }
+    qsort((void *)search->places, search->places_count, sizeof(struct window_move *),
+          window_by_place);
+    return MESHSYNC_OK;
+}
+
+/* The bounds follow the change feed, and become unlimited when a record changes or they are too
+ * old. Until then, the moves that were kept with them are current. */
+static meshsync_status window_prepare(struct window_search *search)
+{
+    struct msy_bounds *bounds = &search->bounds;
+    meshsync_status status = MESHSYNC_OK;
+    search->placed = *search->sequence;
+    search->placed.widen = window_widen;
+    search->placed.moves = search;
+    msy_bounds_get(&search->placed, bounds);
+    if (search->lsn == 0 || search->lsn != bounds->lsn || msy_bounds_are_unlimited(bounds) ||
+        !window_is_committed(&search->sequence->basis)) {
+        const uint64_t used_ns = bounds->used_ns;
+        status = window_read_moves(search);
+        if (status == MESHSYNC_OK) {
+            msy_bounds_get(&search->placed, bounds);
+        }
+        bounds->used_ns = used_ns; /* The decoding counts as part of the scan. */
+    }
+    if (status != MESHSYNC_OK || search->orders.count == 0) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
+    }
+    struct msy_items *orders = search->window->orders;
+    struct msy_item latest = {.position = search->orders.at[search->orders.count - 1].position};
+    search->window->records = search->orders.count;
+    status = msy_items_copy(orders, &latest.position, search->sequence->error);
+    return status == MESHSYNC_OK ? msy_items_add(orders, &latest, search->sequence->error) : status;
 }
 
 meshsync_status msy_window_read(const struct msy_sequence *sequence, struct msy_window *window,
@@ -385,22 +493,30 @@ meshsync_status msy_window_read(const struct msy_sequence *sequence, struct msy_
     if (window->end > UINT32_MAX / WINDOW_GROWTH) {
         return MESHSYNC_E_END;
     }
-    struct window_search *search = calloc(1, sizeof *search);
+    const uint64_t id = msy_sequence_id(sequence);
+    struct window_search *search = window_take(id);
     if (search == NULL) {
         return msy_ml_no_memory(sequence->error);
     }
+    search->id = id;
     search->sequence = sequence;
     search->window = window;
     search->sign = window->descending ? -1 : 1;
     msy_items_fini(items);
     msy_items_fini(window->orders);
-    status = msy_sequence_read_orders(sequence, window->orders);
-    status = status == MESHSYNC_OK ? window_decode(search) : status;
-    status = status == MESHSYNC_OK ? window_run(search, items) : status;
-    msy_items_fini(&search->memory);
+    bool keeps = false;
+    status = window_prepare(search);
+    if (status == MESHSYNC_OK) {
+        status = window_run(search, items);
+        keeps = msy_bounds_keep(&search->placed, &search->bounds);
+    }
     msy_items_fini(&search->found);
     msy_items_fini(&search->fields);
-    free(search->moves);
-    free(search);
+    search->lsn = sequence->basis.lsn;
+    if (keeps && search->bytes <= WINDOW_KEPT_BYTES_MAX && window_is_committed(&sequence->basis)) {
+        window_keep(search);
+    } else {
+        window_free(search);
+    }
     return status;
 }

@@ -105,6 +105,9 @@ static meshsync_status basis_get(meshsync_snapshot *snapshot, const char *collec
                         "\"%s\" is not a collection of maps: use another collection", collection);
     }
     status = snapshot->past ? MESHSYNC_OK : basis_read(snapshot, path, &full);
+    if (status == MESHSYNC_OK) {
+        status = msy_access_cells_since(snapshot->txn, snapshot->view.space, &full.version4_ms);
+    }
     return status == MESHSYNC_OK
                ? msy_check_write_sized(basis, &full, sizeof full, "basis", error)
                : msy_fail(error, status, "version of the snapshot: %s", meshsync_strerror(status));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions for transactions. The caller's thread validates and collects the writes, and the
  * writer thread commits them. */
+#include <meshsync/basis.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -106,6 +107,73 @@ void meshsync_txn_resume_reads(meshsync_txn *txn)
         msy_txn_route_reads(txn);
         (void)txn_release(txn, MESHSYNC_OK);
     }
+}
+
+meshsync_status meshsync_txn_attach(meshsync_txn *txn, meshsync_transact_fn finish, void ***slot,
+                                    meshsync_error *error)
+{
+    if (finish == NULL || slot == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "finish or slot is NULL");
+    }
+    const meshsync_status status = txn_acquire(txn, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (txn->attached != NULL && txn->finish != finish) {
+        return txn_release(txn, msy_fail(error, MESHSYNC_E_STATE,
+                                         "another library has attached its state to this "
+                                         "transaction: use a separate transaction"));
+    }
+    txn->finish = finish;
+    *slot = &txn->attached;
+    return txn_release(txn, MESHSYNC_OK);
+}
+
+/* Like txn_acquire(), but first lets the attached state finish. Its failure ends the transaction. */
+static meshsync_status txn_acquire_to_commit(meshsync_txn *handle, meshsync_txn **txn,
+                                             meshsync_error *error)
+{
+    meshsync_status status = txn_acquire(handle, txn, error);
+    if (status != MESHSYNC_OK || (*txn)->attached == NULL) {
+        return status;
+    }
+    void *attached = (*txn)->attached;
+    const meshsync_transact_fn finish = (*txn)->finish;
+    (*txn)->attached = NULL;
+    (void)txn_release(*txn, MESHSYNC_OK);
+    status = finish(attached, handle, error);
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(handle);
+        return status;
+    }
+    return txn_acquire(handle, txn, error);
+}
+
+meshsync_status meshsync_txn_discard(meshsync_txn *txn, const char *collection,
+                                     const meshsync_path *path, meshsync_error *error)
+{
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes encoded;
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_basis basis = {.size = sizeof basis};
+    meshsync_status status = meshsync_txn_snapshot(txn, &snapshot, error);
+    if (status == MESHSYNC_OK) { /* This checks the arguments, and selects the collection. */
+        status = meshsync_snapshot_basis(snapshot, collection, path, &basis, error);
+    }
+    status = status == MESHSYNC_OK ? msy_check_path(path, bytes, &encoded, error) : status;
+    status = status == MESHSYNC_OK ? txn_acquire(txn, &txn, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (txn->ttl_applied) {
+        return txn_release(txn, msy_fail(error, MESHSYNC_E_STATE,
+                                         "the transaction has written with a time to live: abort "
+                                         "it instead"));
+    }
+    status = msy_txn_discard(txn, meshsync_bytes_of(collection), encoded);
+    return txn_release(txn, status == MESHSYNC_OK ? status
+                                                  : msy_fail(error, status, "discarding writes: %s",
+                                                             meshsync_strerror(status)));
 }
 
 /* ---- Intents ---- */
@@ -561,7 +629,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
                                     meshsync_token *token, meshsync_error *error)
 {
     meshsync_commit_options full;
-    meshsync_status status = txn_acquire(txn, &txn, error);
+    meshsync_status status = txn_acquire_to_commit(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -599,7 +667,7 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
                                           meshsync_error *error)
 {
     meshsync_commit_options full;
-    meshsync_status status = txn_acquire(txn, &txn, error);
+    meshsync_status status = txn_acquire_to_commit(txn, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -60,11 +60,20 @@ static void txn_drop_overlay(meshsync_txn *txn)
     txn->reads = NULL;
 }
 
+static void txn_detach(meshsync_txn *txn)
+{
+    if (txn->attached != NULL) {
+        (void)txn->finish(txn->attached, NULL, NULL);
+        txn->attached = NULL;
+    }
+}
+
 static void txn_free(struct msy_owned *owned)
 {
     meshsync_txn *txn = txn_of_owned(owned);
     struct msy_alloc *alloc = &txn->work.node->alloc;
     txn_drop_overlay(txn);
+    txn_detach(txn);
     if (txn->hooks != NULL) {
         txn->hooks->release(txn);
     }
@@ -142,6 +151,7 @@ static void txn_reset(meshsync_txn *txn)
 {
     struct msy_work *work = &txn->work;
     struct msy_alloc *alloc = &work->node->alloc;
+    txn_detach(txn);
     if (txn->hooks != NULL) {
         txn->hooks->release(txn);
     }
@@ -362,6 +372,49 @@ meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
         request->intents_count -= 1;
     }
     return status;
+}
+
+static meshsync_status txn_discard_leaves(const struct msy_view *view, meshsync_bytes path)
+{
+    uint8_t bytes[2][MSY_KEY_BYTES_MAX];
+    const meshsync_bytes prefix =
+        msy_key_state(bytes[0], view->space, view->schema.collection, path);
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        struct msy_store_iter *iter = NULL;
+        meshsync_bytes key = {NULL, 0}, value;
+        status = msy_store_iter_open(view->over, MSY_TABLE_STATE, &iter);
+        status = status == MESHSYNC_OK ? msy_store_seek(iter, prefix, &key, &value) : status;
+        const bool below = status == MESHSYNC_OK && key.len >= prefix.len &&
+                           memcmp(key.data, prefix.data, prefix.len) == 0;
+        key.data = below ? memcpy(bytes[1], key.data, key.len) : NULL;
+        msy_store_iter_close(iter);
+        status = below                   ? msy_store_del(view->over, MSY_TABLE_STATE, key)
+                 : status == MESHSYNC_OK ? MESHSYNC_E_END
+                                         : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_txn_discard(meshsync_txn *txn, meshsync_bytes collection, meshsync_bytes path)
+{
+    struct msy_request *request = &txn->work.request;
+    struct msy_intent intent;
+    size_t kept = 0;
+    for (size_t start = 0, at = 0; msy_request_next(request, &at, &intent); start = at) {
+        if (!msy_bytes_equal(intent.collection, collection) || intent.path.len < path.len ||
+            memcmp(intent.path.data, path.data, path.len) != 0) {
+            memmove(request->bytes.data + kept, request->bytes.data + start, at - start);
+            kept += at - start;
+            continue;
+        }
+        request->intents_count -= 1;
+        if (txn->hooks != NULL) {
+            txn->hooks->removed(txn, kept, at - start);
+        }
+    }
+    request->bytes.len = kept;
+    return txn_discard_leaves(&txn->snapshot.view, path);
 }
 
 static meshsync_status txn_replay(meshsync_txn *txn, meshsync_error *error)

@@ -31,6 +31,8 @@ struct msy_txn_hooks {
                               meshsync_token *token, meshsync_error *error);
     /* Frees the state and sets txn->hooks to NULL. */
     void (*release)(meshsync_txn *txn);
+    /* Reports that `len` bytes of the request were removed at an offset. */
+    void (*removed)(meshsync_txn *txn, size_t offset, size_t len);
 };
 
 struct meshsync_txn {
@@ -69,8 +71,10 @@ struct meshsync_txn {
     uint32_t reads_paused;       /* The depth of meshsync_txn_pause_reads(). */
     uint64_t attempt;  /* From meshsync_txn_begin_checked(). 0 unless the caller retries. */
     uint64_t begun_ms; /* Set only with `attempt`. */
-    struct msy_read_set *reads; /* Owned. NULL until the caller gets the snapshot. */
-    struct msy_buf checks;      /* Filled by msy_txn_end_reads(). */
+    struct msy_read_set *reads;  /* Owned. NULL until the caller gets the snapshot. */
+    struct msy_buf checks;       /* Filled by msy_txn_end_reads(). */
+    meshsync_transact_fn finish; /* See meshsync_txn_attach(). */
+    void *attached;
 };
 
 meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **txn, meshsync_error *error);
@@ -83,6 +87,8 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
  * there. On failure nothing is added. */
 meshsync_status msy_txn_add(meshsync_txn *txn, const struct msy_intent *intent,
                             meshsync_error *error);
+/* Drops the writes at or below a path of the collection that the open snapshot has selected. */
+meshsync_status msy_txn_discard(meshsync_txn *txn, meshsync_bytes collection, meshsync_bytes path);
 meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error);
 /* Starts to record the reads through the open snapshot, unless that has been done. */
 meshsync_status msy_txn_record_reads(meshsync_txn *txn, meshsync_error *error);

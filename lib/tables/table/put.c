@@ -16,7 +16,8 @@ enum { PUT_TRIES_MAX = 10000 };
 static meshsync_status put_commit(meshsync_txn *txn, const meshsync_commit_options *options,
                                   meshsync_token *token, meshsync_error *error);
 
-static const struct msy_txn_hooks put_hooks = {put_commit, msy_txn_rows_release};
+static const struct msy_txn_hooks put_hooks = {.commit = put_commit,
+                                               .release = msy_txn_rows_release};
 
 static meshsync_status put_acquire(const meshsync_txn *handle, meshsync_txn **txn,
                                    meshsync_error *error)

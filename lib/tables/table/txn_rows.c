@@ -11,6 +11,19 @@ static struct msy_txn_rows *rows_of(const meshsync_txn *txn)
     return (struct msy_txn_rows *)(void *)txn->hooks;
 }
 
+static void rows_removed(meshsync_txn *txn, size_t offset, size_t len)
+{
+    struct msy_txn_rows *rows = rows_of(txn);
+    for (uint32_t i = 0; i < rows->records_count; i++) {
+        rows->records[i] -= rows->records[i] > offset ? (uint32_t)len : 0;
+    }
+    if (rows->slots_count > 0) {
+        memset(rows->slots, 0, rows->slots_cap * sizeof *rows->slots);
+    }
+    rows->slots_count = 0;
+    rows->indexed_bytes = rows->scanned_bytes = rows->greatest_at = rows->greatest_len = 0;
+}
+
 meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks *hooks,
                                   struct msy_txn_rows **out, meshsync_error *error)
 {
@@ -22,6 +35,7 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
             return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
         }
         made->hooks = *hooks;
+        made->hooks.removed = rows_removed;
         txn->hooks = &made->hooks;
     }
     struct msy_txn_rows *rows = rows_of(txn);

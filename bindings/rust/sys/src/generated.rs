@@ -3270,7 +3270,7 @@ pub struct meshsync_load_report {
 }
 default!(meshsync_load_report, size);
 layout!(meshsync_load_report 376: size 0, rows 8, skipped 16, commits 24, version 32, id 288, ambiguous_keys 321, replaced_values 322, reserved 323, unchanged 328, added 336, changed 344, removed 352, kept 360, checked_only 368);
-/// The basis of a snapshot. For a snapshot of an earlier version, only `space` is set.
+/// The basis of a snapshot. For a snapshot of an earlier version, only `space` and `version4_ms` are set.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct meshsync_basis {
@@ -3298,9 +3298,11 @@ pub struct meshsync_basis {
     pub last: [u8; 480],
     /// 1 if the collection has certainly never held an edit of a text. It is 0 in a transaction. Since 0.6.
     pub textless: u64,
+    /// The Unix time in milliseconds at which the space was upgraded to version 4. It is 0 if the space was created with that version, and UINT64_MAX if it has an earlier one. Since 0.6.
+    pub version4_ms: u64,
 }
 default!(meshsync_basis, size);
-layout!(meshsync_basis 1280: size 0, since 8, space 16, lsn 24, writes 32, writes_bytes 40, version 48, first_len 304, last_len 308, first 312, last 792, textless 1272);
+layout!(meshsync_basis 1288: size 0, since 8, space 16, lsn 24, writes 32, writes_bytes 40, version 48, first_len 304, last_len 308, first 312, last 792, textless 1272, version4_ms 1280);
 /// The secret of one field of a map. This struct will never get more members.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4772,6 +4774,10 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_basis(snapshot: *mut meshsync_snapshot, collection: *const c_char, path: *const meshsync_path, basis: *mut meshsync_basis, error: *mut meshsync_error) -> meshsync_status;
     /// Get random bytes that belong to the committed value of each field of the map at They are equal on all nodes, differ for each write, and are destroyed when the value is erased. Use them as the key of a hash that outlives an erasure, such as one in a field's name.
     pub fn meshsync_snapshot_secrets(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, secrets: *mut meshsync_field_secret, count: usize, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the slot in which a library keeps its state for a transaction. If the slot is not NULL when the transaction ends, is called once, with its value as `user`, and must free it. Before a commit, it can still read and write, and its failure fails the commit. After an abort, its `txn` and `error` are NULL.
+    pub fn meshsync_txn_attach(txn: *mut meshsync_txn, finish: meshsync_transact_fn, slot: *mut *mut *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Drop the uncommitted writes at or below so that the transaction's snapshot shows the committed data there again. Earlier values of `writes_bytes` then no longer serve as `since`.
+    pub fn meshsync_txn_discard(txn: *mut meshsync_txn, collection: *const c_char, path: *const meshsync_path, error: *mut meshsync_error) -> meshsync_status;
     /// Copy a collection with its expiry times, columns, rules, quarantined values and policy. Of concurrent values, the branch gets the one that reads return. Do not write to the branch before the call has returned.
     pub fn meshsync_branch_create(space: *mut meshsync_space, source: *const c_char, name: *const c_char, options: *const meshsync_branch_options, error: *mut meshsync_error) -> meshsync_status;
     /// Apply the changes of a branch to its target, with its changes of columns. The target keeps its rules and policy. Rows merge cell by cell, with the concurrent edits on each side. A new value in a column that the other side has dropped is a conflict. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
