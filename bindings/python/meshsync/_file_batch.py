@@ -18,7 +18,7 @@ from errno import EEXIST, ENOENT
 from typing import Any, NamedTuple
 
 from . import _core, _file_parts
-from ._errors import Conflict, Error, Limit, NotFound, Unsupported, WrongType
+from ._errors import Conflict, Error, Limit, NotFound, Reason, Unsupported, WrongType
 from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool
 from ._file_paths import encoded, value_for
 from ._files import Files
@@ -245,6 +245,7 @@ def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> No
     left: dict[str, dict[Path, Change]] = {}
     for path, change in changes.items():
         left.setdefault(path.space, {})[path] = change
+    attempt = 1
     while left:
         # The first space commits last. It is one that only deletes, so a move loses nothing.
         names = sorted(left, key=lambda name: any(one.mode != "d" for one in left[name].values()))
@@ -258,8 +259,9 @@ def _commit(space_of: Callable[[str], Space], changes: dict[Path, Change]) -> No
                     stack.enter_context(txn)
                     commit.write()
             return
-        except Conflict:
-            if any(one.space._in_txn() for one in commits):
+        except Conflict:  # Each condition stands for a read of prepare().
+            if any(one.space._in_txn() for one in commits) or not (
+                    attempt := _core.Txn._retry(attempt, Reason.STALE_READ)):
                 raise
             left = {name: left[name] for name, txn in zip(names, txns) if txn.version is None}
 

@@ -31,7 +31,7 @@ from feast.repo_config import FeastConfigBaseModel, RepoConfig
 
 from . import _core, _feast_search, _open
 from ._arguments import DEFAULT
-from ._errors import Conflict, Invalid, NotFound
+from ._errors import Invalid, Limit, NotFound
 from ._node import Node
 from ._user_paths import expanded
 from ._values import from_us
@@ -224,20 +224,25 @@ class MeshOnlineStore(OnlineStore):
         stored = self._opened(config).space(config.online_store.space).table(
             _table_name(config, table, _version(config, table)), merge="max")
 
-        def write(item: tuple[bytes, _Features]) -> None:
-            key, row = item
-            seen = stored.entry(key)
-            value = (row if seen.value is None else _Features.decode(seen.value).then(row)).encode()
-            if value != seen.value:
-                stored.put(key, value, if_seen=seen)
+        items, nested, done = list(rows.items()), stored.space._in_txn(), 0
 
-        while True:
-            try:
-                stored.space._bulk(write, rows.items())
-                break
-            except Conflict:  # A row changed in the meantime and may be newer. Compare again.
-                if stored.space._in_txn():
-                    raise
+        def write_some() -> int:
+            """Write the next rows that fit in a transaction, and return the index after them."""
+            for at in range(done, len(items)):
+                key, row = items[at]
+                seen = stored.get(key)
+                value = (row if seen is None else _Features.decode(seen).then(row)).encode()
+                try:
+                    if value != seen:
+                        stored[key] = value
+                except Limit:
+                    if nested or at == done:
+                        raise
+                    return at
+            return len(items)
+
+        while done < len(items):
+            done = stored.space.transact(write_some)
         if progress is not None:
             progress(len(data))
 
