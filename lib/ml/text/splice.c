@@ -146,7 +146,7 @@ static struct msy_item *splice_emit(const struct splice_work *work, struct msy_i
     return out;
 }
 
-/* Returns the length of the run of items with a change. Items with a field count only if removed. */
+/* Counts the next items with a change. One that has a field counts only if it is removed. */
 static size_t splice_run(const struct msy_item *at, const struct msy_item *end, uint8_t change)
 {
     size_t count = 0;

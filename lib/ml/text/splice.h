@@ -16,7 +16,7 @@ struct msy_splice {
 /* Sets the `change` of the items in the range, reorders them, and inserts the new ones. */
 meshsync_status msy_splice_mark(struct msy_items *items, struct msy_splice *splice,
                                 meshsync_error *error);
-/* Gives new positions to the `reordered` items that have the same, which cannot express an order. */
+/* Moves the `reordered` items that have equal positions, which cannot express an order. */
 void msy_splice_move_ties(struct msy_items *items);
 /* Compares only the member that the type uses. Floats compare by their bits. */
 int msy_splice_compare(const meshsync_value *a, const meshsync_value *b);

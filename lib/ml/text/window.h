@@ -6,8 +6,8 @@
 
 #include "ml/text/items.h"
 
-/* Like msy_sequence_read(), but in the order of the list. The window needs `orders`, which
- * receives only the name of the latest record. Returns E_END if the caller must read the whole list instead. */
+/* Like msy_sequence_read(), but in the order of the list. The window needs `orders`, which receives
+ * only the name of the latest record. Returns E_END if the caller must read the whole list. */
 meshsync_status msy_window_read(const struct msy_sequence *sequence, struct msy_window *window,
                                 struct msy_items *items);
 

@@ -129,7 +129,7 @@ meshsync_status meshsync_txn_attach(meshsync_txn *txn, meshsync_transact_fn fini
     return txn_release(txn, MESHSYNC_OK);
 }
 
-/* Like txn_acquire(), but first lets the attached state finish. Its failure ends the transaction. */
+/* Like txn_acquire(), but first lets the attached state finish. A failure aborts. */
 static meshsync_status txn_acquire_to_commit(meshsync_txn *handle, meshsync_txn **txn,
                                              meshsync_error *error)
 {
