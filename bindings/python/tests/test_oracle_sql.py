@@ -67,6 +67,8 @@ def test_aggregates(check, column):
     "SELECT id FROM t WHERE loss = (SELECT min(loss) FROM t)",
     "SELECT count(*), count(DISTINCT loss) FROM t a JOIN t b USING (loss)",
     "SELECT round(id, -1), x % 0.25, CAST(CAST(ended AS DATE) + 1 AS TEXT) FROM t WHERE id <> 5",
+    "SELECT round(CAST((id - 30) * 0.1 + 1234.05 AS DOUBLE), 1), "
+    "round(CAST(id * -0.005 AS DOUBLE), 2) FROM t",
     "SHOW TABLES",
     "SELECT table_schema, table_name, column_name, ordinal_position "
     "FROM information_schema.columns ORDER BY 4"])

@@ -326,7 +326,14 @@ static bool numbers_compute(struct sql_call *call)
 static double numbers_round_real(double real, int64_t places)
 {
     const double factor = pow(10, fabs((double)places));
-    const double near = places < 0 ? round(real / factor) * factor : round(real * factor) / factor;
+    const double scaled = places < 0 ? real / factor : real * factor;
+    /* The float 1234.55 is less than that, although ten times it rounds to 12345.5. */
+    const double excess = places < 0 ? fma(scaled, factor, -real) : -fma(real, factor, -scaled);
+    const bool false_tie = fabs(scaled - trunc(scaled)) == 0.5 && excess * real > 0;
+    const double whole = false_tie ? trunc(scaled) : round(scaled);
+    const double near = fabs(scaled) >= 0x1p53 ? real
+                        : places < 0           ? whole * factor
+                                               : whole / factor;
     return isfinite(near) ? near : places < 0 && isfinite(real) ? 0 : real;
 }
 
