@@ -617,7 +617,7 @@ def sql(scene):
     scene.lists("tbody td", ["1", "tea", "3.5", str(BIG), HTML, "null"])
     scene.inspect("sql")
     run("SELECT id = 1, json_object('a', json_array(1)), x'ff' FROM items WHERE id = 1")
-    scene.lists("tbody td", ["true", '{"a":[1]}', "\\xff"])
+    scene.lists("tbody td", ["true", '{"a": [1]}', "\\xff"])
     run('SELECT "prize" FROM items')
     scene.shows("No such column")
     scene.lists("tbody td", [])
