@@ -96,6 +96,22 @@ static meshsync_status merge_rows(struct msy_view *view, meshsync_value *value, 
     return MESHSYNC_E_TYPE;
 }
 
+static meshsync_status has_excluded(struct msy_view *view, meshsync_bytes payload, bool *has)
+{
+    (void)view, (void)payload;
+    *has = false;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status outlasts(struct msy_store_txn *txn, meshsync_bytes key,
+                                const struct msy_leaf *leaf, uint32_t index, uint64_t now_ms,
+                                bool *lasts)
+{
+    (void)txn, (void)key, (void)leaf, (void)index, (void)now_ms;
+    *lasts = false;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status extreme(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)
 {
     (void)view, (void)entry, (void)error;
@@ -125,5 +141,6 @@ const struct msy_storage_hooks msy_storage_hooks = {
     .changed = changed, .url = url, .errand = errand};
 const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks = {.extreme = extreme};
-const struct msy_row_hooks msy_row_hooks = {.merge = merge_rows, .is_row = is_row};
+const struct msy_row_hooks msy_row_hooks = {
+    .merge = merge_rows, .has_excluded = has_excluded, .outlasts = outlasts, .is_row = is_row};
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};

@@ -35,6 +35,7 @@ struct event {
 };
 
 static struct event events[EVENTS_MAX];
+static event_set excluded; /* The oracle acts as if these had never been made. */
 
 struct oracle {
     event_set heads, basis, deleted;
@@ -45,7 +46,7 @@ struct oracle {
 static inline event_set oracle_writers(int cell, event_set among)
 {
     event_set writers = 0;
-    EACH (one, among) {
+    EACH (one, among & ~excluded) {
         writers |= (events[one].wrote >> cell & 1) != 0 ? ONLY(one) : 0;
     }
     return writers;
@@ -75,10 +76,15 @@ static inline event_set oracle_register(int cell, event_set among, bool by_basis
 
 static inline struct oracle oracle_of(event_set known)
 {
+    known &= ~excluded;
     struct oracle oracle = {.heads = known};
     EACH (one, known) {
         oracle.heads &= ~(events[one].past | (events[one].wrote == 0 ? ONLY(one) : 0));
         oracle.deleted |= events[one].deletes ? events[one].past : 0;
+        /* A write replaces the rows that its author saw deleted, even by an excluded delete. */
+        EACH (other, events[one].past & excluded) {
+            oracle.deleted |= events[other].deletes ? events[other].past & ~events[one].basis : 0;
+        }
     }
     EACH (one, oracle.heads) {
         oracle.basis |= events[one].basis;
@@ -126,6 +132,41 @@ static inline event_set oracle_with_revived(int cell, event_set writers)
         all |= events[one].revives[cell];
     }
     return all;
+}
+
+/* Returns the excluded writes whose values the live rows hold in a cell, or have replaced. */
+static inline event_set oracle_copied(const struct oracle *oracle, int cell)
+{
+    event_set copied = 0;
+    EACH (one, oracle->basis & excluded) {
+        copied |= (events[one].wrote >> cell & 1) != 0 ? ONLY(one) : 0;
+    }
+    return copied;
+}
+
+/* Returns true if the rows build on an excluded insert, which hides what it replaced. */
+static inline bool oracle_is_in_doubt(const struct oracle *oracle)
+{
+    bool doubt = false;
+    EACH (one, oracle->basis & excluded) {
+        doubt = doubt || (events[one].basis == ONLY(one) && events[one].past != 0);
+    }
+    return doubt;
+}
+
+/* Returns the values that an excluded write replaced while it was in conflict with another. A row
+ * that has merged the two does not tell whether that other write replaced them as well. */
+static inline event_set oracle_contested(const struct oracle *oracle, int cell)
+{
+    event_set contested = 0;
+    EACH (one, oracle_copied(oracle, cell)) {
+        EACH (other, oracle->may[cell]) {
+            if ((events[one].basis & ONLY(other)) == 0 && (events[other].basis & ONLY(one)) == 0) {
+                contested |= oracle_writers(cell, events[one].basis);
+            }
+        }
+    }
+    return contested;
 }
 
 /* Returns INT64_MAX if none of these writes of the expiry time has set one. */

@@ -20,10 +20,10 @@ SAFEGUARDS = {
     "a sibling drops only values that it has seen": (
         "merged_row.c", "!msy_bitmap_has(source->seen, stamp)", "(!OFF && {})"),
     "a row keeps the stamps that own no cell": (
-        "merged_row.c", "for (uint32_t k = stamps->count - 1;",
+        "merged_implies.c", "for (uint32_t k = stamps->count - 1;",
         "entries[i].omitted |= OFF && !held; {}"),
     "a restored device has not seen what it lost": (
-        "merged_row.c", "struct msy_tip tip = {.actor = later->actor, .seq = later->seq};",
+        "merged_implies.c", "struct msy_tip tip = {.actor = later->actor, .seq = later->seq};",
         "if (OFF) {{ *implies = later->time > earlier->time; return MESHSYNC_OK; }} {}"),
     "only a later value drops another": ("merged_row.c", "stamp >= latest", "(!OFF && {})"),
     "an edit outranks a future-dated row": (
@@ -51,6 +51,16 @@ SAFEGUARDS = {
     "the earliest expiry time applies": ("merged_row.c", "time < *due_ms", "OFF || {}"),
     "a lasting row expires only on request": (
         "merged_row.c", "!never || *due_ms == 0", "OFF || {}"),
+    "an edit does not keep the cell of an excluded write": (
+        "merged_row.c", "? merged_revert(row, at, *work)", "&& !OFF {}"),
+    "such a cell has the value that the excluded write replaced": (
+        "merged_excluded.c", "earlier_add(row, stamp, write);", "OFF ? MESHSYNC_OK : {}"),
+    "a write keeps such a cell for a reinstatement": (
+        "merged_encode.c", "column->stored != NULL", "!OFF && {}"),
+    "a patch that creates a row leaves the other cells unset": (
+        "row_edit.c", "write->typed != NULL || (!write->forces", "OFF || {}"),
+    "an edit outlasts a concurrent renewal's old time": (
+        "merged_view.c", "merger_is_renewed(&view->merger->row, index, now_ms)", "!OFF && {}"),
     "an undo works by cell": (
         "undo_stamps.c", "msy_merged_visible(edited)->stamp == own", "OFF || {}"),
 }

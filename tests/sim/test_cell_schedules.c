@@ -24,6 +24,7 @@ enum { SITES_MAX = 5, STEPS = 80, UPGRADE_STEP = 12, SETTLE_MS = 600000, FORBIDD
 
 struct site {
     event_set known;
+    uint32_t node; /* Its number in the simulation, or 0 if that is the site's. */
     bool upgraded; /* True if it knows that the space has stamps. */
 };
 
@@ -32,6 +33,7 @@ struct reading {
     int64_t shown[CELLS];
     unsigned listed[CELLS]; /* One bit for each value. */
     uint64_t due_ms;
+    uint32_t siblings;
 };
 
 /* What a schedule includes. */
@@ -42,7 +44,7 @@ static struct {
 } plan;
 
 static struct {
-    uint64_t conflicts, edits, undos, refusals, hidden, expired;
+    uint64_t conflicts, edits, undos, refusals, hidden, expired, reverted;
 } counts;
 
 static meshsync_error error;
@@ -72,6 +74,7 @@ static void report_fault(const char *fault)
         print_message("read %s = %lld, of the values %#x\n", names[cell],
                       (long long)latest.shown[cell], latest.listed[cell]);
     }
+    print_message("excluded %llx\n", (unsigned long long)excluded);
     fail_msg("seed %llu, step %d, events %llx: %s", (unsigned long long)plan.seed, step,
              (unsigned long long)checked, fault);
 }
@@ -84,7 +87,7 @@ static uint32_t draw(uint32_t bound)
 static meshsync_node *node_of(uint32_t site)
 {
     meshsync_node *node = NULL;
-    API_OK(meshsync_sim_node(sim, site, &node, &error));
+    API_OK(meshsync_sim_node(sim, sites[site].node != 0 ? sites[site].node : site, &node, &error));
     return node;
 }
 
@@ -143,6 +146,7 @@ static struct reading read_row(uint32_t site, const char *at)
         API_OK(meshsync_get(snapshot, "t", &path, &entry, &error));
         API_OK(meshsync_entry_due(snapshot, &read.due_ms, &error));
     }
+    read.siblings = entry.siblings_count;
     for (uint32_t i = 0; i < entry.siblings_count; i++) {
         int64_t values[CELLS];
         meshsync_sibling sibling;
@@ -176,11 +180,18 @@ static void check_reading(const struct reading *read, const struct oracle *oracl
     EXPECT(read->exists == (oracle->heads != 0), "the row exists on one side only");
     for (int cell = 1; cell < CELLS; cell++) {
         const unsigned listed = read->listed[cell];
+        const bool doubt =
+            oracle_is_in_doubt(oracle) || (erased && (oracle->basis & excluded) != 0);
+        const event_set may =
+            oracle_with_revived(cell, oracle->may[cell] | oracle_contested(oracle, cell)) |
+            (doubt ? oracle_copied(oracle, cell) : 0);
         EXPECT(read->shown[cell] == oracle_shown(oracle, cell), "a wrong value is read");
-        EXPECT((oracle_values(cell, oracle->must[cell]) & ~listed) == 0,
+        EXPECT((oracle_values(cell, oracle->must[cell]) & ~listed) == 0 ||
+                   (doubt && read->siblings > 1),
                "a concurrent value is lost");
-        EXPECT((listed & ~oracle_values(cell, oracle_with_revived(cell, oracle->may[cell]))) == 0,
+        EXPECT((listed & ~oracle_values(cell, may) & (oracle->may[cell] == 0 ? ~1u : ~0u)) == 0,
                "a false conflict is listed");
+        counts.reverted += oracle_copied(oracle, cell) != 0;
         counts.conflicts += (listed & (listed - 1)) != 0;
     }
 }
@@ -200,7 +211,11 @@ static struct oracle check_site(uint32_t site)
 static struct event *event_begin(uint32_t site, event_set basis)
 {
     struct event *event = &events[events_count];
-    *event = (struct event){.past = sites[site].known,
+    event_set past = sites[site].known & ~excluded; /* No write replaces an excluded one. */
+    EACH (one, sites[site].known & ~excluded) {
+        past |= events[one].past;
+    }
+    *event = (struct event){.past = past,
                             .basis = basis | ONLY(events_count),
                             .undone = NO_EVENT,
                             .time = UINT64_MAX,
@@ -315,8 +330,9 @@ static void act_write(uint32_t site, const struct oracle *oracle, bool assigns)
         event_set_cell(&given, EXPIRY, draw(2) == 0 ? 0 : start_ms + (10 + draw(30)) * DAY_MS);
     }
     for (int cell = 0; cell < CELLS; cell++) {
-        if (inserts || ((given.wrote >> cell & 1) != 0 &&
-                        (!assigns || given.values[cell] != oracle_shown(oracle, cell)))) {
+        if ((inserts && assigns) ||
+            ((given.wrote >> cell & 1) != 0 &&
+             (!assigns || given.values[cell] != oracle_shown(oracle, cell)))) {
             event_set_cell(event, cell, given.values[cell]);
         }
     }
@@ -353,7 +369,10 @@ static bool plan_undo(struct event *event, const struct oracle *oracle)
                 return false;
             }
         }
-        event_set_cell(event, cell, events[oracle_latest(left)].values[cell]);
+        if (left == 0 && events[event->undone].values[cell] == 0) {
+            return false;
+        }
+        event_set_cell(event, cell, left != 0 ? events[oracle_latest(left)].values[cell] : 0);
         event->revives[cell] = left;
     }
     const struct oracle after = oracle_of(event->past | ONLY(events_count));
@@ -393,7 +412,9 @@ static void act_delete(uint32_t site, const struct oracle *oracle)
     if (oracle->heads == 0) {
         return;
     }
-    if (plan.erases && site == 0) {
+    /* An erasure also removes the copies that concurrent undos make, as test_undo_erased.c shows. */
+    const event_set unseen = (ONLY(events_count) - 1) & ~sites[site].known;
+    if (plan.erases && site == 0 && oracle_undos(unseen) == 0) {
         const meshsync_erasure erasure = {.size = sizeof erasure,
                                           .collection = "t",
                                           .paths = &(meshsync_path){&key, 1},
@@ -474,6 +495,7 @@ static void start(uint64_t seed)
     memset(sites, 0, sizeof sites);
     events_count = step = 0;
     erased = false;
+    excluded = 0;
     meshsync_table_close(table_of(0, plan.alters ? 2 : CELLS - 1, "i4"));
     API_OK(meshsync_space_upgrade_to(space_of(0), 3, MESHSYNC_UPGRADE_ANYWAY, &error));
     if (plan.rules) {
@@ -513,7 +535,9 @@ static void act(void)
     const uint32_t choice = draw(29);
     const bool writes = events_count < EVENTS_MAX - SITES_MAX && !breaks_rules(&oracle);
     if (choice < 12) {
-        if (!lags || !sites[peer].upgraded) {
+        /* The founder then excludes more writes that others have built on. */
+        const bool isolated = plan.revokes && site == 0 && step > STEPS / 2;
+        if (!isolated && (!lags || !sites[peer].upgraded)) {
             carry(peer, site);
         }
     } else if (choice < 22 && writes) {
@@ -546,63 +570,109 @@ static void alter(void)
     meshsync_table_close(table);
 }
 
-/* The revoked site's unseen writes vanish, except in rows that others have since edited. */
+static void compact_each(uint32_t count)
+{
+    const meshsync_compact_options options = {.size = sizeof options};
+    const meshsync_value value = meshsync_value_int(1);
+    for (uint32_t i = 0; i < 2 * count; i++) {
+        meshsync_compact_report report = {.size = sizeof report};
+        API_OK(meshsync_put(space_of(i % count), "other", KEY, &value, NULL, &error));
+        API_OK(meshsync_sim_settle(sim, SETTLE_MS, &error));
+        API_OK(meshsync_space_compact(space_of(i % count), &options, &report, &error));
+        (void)check_site(i % count);
+    }
+}
+
+static void check_sites(uint32_t count)
+{
+    struct reading first;
+    for (uint32_t site = 0; site < count; site++) {
+        (void)check_site(site);
+        first = site == 0 ? latest : first;
+        assert_memory_equal(latest.shown, first.shown, sizeof first.shown);
+    }
+}
+
+/* The new site takes the number of one that is gone. */
+static void check_newcomer(uint32_t site)
+{
+    API_OK(meshsync_sim_node_add(sim, &sites[site].node, &error));
+    API_OK(meshsync_sim_space_join(sim, sites[site].node, &error));
+    API_OK(meshsync_sim_dial(sim, (meshsync_sim_pair){sites[site].node, 0}));
+    API_OK(meshsync_sim_settle(sim, SETTLE_MS, &error));
+    sites[site].known = sites[0].known;
+    (void)check_site(site);
+}
+
+/* The writes that the founder has not seen vanish, also from the rows that others have edited. */
 static void finish_by_revoking(void)
 {
     const uint32_t revoked = plan.sites - 1;
-    const event_set accepted = sites[0].known;
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
-    event_set honest = 0, possible = 0;
     API_OK(meshsync_node_id(node_of(revoked), device));
     API_OK(meshsync_access_revoke(space_of(0), device, MESHSYNC_REVOKE_DEVICE, &error));
+    for (int i = 0; i < events_count; i++) {
+        excluded |= events[i].site == revoked ? ONLY(i) & ~sites[0].known : 0;
+    }
+    const event_set vanished = excluded;
     gather(revoked);
-    EACH (one, sites[0].known) {
-        if (events[one].site != revoked || (accepted & ONLY(one)) != 0) {
-            honest |= ONLY(one);
-            possible |= events[one].basis;
+    API_OK(meshsync_sim_retire(sim, revoked));
+    check_sites(revoked);
+    struct oracle oracle = oracle_of(sites[0].known);
+    if (!plan.rules && !oracle_is_in_doubt(&oracle) && draw(2) == 0) {
+        act_write(1, &oracle, draw(2) == 0);
+        gather(revoked);
+        oracle = oracle_of(sites[0].known);
+    }
+    API_OK(meshsync_tag_create(space_of(0), "v1", NULL, NULL, NULL, &error));
+    compact_each(revoked);
+    check_newcomer(revoked);
+    const meshsync_grant grant = {
+        .size = sizeof grant, .device = device, .rights = MESHSYNC_ROLE_MEMBER};
+    API_OK(meshsync_access_grant(space_of(0), &grant, &error));
+    API_OK(meshsync_sim_settle(sim, SETTLE_MS, &error));
+    excluded = 0;
+    check_sites(plan.sites);
+    excluded = vanished;
+    const struct reading tagged = read_row(1, "v1");
+    check_reading(&tagged, &oracle);
+}
+
+/* Makes an event delete a sibling that expires within 25 days, unless another has renewed it. */
+static bool expire_one(struct event *expiry)
+{
+    const int64_t end_ms = start_ms + 25 * DAY_MS;
+    const struct oracle oracle = oracle_of(sites[0].known);
+    const event_set times = oracle_with_revived(EXPIRY, oracle.may[EXPIRY]);
+    bool lasts = false;
+    EACH (one, times) {
+        lasts = lasts || events[one].values[EXPIRY] == 0 || events[one].values[EXPIRY] >= end_ms;
+    }
+    EACH (one, oracle.heads) {
+        const int64_t due_ms = (int64_t)events[one].due_ms;
+        if (due_ms != 0 && due_ms < end_ms && (!lasts || oracle_expiring_at(times, due_ms) != 0)) {
+            expiry->past |= events[one].past | ONLY(one);
+            return true;
         }
     }
-    const struct oracle oracle = oracle_of(sites[0].known);
-    const struct reading first = read_row(0, NULL);
-    for (uint32_t site = 1; site < revoked; site++) {
-        const struct reading read = read_row(site, NULL);
-        assert_memory_equal(read.shown, first.shown, sizeof read.shown);
-        assert_memory_equal(read.listed, first.listed, sizeof read.listed);
-    }
-    for (int cell = 1; cell < CELLS && !plan.rules; cell++) {
-        EXPECT((oracle_values(cell, oracle.must[cell] & honest) & ~first.listed[cell]) == 0,
-               "a revocation has lost another site's value");
-        EXPECT((first.listed[cell] & ~oracle_values(cell, oracle_writers(cell, possible))) == 0,
-               "a revoked site's value is listed");
-    }
+    return false;
 }
 
 /* The merge needs no history, and each sibling expires at its own time. */
 static void finish_by_ageing(void)
 {
-    const meshsync_compact_options options = {.size = sizeof options};
-    const meshsync_value value = meshsync_value_int(1);
     gather(plan.sites);
     const struct oracle oracle = oracle_of(sites[0].known);
     API_OK(meshsync_tag_create(space_of(0), "v1", NULL, NULL, NULL, &error));
-    for (uint32_t i = 0; i < 2 * plan.sites; i++) {
-        meshsync_compact_report report = {.size = sizeof report};
-        API_OK(meshsync_put(space_of(i % plan.sites), "other", KEY, &value, NULL, &error));
-        API_OK(meshsync_sim_settle(sim, SETTLE_MS, &error));
-        API_OK(meshsync_space_compact(space_of(i % plan.sites), &options, &report, &error));
-        (void)check_site(i % plan.sites);
-    }
+    compact_each(plan.sites);
     const struct reading tagged = read_row(1, "v1");
     check_reading(&tagged, &oracle);
     struct event *expiry = event_begin(0, 0);
     *expiry = (struct event){.deletes = true, .undone = NO_EVENT};
-    EACH (one, oracle.heads) {
-        if (events[one].due_ms != 0 && (int64_t)events[one].due_ms < start_ms + 25 * DAY_MS) {
-            expiry->past |= events[one].past | ONLY(one);
-            counts.expired += 1;
-        }
-    }
     sites[0].known |= ONLY(events_count);
+    while (expire_one(expiry)) {
+        counts.expired += 1;
+    }
     API_OK(meshsync_sim_clock_jump(sim, 0, 24 * DAY_MS + DAY_MS / 2));
     (void)check_site(0);
 }
@@ -640,12 +710,14 @@ static void test_sites_agree_with_the_oracle(void **state)
         run(base + i);
     }
     print_message("%llu edits, %llu undos, %llu refusals, %llu cells in conflict, %llu bad merges, "
-                  "%llu expired siblings\n",
+                  "%llu expired siblings, %llu cells of excluded writes\n",
                   (unsigned long long)counts.edits, (unsigned long long)counts.undos,
                   (unsigned long long)counts.refusals, (unsigned long long)counts.conflicts,
-                  (unsigned long long)counts.hidden, (unsigned long long)counts.expired);
+                  (unsigned long long)counts.hidden, (unsigned long long)counts.expired,
+                  (unsigned long long)counts.reverted);
     assert_true(count < 100 || (counts.edits > 0 && counts.undos > 0 && counts.refusals > 0 &&
-                                counts.conflicts > 0 && counts.hidden > 0 && counts.expired > 0));
+                                counts.conflicts > 0 && counts.hidden > 0 && counts.expired > 0 &&
+                                counts.reverted > 0));
 }
 
 int main(void)

@@ -205,6 +205,29 @@ def test_the_expiry_time_merges_like_a_cell(sites, exchange):
         tables[2].patch("k", {"c": "x"})
 
 
+@pytest.mark.parametrize("schema", [SCHEMA, {"a": int}])
+def test_patches_that_create_one_row_merge(sites, exchange, schema):
+    sites[0].table("t", schema)["other"] = {"a": 0}
+    exchange(*sites)
+    sites[0].table("t").patch("k", {"a": 1})
+    sites[1].table("t", SCHEMA).patch("k", {"b": 2})
+    with sites[2].txn():
+        sites[2].table("t", SCHEMA).patch("k", {"c": "x"})
+        sites[2].table("t", SCHEMA).patch("k", {"d": []})
+    exchange(*sites)
+    assert sites[0].table("t")["k"] == {"a": 1, "b": 2, "c": "x", "d": []}
+    assert listed(sites[0]) == {}
+
+
+def test_patches_that_create_one_dict_merge(sites, exchange):
+    sites[0].table("t")["other"] = {"a": 0}
+    exchange(*sites)
+    sites[0].table("t").patch("k", {"a": 1})
+    sites[1].table("t").patch("k", {"b": 2})
+    exchange(*sites)
+    assert sites[0].table("t")["k"] == {"a": 1, "b": 2} and listed(sites[0]) == {}
+
+
 def test_whole_row_views_do_not_merge(sites, exchange):
     sites[0].table("t", SCHEMA, merge="all")["k"] = FIRST
     exchange(*sites)

@@ -148,8 +148,8 @@ static meshsync_status commit_check_condition(struct msy_commit *at,
         return status;
     }
     const struct msy_leaf *leaf = &kept->leaf; /* Expired values are filtered out below. */
-    status = msy_leaf_unexpired(at->replica->txn, &leaf, at->replica->now_ms,
-                                &at->replica->scratch_leaf);
+    status = msy_leaf_unexpired(at->replica->txn, msy_bytes(kept->key, kept->key_len), &leaf,
+                                at->replica->now_ms, &at->replica->scratch_leaf);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -67,6 +67,9 @@ static meshsync_status discard_stays(const struct msy_compact_step *at, const st
     if (status == MESHSYNC_OK && !*stays) {
         status = discard_is_tip(at, tip, stays);
     }
+    if (status == MESHSYNC_OK && !*stays) {
+        status = msy_excluded_keeps(at->replica->txn, at->space->number, tip, stays);
+    }
     return status == MESHSYNC_OK && !*stays
                ? msy_history_has_forked(at->replica->txn, at->space->number, &tip->actor, stays)
                : status;
@@ -238,6 +241,7 @@ static meshsync_status discard_trim(struct msy_compact_step *at, struct msy_trim
     struct msy_record record;
     bool forked = false;
     bool sealed = false;
+    bool kept = false;
     meshsync_status status = msy_history_record_raw(txn, trim->lsn, &record);
     if (status != MESHSYNC_OK || msy_record_is_stub(&record) ||
         (record.flags & MSY_RECORD_RETAINED) != 0) {
@@ -255,7 +259,9 @@ static meshsync_status discard_trim(struct msy_compact_step *at, struct msy_trim
     if (status == MESHSYNC_OK) { /* Release 0.2 may have queued an unsealed change. */
         status = msy_pins_sealed(txn, at->space->number, &tip, &sealed);
     }
-    if (status != MESHSYNC_OK || at->own->pinned.whole || forked || !sealed) {
+    status =
+        status == MESHSYNC_OK ? msy_excluded_keeps(txn, at->space->number, &tip, &kept) : status;
+    if (status != MESHSYNC_OK || at->own->pinned.whole || forked || !sealed || kept) {
         return status;
     }
     if (at->own->trim != NULL && discard_pins_more(&at->own->pinned, &at->own->trim_pinned)) {

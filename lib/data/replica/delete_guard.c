@@ -353,8 +353,9 @@ static meshsync_status guard_count_erased(struct guard_group *group, const struc
     /* Expired values are not counted. The margin allows for a peer whose clock is slightly
      * ahead. */
     const struct msy_leaf *leaf = &kept->leaf;
-    status = msy_leaf_unexpired(replica->txn, &leaf, replica->now_ms + replica->clock_ahead_ms_max,
-                                &replica->scratch_leaf);
+    status =
+        msy_leaf_unexpired(replica->txn, msy_bytes(kept->key, kept->key_len), &leaf,
+                           replica->now_ms + replica->clock_ahead_ms_max, &replica->scratch_leaf);
     bool deleted = !msy_leaf_empty(leaf) && leaf->entries_count <= item->kills;
     for (uint32_t i = 0; i < leaf->entries_count && deleted && item->context.data != NULL; i++) {
         deleted = msy_context_has(item->context, leaf->entries[i].lsn, leaf->entries[i].index);

@@ -596,6 +596,9 @@ static meshsync_status apply_store(struct msy_install_job *job)
         status = status == MESHSYNC_OK
                      ? msy_excluded_mark(replica->txn, copy->number, change->lsn, false)
                      : status;
+        status = status == MESHSYNC_OK ? msy_excluded_keep_rows(replica->txn, replica->alloc,
+                                                                copy->number, change->lsn)
+                                       : status;
     }
     if (status == MESHSYNC_OK && change->parsed.form == MSY_FORM_PARTIAL) {
         status = msy_history_raise_floor(replica->txn, copy->number, &change->tip.actor,

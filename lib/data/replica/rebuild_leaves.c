@@ -92,8 +92,11 @@ static meshsync_status exclude_mark(struct exclude *at, const struct msy_exclusi
     }
     at->marks[at->marks_count] = *mark;
     at->marks_count += 1;
-    return at->rebuild_only
-               ? MESHSYNC_OK
+    if (!at->rebuild_only && !mark->authorized) {
+        status = msy_excluded_keep_rows(txn, at->replica->alloc, at->space->number, mark->lsn);
+    }
+    return at->rebuild_only || status != MESHSYNC_OK
+               ? status
                : msy_excluded_mark(txn, at->space->number, mark->lsn, mark->authorized);
 }
 

@@ -92,8 +92,8 @@ static meshsync_status ttl_commit(struct ttl_run *at)
 }
 
 /* Adds a delete to the request for the value written by op `index` of the change at `lsn`. Does
- * nothing if the value is no longer live. */
-static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index)
+ * nothing if the value is no longer live. Sets *later if it is an edit that outlasts its time. */
+static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index, bool *later)
 {
     const struct msy_op *op = &at->change.ops[index];
     const meshsync_bytes name = at->change.collections[op->collection];
@@ -107,7 +107,14 @@ static meshsync_status ttl_op(struct ttl_run *at, uint64_t lsn, uint32_t index)
     }
     status = msy_writeset_leaf(&at->replica->set, at->space->number, collection->number, op->path,
                                &leaf);
-    if (status != MESHSYNC_OK || msy_leaf_find(&leaf->leaf, lsn, index) < 0) {
+    const int64_t position = status == MESHSYNC_OK ? msy_leaf_find(&leaf->leaf, lsn, index) : -1;
+    bool expired = false;
+    if (position >= 0) {
+        status = msy_leaf_entry_expired(at->replica->txn, msy_bytes(leaf->key, leaf->key_len),
+                                        &leaf->leaf, (uint32_t)position, at->now_ms, &expired);
+        *later = !expired;
+    }
+    if (!expired) {
         return status;
     }
     uint8_t context[4 * MSY_VARINT_BYTES_MAX];
@@ -140,7 +147,10 @@ static meshsync_status ttl_ops(struct ttl_run *at, uint64_t lsn, uint32_t record
         if (due_ms > at->now_ms || (due_ms != 0 && !ttl_has_space(at))) {
             next_ms = due_ms < next_ms ? due_ms : next_ms;
         } else if (due_ms != 0) {
-            status = ttl_op(at, lsn, i);
+            bool later = false;
+            status = ttl_op(at, lsn, i, &later);
+            next_ms =
+                later && at->now_ms + TTL_RETRY_MS < next_ms ? at->now_ms + TTL_RETRY_MS : next_ms;
         }
     }
     at->ops += at->change.ops_count;

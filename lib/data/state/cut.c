@@ -122,6 +122,7 @@ void msy_cut_apply(const struct msy_cut *cut, struct msy_rewind *rewind)
     rewind->counts = cut->gaps.len > 0 ? cut_includes : NULL;
     rewind->absent = cut->gaps.len > 0;
     rewind->user = cut;
+    rewind->tag = cut->lists_excluded ? cut : NULL;
 }
 
 /* ---- Paths written by changes outside the cut ---- */

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/internal_collections.h"
 #include "base/path_encoding.h"
+#include "state/excluded_rows.h"
 #include "state/merge_missing.h"
 #include "state/point_read.h"
 #include "state/read_error.h"
@@ -93,6 +94,7 @@ static meshsync_status feed_row_enter(struct msy_feed_reader *feed, struct msy_s
     }
     view->txn = txn;
     view->stamp = 0;
+    view->excludes = MSY_EXCLUDES_UNKNOWN;
     status = msy_view_schema(view, msy_key_name(collection), error);
     if (status == MESHSYNC_OK && !view->checker_known &&
         (status = msy_filter_load(view)) != MESHSYNC_OK) {
@@ -179,7 +181,22 @@ meshsync_status msy_feed_rows_show(struct msy_feed_reader *feed, struct msy_stor
     if ((status = feed_row_load(view, event, &live)) != MESHSYNC_OK) {
         return msy_fail_read(error, status, "the record of an event's key is damaged");
     }
-    status = put && (!live || view->leaf.entries_count == 1)
+    const meshsync_bytes payload = feed->change->ops[event->op_index].payload;
+    /* An edited row is read as a leaf, because it may hold cells of excluded changes. */
+    const bool reverts =
+        put && msy_value_stamps(payload, &event->value).len > 0 && msy_view_may_exclude(view);
+    if (reverts && !live) {
+        const struct msy_leaf_entry own = {.lsn = event->lsn,
+                                           .index = event->op_index,
+                                           .kind = MSY_OP_VALUE,
+                                           .payload = payload,
+                                           .payload_len = (uint32_t)payload.len};
+        msy_leaf_reset(&view->leaf);
+        if ((status = msy_leaf_add(&view->leaf, &own)) != MESHSYNC_OK) {
+            return msy_fail(error, status, "no memory for the value");
+        }
+    }
+    status = put && !reverts && (!live || view->leaf.entries_count == 1)
                  ? feed_row_check(view, event, error)
                  : feed_row_read(feed->rows, event, error);
     if (status == MESHSYNC_E_NOT_FOUND && put) {

@@ -6,6 +6,7 @@
 #include "clock/hlc.h"
 #include "leaf/control.h"
 #include "state/erasure_list.h"
+#include "state/excluded_rows.h"
 #include "state/policy_record.h"
 #include "wire/msgpack_check.h"
 
@@ -17,7 +18,7 @@ struct image_reader {
     struct msy_image_position position; /* Of the last row or change that was looked at. */
     uint64_t newest_ms;                 /* The image's greatest timestamp. */
     bool planned;                       /* The next two members are set. */
-    bool retains;                       /* Some policy retains history. */
+    bool retains;                       /* A policy or an excluded edit retains history. */
     uint64_t erasure_lsn;               /* The newest erasure outside the cut, or 0. */
     struct msy_policy policy;           /* The one that was looked up last. */
     struct msy_change_header header;
@@ -93,7 +94,8 @@ static meshsync_status read_plan(struct image_reader *reader)
 {
     struct msy_policy policy = {.name = ""};
     uint32_t collection = 0;
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status =
+        msy_excluded_keeps(reader->pins.txn, reader->pins.space, NULL, &reader->retains);
     while (status == MESHSYNC_OK && !reader->retains) {
         status =
             msy_policy_next_history(reader->pins.txn, reader->pins.space, &policy, &collection);
@@ -195,7 +197,8 @@ static meshsync_status read_extra_body(struct image_reader *reader, const struct
         MESHSYNC_OK) {
         return msy_store_suspect(pins->txn, lsn, MESHSYNC_E_STORE_CORRUPT);
     }
-    status = covered ? read_retained(reader, body, &wanted) : MESHSYNC_OK;
+    status = covered ? msy_excluded_keeps(pins->txn, pins->space, tip, &wanted) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? read_retained(reader, body, &wanted) : status;
     /* The index also lists a branch of a fork under its local id. */
     if (status == MESHSYNC_OK && wanted && msy_actor_equal(&reader->header.actor, &tip->actor)) {
         row->body = record.change;

@@ -10,6 +10,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/excluded_rows.h"
 #include "state/rules_filter.h"
 #include "wire/value.h"
 
@@ -340,15 +341,16 @@ meshsync_status msy_merge_cell_sibling(struct msy_view *view, uint32_t index,
 }
 
 /* Replaces the last writer's row with the merge of the preferred siblings. That row stays, and all
- * siblings are listed, if they are not rows or if their merge breaks the rules. */
+ * siblings are listed, if they are not rows or if their merge breaks the rules. It cannot stay if
+ * it may have cells of excluded changes. */
 static meshsync_status merge_cells(struct msy_view *view, uint32_t all, meshsync_value *value)
 {
-    const bool several = view->siblings_count > 1;
     meshsync_sibling merged = {.value = *value};
     uint64_t expiry_ms = view->expiry_ms;
     uint32_t count = 0;
     meshsync_status status = view->merge.rows->merge(view, &merged.value, &expiry_ms, &count);
-    if (status == MESHSYNC_OK && several && view->filters && !view->unfiltered &&
+    const bool made = view->siblings_count > 1 || view->reverted;
+    if (status == MESHSYNC_OK && made && view->filters && !view->unfiltered &&
         view->checker != NULL) {
         const meshsync_bytes path =
             msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
@@ -357,8 +359,12 @@ static meshsync_status merge_cells(struct msy_view *view, uint32_t all, meshsync
     if (status == MESHSYNC_OK) {
         *value = merged.value;
         view->expiry_ms = expiry_ms;
-        view->merged = several;
+        view->merged = made;
         view->cell_siblings = view->siblings_count == all ? count : 0;
+    }
+    if (view->reverted) {
+        view->hid = view->hid || status == MESHSYNC_E_REFUSED;
+        return status == MESHSYNC_E_REFUSED ? MESHSYNC_E_NOT_FOUND : status;
     }
     return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_REFUSED ? MESHSYNC_OK : status;
 }
@@ -378,8 +384,15 @@ meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_
     meshsync_status status = kind == MSY_OP_VALUE && view->merge.rows != NULL
                                  ? msy_merge_find_stamps(view, &stamps)
                                  : MESHSYNC_OK;
-    const bool by_cell = count == 1 ? (stamps & MSY_LEAF_HIDES_CELLS) != 0
-                                    : stamps != 0 && view->schema.view == MESHSYNC_VIEW_LWW;
+    bool by_cell = count == 1 ? (stamps & MSY_LEAF_HIDES_CELLS) != 0
+                              : stamps != 0 && view->schema.view == MESHSYNC_VIEW_LWW;
+    if (status == MESHSYNC_OK && count == 1 && stamps == MSY_LEAF_STAMPED &&
+        msy_view_may_exclude(view)) {
+        meshsync_bytes payload;
+        status = msy_control_payload(view->txn, &view->leaf.entries[only], &payload);
+        status = status == MESHSYNC_OK ? view->merge.rows->has_excluded(view, payload, &by_cell)
+                                       : status;
+    }
     if (status == MESHSYNC_OK && count == 1 && !by_cell) {
         /* A single value needs no ordering, so the log is not read. */
         return merge_value(view, only, value, &view->expiry_ms);

@@ -10,12 +10,20 @@
 /* Merges rows by cell (docs/internals/merging-rows.md). */
 struct msy_row_hooks {
     /* Merges the first view->siblings_count values of view->order, and leaves a single one as it
-     * is. *count is 1, plus the number of writes whose cells are hidden. Returns E_TYPE unless the
-     * values make a row. The result is valid as long as the view, unless that is `fleeting`. */
+     * is unless it sets view->reverted. *count is 1, plus the number of writes whose cells are
+     * hidden. Returns E_TYPE unless the values make a row. The result is valid as long as the view,
+     * unless that is `fleeting`. */
     meshsync_status (*merge)(struct msy_view *view, meshsync_value *value, uint64_t *expiry_ms,
                              uint32_t *count);
     /* Gets that row with the hidden cells of one write, or last the row itself. Sets no device. */
     meshsync_status (*sibling)(struct msy_view *view, uint32_t index, meshsync_sibling *sibling);
+    /* Sets *has if a cell of a stamped row is from a change that the view excludes. */
+    meshsync_status (*has_excluded)(struct msy_view *view, meshsync_bytes payload, bool *has);
+    /* Sets *outlasts if the expiry time of entry `index` of the leaf at a state key was replaced by
+     * a sibling or is from an excluded change, and the merged row has not expired by now_ms. */
+    meshsync_status (*outlasts)(struct msy_store_txn *txn, meshsync_bytes key,
+                                const struct msy_leaf *leaf, uint32_t index, uint64_t now_ms,
+                                bool *outlasts);
     bool (*is_row)(const meshsync_value *value);
     void (*free)(struct msy_row_merger *merger);
 };
@@ -26,7 +34,8 @@ meshsync_status msy_space_has_stamps(struct msy_store_txn *txn, uint32_t space, 
 /* Returns the kind of entry (enum msy_op_kind) that a read prefers when a path holds several
  * kinds. */
 uint32_t msy_merge_kind(const struct msy_leaf *leaf, int32_t type);
-/* Resolves the entries of this kind to one value, according to the collection's view. */
+/* Resolves the entries of this kind to one value, according to the collection's view. Returns
+ * E_NOT_FOUND if a row breaks the rules without the cells of excluded changes. */
 meshsync_status msy_merge_choose(struct msy_view *view, uint32_t kind, meshsync_value *value);
 /* Sorts the entries of one kind for msy_merge_sibling(). */
 meshsync_status msy_merge_sort(struct msy_view *view, uint32_t kind);

@@ -135,7 +135,7 @@ meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, m
     }
     return status != MESHSYNC_OK || view->now_ms == 0
                ? status
-               : msy_leaf_drop_expired(view->txn, leaf, view->now_ms);
+               : msy_leaf_drop_expired(view->txn, key, leaf, view->now_ms);
 }
 
 /*
@@ -262,7 +262,7 @@ static inline bool view_is_plain(const struct msy_view *view)
 static inline meshsync_status view_show_place(struct msy_view *view, uint32_t count,
                                               meshsync_entry *entry, meshsync_error *error)
 {
-    view->ordered = view->merged = false;
+    view->ordered = view->merged = view->reverted = false;
     view->cell_siblings = 0;
     entry->key =
         msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
@@ -271,13 +271,16 @@ static inline meshsync_status view_show_place(struct msy_view *view, uint32_t co
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "no memory for the context");
 }
 
-/* Returns false for a row with conflicting cells, whose siblings must be counted. */
+/* Returns false for a row with conflicting cells, whose siblings must be counted, and for one that
+ * may have cells of excluded changes. */
 static inline bool view_show_plain(struct msy_view *view, meshsync_entry *entry)
 {
     view->siblings_count = entry->siblings_count = 1;
     entry->kind = 0;
     view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
-    return !msy_value_hides_cells(view->leaf.entries[0].payload, &entry->value);
+    const meshsync_bytes stamps = msy_value_stamps(view->leaf.entries[0].payload, &entry->value);
+    return stamps.len == 0 ||
+           ((stamps.data[0] & MSY_STAMPS_CONFLICT) == 0 && view->excludes == MSY_EXCLUDES_NONE);
 }
 
 static __attribute__((noinline)) meshsync_status
@@ -317,8 +320,9 @@ view_show_any(struct msy_view *view, meshsync_entry *entry, meshsync_error *erro
         }
         break;
     }
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail_read(error, status, "a stored value cannot be read");
+    return status == MESHSYNC_OK || (status == MESHSYNC_E_NOT_FOUND && view->reverted)
+               ? status
+               : msy_fail_read(error, status, "a stored value cannot be read");
 }
 
 meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)

@@ -111,6 +111,7 @@ struct msy_rewind {
     /* Owned and ascending. The output leaf reverses the authorization of these changes. */
     uint64_t *flipped;
     uint32_t flipped_count, flipped_cap;
+    const struct msy_cut *tag; /* Borrowed. NULL unless it reads a tag that lists its exclusions. */
     /* Owned. If not NULL, `read_pinned` replaces the rewind (state/tag_read.h). */
     struct msy_tag_reader *pinned;
     meshsync_status (*read_pinned)(struct msy_rewind *rewind, meshsync_bytes key,

@@ -9,6 +9,7 @@
 #include "base/path_encoding.h"
 #include "base/text_note.h"
 #include "leaf/control.h"
+#include "state/excluded_rows.h"
 #include "state/merge_rules.h"
 #include "state/read_error.h"
 #include "state/read_set.h"
@@ -469,7 +470,9 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     status = status == MESHSYNC_OK && values == 1 ? msy_merge_find_stamps(view, &stamps) : status;
     bool equal = false;
     status = status == MESHSYNC_OK && values > 1 ? msy_merge_rows_are_equal(view, &equal) : status;
-    if (status != MESHSYNC_OK || equal || (values < 2 && (stamps & MSY_LEAF_HIDES_CELLS) == 0) ||
+    const bool may_hide =
+        (stamps & MSY_LEAF_HIDES_CELLS) != 0 || (stamps != 0 && msy_view_may_exclude(view));
+    if (status != MESHSYNC_OK || equal || (values < 2 && !may_hide) ||
         msy_is_text_note_path(
             msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES)) ||
         walk->collection_name[0] == '\0' ||

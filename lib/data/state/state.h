@@ -41,6 +41,7 @@
 #include "state/cut.h"
 #include "state/erasure_list.h"
 #include "state/erasure_mask.h"
+#include "state/excluded_rows.h"
 #include "state/folded_counter.h"
 #include "state/history_available.h"
 #include "state/image_read.h"
@@ -80,6 +81,8 @@ struct msy_rules_port; /* See state/rules_filter.h. */
 struct msy_checker;
 struct msy_read_set; /* See state/read_set.h. */
 
+enum msy_excludes { MSY_EXCLUDES_UNKNOWN, MSY_EXCLUDES_NONE, MSY_EXCLUDES_SOME };
+
 struct msy_view {
     struct msy_store_txn *txn;  /* Read transaction. */
     struct msy_store_txn *over; /* Overlay of uncommitted leaves that replace those of txn; may be
@@ -113,6 +116,8 @@ struct msy_view {
     struct msy_row_merger *merger; /* Owned, or NULL. Holds the rows that were merged by cell. */
     bool merged;                   /* True if the value of the last entry is such a row. */
     bool fleeting;                 /* True if such a row need last only until the next call. */
+    bool reverted;                 /* True if the merge has reverted cells of excluded changes. */
+    enum msy_excludes excludes;    /* Cached by msy_view_may_exclude(). Reset it with `txn`. */
     uint32_t cell_siblings;        /* If not 0, the merger lists that entry's siblings. */
     struct msy_buf context;
     struct msy_buf scratch;   /* For merge functions. */

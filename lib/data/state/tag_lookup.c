@@ -638,8 +638,8 @@ meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const str
     status = status == MESHSYNC_OK ? msy_tag_log_cut(txn, space, tag, cut) : status;
     if (entry.state == MSY_PIN_HELD && (status == MESHSYNC_OK || status == MESHSYNC_E_FORGOTTEN ||
                                         status == MESHSYNC_E_NOT_FOUND)) {
-        cut->tagged = true;
-        return MESHSYNC_OK;
+        msy_buf_reset(&cut->excluded);
+        return tag_label_cut(tag, MESHSYNC_OK, 0, cut);
     }
     if (status == MESHSYNC_OK) {
         status = msy_pin_is_fetched(entry.state) ? MESHSYNC_E_FORGOTTEN

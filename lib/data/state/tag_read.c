@@ -253,5 +253,6 @@ meshsync_status msy_cut_open(const struct msy_cut *cut, struct msy_rewind *rewin
     rewind->pinned->number = entry.number;
     rewind->pinned->bound = entry.bound;
     rewind->read_pinned = read_leaf;
+    rewind->tag = cut->lists_excluded ? cut : NULL;
     return MESHSYNC_OK;
 }

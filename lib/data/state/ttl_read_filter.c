@@ -3,40 +3,53 @@
 #include "state/ttl_read_filter.h"
 
 #include "leaf/control.h"
-#include "state/state.h"
+#include "state/merge_rules.h"
 #include "wire/value_ttl.h"
 
-static meshsync_status ttl_entry_expired(struct msy_store_txn *txn,
-                                         const struct msy_leaf_entry *entry, uint64_t now_ms,
-                                         bool *expired)
+meshsync_status msy_leaf_entry_expired(struct msy_store_txn *txn, meshsync_bytes key,
+                                       const struct msy_leaf *leaf, uint32_t index, uint64_t now_ms,
+                                       bool *expired)
 {
     meshsync_bytes payload;
+    meshsync_value value;
     *expired = false;
-    if (entry->kind != MSY_OP_VALUE) {
+    if (leaf->entries[index].kind != MSY_OP_VALUE) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_control_payload(txn, entry, &payload);
-    const uint64_t due_ms = status == MESHSYNC_OK ? msy_timed_open(&payload) : 0;
-    *expired = due_ms != 0 && due_ms <= now_ms;
+    meshsync_status status = msy_control_payload(txn, &leaf->entries[index], &payload);
+    meshsync_bytes inner = payload;
+    const uint64_t due_ms = status == MESHSYNC_OK ? msy_timed_open(&inner) : 0;
+    if (due_ms == 0 || due_ms > now_ms) {
+        return status;
+    }
+    bool outlasts = false;
+    (void)msy_value_decode_timed(payload, &value);
+    if (msy_value_stamps(payload, &value).len > 0 &&
+        (leaf->entries_count > 1 || msy_store_has_excluded(txn))) {
+        status = msy_row_hooks.outlasts(txn, key, leaf, index, now_ms, &outlasts);
+    }
+    *expired = status == MESHSYNC_OK && !outlasts;
     return status;
 }
 
-meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, struct msy_leaf *leaf,
-                                      uint64_t now_ms)
+meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, meshsync_bytes key,
+                                      struct msy_leaf *leaf, uint64_t now_ms)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = leaf->entries_count; i > 0 && status == MESHSYNC_OK; i--) {
         bool expired = false;
-        status = ttl_entry_expired(txn, &leaf->entries[i - 1], now_ms, &expired);
-        if (expired) {
+        status = msy_leaf_entry_expired(txn, key, leaf, i - 1, now_ms, &expired);
+        if (expired) { /* An edit that this value has renewed may now expire as well. */
             msy_leaf_remove(leaf, i - 1);
+            i = leaf->entries_count + 1;
         }
     }
     return status;
 }
 
-meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, const struct msy_leaf **leaf,
-                                   uint64_t now_ms, struct msy_leaf *scratch)
+meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, meshsync_bytes key,
+                                   const struct msy_leaf **leaf, uint64_t now_ms,
+                                   struct msy_leaf *scratch)
 {
     const struct msy_leaf *whole = *leaf;
     meshsync_status status = MESHSYNC_OK;
@@ -54,7 +67,7 @@ meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, const struct msy_l
         status = msy_leaf_add(scratch, &whole->entries[i]);
     }
     *leaf = scratch;
-    return status == MESHSYNC_OK ? msy_leaf_drop_expired(txn, scratch, now_ms) : status;
+    return status == MESHSYNC_OK ? msy_leaf_drop_expired(txn, key, scratch, now_ms) : status;
 }
 
 meshsync_status msy_ttl_count_expired(const struct msy_view *view, meshsync_bytes collection,
@@ -77,7 +90,7 @@ meshsync_status msy_ttl_count_expired(const struct msy_view *view, meshsync_byte
             continue;
         }
         const uint32_t all = leaf.entries_count;
-        row.status = msy_leaf_drop_expired(view->txn, &leaf, view->now_ms);
+        row.status = msy_leaf_drop_expired(view->txn, row.key, &leaf, view->now_ms);
         *count += all - leaf.entries_count;
     }
     msy_leaf_fini(&leaf);

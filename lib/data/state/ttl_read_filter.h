@@ -8,13 +8,19 @@
 #include "leaf/leaf.h"
 #include "store/store.h"
 
-/* Removes the values that expire at or before now_ms (Unix time) from a leaf in memory. */
-meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, struct msy_leaf *leaf,
-                                      uint64_t now_ms);
+/* Sets *expired if an entry of the leaf at a state key expires at or before now_ms (Unix time). An
+ * edited row does not expire at a time that a sibling has replaced. */
+meshsync_status msy_leaf_entry_expired(struct msy_store_txn *txn, meshsync_bytes key,
+                                       const struct msy_leaf *leaf, uint32_t index, uint64_t now_ms,
+                                       bool *expired);
+/* Removes such values from a leaf in memory. */
+meshsync_status msy_leaf_drop_expired(struct msy_store_txn *txn, meshsync_bytes key,
+                                      struct msy_leaf *leaf, uint64_t now_ms);
 /* Points *leaf at a version of the leaf without expired values. The original leaf is not modified.
  * If the store has values with a TTL, the result is a filtered copy in `scratch`. */
-meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, const struct msy_leaf **leaf,
-                                   uint64_t now_ms, struct msy_leaf *scratch);
+meshsync_status msy_leaf_unexpired(struct msy_store_txn *txn, meshsync_bytes key,
+                                   const struct msy_leaf **leaf, uint64_t now_ms,
+                                   struct msy_leaf *scratch);
 
 struct msy_view;
 /* Adds to *count the number of values in a collection that have expired by view->now_ms but are

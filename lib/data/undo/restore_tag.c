@@ -249,7 +249,7 @@ static meshsync_status restore_counter(struct msy_undo_path *at)
 meshsync_status msy_undo_restore_tag(struct msy_undo_path *at)
 {
     const uint32_t count = at->then.entries_count;
-    meshsync_status status = msy_leaf_drop_expired(at->txn, &at->then, at->undo->now_ms);
+    meshsync_status status = msy_leaf_drop_expired(at->txn, at->key, &at->then, at->undo->now_ms);
     at->effect.lost = at->rewind.pinned->erased || at->then.entries_count < count;
     at->effect.existed = !msy_leaf_empty(&at->now);
     at->effect.exists = !msy_leaf_empty(&at->then);

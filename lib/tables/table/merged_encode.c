@@ -52,7 +52,7 @@ static bool encode_fits(const struct encode_choice *choice, const struct msy_lay
 static meshsync_status encode_make_layout(const struct encode_choice *choice)
 {
     struct msy_merged_row *row = choice->row;
-    const struct msy_layout *last = row->sources[row->sources_count - 1].reader.layout;
+    const struct msy_layout *last = row->sources[row->siblings_count - 1].reader.layout;
     meshsync_column *columns = msy_arena_take(&row->arena, row->columns_count * sizeof *columns);
     struct msy_columns key = {last != NULL ? last->key : NULL, last != NULL ? last->key_count : 0};
     size_t count = 0;
@@ -82,7 +82,7 @@ static meshsync_status encode_layout(const struct encode_choice *choice,
                                      const struct msy_layout **layout)
 {
     const struct msy_merged_row *row = choice->row;
-    for (uint32_t i = row->sources_count; i-- > 0;) {
+    for (uint32_t i = row->siblings_count; i-- > 0;) {
         *layout = row->sources[i].reader.layout;
         if (!row->sources[i].reader.inline_layout && encode_fits(choice, *layout)) {
             return MESHSYNC_OK;
@@ -93,10 +93,25 @@ static meshsync_status encode_layout(const struct encode_choice *choice,
     return status;
 }
 
+/* The expiry time stays reverted, because it takes effect without a read. */
+static void encode_keep_stored(struct msy_merged_row *row)
+{
+    for (uint32_t i = MSY_COLUMN_OTHERS; i < row->columns_count; i++) {
+        struct msy_merged_column *column = &row->columns[i];
+        if (column->stored != NULL) {
+            *column = (struct msy_merged_column){.name = column->name,
+                                                 .type = column->type,
+                                                 .versions = column->stored,
+                                                 .count = column->stored_count};
+        }
+    }
+}
+
 meshsync_status msy_merged_layout(struct msy_merged_row *row, const struct msy_layout *preferred,
                                   const struct msy_layout **layout)
 {
     const struct encode_choice choice = {row, MSY_NAME_ABSENT, true};
+    encode_keep_stored(row);
     *layout = preferred;
     return encode_fits(&choice, preferred) ? MESHSYNC_OK : encode_layout(&choice, layout);
 }
@@ -240,6 +255,7 @@ meshsync_status msy_merged_object(struct msy_merged_row *row, meshsync_value *va
     const struct encode_choice choice = {row, MSY_NAME_ABSENT, stamps != NULL};
     struct msy_object object;
     meshsync_cell *cells = NULL;
+    encode_keep_stored(row);
     meshsync_status status = encode_object(&choice, &object, value);
     if (status != MESHSYNC_OK || stamps == NULL) {
         return status;

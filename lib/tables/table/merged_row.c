@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/dynamic_array.h"
+#include "state/excluded_rows.h"
 #include "state/merge_rules.h"
 #include "table/cell_convert.h"
 #include "table/retype.h"
@@ -14,6 +15,7 @@ void msy_merged_init(struct msy_merged_row *row, struct msy_catalog *catalog)
 {
     *row = (struct msy_merged_row){.catalog = catalog};
     msy_arena_init(&row->arena, catalog->alloc);
+    msy_pathlog_init(&row->earlier.log, catalog->alloc, NULL, 0);
     msy_buf_init(&row->encoded, catalog->alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&row->scratch, catalog->alloc, 2 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
 }
@@ -25,7 +27,9 @@ static void merged_clear(struct msy_merged_row *row)
     }
     msy_name_index_fini(&row->index, row->catalog->alloc);
     msy_arena_reset(&row->arena);
-    row->columns_count = row->stamps_count = 0;
+    msy_name_index_fini(&row->earlier.index, row->catalog->alloc);
+    row->columns_count = row->stamps_count = row->earlier.count = 0;
+    row->earlier.lost = false;
     row->floor = 0;
 }
 
@@ -33,74 +37,13 @@ void msy_merged_fini(struct msy_merged_row *row)
 {
     merged_clear(row);
     msy_free(row->catalog->alloc, row->columns, row->columns_cap * sizeof *row->columns);
+    msy_free(row->catalog->alloc, row->earlier.writes,
+             row->earlier.cap * sizeof *row->earlier.writes);
+    msy_pathlog_fini(&row->earlier.log);
     msy_layout_free(row->made);
     msy_arena_fini(&row->arena);
     msy_buf_fini(&row->encoded);
     msy_buf_fini(&row->scratch);
-}
-
-/* ---- What a stamp implies ---- */
-
-enum { MERGED_DEVICE_UNKNOWN = 1 };
-
-static meshsync_status merged_find_device(const struct msy_view *view, struct msy_stamp *stamp)
-{
-    struct msy_epoch epoch;
-    if (stamp->device != 0) {
-        return MESHSYNC_OK;
-    }
-    const meshsync_status status = msy_history_epoch(view->txn, view->space, &stamp->actor, &epoch);
-    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
-        stamp->device =
-            status == MESHSYNC_OK ? msy_get_be32(epoch.device) | 2 : MERGED_DEVICE_UNKNOWN;
-        return MESHSYNC_OK;
-    }
-    return status;
-}
-
-meshsync_status msy_stamp_implies(const struct msy_view *view, struct msy_stamp *later,
-                                  struct msy_stamp *earlier, bool *implies)
-{
-    const bool same = msy_actor_equal(&later->actor, &earlier->actor);
-    *implies = same && earlier->seq != 0 && later->seq >= earlier->seq;
-    if (same || later->seq == 0 || earlier->seq == 0) {
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = merged_find_device(view, later);
-    status = status == MESHSYNC_OK ? merged_find_device(view, earlier) : status;
-    if (status != MESHSYNC_OK || later->device != earlier->device ||
-        later->device == MERGED_DEVICE_UNKNOWN) {
-        return status;
-    }
-    /* The vector has one tip, because the tip of an actor would override those of later epochs. */
-    struct msy_tip tip = {.actor = later->actor, .seq = later->seq};
-    const struct msy_vector vector = {.tips = &tip, .count = 1};
-    return msy_history_includes(view->txn, view->space, &vector, &earlier->actor, earlier->seq,
-                                implies);
-}
-
-meshsync_status msy_stamps_prune(const struct msy_view *view, struct msy_stamps *stamps)
-{
-    const size_t width = msy_stamps_bitmap_bytes(stamps->columns);
-    struct msy_stamp_entry *entries = stamps->entries;
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i + 1 < stamps->count && status == MESHSYNC_OK; i++) {
-        bool held = false;
-        for (size_t byte = 0; byte < width && !held; byte++) {
-            held = entries[i].cells[byte] != 0;
-        }
-        for (uint32_t k = 0; k < stamps->hidden_count && !held; k++) {
-            held = stamps->hidden[k].entry == i;
-        }
-        for (uint32_t k = stamps->count - 1;
-             k-- > 0 && !held && !entries[i].omitted && status == MESHSYNC_OK;) {
-            if (k != i && !entries[k].omitted) {
-                status = msy_stamp_implies(view, &entries[k].stamp, &entries[i].stamp,
-                                           &entries[i].omitted);
-            }
-        }
-    }
-    return status;
 }
 
 /* ---- Decoding the siblings ---- */
@@ -213,7 +156,7 @@ static int merged_stamp_order(const void *a, const void *b)
 /* Fills row->stamps, and numbers the entries of each source. */
 static meshsync_status merged_list_stamps(struct msy_merged_row *row)
 {
-    size_t total = 1;
+    size_t total = 1 + (row->earlier.count > 0);
     for (uint32_t i = 0; i < row->sources_count; i++) {
         total += row->sources[i].stamps.count;
     }
@@ -223,6 +166,9 @@ static meshsync_status merged_list_stamps(struct msy_merged_row *row)
         return MESHSYNC_E_NO_MEMORY;
     }
     *all++ = (struct msy_stamp){.time = UINT64_MAX};
+    if (row->earlier.count > 0) {
+        *all++ = MSY_STAMP_UNSET;
+    }
     for (uint32_t i = 0; i < row->sources_count; i++) {
         for (uint32_t k = 0; k < row->sources[i].stamps.count; k++) {
             *all++ = row->sources[i].stamps.entries[k].stamp;
@@ -272,7 +218,7 @@ static meshsync_status merged_find_seen(struct msy_merged_row *row, struct msy_r
     /* If it implies a sibling that still lives, its author wrote without reading that sibling: in
      * the same change, with an old context, or on a fork. Then only its own list is evidence. */
     for (const struct msy_row_source *other = row->sources;
-         other < row->sources + row->sources_count; other++) {
+         other < row->sources + row->siblings_count; other++) {
         if (other != source &&
             msy_bitmap_has(source->seen, other->numbers[other->stamps.count - 1])) {
             memset(source->seen, 0, bytes);
@@ -291,6 +237,7 @@ struct merged_work {
     struct msy_cell_version *versions; /* Those of all sources, in their order. */
     uint32_t *holder; /* For each stamp, the last source that was found to have it in the cell. */
     uint32_t round;   /* Identifies a source and a cell in `holder`. */
+    uint32_t sources; /* The number of sources to merge. */
 };
 
 /* Appends the versions that one source has in a column, and returns their new count. */
@@ -338,7 +285,7 @@ static void merged_drop_overwritten(const struct msy_merged_row *row,
                                     struct msy_merged_column *column, struct merged_work *work)
 {
     uint32_t next = 0;
-    for (uint32_t i = 0; i < row->sources_count; i++) {
+    for (uint32_t i = 0; i < work->sources; i++) {
         const struct msy_row_source *source = &row->sources[i];
         uint32_t latest = 0;
         uint32_t kept = 0;
@@ -359,17 +306,19 @@ static void merged_drop_overwritten(const struct msy_merged_row *row,
     }
 }
 
-static meshsync_status merged_cell(struct msy_merged_row *row, uint32_t at,
-                                   struct merged_work *work)
+/* Gives a column each version that a source has in it. */
+static meshsync_status merged_collect(struct msy_merged_row *row, uint32_t at,
+                                      struct merged_work *work)
 {
     struct msy_merged_column *column = &row->columns[at];
     uint32_t count = 0;
-    for (uint32_t i = 0; i < row->sources_count; i++) {
+    for (uint32_t i = 0; i < work->sources; i++) {
         count = merged_gather(row, &row->sources[i], at, work->versions, count);
         row->sources[i].versions_end = count;
     }
+    column->count = 0;
     const size_t most = count < row->stamps_count ? count : row->stamps_count;
-    column->versions = msy_arena_take(&row->arena, (most + 1) * sizeof *column->versions);
+    column->versions = msy_arena_take(&row->arena, (most + 2) * sizeof *column->versions);
     if (column->versions == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -381,8 +330,159 @@ static meshsync_status merged_cell(struct msy_merged_row *row, uint32_t at,
         }
         column->versions[place] = work->versions[i];
     }
-    merged_drop_overwritten(row, column, work);
     return MESHSYNC_OK;
+}
+
+static void merged_drop_unset(const struct msy_merged_row *row, struct msy_merged_column *column)
+{
+    if (column->count > 1 && msy_stamp_is_unset(&row->stamps[column->versions[0].stamp])) {
+        msy_merged_remove(column, 0);
+    }
+}
+
+/* ---- Cells of excluded changes ---- */
+
+static uint32_t merged_stamp_number(const struct msy_merged_row *row, const struct msy_stamp *stamp)
+{
+    uint32_t number = 0;
+    return msy_array_find(row->stamps, row->stamps_count, sizeof *row->stamps, stamp,
+                          merged_stamp_order, &number)
+               ? number
+               : MSY_NAME_ABSENT;
+}
+
+static bool merged_has_seen(const struct msy_row_source *source, uint32_t number)
+{
+    return number != MSY_NAME_ABSENT && msy_bitmap_has(source->seen, number);
+}
+
+/* Marks the excluded stamps. A replaced row that the log lacks is no loss if a source has built on
+ * it without the write that replaced it. */
+static meshsync_status merged_find_excluded(struct msy_merged_row *row)
+{
+    const size_t bytes = (row->stamps_count + 7) / 8;
+    if ((row->excluded = msy_arena_take(&row->arena, bytes)) == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memset(row->excluded, 0, bytes);
+    for (uint32_t i = 0; i < row->earlier.count; i++) {
+        const struct msy_earlier_write *write = &row->earlier.writes[i];
+        const uint32_t number = merged_stamp_number(row, &write->sibling.op);
+        bool known = write->excluded || write->sibling.payload.len > 0;
+        if (write->excluded && number != MSY_NAME_ABSENT) {
+            msy_bitmap_set(row->excluded, number);
+        }
+        for (uint32_t k = 0; k < row->sources_count && !known; k++) {
+            known = merged_has_seen(&row->sources[k], number) &&
+                    !merged_has_seen(&row->sources[k], merged_stamp_number(row, &write->by));
+        }
+        row->earlier.lost = row->earlier.lost || !known;
+    }
+    return MESHSYNC_OK;
+}
+
+static bool merged_has_excluded(const struct msy_merged_row *row,
+                                const struct msy_cell_version *versions, uint32_t count)
+{
+    bool has = false;
+    for (uint32_t i = 0; i < count && !has; i++) {
+        has = msy_bitmap_has(row->excluded, versions[i].stamp);
+    }
+    return has;
+}
+
+/* Tells whether the write `later` is sure to have seen `earlier`, without the row that it wrote.
+ * Every write has seen the row's only insert. */
+static meshsync_status merged_follows(struct msy_merged_row *row, uint32_t later, uint32_t earlier,
+                                      bool *follows)
+{
+    const struct msy_merged_column *others = &row->columns[MSY_COLUMN_OTHERS];
+    *follows = later > earlier && others->count == 1 && others->versions[0].stamp == earlier;
+    return *follows || later <= earlier ? MESHSYNC_OK
+                                        : msy_stamp_implies(row->at.view, &row->stamps[later],
+                                                            &row->stamps[earlier], follows);
+}
+
+/* Removes the excluded versions, and those that a remaining one is sure to have overwritten. */
+static meshsync_status merged_drop_excluded(struct msy_merged_row *row,
+                                            struct msy_merged_column *column)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = column->count; i-- > 0 && status == MESHSYNC_OK;) {
+        const uint32_t stamp = column->versions[i].stamp;
+        bool drops = msy_bitmap_has(row->excluded, stamp);
+        bool stored = false;
+        for (uint32_t k = 0; k < column->stored_count; k++) {
+            stored = stored || column->stored[k].stamp == stamp;
+        }
+        for (uint32_t k = i + 1; k < column->count && !drops && !stored && status == MESHSYNC_OK;
+             k++) {
+            status = merged_follows(row, column->versions[k].stamp, stamp, &drops);
+        }
+        if (drops) {
+            msy_merged_remove(column, i);
+        }
+    }
+    if (column->count == 0) {
+        column->versions[column->count++] =
+            (struct msy_cell_version){.stamp = merged_stamp_number(row, &MSY_STAMP_UNSET)};
+    }
+    return status;
+}
+
+/* Merges a cell again, with the replaced rows and without the versions of excluded changes. */
+static meshsync_status merged_revert(struct msy_merged_row *row, uint32_t at,
+                                     struct merged_work work)
+{
+    struct msy_merged_column *column = &row->columns[at];
+    column->stored = column->versions;
+    column->stored_count = column->count;
+    work.sources = row->sources_count;
+    meshsync_status status = merged_collect(row, at, &work);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* A source that holds an excluded version does not show which write has dropped another. */
+    for (uint32_t i = 0, start = 0, kept = 0; i < work.sources; i++) {
+        const uint32_t count = row->sources[i].versions_end - start;
+        if (!merged_has_excluded(row, work.versions + start, count)) {
+            memmove(work.versions + kept, work.versions + start, count * sizeof *work.versions);
+            kept += count;
+        }
+        start += count;
+        row->sources[i].versions_end = kept;
+    }
+    memset(work.holder, 0, row->stamps_count * sizeof *work.holder);
+    merged_drop_overwritten(row, column, &work);
+    memset(work.holder, 0, row->stamps_count * sizeof *work.holder);
+    status = merged_drop_excluded(row, column);
+    merged_drop_unset(row, column);
+    for (uint32_t i = 0; i < column->stored_count && row->earlier.lost && at >= MSY_COLUMN_FIRST;
+         i++) {
+        if (msy_bitmap_has(row->excluded, column->stored[i].stamp)) {
+            msy_array_open_gap(column->versions, column->count++, column->doubts,
+                               sizeof *column->versions);
+            column->versions[column->doubts++] = column->stored[i];
+        }
+    }
+    return status;
+}
+
+/* ---- Merging rows ---- */
+
+static meshsync_status merged_cell(struct msy_merged_row *row, uint32_t at,
+                                   struct merged_work *work)
+{
+    struct msy_merged_column *column = &row->columns[at];
+    const meshsync_status status = merged_collect(row, at, work);
+    if (status == MESHSYNC_OK) {
+        merged_drop_overwritten(row, column, work);
+        merged_drop_unset(row, column);
+    }
+    return status == MESHSYNC_OK && row->earlier.count > 0 &&
+                   merged_has_excluded(row, column->versions, column->count)
+               ? merged_revert(row, at, *work)
+               : status;
 }
 
 /* Adds a column without versions, unless the row has it. */
@@ -399,7 +499,8 @@ static meshsync_status merged_list_column(struct msy_merged_row *row, const char
             ? msy_name_index_add(&row->index, alloc, msy_key_name(name), row->columns_count)
             : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        row->columns[row->columns_count++] = (struct msy_merged_column){name, *type, NULL, 0};
+        row->columns[row->columns_count++] =
+            (struct msy_merged_column){.name = name, .type = *type};
     }
     return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
 }
@@ -456,15 +557,20 @@ static meshsync_status merged_cells(struct msy_merged_row *row)
                                 : merged_list_columns(row, &row->sources[i]);
         status = status == MESHSYNC_OK ? merged_find_seen(row, &row->sources[i]) : status;
     }
+    if (status == MESHSYNC_OK && row->earlier.count > 0) {
+        status = merged_find_excluded(row);
+    }
     struct merged_work work = {
+        .sources = row->siblings_count,
         .versions = msy_arena_take(&row->arena, (most + 1) * sizeof *work.versions),
         .holder = msy_arena_take(&row->arena, row->stamps_count * sizeof *work.holder)};
     if (work.versions == NULL || work.holder == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     memset(work.holder, 0, row->stamps_count * sizeof *work.holder);
+    /* The other columns come first, because they name the row's inserts. */
     for (uint32_t i = 0; i < row->columns_count && status == MESHSYNC_OK; i++) {
-        status = merged_cell(row, i, &work);
+        status = merged_cell(row, i < MSY_COLUMN_FIRST ? MSY_COLUMN_OTHERS - i : i, &work);
     }
     return status;
 }
@@ -473,7 +579,7 @@ static meshsync_status merged_cells(struct msy_merged_row *row)
 static meshsync_status merged_choose_form(struct msy_merged_row *row,
                                           const struct msy_row_sibling *siblings, uint32_t count)
 {
-    bool objects = true, merges = false;
+    bool objects = true, merges = row->earlier.count > 0;
     row->is_object = false;
     for (uint32_t i = 0; i < count; i++) {
         uint8_t id[MSY_LAYOUT_ID_BYTES];
@@ -495,20 +601,68 @@ static meshsync_status merged_choose_form(struct msy_merged_row *row,
                : MESHSYNC_E_TYPE;
 }
 
+/* Adds the replaced rows to the sources. A value that is not a row has no cells to restore. */
+static meshsync_status merged_decode_earlier(struct msy_merged_row *row, meshsync_bytes key)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < row->earlier.count && status == MESHSYNC_OK; i++) {
+        const struct msy_earlier_write *write = &row->earlier.writes[i];
+        struct msy_row_source *source = &row->sources[row->sources_count];
+        if (write->excluded || write->sibling.payload.len == 0) {
+            continue;
+        }
+        msy_row_reader_init(&source->reader, row->catalog);
+        meshsync_value value;
+        (void)msy_value_decode_timed(write->sibling.payload, &value);
+        status = row->is_object && !msy_object_is(&value)
+                     ? MESHSYNC_E_TYPE
+                     : merged_decode(row, source, key, &write->sibling);
+        row->sources_count += status == MESHSYNC_OK;
+        if (status != MESHSYNC_OK) {
+            msy_row_reader_fini(&source->reader);
+            row->earlier.lost = true;
+        }
+        status = status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+    }
+    return status;
+}
+
+meshsync_status msy_merged_has_excluded(struct msy_merged_row *row, struct msy_table_view at,
+                                        meshsync_bytes payload, bool *has)
+{
+    struct msy_stamps stamps;
+    uint32_t entry = 0;
+    merged_clear(row);
+    row->at = at;
+    meshsync_status status = msy_merged_peek(row, payload, &stamps);
+    status = status == MESHSYNC_OK ? msy_stamps_next_excluded(at.view, &stamps, &entry) : status;
+    *has = status == MESHSYNC_OK;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_merged_read(struct msy_merged_row *row, struct msy_table_view at,
                                 meshsync_bytes key, const struct msy_row_sibling *siblings,
                                 uint32_t count)
 {
     merged_clear(row);
     row->at = at;
-    row->sources = msy_arena_take(&row->arena, count * sizeof *row->sources);
-    meshsync_status status =
-        row->sources != NULL ? merged_choose_form(row, siblings, count) : MESHSYNC_E_NO_MEMORY;
+    row->siblings_count = count;
+    meshsync_status status = msy_view_may_exclude(at.view)
+                                 ? msy_merged_find_earlier(row, key, siblings, count)
+                                 : MESHSYNC_OK;
+    size_t most = count;
+    for (uint32_t i = 0; i < row->earlier.count; i++) {
+        most += !row->earlier.writes[i].excluded;
+    }
+    row->sources = msy_arena_take(&row->arena, most * sizeof *row->sources);
+    status = row->sources != NULL ? status : MESHSYNC_E_NO_MEMORY;
+    status = status == MESHSYNC_OK ? merged_choose_form(row, siblings, count) : status;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_row_source *source = &row->sources[row->sources_count++];
         msy_row_reader_init(&source->reader, row->catalog);
         status = merged_decode(row, source, key, &siblings[i]);
     }
+    status = status == MESHSYNC_OK ? merged_decode_earlier(row, key) : status;
     status = status == MESHSYNC_OK ? merged_list_stamps(row) : status;
     return status == MESHSYNC_OK ? merged_cells(row) : status;
 }
@@ -579,7 +733,7 @@ bool msy_merged_same(struct msy_merged_row *row, const meshsync_cell *a, const m
 
 bool msy_merged_conflicts(struct msy_merged_row *row, const struct msy_merged_column *column)
 {
-    bool same = true;
+    bool same = column->doubts == 0;
     for (uint32_t i = 0; i + 1 < column->count && same; i++) {
         same = msy_merged_same(row, &column->versions[i].cell, &msy_merged_visible(column)->cell);
     }
@@ -615,6 +769,8 @@ struct msy_merged_column *msy_merged_add(struct msy_merged_row *row, const char 
     struct msy_merged_column *column = &row->columns[row->columns_count - 1];
     column->versions = memcpy(versions, others.versions, others.count * sizeof *versions);
     column->count = others.count;
+    column->stored = others.stored;
+    column->stored_count = others.stored_count;
     return column;
 }
 
@@ -629,6 +785,9 @@ void msy_merged_write(const struct msy_merged_row *row, struct msy_merged_column
                       const meshsync_cell *cell)
 {
     const struct msy_cell_version own = {row->stamps_count - 1, *cell};
+    column->stored = NULL;
+    column->doubts = 0;
     column->count -= column->count > 0 && msy_merged_visible(column)->stamp == own.stamp;
     column->versions[column->count++] = own;
+    merged_drop_unset(row, column);
 }

@@ -20,6 +20,12 @@ struct msy_merged_column {
     meshsync_type type;                /* The type for a missing cell. */
     struct msy_cell_version *versions; /* Ascending by stamp. Has room for one more. */
     uint32_t count;                    /* At least 1. The last version is the visible one. */
+    /* NULL unless the siblings hold a version of an excluded change here. These are then the
+     * versions that they hold, which a write keeps so that a reinstatement can show them again. */
+    struct msy_cell_version *stored;
+    uint32_t stored_count;
+    /* This many excluded versions come first, because those that they replaced are not known. */
+    uint32_t doubts;
 };
 
 enum {
@@ -33,6 +39,28 @@ enum msy_merged_form {
     MSY_MERGED_ROWS,    /* Each is an inserted row with typed cells. */
     MSY_MERGED_OBJECTS, /* All siblings must be objects, and the result is one. */
     MSY_MERGED_STORED   /* The result is a row only if a sibling has a layout. */
+};
+
+/* A sibling to merge. */
+struct msy_row_sibling {
+    meshsync_bytes payload; /* Of the op, with its stamps and its expiry time. */
+    uint64_t lsn;           /* UINT64_MAX if it is not committed. */
+    struct msy_stamp op;    /* Its time is the HLC. Ignored if the sibling is not committed. */
+};
+
+/* An excluded write that owns a cell of the row, or a write that an excluded one has replaced. */
+struct msy_earlier_write {
+    struct msy_row_sibling sibling; /* The payload is empty if the log no longer has it. */
+    struct msy_stamp by;            /* The write that replaced it. */
+    bool excluded;
+};
+
+struct msy_earlier {
+    struct msy_earlier_write *writes; /* Owned. */
+    uint32_t count, cap;              /* The count is 0 unless an excluded write owns a cell. */
+    struct msy_name_index index;
+    struct msy_pathlog log;
+    bool lost; /* True if a replaced value may be missing. */
 };
 
 struct msy_row_source;
@@ -53,15 +81,12 @@ struct msy_merged_row {
     struct msy_name_index index;
     struct msy_row_source *sources;
     uint32_t sources_count;
+    uint32_t siblings_count; /* The sources after these are rows that excluded writes replaced. */
+    struct msy_earlier earlier;
+    uint8_t *excluded;       /* A bitmap of `stamps`, if there are earlier writes. */
+    meshsync_bytes path;     /* Borrowed. If not empty, it replaces the key in reads of the log. */
     struct msy_layout *made; /* Owned, or NULL. The last layout that the table did not have. */
     struct msy_buf encoded, scratch;
-};
-
-/* A sibling to merge. */
-struct msy_row_sibling {
-    meshsync_bytes payload; /* Of the op, with its stamps and its expiry time. */
-    uint64_t lsn;           /* UINT64_MAX if it is not committed. */
-    struct msy_stamp op;    /* Its time is the HLC. Ignored if the sibling is not committed. */
 };
 
 void msy_merged_init(struct msy_merged_row *row, struct msy_catalog *catalog);
@@ -105,7 +130,8 @@ void msy_merged_write(const struct msy_merged_row *row, struct msy_merged_column
                       const meshsync_cell *cell);
 
 /* Gets a layout that holds the row and its stamps: `preferred`, which may be NULL, or one that is
- * recorded, or else row->made. Returns E_LIMIT for too many columns. */
+ * recorded, or else row->made. Returns E_LIMIT for too many columns. The row then has the `stored`
+ * versions in the columns that were not written. */
 meshsync_status msy_merged_layout(struct msy_merged_row *row, const struct msy_layout *preferred,
                                   const struct msy_layout **layout);
 /* Gets the visible cells in the order of that layout, and replaces the content of `out` with their
@@ -134,6 +160,19 @@ meshsync_status msy_stamps_prune(const struct msy_view *view, struct msy_stamps 
 /* Merges the first view->siblings_count values of view->order. */
 meshsync_status msy_merged_read_sorted(struct msy_merged_row *row, struct msy_table_view at,
                                        meshsync_bytes key);
+
+/* Parses only the stamps of a payload, into row->arena. */
+meshsync_status msy_merged_peek(struct msy_merged_row *row, meshsync_bytes payload,
+                                struct msy_stamps *stamps);
+/* Advances *at to the next entry that owns a cell and that the view excludes, or returns E_END. */
+meshsync_status msy_stamps_next_excluded(struct msy_view *view, const struct msy_stamps *stamps,
+                                         uint32_t *at);
+/* Fills row->earlier, which must be empty. */
+meshsync_status msy_merged_find_earlier(struct msy_merged_row *row, meshsync_bytes key,
+                                        const struct msy_row_sibling *siblings, uint32_t count);
+/* Sets *has if an excluded change owns a cell of a payload. Empties `row`. */
+meshsync_status msy_merged_has_excluded(struct msy_merged_row *row, struct msy_table_view at,
+                                        meshsync_bytes payload, bool *has);
 
 struct msy_row_source {
     struct msy_row_reader reader;

@@ -87,7 +87,7 @@ static bool merger_mark_hidden(struct msy_merged_row *row, const struct msy_merg
     bool any = false;
     for (uint32_t i = 0; i + 1 < column->count; i++) {
         bool repeated = false;
-        for (uint32_t k = column->count - 1; k > i && !repeated; k--) {
+        for (uint32_t k = column->count - 1; k > i && !repeated && i >= column->doubts; k--) {
             repeated = msy_merged_same(row, &column->versions[i].cell, &column->versions[k].cell);
         }
         marks[column->versions[i].stamp] |= !repeated;
@@ -121,7 +121,7 @@ static meshsync_status merger_list(struct msy_row_merger *merger)
             listed[merger->listed_count++] = i;
         }
     }
-    const struct msy_row_source *last = &row->sources[row->sources_count - 1];
+    const struct msy_row_source *last = &row->sources[row->siblings_count - 1];
     winner = merger->listed_count > 0 ? winner : last->numbers[last->stamps.count - 1];
     listed[merger->listed_count++] = winner;
     return MESHSYNC_OK;
@@ -144,7 +144,10 @@ static meshsync_status merger_merge(struct msy_view *view, meshsync_value *value
     status = msy_merged_read_sorted(&merger->row, (struct msy_table_view){view, NULL}, key);
     status = status == MESHSYNC_OK ? merger_list(merger) : status;
     *count = merger->listed_count;
-    if (status != MESHSYNC_OK || view->siblings_count == 1) {
+    for (uint32_t i = 0; i < merger->row.columns_count && status == MESHSYNC_OK; i++) {
+        view->reverted = view->reverted || merger->row.columns[i].stored != NULL;
+    }
+    if (status != MESHSYNC_OK || (view->siblings_count == 1 && !view->reverted)) {
         return status;
     }
     *expiry_ms = msy_merged_expiry(&merger->row, expiry_ms) ? *expiry_ms : 0;
@@ -163,7 +166,7 @@ static meshsync_status merger_sibling(struct msy_view *view, uint32_t index,
     const struct msy_stamp *stamp = &row->stamps[number];
     *sibling = (meshsync_sibling){.hlc = stamp->time, .seq = stamp->seq};
     memcpy(sibling->actor, stamp->actor.id, sizeof sibling->actor);
-    for (uint32_t i = 0; i < row->sources_count; i++) { /* The sibling that holds the values. */
+    for (uint32_t i = 0; i < row->siblings_count; i++) { /* The sibling that holds the values. */
         for (uint32_t k = 0; k < row->sources[i].stamps.count; k++) {
             sibling->lsn =
                 row->sources[i].numbers[k] == number ? row->sources[i].lsn : sibling->lsn;
@@ -174,6 +177,82 @@ static meshsync_status merger_sibling(struct msy_view *view, uint32_t index,
     return status == MESHSYNC_OK ? merger_keep(merger, &sibling->value.bytes) : status;
 }
 
+static meshsync_status merger_has_excluded(struct msy_view *view, meshsync_bytes payload, bool *has)
+{
+    const meshsync_status status = merger_prepare(view);
+    return status == MESHSYNC_OK
+               ? msy_merged_has_excluded(&view->merger->row, (struct msy_table_view){view, NULL},
+                                         payload, has)
+               : status;
+}
+
+/* ---- Expiry ---- */
+
+static bool merger_is_renewed(const struct msy_merged_row *row, uint32_t sibling, uint64_t now_ms)
+{
+    const struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
+    const int64_t own_ms = row->sources[sibling].expiry.integer;
+    bool lasts = false;
+    for (uint32_t i = 0; i < expiry->count; i++) {
+        const int64_t due_ms = expiry->versions[i].cell.integer;
+        if (due_ms == own_ms) {
+            return false;
+        }
+        lasts = lasts || due_ms == 0 || (uint64_t)due_ms > now_ms;
+    }
+    return lasts;
+}
+
+static meshsync_status merger_read_leaf(struct msy_view *view, meshsync_bytes key,
+                                        const struct msy_leaf *leaf)
+{
+    meshsync_bytes name,
+        path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    meshsync_status status =
+        msy_control_name(view->txn, view->space, msy_get_be32(key.data + 4), &name);
+    status = status == MESHSYNC_OK ? msy_view_schema(view, name, NULL) : status;
+    status = status == MESHSYNC_OK ? merger_prepare(view) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t count = leaf->entries_count;
+    struct msy_row_sibling *siblings =
+        msy_arena_take(&view->merger->kept, count * sizeof *siblings);
+    status = siblings == NULL ? MESHSYNC_E_NO_MEMORY
+             : (count > 1 && view->schema.view != MESHSYNC_VIEW_LWW) ||
+                     !msy_path_next(&path, view->merger->key, &name) || path.len > 0
+                 ? MESHSYNC_E_TYPE
+                 : MESHSYNC_OK;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = leaf->entries[i].kind == MSY_OP_VALUE
+                     ? msy_row_sibling_of(view->txn, &leaf->entries[i], &siblings[i])
+                     : MESHSYNC_E_TYPE;
+    }
+    return status == MESHSYNC_OK
+               ? msy_merged_read(&view->merger->row, (struct msy_table_view){view, NULL}, name,
+                                 siblings, count)
+               : status;
+}
+
+/* The writer thread asks too, and has no view. */
+static meshsync_status merger_outlasts(struct msy_store_txn *txn, meshsync_bytes key,
+                                       const struct msy_leaf *leaf, uint32_t index, uint64_t now_ms,
+                                       bool *outlasts)
+{
+    const struct msy_merge_port port = {.rows = &msy_row_hooks};
+    struct msy_view *view = msy_new(leaf->alloc, sizeof *view);
+    if (view == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_status status =
+        msy_view_init(view, leaf->alloc, txn, NULL, msy_get_be32(key.data), &port);
+    status = status == MESHSYNC_OK ? merger_read_leaf(view, key, leaf) : status;
+    *outlasts = status == MESHSYNC_OK && merger_is_renewed(&view->merger->row, index, now_ms);
+    msy_view_fini(view);
+    msy_free(leaf->alloc, view, sizeof *view);
+    return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 static bool merger_is_row(const meshsync_value *value)
 {
     uint8_t id[MSY_LAYOUT_ID_BYTES];
@@ -181,5 +260,5 @@ static bool merger_is_row(const meshsync_value *value)
     return msy_row_open(value, id, &body) || msy_object_is(value);
 }
 
-const struct msy_row_hooks msy_row_hooks = {merger_merge, merger_sibling, merger_is_row,
-                                            merger_free};
+const struct msy_row_hooks msy_row_hooks = {merger_merge,    merger_sibling, merger_has_excluded,
+                                            merger_outlasts, merger_is_row,  merger_free};

@@ -59,8 +59,13 @@ meshsync_status msy_object_write(const struct msy_row_write *write, const meshsy
     struct msy_write_base base = {.exists = false};
     meshsync_value value = *given;
     meshsync_status status = msy_row_write_find_base(write, &base, error);
-    if (status != MESHSYNC_OK || !base.exists) {
-        return status == MESHSYNC_OK ? objects_add(write, &base, given, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!base.exists) {
+        status = msy_row_edit_create_object(write, &base, &value);
+        return status == MESHSYNC_OK ? objects_add(write, &base, &value, error)
+                                     : msy_row_edit_fail(write, status, error);
     }
     status = msy_object_is(given) ? msy_row_edit_object(write, &base, &value) : MESHSYNC_E_TYPE;
     const bool unmerged = status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT;

@@ -2,6 +2,7 @@
 /* Decides which cells a write sets, and makes the stamps of the new row. */
 #include "table/row_edit.h"
 
+#include "state/excluded_rows.h"
 #include "state/merge_rules.h"
 #include "table/cell_same.h"
 #include "table/row_encoding.h"
@@ -33,6 +34,18 @@ static meshsync_status edit_merge(const struct msy_row_write *write, struct msy_
     return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
 }
 
+static meshsync_status edit_find_version(const struct msy_row_write *write)
+{
+    meshsync_table *table = write->table;
+    const struct msy_view *view = &write->rows->view;
+    meshsync_status status = MESHSYNC_OK;
+    if (!table->has_stamps && table->version_txn != write->txn->handle) {
+        status = msy_space_has_stamps(view->txn, view->space, &table->has_stamps);
+        table->version_txn = status == MESHSYNC_OK ? write->txn->handle : NULL;
+    }
+    return status;
+}
+
 /* Sets base->edits, as far as it does not depend on the stored values. */
 static meshsync_status edit_decide(const struct msy_row_write *write, struct msy_write_base *base)
 {
@@ -42,11 +55,7 @@ static meshsync_status edit_decide(const struct msy_row_write *write, struct msy
         base->edits = msy_value_stamps(base->payload, &base->entry.value).len > 0;
         return MESHSYNC_OK;
     }
-    meshsync_status status = MESHSYNC_OK;
-    if (!table->has_stamps && table->version_txn != write->txn->handle) {
-        status = msy_space_has_stamps(view->txn, view->space, &table->has_stamps);
-        table->version_txn = status == MESHSYNC_OK ? write->txn->handle : NULL;
-    }
+    meshsync_status status = edit_find_version(write);
     base->edits = table->has_stamps && view->schema.view == MESHSYNC_VIEW_LWW &&
                   base->entry.kind == 0 && write->condition.kind != MESHSYNC_IF_ABSENT;
     /* Stamps would claim that the write has seen the siblings that its context lacks. */
@@ -140,6 +149,12 @@ static meshsync_status edit_read_stamps(const struct msy_row_write *write,
     (void)msy_value_decode_timed(stored.payload, &value);
     status = msy_stamps_parse(msy_value_stamps(stored.payload, &value), columns,
                               &write->table->write_arena, stamps);
+    if (status == MESHSYNC_OK && stamps->count > 1 && msy_view_may_exclude(&write->rows->view)) {
+        status = msy_stamps_next_excluded(&write->rows->view, stamps, &(uint32_t){0});
+        status = status == MESHSYNC_OK      ? MESHSYNC_E_TYPE
+                 : status == MESHSYNC_E_END ? MESHSYNC_OK
+                                            : status;
+    }
     if (status != MESHSYNC_OK || stamps->hidden_count > 0 || base->pending) {
         return status == MESHSYNC_OK && stamps->hidden_count > 0 ? MESHSYNC_E_TYPE : status;
     }
@@ -187,6 +202,47 @@ static meshsync_status edit_in_place(const struct msy_row_write *write,
     }
     status = msy_stamps_prune(&write->rows->view, &stamps);
     return status == MESHSYNC_OK ? msy_stamps_write(&stamps, &write->table->stamps) : status;
+}
+
+/* ---- A new row ---- */
+
+/* Sets base->edits if a write that creates a row is a patch that gets stamps. */
+static meshsync_status edit_decide_new(const struct msy_row_write *write,
+                                       struct msy_write_base *base)
+{
+    const struct msy_view *view = &write->rows->view;
+    if (write->typed != NULL || (!write->forces && write->forced == NULL)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = edit_find_version(write);
+    /* A table that this transaction creates has no schema yet. */
+    base->edits = status == MESHSYNC_OK && write->table->has_stamps &&
+                  (!view->schema_known || view->schema.view == MESHSYNC_VIEW_LWW);
+    return status;
+}
+
+meshsync_status msy_row_edit_create(const struct msy_row_write *write, struct msy_write_base *base,
+                                    const struct msy_write_result *result, meshsync_error *error)
+{
+    const uint32_t count = result->layout->columns_count;
+    struct msy_stamps stamps;
+    meshsync_status status = edit_decide_new(write, base);
+    if (base->edits) {
+        status = msy_stamps_parse(msy_bytes(NULL, 0), count, &write->table->write_arena, &stamps);
+    }
+    if (base->edits && status == MESHSYNC_OK) {
+        stamps.entries[stamps.count++ - 1].stamp = MSY_STAMP_UNSET;
+        for (uint32_t i = 0; i < count; i++) {
+            if (result->roles[i] != MSY_CELL_KEPT) {
+                edit_take_cell(&stamps, i);
+            }
+        }
+        if (!write->keeps_expiry || msy_row_write_expires(write)) {
+            edit_take_cell(&stamps, count);
+        }
+        status = msy_stamps_write(&stamps, &write->table->stamps);
+    }
+    return status == MESHSYNC_OK ? status : msy_row_edit_fail(write, status, error);
 }
 
 /* ---- Any row ---- */
@@ -295,11 +351,55 @@ static meshsync_status edit_set_members(const struct msy_row_write *write,
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct msy_write_base *base,
-                                    meshsync_value *value)
+/* Applies the members of *value to table->edited, and encodes the result. */
+static meshsync_status edit_object_members(const struct msy_row_write *write,
+                                           struct msy_write_base *base, meshsync_value *value)
 {
     meshsync_table *table = write->table;
     struct msy_object given;
+    if (!msy_object_decode(value, msy_bytes(NULL, 0), &table->write_arena, &given)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    edit_set_expiry(write, base);
+    meshsync_status status = edit_set_members(write, &given);
+    if (status == MESHSYNC_OK) {
+        status = msy_merged_object(&table->edited, value, base->edits ? &table->stamps : NULL);
+    }
+    return status == MESHSYNC_OK && base->edits &&
+                   MSY_VALUE_FRONT_BYTES + value->bytes.len + table->stamps.len >
+                       MESHSYNC_VALUE_BYTES_MAX
+               ? MESHSYNC_E_LIMIT
+               : status;
+}
+
+meshsync_status msy_row_edit_create_object(const struct msy_row_write *write,
+                                           struct msy_write_base *base, meshsync_value *value)
+{
+    const meshsync_value empty = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = msy_bytes("\x80", 1)};
+    meshsync_table *table = write->table;
+    meshsync_status status = msy_object_is(value) ? edit_decide_new(write, base) : MESHSYNC_OK;
+    if (!base->edits) {
+        return status;
+    }
+    msy_buf_reset(&table->encoded);
+    status = msy_value_encode(&empty, &table->encoded, NULL);
+    /* The update edits an empty object that nobody has written. */
+    const char *copy = msy_arena_text(&table->write_arena, msy_buf_bytes(&table->encoded));
+    const struct msy_row_sibling unset = {.payload = msy_bytes(copy, table->encoded.len),
+                                          .op = MSY_STAMP_UNSET};
+    table->edited.form = MSY_MERGED_OBJECTS;
+    status = copy != NULL ? status : MESHSYNC_E_NO_MEMORY;
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_merged_read(&table->edited, (struct msy_table_view){&write->rows->view, write->txn},
+                            write->key, &unset, 1);
+    }
+    return status == MESHSYNC_OK ? edit_object_members(write, base, value) : status;
+}
+
+meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct msy_write_base *base,
+                                    meshsync_value *value)
+{
     meshsync_status status = edit_decide(write, base);
     const bool stamped = base->edits;
     /* An update of the transaction's own insert is still an insert. */
@@ -310,17 +410,5 @@ meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct ms
         return status != MESHSYNC_OK ? status : MESHSYNC_E_TYPE;
     }
     base->edits = stamped;
-    if (!msy_object_decode(value, msy_bytes(NULL, 0), &table->write_arena, &given)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    edit_set_expiry(write, base);
-    status = edit_set_members(write, &given);
-    if (status == MESHSYNC_OK) {
-        status = msy_merged_object(&table->edited, value, stamped ? &table->stamps : NULL);
-    }
-    return status == MESHSYNC_OK && stamped &&
-                   MSY_VALUE_FRONT_BYTES + value->bytes.len + table->stamps.len >
-                       MESHSYNC_VALUE_BYTES_MAX
-               ? MESHSYNC_E_LIMIT
-               : status;
+    return edit_object_members(write, base, value);
 }

@@ -32,12 +32,19 @@ meshsync_status msy_row_edit_begin(const struct msy_row_write *write, struct msy
  * replace the result with one that has more columns, and update base->due_ms. */
 meshsync_status msy_row_edit_stamp(const struct msy_row_write *write, struct msy_write_base *base,
                                    struct msy_write_result *result, meshsync_error *error);
+/* The same for a row that does not exist. Sets base->edits if the write is a patch, which leaves
+ * the other cells unset. Any other write is an insert. */
+meshsync_status msy_row_edit_create(const struct msy_row_write *write, struct msy_write_base *base,
+                                    const struct msy_write_result *result, meshsync_error *error);
 /* Applies the members of *value, an object, to the stored one, and replaces *value with the result.
  * With base->edits, table->stamps gets its stamps. Sets no message. Returns E_TYPE if the stored
  * value cannot be edited as an object, and E_LIMIT if the result is too large for stamps. */
 meshsync_status msy_row_edit_object(const struct msy_row_write *write, struct msy_write_base *base,
                                     meshsync_value *value);
-/* Gives a failure of that function its message. */
+/* The same for an object that does not exist. Changes nothing unless the write is an update. */
+meshsync_status msy_row_edit_create_object(const struct msy_row_write *write,
+                                           struct msy_write_base *base, meshsync_value *value);
+/* Gives a failure of those functions its message. */
 meshsync_status msy_row_edit_fail(const struct msy_row_write *write, meshsync_status status,
                                   meshsync_error *error);
 

@@ -16,6 +16,18 @@ int msy_stamp_compare(const struct msy_stamp *a, const struct msy_stamp *b)
                               : (a->index > b->index) - (a->index < b->index);
 }
 
+bool msy_stamps_owns_cell(const struct msy_stamps *stamps, uint32_t entry)
+{
+    bool owns = false;
+    for (size_t byte = 0; byte < msy_stamps_bitmap_bytes(stamps->columns) && !owns; byte++) {
+        owns = stamps->entries[entry].cells[byte] != 0;
+    }
+    for (uint32_t k = 0; k < stamps->hidden_count && !owns; k++) {
+        owns = stamps->hidden[k].entry == entry;
+    }
+    return owns;
+}
+
 /* Makes entries with empty bitmaps, and a spare one. */
 static bool stamps_allocate(struct msy_stamps *stamps, uint32_t count, struct msy_arena *arena)
 {

@@ -64,6 +64,15 @@ static inline void msy_bitmap_set(uint8_t *bitmap, uint32_t position)
     bitmap[position / 8] |= (uint8_t)(1u << position % 8);
 }
 
+/* Stands for no write. It owns the missing cells that nobody has set, and yields to any other. */
+#define MSY_STAMP_UNSET ((struct msy_stamp){.seq = 1})
+static inline bool msy_stamp_is_unset(const struct msy_stamp *stamp)
+{
+    return stamp->time == 0 && msy_actor_equal(&stamp->actor, &MSY_STAMP_UNSET.actor);
+}
+
+/* Returns true if an entry has a visible or a hidden value. */
+bool msy_stamps_owns_cell(const struct msy_stamps *stamps, uint32_t entry);
 /* Orders by time, actor, seq and index. The greatest stamp of a cell has the visible value. */
 int msy_stamp_compare(const struct msy_stamp *a, const struct msy_stamp *b);
 /* Returns the least floor of a row that replaces one with this committed stamp. */

@@ -497,6 +497,8 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     }
     if (status == MESHSYNC_OK && base.edits) {
         status = msy_row_edit_stamp(write, &base, &result, error);
+    } else if (status == MESHSYNC_OK && !base.exists) {
+        status = msy_row_edit_create(write, &base, &result, error);
     }
     if (status == MESHSYNC_OK) {
         status = write_check_rules(write, result.cells, result.layout->columns_count, false, error);

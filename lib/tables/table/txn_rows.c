@@ -57,6 +57,7 @@ meshsync_status msy_txn_rows_open(meshsync_txn *txn, const struct msy_txn_hooks 
     /* The view keeps its stamp and its schema, which need not be more recent than the transaction.
      * The exception is a collection that had no number, because it had no data. */
     rows->view.txn = read;
+    rows->view.excludes = MSY_EXCLUDES_UNKNOWN;
     rows->view.gap = &rows->gap;
     rows->gap.verified = false;
     rows->view.schema_known = rows->view.schema_known && rows->view.schema.collection != 0;

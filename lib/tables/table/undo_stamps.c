@@ -59,6 +59,7 @@ static meshsync_status replay_merge(struct msy_undo_stamps *work, struct msy_mer
                                     struct replay_siblings list)
 {
     row->form = work->form;
+    row->path = work->row->path;
     return list.count > 0 ? msy_merged_read(row, work->at, msy_key_name(""), list.items, list.count)
                           : MESHSYNC_E_TYPE;
 }
@@ -231,15 +232,19 @@ static meshsync_status combine_cell(struct msy_merged_row *result, uint32_t at,
 {
     const struct msy_merged_column *source = replay_column(from, result, at);
     const meshsync_cell *visible = &msy_merged_visible(source)->cell;
+    const bool stored = !writes && source->stored != NULL && at != MSY_COLUMN_EXPIRY;
+    const struct msy_cell_version *versions =
+        stored ? source->stored : source->versions + source->doubts;
+    const uint32_t count = stored ? source->stored_count : source->count - source->doubts;
     struct msy_merged_column *column = &result->columns[at];
-    column->versions =
-        msy_arena_take(&result->arena, (source->count + 1) * sizeof(*column->versions));
+    column->versions = msy_arena_take(&result->arena, (count + 1) * sizeof(*column->versions));
     if (column->versions == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     column->count = 0;
-    for (uint32_t i = 0; i < source->count; i++) {
-        struct msy_cell_version version = source->versions[i];
+    column->stored = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        struct msy_cell_version version = versions[i];
         if ((!writes || !msy_merged_same(result, &version.cell, visible)) &&
             msy_array_find(result->stamps, result->stamps_count, sizeof *result->stamps,
                            &from->stamps[version.stamp], combine_stamp_order, &version.stamp)) {
