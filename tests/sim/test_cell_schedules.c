@@ -369,7 +369,8 @@ static bool plan_undo(struct event *event, const struct oracle *oracle)
                 return false;
             }
         }
-        if (left == 0 && events[event->undone].values[cell] == 0) {
+        if (left == 0 &&
+            (events[event->undone].values[cell] == 0 || (oracle->deleted & oracle->basis) != 0)) {
             return false;
         }
         event_set_cell(event, cell, left != 0 ? events[oracle_latest(left)].values[cell] : 0);
@@ -706,6 +707,8 @@ static void test_sites_agree_with_the_oracle(void **state)
     const uint64_t base = number_of("MESHSYNC_SEED", 1);
     uint64_t count = number_of("MESHSYNC_CELL_SEEDS", 1000);
     (void)state;
+    run(188); /* An undo brought back an ancestor of a deleted row. */
+    run(189); /* An undo listed a value that a later edit had overwritten. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         run(base + i);
     }

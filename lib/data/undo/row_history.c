@@ -290,16 +290,28 @@ static meshsync_status history_link(struct history *history, const struct histor
     meshsync_status status =
         parents != NULL ? msy_undo_order(at, item->dot, &version->value.op) : MESHSYNC_E_NO_MEMORY;
     for (uint32_t i = 0; i < item->links_count && status == MESHSYNC_OK; i++) {
-        bool replaces = msy_undo_row_find(at, item->links[i].dot, &parents[version->parents_count]);
-        if (replaces) {
-            status = history_replaces(history, item, item->links[i].dot, &replaces);
-        }
+        version->parents_count +=
+            msy_undo_row_find(at, item->links[i].dot, &parents[version->parents_count]) ? 1 : 0;
+    }
+    /* A delete need not refer to the ancestors of the value that it removed, so they go first. */
+    if (status == MESHSYNC_OK && version->parents_count > 1 && !version->undoes) {
+        status = history_prune(history, version);
+    }
+    const uint32_t referenced = version->parents_count;
+    version->parents_count = 0;
+    for (uint32_t i = 0; i < referenced && status == MESHSYNC_OK; i++) {
+        const struct msy_undo_value *parent = &at->row.versions[version->parents[i]].value;
+        bool replaces = false;
+        status = history_replaces(history, item,
+                                  (struct msy_undo_dot){parent->lsn, parent->op.index}, &replaces);
+        parents[version->parents_count] = version->parents[i];
         version->parents_count += replaces ? 1 : 0;
     }
+    version->parents = parents;
     if (status == MESHSYNC_OK && version->parents_count > 0 && version->undoes) {
         status = history_add_skipped(history, version);
     }
-    if (status == MESHSYNC_OK && version->parents_count > 1) {
+    if (status == MESHSYNC_OK && version->parents_count > 1 && version->undoes) {
         status = history_prune(history, version);
     }
     version->time = version->value.op.hlc;

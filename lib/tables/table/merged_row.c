@@ -57,6 +57,7 @@ meshsync_status msy_row_sibling_of(struct msy_store_txn *txn, const struct msy_l
         status = msy_control_order(txn, entry, &order);
     }
     sibling->lsn = entry->lsn;
+    sibling->returns = false;
     sibling->op = (struct msy_stamp){order.hlc, order.actor, order.seq, order.index, 0};
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
@@ -117,6 +118,7 @@ static meshsync_status merged_decode(struct msy_merged_row *row, struct msy_row_
     meshsync_value value;
     source->expiry = merged_expiry_cell(msy_value_decode_timed(sibling->payload, &value));
     source->lsn = sibling->lsn;
+    source->returns = sibling->returns;
     const meshsync_bytes stamps = msy_value_stamps(sibling->payload, &value);
     meshsync_status status = !row->is_object ? merged_decode_cells(row, source, key, &value)
                              : msy_object_decode(&value, stamps, &row->arena, &source->object)
@@ -219,7 +221,7 @@ static meshsync_status merged_find_seen(struct msy_merged_row *row, struct msy_r
      * the same change, with an old context, or on a fork. Then only its own list is evidence. */
     for (const struct msy_row_source *other = row->sources;
          other < row->sources + row->siblings_count; other++) {
-        if (other != source &&
+        if (other != source && !(other->returns && source->stamps.count > 1) &&
             msy_bitmap_has(source->seen, other->numbers[other->stamps.count - 1])) {
             memset(source->seen, 0, bytes);
         }

@@ -46,6 +46,7 @@ struct msy_row_sibling {
     meshsync_bytes payload; /* Of the op, with its stamps and its expiry time. */
     uint64_t lsn;           /* UINT64_MAX if it is not committed. */
     struct msy_stamp op;    /* Its time is the HLC. Ignored if the sibling is not committed. */
+    bool returns;           /* True if it is live only without the writes that an undo omits. */
 };
 
 /* An excluded write that owns a cell of the row, or a write that an excluded one has replaced. */
@@ -183,6 +184,7 @@ struct msy_row_source {
     uint8_t *seen;         /* A bitmap of msy_merged_row.stamps. */
     meshsync_cell expiry;
     uint64_t lsn;
+    bool returns;
     uint32_t versions_end; /* Scratch. */
 };
 

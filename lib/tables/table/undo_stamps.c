@@ -318,7 +318,12 @@ meshsync_status msy_undo_stamps_combine(struct msy_undo_stamps *work, struct msy
     meshsync_status status = replay_choose_form(work, live, wanted);
     status = status == MESHSYNC_OK ? replay_merge(work, &work->stored, all) : status;
     for (uint32_t i = 0; i < wanted.count; i++) {
+        bool returns = true;
+        for (uint32_t k = 0; k < current.count; k++) {
+            returns = returns && current.items[k].lsn != wanted.items[i].lsn;
+        }
         replay_add(&all, &wanted.items[i], true);
+        all.items[all.count - 1].returns = returns;
     }
     if (status == MESHSYNC_OK) {
         status = replay_merge(work, &work->before,
