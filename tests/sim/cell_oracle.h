@@ -24,7 +24,7 @@ struct event {
     event_set basis; /* Itself, and the writes that made the row that it edited. */
     unsigned wrote;  /* One bit for each cell that it set. A delete sets none. */
     int64_t values[CELLS];
-    bool deletes;
+    bool deletes, patches;
     int undone;
     event_set revives[CELLS]; /* Of an undo: the conflicts that the undone write had settled. */
     uint64_t time;

@@ -60,7 +60,7 @@ SAFEGUARDS = {
     "a patch that creates a row leaves the other cells unset": (
         "row_edit.c", "write->typed != NULL || (!write->forces", "OFF || {}"),
     "an edit outlasts a concurrent renewal's old time": (
-        "merged_view.c", "merger_is_renewed(&view->merger->row, index, now_ms)", "!OFF && {}"),
+        "merged_view.c", "merger_is_renewed(&view->merger->row, now_ms)", "!OFF && {}"),
     "an undo works by cell": (
         "undo_stamps.c", "msy_merged_visible(edited)->stamp == own", "OFF || {}"),
 }

@@ -336,6 +336,7 @@ static void act_write(uint32_t site, const struct oracle *oracle, bool assigns)
             event_set_cell(event, cell, given.values[cell]);
         }
     }
+    event->patches = !assigns;
     event->deletes = inserts && oracle->heads != 0;
     if (event->wrote == 0) {
         return;
@@ -659,6 +660,15 @@ static bool expire_one(struct event *expiry)
     return false;
 }
 
+static bool created_by_patch(int event)
+{
+    bool patched = false;
+    EACH (one, events[event].basis) {
+        patched = patched || (events[one].basis == ONLY(one) && events[one].patches);
+    }
+    return patched;
+}
+
 /* The merge needs no history, and each sibling expires at its own time. */
 static void finish_by_ageing(void)
 {
@@ -675,7 +685,15 @@ static void finish_by_ageing(void)
         counts.expired += 1;
     }
     API_OK(meshsync_sim_clock_jump(sim, 0, 24 * DAY_MS + DAY_MS / 2));
-    (void)check_site(0);
+    /* A patch that creates the row again with a new time may or may not renew a deleted one. */
+    bool specified = true;
+    EACH (one, oracle.may[EXPIRY] & ~oracle.deleted) {
+        specified =
+            specified && ((oracle.may[EXPIRY] & oracle.deleted) == 0 || !created_by_patch(one));
+    }
+    if (specified) {
+        (void)check_site(0);
+    }
 }
 
 static void run(uint64_t seed)

@@ -188,10 +188,10 @@ static meshsync_status merger_has_excluded(struct msy_view *view, meshsync_bytes
 
 /* ---- Expiry ---- */
 
-static bool merger_is_renewed(const struct msy_merged_row *row, uint32_t sibling, uint64_t now_ms)
+static bool merger_is_renewed(const struct msy_merged_row *row, uint64_t now_ms)
 {
     const struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
-    const int64_t own_ms = row->sources[sibling].expiry.integer;
+    const int64_t own_ms = row->sources[0].expiry.integer;
     bool lasts = false;
     for (uint32_t i = 0; i < expiry->count; i++) {
         const int64_t due_ms = expiry->versions[i].cell.integer;
@@ -203,11 +203,51 @@ static bool merger_is_renewed(const struct msy_merged_row *row, uint32_t sibling
     return lasts;
 }
 
-static meshsync_status merger_read_leaf(struct msy_view *view, meshsync_bytes key,
-                                        const struct msy_leaf *leaf)
+/* Returns true if a sibling is an edit of the same row as another, and not of a later insert. */
+static bool merger_shares_insert(const struct msy_stamps *sibling, const struct msy_stamps *other)
 {
-    meshsync_bytes name,
-        path = msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    bool shares = false;
+    for (uint32_t i = 0; i + 1 < sibling->count && !shares; i++) {
+        const struct msy_stamp_entry *entry = &sibling->entries[i];
+        const bool inserts = msy_bitmap_has(entry->cells, sibling->columns + MSY_COLUMN_OTHERS);
+        for (uint32_t k = 0; inserts && k + 1 < other->count && !shares; k++) {
+            shares = msy_stamp_compare(&entry->stamp, &other->entries[k].stamp) == 0;
+        }
+    }
+    return shares;
+}
+
+/* Merges entry `index` of a leaf, as the first sibling, with the other edits of its row. */
+static meshsync_status merger_read_edits(struct msy_view *view, meshsync_bytes key,
+                                         const struct msy_leaf *leaf, uint32_t index)
+{
+    struct msy_merged_row *row = &view->merger->row;
+    struct msy_row_sibling *siblings =
+        msy_arena_take(&view->merger->kept, leaf->entries_count * sizeof *siblings);
+    struct msy_stamps stamps[2];
+    uint32_t count = 0;
+    meshsync_status status = siblings != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    row->at = (struct msy_table_view){view, NULL};
+    for (uint32_t i = 0; i < leaf->entries_count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_entry *entry = &leaf->entries[(index + i) % leaf->entries_count];
+        if (entry->kind != MSY_OP_VALUE || (i > 0 && view->schema.view != MESHSYNC_VIEW_LWW)) {
+            continue;
+        }
+        status = msy_row_sibling_of(view->txn, entry, &siblings[count]);
+        if (status == MESHSYNC_OK) {
+            status = msy_merged_peek(row, siblings[count].payload, &stamps[i > 0]);
+        }
+        count += status == MESHSYNC_OK && (i == 0 || merger_shares_insert(&stamps[1], &stamps[0]));
+    }
+    return status == MESHSYNC_OK ? msy_merged_read(row, row->at, key, siblings, count) : status;
+}
+
+static meshsync_status merger_read_leaf(struct msy_view *view, meshsync_bytes key,
+                                        const struct msy_leaf *leaf, uint32_t index)
+{
+    meshsync_bytes path =
+        msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES);
+    meshsync_bytes name;
     meshsync_status status =
         msy_control_name(view->txn, view->space, msy_get_be32(key.data + 4), &name);
     status = status == MESHSYNC_OK ? msy_view_schema(view, name, NULL) : status;
@@ -215,23 +255,9 @@ static meshsync_status merger_read_leaf(struct msy_view *view, meshsync_bytes ke
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const uint32_t count = leaf->entries_count;
-    struct msy_row_sibling *siblings =
-        msy_arena_take(&view->merger->kept, count * sizeof *siblings);
-    status = siblings == NULL ? MESHSYNC_E_NO_MEMORY
-             : (count > 1 && view->schema.view != MESHSYNC_VIEW_LWW) ||
-                     !msy_path_next(&path, view->merger->key, &name) || path.len > 0
-                 ? MESHSYNC_E_TYPE
-                 : MESHSYNC_OK;
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = leaf->entries[i].kind == MSY_OP_VALUE
-                     ? msy_row_sibling_of(view->txn, &leaf->entries[i], &siblings[i])
-                     : MESHSYNC_E_TYPE;
-    }
-    return status == MESHSYNC_OK
-               ? msy_merged_read(&view->merger->row, (struct msy_table_view){view, NULL}, name,
-                                 siblings, count)
-               : status;
+    return msy_path_next(&path, view->merger->key, &name) && path.len == 0
+               ? merger_read_edits(view, name, leaf, index)
+               : MESHSYNC_E_TYPE;
 }
 
 /* The writer thread asks too, and has no view. */
@@ -246,8 +272,8 @@ static meshsync_status merger_outlasts(struct msy_store_txn *txn, meshsync_bytes
     }
     meshsync_status status =
         msy_view_init(view, leaf->alloc, txn, NULL, msy_get_be32(key.data), &port);
-    status = status == MESHSYNC_OK ? merger_read_leaf(view, key, leaf) : status;
-    *outlasts = status == MESHSYNC_OK && merger_is_renewed(&view->merger->row, index, now_ms);
+    status = status == MESHSYNC_OK ? merger_read_leaf(view, key, leaf, index) : status;
+    *outlasts = status == MESHSYNC_OK && merger_is_renewed(&view->merger->row, now_ms);
     msy_view_fini(view);
     msy_free(leaf->alloc, view, sizeof *view);
     return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
