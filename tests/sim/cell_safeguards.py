@@ -42,7 +42,7 @@ SAFEGUARDS = {
         "row_edit.c", "bool same = msy_merged_same(&write->table->edited, stored, given);",
         "if (OFF) return false; {}"),
     "an edit carries the whole row": (
-        "row_edit.c", "const uint32_t count = result->layout->columns_count;",
+        "row_edit.c", "meshsync_cell *stored = NULL;",
         "{} for (uint32_t i = 0; OFF && i < count; i++) if (result->roles[i] == MSY_CELL_KEPT) "
         "result->cells[i].type.kind = MESHSYNC_KIND_NULL;"),
     "an insert sets its missing cells": (

@@ -414,7 +414,7 @@ static void act_delete(uint32_t site, const struct oracle *oracle)
     if (oracle->heads == 0) {
         return;
     }
-    /* An erasure also removes the copies that concurrent undos make, as test_undo_erased.c shows. */
+    /* An erasure also removes the copies that concurrent undos make. See test_undo_erased.c. */
     const event_set unseen = (ONLY(events_count) - 1) & ~sites[site].known;
     if (plan.erases && site == 0 && oracle_undos(unseen) == 0) {
         const meshsync_erasure erasure = {.size = sizeof erasure,
