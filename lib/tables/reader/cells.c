@@ -104,7 +104,8 @@ bool cell_is_sum(const char *text, size_t len)
                                          "gesamt", "somme",  "suma",        "totale", "totaal"};
     len = cell_trim(&text, len);
     len -= len > 0 && text[len - 1] == ':' ? 1 : 0;
-    for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++) {
+    const bool is_word = len > 0 && (uint8_t)text[0] > '9'; /* Most keys are numbers. */
+    for (size_t i = 0; is_word && i < sizeof labels / sizeof labels[0]; i++) {
         if (cell_is(text, len, labels[i])) {
             return true;
         }

@@ -213,6 +213,10 @@ static bool convert_date(struct column *column, const struct notation *notation,
         if (field_is_serial(field)) {
             *hint = "if it is a spreadsheet's serial number, format the column as dates and save "
                     "the file again";
+        } else if (!column->key) {
+            *hint = "correct it, name it with " OPTION(
+                "missing TEXT") " if it marks a missing value, or declare the column as str and "
+                                "set widen";
         }
         return convert_parse(column, field->text, field->len, cell);
     }

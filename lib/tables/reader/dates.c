@@ -178,6 +178,25 @@ static bool date_exists(const struct date_parts *parts)
            parts->hour < 24;
 }
 
+/* With snprintf(), this would take a quarter of the load of a file with dates. */
+static void date_format(const struct date_parts *parts, int offset, char iso[DATE_TEXT_BYTES])
+{
+    static const char zeros[] = "0000-00-00T00:00:00.000000000+00:00";
+    const unsigned minutes = (unsigned)(offset < 0 ? -offset : offset);
+    const unsigned values[] = {parts->year,  parts->month,  parts->day,
+                               parts->hour,  parts->minute, parts->second,
+                               parts->nanos, minutes / 60,  minutes % 60};
+    static const uint8_t ends[] = {4, 7, 10, 13, 16, 19, 29, 32, 35};
+    memcpy(iso, zeros, sizeof zeros);
+    iso[29] = offset < 0 ? '-' : '+';
+    for (size_t i = 0; i < sizeof ends; i++) {
+        size_t at = ends[i];
+        for (unsigned rest = values[i]; rest > 0; rest /= 10) {
+            iso[--at] = (char)('0' + rest % 10);
+        }
+    }
+}
+
 bool date_read(const char *text, size_t len, enum date_order order, struct date_text *date)
 {
     char copy[DATE_TEXT_BYTES];
@@ -199,11 +218,11 @@ bool date_read(const char *text, size_t len, enum date_order order, struct date_
     }
     date->midnight = parts.hour + parts.minute + parts.second + parts.nanos == 0 && offset == 0;
     date->nanoseconds = parts.nanos % 1000 != 0;
-    const int minutes = offset < 0 ? -offset : offset;
-    return *at == '\0' && date_exists(&parts) &&
-           snprintf(date->iso, sizeof date->iso, "%04u-%02u-%02uT%02u:%02u:%02u.%09u%c%02d:%02d",
-                    parts.year, parts.month, parts.day, parts.hour, parts.minute, parts.second,
-                    parts.nanos, offset < 0 ? '-' : '+', minutes / 60, minutes % 60) > 0;
+    const bool good = *at == '\0' && date_exists(&parts);
+    if (good) {
+        date_format(&parts, offset, date->iso);
+    }
+    return good;
 }
 
 bool clock_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
