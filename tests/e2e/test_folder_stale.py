@@ -575,7 +575,7 @@ def dropped(lab: Lab) -> None:
 
 def kept_holds(lab: Lab, sample: int) -> None:
     """A node of 0.4 that holds a deleted and an erased file. Sample 2 also has the date of its
-    merge and the previous key of a renamed file."""
+    merge and the previous key of a renamed file. Sample 3, of 0.6, has two previous keys for each."""
     archive = Path(support.ROOT, f"tests/vectors/folders-held-{sample}.tar.gz")
     subprocess.run(["tar", "-xzf", archive, "-C", lab.place.folder], check=True)
     node = lab.place.node("kept/node")
@@ -647,7 +647,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
                               outdated_peer, renamed_while_open, dropped, name_used_again,
                               copied_before_first_pass, open_during_erasure,
                               takeover_with_restart, restored_with_marker_file, restored_alone)),
-    *((kept_holds, (sample,)) for sample in (1, 2)),
+    *((kept_holds, (sample,)) for sample in (1, 2, 3)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
 
