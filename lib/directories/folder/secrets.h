@@ -3,6 +3,7 @@
 #ifndef MSY_FOLDER_SECRETS_H
 #define MSY_FOLDER_SECRETS_H
 
+#include "base/buf.h"
 #include "base/error.h"
 
 #define MSY_SECRETS_KEY_TEXT "holds an unprotected secret key of a node or space"
