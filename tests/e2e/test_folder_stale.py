@@ -575,7 +575,7 @@ def dropped(lab: Lab) -> None:
 
 def kept_holds(lab: Lab, sample: int) -> None:
     """A node of 0.4 that holds a deleted and an erased file. Sample 2 also has the date of its
-    merge and the previous key of a renamed file. Sample 3, of 0.6, has two previous keys for each."""
+    merge and the previous key of a renamed file. Sample 3, of 0.6, has two such keys."""
     archive = Path(support.ROOT, f"tests/vectors/folders-held-{sample}.tar.gz")
     subprocess.run(["tar", "-xzf", archive, "-C", lab.place.folder], check=True)
     node = lab.place.node("kept/node")
