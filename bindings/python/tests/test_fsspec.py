@@ -6,12 +6,14 @@ import os
 import pickle
 import random
 import threading
+import types
 import zipfile
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 import meshsync as ms
+from meshsync import _core, _file_batch
 
 fsspec = pytest.importorskip("fsspec")
 fsspec.register_implementation("meshsync", "meshsync.fs.MeshFileSystem", clobber=True)
@@ -607,3 +609,21 @@ def test_a_query_at_a_tag_fetches_only_its_column(pair, library):
         total = np.array(module.read_parquet(url, columns=["c"], storage_options=options)).sum()
     assert total == frame["c"].sum()
     assert there.contents.status().received_bytes < 0.12 * files.size(url)
+
+
+def test_an_append_that_always_loses_gives_up(files, monkeypatch):
+    files.pipe("lab/t/log", b"a")
+    write, retry, attempts = _file_batch._Commit.write, _core.Txn._retry, []
+
+    def lose(commit):
+        attempts.append(rival := threading.Thread(
+            target=commit.space.table("t").put, args=("log", b"%d" % len(attempts))))
+        rival.start(), rival.join()
+        assert len(attempts) <= 3
+        write(commit)
+    monkeypatch.setattr(_file_batch._Commit, "write", lose)
+    # Starting near the limit saves a thousand pauses.
+    monkeypatch.setattr(_file_batch, "_core", types.SimpleNamespace(Txn=types.SimpleNamespace(
+        _retry=lambda attempt, reason: retry(999 if attempt == 1 else attempt, reason))))
+    with pytest.raises(ms.Conflict), files.open("lab/t/log", "ab") as file:
+        file.write(b"b")
