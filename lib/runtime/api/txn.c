@@ -285,6 +285,47 @@ static meshsync_status txn_check_path(const char *collection, int32_t type,
     return status == MESHSYNC_OK ? txn_check_depth(collection, type, path, error) : status;
 }
 
+/* Returns true if the committed value is a row with a layout, which starts with an array of two
+ * items and a uint64 above the range of an int64. A put may repair a value that cannot be read. */
+static bool txn_finds_row(const meshsync_txn *txn, const char *collection,
+                          const meshsync_path *path)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    const bool found = meshsync_snapshot_open((meshsync_space *)txn->space->handle, &snapshot,
+                                              NULL) == MESHSYNC_OK &&
+                       meshsync_get(snapshot, collection, path, &entry, NULL) == MESHSYNC_OK &&
+                       entry.value.type == MESHSYNC_VALUE_MSGPACK && entry.value.bytes.len > 2 &&
+                       memcmp(entry.value.bytes.data, "\x92\xcf", 2) == 0 &&
+                       entry.value.bytes.data[2] >= 0x80;
+    meshsync_snapshot_close(snapshot);
+    return found;
+}
+
+/* Refuses a plain value in place of a row, unless the writer has shown that it knows the row: by a
+ * condition, or by a delete. */
+static meshsync_status txn_check_plain(const meshsync_txn *txn, const char *collection,
+                                       const meshsync_path *path, const meshsync_value *value,
+                                       const struct msy_intent *intent, meshsync_error *error)
+{
+    if (intent->condition != MESHSYNC_IF_ANY || value->type == MESHSYNC_VALUE_MSGPACK ||
+        value->type == MESHSYNC_VALUE_JSON || value->type == MESHSYNC_VALUE_ROW ||
+        !txn_finds_row(txn, collection, path)) {
+        return MESHSYNC_OK;
+    }
+    struct msy_intent earlier;
+    for (size_t at = 0; msy_request_next(&txn->work.request, &at, &earlier);) {
+        if (earlier.type == MSY_INTENT_DELETE && msy_bytes_equal(earlier.path, intent->path) &&
+            msy_bytes_equal(earlier.collection, intent->collection)) {
+            return MESHSYNC_OK;
+        }
+    }
+    return msy_fail(error, MESHSYNC_E_TYPE,
+                    "a plain value would replace a row of the table \"%s\": write a row, or "
+                    "delete the key first",
+                    collection);
+}
+
 static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const meshsync_path *path,
                                const meshsync_value *value, const meshsync_condition *condition,
                                meshsync_error *error)
@@ -315,6 +356,9 @@ static meshsync_status txn_put(meshsync_txn *txn, const char *collection, const 
         return status;
     }
     status = txn_condition(txn, condition, &intent, error);
+    if (status == MESHSYNC_OK && txn->has_layouts && type == MESHSYNC_REGISTER && !txn->unchecked) {
+        status = txn_check_plain(txn, collection, path, value, &intent, error);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "base/path_encoding.h"
 #include "clock/hlc.h"
 #include "node/files_hooks.h"
 #include "state/read_set.h"
@@ -222,6 +223,29 @@ static bool txn_has_rules(const meshsync_txn *txn, struct msy_store_txn *read)
                            &schema) != MESHSYNC_E_NOT_FOUND;
 }
 
+/* A read error counts as true, which only costs a read of the stored value. */
+static bool txn_has_layouts(const meshsync_txn *txn, struct msy_store_txn *read,
+                            meshsync_bytes collection)
+{
+    const uint32_t space = msy_space_in(read, txn->space->number);
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX], bytes[MSY_KEY_BYTES_MAX];
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes key = {NULL, 0}, value;
+    uint32_t control = 0;
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("layout")); /* Both parts fit. */
+    (void)msy_path_append(path, &len, sizeof path, collection);
+    meshsync_status status = msy_control_number(read, space, msy_bytes(NULL, 0), &control);
+    const meshsync_bytes prefix = msy_key_state(bytes, space, control, msy_bytes(path, len));
+    status = status == MESHSYNC_OK ? msy_store_iter_open(read, MSY_TABLE_STATE, &iter) : status;
+    status = status == MESHSYNC_OK ? msy_store_seek(iter, prefix, &key, &value) : status;
+    const bool has = status == MESHSYNC_OK
+                         ? key.len >= prefix.len && memcmp(key.data, prefix.data, prefix.len) == 0
+                         : status != MESHSYNC_E_END;
+    msy_store_iter_close(iter);
+    return has;
+}
+
 meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32_t *type,
                              meshsync_error *error)
 {
@@ -239,6 +263,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
             *type = known->type;
             txn->policy_ttl_ms = known->ttl_ms;
             txn->has_rules = known->has_rules;
+            txn->has_layouts = known->has_layouts;
             return MESHSYNC_OK;
         }
     }
@@ -250,6 +275,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     if (status == MESHSYNC_OK) {
         status = txn_read_ttl(txn, read, collection);
         txn->has_rules = txn_has_rules(txn, read);
+        txn->has_layouts = txn_has_layouts(txn, read, collection);
     }
     msy_node_end_read(read);
     if (status != MESHSYNC_OK) {
@@ -266,6 +292,7 @@ meshsync_status msy_txn_type(meshsync_txn *txn, meshsync_bytes collection, int32
     keep->space = txn->space->number;
     keep->type = schema.type;
     keep->has_rules = txn->has_rules;
+    keep->has_layouts = txn->has_layouts;
     keep->ttl_ms = txn->policy_ttl_ms;
     keep->name_len = collection.len;
     memcpy(keep->name, collection.data, collection.len);

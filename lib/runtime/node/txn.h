@@ -18,8 +18,9 @@ struct msy_txn_type {
     uint64_t generation; /* 0 if the entry is empty. */
     uint32_t space;
     int32_t type;
-    bool has_rules;  /* False if no collection of the space has rules. */
-    uint64_t ttl_ms; /* TTL from the collection's policy. */
+    bool has_rules;   /* False if no collection of the space has rules. */
+    bool has_layouts; /* False if the collection has never had columns. */
+    uint64_t ttl_ms;  /* TTL from the collection's policy. */
     size_t name_len;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
 };
@@ -67,6 +68,7 @@ struct meshsync_txn {
     struct msy_txn_hooks *hooks; /* Owned, or NULL. */
     bool has_rules;              /* From the cache entry that msy_txn_type() used last. */
     bool unchecked;              /* Set by meshsync_txn_use_rules(). */
+    bool has_layouts;            /* From the same entry as `has_rules`. */
     struct msy_view *rules_view; /* Owned, or NULL. Holds the rules that writes are checked with. */
     uint32_t reads_paused;       /* The depth of meshsync_txn_pause_reads(). */
     uint64_t attempt;  /* From meshsync_txn_begin_checked(). 0 unless the caller retries. */

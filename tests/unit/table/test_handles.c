@@ -419,6 +419,25 @@ static void test_a_row_is_never_split(void **state)
     meshsync_txn_abort(txn);
 }
 
+static void test_a_plain_value_replaces_no_row(void **state)
+{
+    (void)state;
+    const meshsync_value one = meshsync_value_int(1);
+    const meshsync_bytes key = meshsync_bytes_of("a");
+    const meshsync_path path = {&key, 1};
+    kit_put(0, kit_open(0, "x:i8", KIT_CREATE), "a", "x:2");
+    sites_meet();
+    for (int site = 0; site < 2; site++) {
+        API_FAILS(MESHSYNC_E_TYPE, meshsync_put(spaces[site], "t", key, &one, NULL, &error));
+        assert_string_equal(ROWS(site), "a{x:2}");
+    }
+    meshsync_txn *txn = kit_begin(0);
+    API_OK(meshsync_txn_delete(txn, "t", &path, NULL, &error));
+    API_OK(meshsync_txn_put(txn, "t", &path, &one, NULL, &error));
+    kit_commit(txn);
+    assert_string_equal(ROWS(0), "a{other}");
+}
+
 static void test_objects_are_rows(void **state)
 {
     (void)state;
@@ -623,6 +642,7 @@ int main(void)
         TEST(test_an_older_handle_keeps_new_fields),
         TEST(test_fields_merge_and_expire_together),
         TEST(test_a_row_is_never_split),
+        TEST(test_a_plain_value_replaces_no_row),
         TEST(test_objects_are_rows),
         TEST(test_a_dropped_name_is_free),
         TEST(test_undoing_a_drop),
