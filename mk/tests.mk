@@ -192,6 +192,7 @@ TESTS := \
     tests/unit/files/test_peers.c \
     tests/unit/files/test_reinstated.c \
     tests/unit/files/test_tag_cost.c \
+    tests/unit/files/test_waits.c \
     tests/unit/storage/test_key_rules.c \
     tests/unit/storage/test_log.c \
     tests/unit/storage/test_log_model.c \

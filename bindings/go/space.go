@@ -99,42 +99,37 @@ func (s *Space) WaitSynced(ctx context.Context) error {
 // Wait waits until a version is durable on this node and on a number of peers, including the files
 // that those want from this node.
 func (s *Space) Wait(ctx context.Context, v Version, peers uint32) error {
-	err := poll(ctx, s.node.do, func(c *raw.Call) {
-		c.WaitChanges(s.handle, v.token(c), peers, nil, waitSliceMs)
+	return s.await(ctx, v, peers, func(c *raw.Call, token *raw.Token) {
+		c.Wait(s.handle, token, peers, waitSliceMs)
 	})
-	if err != nil || peers == 0 {
-		return err
-	}
-	return s.waitSent(ctx, v, peers)
 }
 
 // WaitPeer waits until a version is durable on this node and on one directly connected peer, and
 // another node keeps its files.
 func (s *Space) WaitPeer(ctx context.Context, v Version, peer NodeID) error {
-	err := poll(ctx, s.node.do, func(c *raw.Call) {
+	return s.await(ctx, v, 1, func(c *raw.Call, token *raw.Token) {
 		var id [raw.NODE_ID_BYTES]byte
 		c.HexParse(c.CString(string(peer)), &id[0], len(id))
-		c.WaitChanges(s.handle, v.token(c), 1, &id[0], waitSliceMs)
-	})
-	if err != nil || peer == s.node.id {
-		return err
-	}
-	return s.waitSent(ctx, v, 1)
-}
-
-// waitSent is not polled, because each call would begin with the first file.
-func (s *Space) waitSent(ctx context.Context, v Version, peers uint32) error {
-	return s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
-		options.StallMs = math.MaxUint64
-		c.ContentWaitSent(s.handle, v.token(c), peers, options)
+		c.WaitPeer(s.handle, token, &id[0], waitSliceMs)
 	})
 }
 
-// WaitAgreed waits until this node has a version, and a number of peers report the same digest.
+// WaitAgreed is like [Space.Wait], but the peers must also report the same digest.
 func (s *Space) WaitAgreed(ctx context.Context, v Version, peers uint32) error {
-	return poll(ctx, s.node.do, func(c *raw.Call) {
-		c.WaitAgreed(s.handle, v.token(c), peers, waitSliceMs)
+	return s.await(ctx, v, peers, func(c *raw.Call, token *raw.Token) {
+		c.WaitAgreed(s.handle, token, peers, waitSliceMs)
 	})
+}
+
+// await fixes the version, because a wait for a later one would begin with the first file again.
+func (s *Space) await(ctx context.Context, v Version, peers uint32,
+	slice func(*raw.Call, *raw.Token)) (err error) {
+	if v == "" && peers > 0 {
+		if v, err = s.Version(); err != nil {
+			return err
+		}
+	}
+	return poll(ctx, s.node.do, func(c *raw.Call) { slice(c, v.token(c)) })
 }
 
 // WaitFiles is like [Space.Wait], but also waits for this node's downloads, and counts only peers

@@ -358,20 +358,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_content_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,
                       const meshsync_content_options *options, meshsync_error *error);
 
-/**
- * Wait until @p k other nodes keep each file of a version that this node has. This is the last step
- * of meshsync_wait(). A connected peer whose rules select only some files counts once it
- * asks for none. Unlike meshsync_content_wait(), this waits for no download.
- *
- * @param[in] token  The version, or NULL for this node's current state.
- *
- * @threads Any except the network thread. Blocks on peers.
- * @since 0.6
- */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
-meshsync_content_wait_sent(meshsync_space *space, const meshsync_token *token, uint32_t k,
-                           const meshsync_content_options *options, meshsync_error *error);
-
 /** Which contents a node fetches and keeps. */
 typedef enum meshsync_want {
     MESHSYNC_WANT_ALL = 0, /**< Fetch them at once, and keep them. This is the default. */

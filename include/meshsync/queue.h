@@ -95,7 +95,7 @@ meshsync_txn_commit_queued(meshsync_txn *txn, const meshsync_commit_options *opt
                            meshsync_queue *queue, uint64_t number, meshsync_error *error);
 
 /**
- * The non-blocking form of meshsync_wait_changes(). The queue delivers the result as one
+ * The non-blocking form of meshsync_wait(). The queue delivers the result as one
  * MESHSYNC_EVENT_REACHED.
  *
  * @param[in] queue   Any queue of the same node.

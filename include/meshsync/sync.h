@@ -464,8 +464,11 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
 
 /**
  * Wait until this node has stored a version durably. If @p k is 1 or more, also wait until each
- * change of the version is stored durably on k peers, and they keep the files that this node has
- * for them, as in meshsync_content_wait_sent(). A timeout of 0 checks only the changes.
+ * change of the version is stored durably on k peers, and k other nodes keep each of its files that
+ * this node has. A connected peer whose rules select only some files counts once it lacks none.
+ *
+ * The peers must be asked about files, so a wait may outlast its timeout by up to 250 ms for their
+ * answer. In a callback or a simulation it does not, and a later call gets that answer.
  *
  * @param[in] token       The version to wait for. NULL or an empty token selects the current
  *                        version.
@@ -490,7 +493,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait(meshsync_space *sp
  *
  * Only an acknowledgement from the peer itself counts, so the peer needs a direct session with this
  * node. Its last acknowledgement stays valid after the session ends, until this node is closed.
- * Unless the timeout is 0, some other node must also keep the version's files.
+ * Some other node must also keep the version's files, as in meshsync_wait().
  *
  * @param[in] token       The version to wait for. NULL or an empty token selects the current
  *                        version.
@@ -524,11 +527,29 @@ meshsync_wait_changes(meshsync_space *space, const meshsync_token *token, uint32
                       const uint8_t *peer, uint64_t timeout_ms, meshsync_error *error);
 
 /**
+ * Wait for the acknowledgement of a commit, as its option `ack` does: @p k peers have stored the
+ * commit durably, and @p k other nodes keep each file that it references. The files of other
+ * commits do not delay it, unless one of its own has been replaced or deleted meanwhile.
+ *
+ * @param[in] token  The token that the commit returned. NULL or an empty token, as from a commit
+ *                   without writes, selects the changes of the current version.
+ *
+ * @retval MESHSYNC_E_LIMIT  The commit has files, and @p k exceeds MESHSYNC_CONTENT_HOLDERS_MAX.
+ * @threads As for meshsync_wait().
+ * @since 0.6
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_commit(meshsync_space *space,
+                                                                     const meshsync_token *token,
+                                                                     uint32_t k,
+                                                                     uint64_t timeout_ms,
+                                                                     meshsync_error *error);
+
+/**
  * Wait until this node has a version and @p k peers have confirmed its content. A peer confirms the
  * content by reporting that it has the same changes and the same digest as this node. Only reports
  * that arrive after this node has the version count. The call keeps waiting while any connected
  * peer reports a different digest. Peers compare digests once nothing has been written for 2
- * seconds.
+ * seconds. Files count as in meshsync_wait().
  *
  * A node that joins a compacted space has to trust one member's account of which changes were
  * compacted. Waiting with k = 2 makes a second member confirm the result.

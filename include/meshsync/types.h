@@ -143,7 +143,7 @@ typedef enum meshsync_rules_use {
 
 /**
  * The acknowledgement level of a commit, which determines when the commit returns. In place of
- * these constants, a number k of 1 or more waits until k peers have stored the commit durably.
+ * these constants, a number k of 1 or more waits until k peers have the commit and its files.
  */
 typedef enum meshsync_ack {
     MESHSYNC_ACK_DURABLE = 0, /**< Return when the commit is synced to this node's disk and visible

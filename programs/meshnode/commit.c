@@ -102,19 +102,22 @@ int commit_only(struct cli_context *ctx, meshsync_txn *txn, const struct write_a
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
+meshsync_status wait_for_changes(meshsync_space *space, const meshsync_token *token, uint32_t peers,
+                                 uint64_t timeout_ms, meshsync_error *error)
+{
+    return meshsync_wait_changes(space, token, peers, NULL, timeout_ms, error);
+}
+
 meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
-                               const meshsync_token *token, uint32_t peers, uint64_t timeout_ms,
+                               const meshsync_token *token, struct sliced_wait wait,
                                meshsync_error *error)
 {
-    struct msy_deadline deadline = msy_deadline_of(monotonic_ms(), timeout_ms);
+    struct msy_deadline deadline = msy_deadline_of(monotonic_ms(), wait.timeout_ms);
     for (;;) {
         const uint64_t now_ms = monotonic_ms();
         uint64_t left_ms = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 0;
         uint64_t slice_ms = left_ms < WAIT_SLICE_MS ? left_ms : WAIT_SLICE_MS;
-        meshsync_status status =
-            cli_given(&ctx->args, CLI_OPT_AGREED)
-                ? meshsync_wait_agreed(space, token, peers, slice_ms, error)
-                : meshsync_wait_changes(space, token, peers, NULL, slice_ms, error);
+        meshsync_status status = wait.call(space, token, wait.peers, slice_ms, error);
         if (status != MESHSYNC_E_TIMEOUT || left_ms <= WAIT_SLICE_MS) {
             return status;
         }
@@ -123,7 +126,7 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
         }
         uint64_t idle_ms = 0;
         if (deadline.stall_ms != 0 &&
-            meshsync_space_transfer_idle(space, peers, &idle_ms, NULL) == MESHSYNC_OK) {
+            meshsync_space_transfer_idle(space, wait.peers, &idle_ms, NULL) == MESHSYNC_OK) {
             msy_deadline_renew(&deadline, monotonic_ms(), idle_ms);
         }
     }
@@ -136,10 +139,18 @@ int await_peers(struct cli_context *ctx, meshsync_space *space, const struct wri
         return CLI_EXIT_DONE;
     }
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status = wait_in_slices(ctx, space, token, ack->peers, ack->timeout_ms, &error);
+    const struct sliced_wait wait = {ack->content != NULL  ? wait_for_changes
+                                     : ack->covers_version ? meshsync_wait
+                                                           : meshsync_wait_commit,
+                                     ack->peers, ack->timeout_ms};
+    meshsync_status status = wait_in_slices(ctx, space, token, wait, &error);
     if (status == MESHSYNC_OK) {
         return ack->content != NULL ? bytes_await_peers(ctx, ack->content, ack->peers, token)
                                     : CLI_EXIT_DONE;
+    }
+    if (status == MESHSYNC_E_TIMEOUT &&
+        wait_for_changes(space, token, ack->peers, 0, NULL) == MESHSYNC_OK) {
+        return cli_error_token(ctx, status, BYTES_UNCONFIRMED, token);
     }
     char text[128];
     char message[TIMEOUT_MESSAGE_BYTES];

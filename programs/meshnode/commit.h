@@ -15,7 +15,8 @@ struct write_ack {
     uint32_t peers; /* Number of peers that must confirm the write, or 0. */
     int32_t ack;    /* MESHSYNC_ACK_DURABLE or MESHSYNC_ACK_QUEUED. */
     uint64_t timeout_ms;
-    const meshsync_value *content; /* A reference whose bytes the peers must have too, or NULL. */
+    const meshsync_value *content; /* The file that is written, for the progress, or NULL. */
+    bool covers_version;           /* The files were written in several commits. */
 };
 int read_ack(struct cli_context *ctx, struct write_ack *ack);
 /* Parses --peers into *peers, which holds the default. Peers require a running node. */
@@ -45,11 +46,20 @@ int commit_finish(struct cli_context *ctx, meshsync_space *space, const struct w
 /* Calls commit_only() and commit_finish(). */
 int commit_write(struct cli_context *ctx, meshsync_space *space, meshsync_txn *txn,
                  const struct write_ack *ack);
-/* Waits until this node and the given number of peers have the version. With --agreed, the peers'
- * digests must also match. Returns MESHSYNC_E_CANCELLED if the client disconnects or the node
- * stops. */
+
+/* A wait of the library, such as meshsync_wait(), and its arguments. */
+struct sliced_wait {
+    meshsync_status (*call)(meshsync_space *space, const meshsync_token *token, uint32_t peers,
+                            uint64_t timeout_ms, meshsync_error *error);
+    uint32_t peers;
+    uint64_t timeout_ms;
+};
+/* meshsync_wait_changes() for any peers, before a wait for files that shows its progress. */
+meshsync_status wait_for_changes(meshsync_space *space, const meshsync_token *token, uint32_t peers,
+                                 uint64_t timeout_ms, meshsync_error *error);
+/* Returns MESHSYNC_E_CANCELLED if the client disconnects or the node stops. */
 meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
-                               const meshsync_token *token, uint32_t peers, uint64_t timeout_ms,
+                               const meshsync_token *token, struct sliced_wait wait,
                                meshsync_error *error);
 
 #endif

@@ -77,10 +77,9 @@ static void errand(meshsync_space *space, enum msy_storage_errand why)
     (void)space, (void)why;
 }
 
-static meshsync_status await_sent(meshsync_space *space, const meshsync_token *token, uint32_t k,
-                                  const meshsync_content_options *options, meshsync_error *error)
+static meshsync_status delivered(meshsync_node *node, uint32_t space, const struct msy_wait *wait)
 {
-    (void)space, (void)token, (void)k, (void)options, (void)error;
+    (void)node, (void)space, (void)wait;
     return MESHSYNC_OK;
 }
 
@@ -132,6 +131,7 @@ const struct msy_files_hooks msy_files_hooks = {.health = healthy,
                                                 .committed = committed,
                                                 .link = content_link,
                                                 .add_usage = add_usage,
+                                                .delivered = delivered,
                                                 .commit_end = commit_end};
 const struct msy_sharer_hooks msy_sharer_hooks = {.connected = connected};
 const struct msy_conversion_hooks msy_conversion_hooks = {.settle = settle};
@@ -143,4 +143,4 @@ const struct msy_relay_hooks msy_relay_hooks = {.health = healthy};
 const struct msy_table_hooks msy_table_hooks = {.extreme = extreme};
 const struct msy_row_hooks msy_row_hooks = {
     .merge = merge_rows, .has_excluded = has_excluded, .outlasts = outlasts, .is_row = is_row};
-const struct msy_only_copy_hooks msy_only_copy_hooks = {.await_sent = await_sent};
+const struct msy_only_copy_hooks msy_only_copy_hooks;

@@ -41,7 +41,7 @@ shrink_with:freed_bytes restore_into:options restore_into:info
 shrink:freed_bytes bundle_apply_trusted:info erase:erasure erase:report
 history_close:history diff_open:before diff_open:after diff_open:options diff_close:diff
 tag_create_checked:version tag_create_checked:note tag_create_anyway:version tag_create_anyway:note
-folder_wait:options content_wait_sent:token content_wait_sent:options
+folder_wait:options wait_commit:token
 undo:report tag_create:version tag_create:note tag_create:token tag_alias:token
 tag_alias_anyway:token tag_delete:token
 put:token bytes_of:text

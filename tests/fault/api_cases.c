@@ -961,7 +961,7 @@ const struct api_case api_cases[] = {
      api_case_spool},
     {"meshsync_content_prefetch_range "
      "meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
-     "meshsync_content_wait_sent "
+     "meshsync_wait_commit "
      "meshsync_content_ready",
      api_case_content_fetch},
     {"meshsync_bundle_create_with meshsync_bundle_apply_with meshsync_node_backup_with "

@@ -110,7 +110,7 @@ meshsync_status api_case_content_fetch(struct api_world *world)
     THEN(meshsync_content_prefetch_range(space, &reference.value, 1, 1, error));
     THEN(meshsync_content_prefetch(space, &reference.value, 1, error));
     THEN(meshsync_content_wait(space, &token, 0, &options, error));
-    THEN(meshsync_content_wait_sent(space, &token, 0, &options, error));
+    THEN(meshsync_wait_commit(space, &token, 0, 0, error));
     THEN(meshsync_content_fetch(space, &reference.value, 1, &options, error));
     THEN(meshsync_content_ready(space, "r", &(meshsync_path){&key, 1}, &reference, error));
     return THEN(content_check(world, 1, &reference.value));

@@ -453,15 +453,13 @@ static PyObject *content_wait(PyObject *module, PyObject *args)
     meshsync_token token;
     const char *version = NULL;
     unsigned int peers = 0;
-    int sent = 0;
     (void)module;
     return none_if(
-        PyArg_ParseTuple(args, "O!zIO&|zp", core.space, &call.space, &version, &peers, options_from,
-                         &call, &call.options.collection, &sent) &&
+        PyArg_ParseTuple(args, "O!zIO&|z", core.space, &call.space, &version, &peers, options_from,
+                         &call, &call.options.collection) &&
         (version == NULL || CALL(call, meshsync_token_parse(version, &token, &call.error))) &&
-        CALL(call, (sent ? meshsync_content_wait_sent : meshsync_content_wait)(
-                       call.space->handle, version != NULL ? &token : NULL, peers, &call.options,
-                       &call.error)));
+        CALL(call, meshsync_content_wait(call.space->handle, version != NULL ? &token : NULL, peers,
+                                         &call.options, &call.error)));
 }
 
 /* folder_wait(space, table, peers, options) */

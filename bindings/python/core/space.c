@@ -225,17 +225,17 @@ static PyObject *space_version(struct core_space *self, PyObject *args)
     return PyUnicode_FromString(text);
 }
 
-/* _wait(version, peers, agreed, wait_ms): returns None on success, or the library's message on
- * timeout. */
+/* _wait(version, peers, agreed, wait_ms, is_commit=False): returns None on success, or the
+ * library's message on timeout. */
 static PyObject *space_wait(struct core_space *self, PyObject *args)
 {
     const char *text = NULL;
     unsigned int peers = 0;
     unsigned long long wait_ms = 0;
-    int agreed = 0;
+    int agreed = 0, is_commit = 0;
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "zIpK", &text, &peers, &agreed, &wait_ms) ||
+    if (!PyArg_ParseTuple(args, "zIpK|p", &text, &peers, &agreed, &wait_ms, &is_commit) ||
         core_check(self->node) != 0) {
         return NULL;
     }
@@ -243,8 +243,9 @@ static PyObject *space_wait(struct core_space *self, PyObject *args)
         text == NULL ? MESHSYNC_OK : meshsync_token_parse(text, &token, &error);
     if (status == MESHSYNC_OK) {
         PyThreadState *state = core_release_gil(self->node);
-        status = agreed ? meshsync_wait_agreed(self->handle, &token, peers, wait_ms, &error)
-                        : meshsync_wait_changes(self->handle, &token, peers, NULL, wait_ms, &error);
+        status = agreed      ? meshsync_wait_agreed(self->handle, &token, peers, wait_ms, &error)
+                 : is_commit ? meshsync_wait_commit(self->handle, &token, peers, wait_ms, &error)
+                             : meshsync_wait(self->handle, &token, peers, wait_ms, &error);
         core_acquire_gil(self->node, state);
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {

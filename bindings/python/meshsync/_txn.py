@@ -256,7 +256,7 @@ class Txn:
             self._space._wait_version(
                 version, self._timeout, self._peers, False,
                 "the transaction was committed on this node (do not repeat it), but is not "
-                f"confirmed by {counted(self._peers, 'peer')}", abandoned)
+                f"confirmed by {counted(self._peers, 'peer')}", abandoned, is_commit=True)
 
     def __exit__(self, kind: type[BaseException] | None, *args: object) -> None:
         if self._leave(kind is not None):
@@ -293,7 +293,7 @@ class TxnMixin(WaitMixin):
         returns them.
 
         Args:
-            peers: After committing, wait until this many peers have the commit on disk.
+            peers: After committing, wait until this many peers have the commit and its files.
             timeout: How long to wait for `peers`, as in wait(). After this time, Timeout is
                 raised. The transaction stays committed, so do not repeat it.
             why: The reason for the commit.

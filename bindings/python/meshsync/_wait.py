@@ -13,7 +13,6 @@ from . import _core
 from ._arguments import U32_MAX, flag, integer
 from ._deadline import Deadline, limit_of
 from ._errors import Timeout
-from ._progress import Meter
 from ._space_relay import RelayMixin
 
 _SLICE_S = 0.1
@@ -78,7 +77,7 @@ class WaitMixin(RelayMixin):
             timeout: The maximum time to wait, in seconds. By default, the wait ends after 30
                 seconds without progress.
             peers: The number of peers that must also have the version, and those of its files that
-                they want from this node. With `timeout=0`, only the changes are checked.
+                they want from this node.
             agreed: Also require those peers to report the same digest as this node. This waits for
                 at least one peer, even with `peers=0`. Peers compare digests after 2 seconds
                 without writes.
@@ -87,25 +86,21 @@ class WaitMixin(RelayMixin):
             Timeout: The time ran out. The version stays valid, so the wait can be repeated.
         """
         timeout = limit_of(timeout)
-        meter = Meter(timeout)
         peers, agreed = integer("peers", peers, 0, U32_MAX), flag("agreed", agreed)
         self._wait_version(version, timeout, peers, agreed, "version not reached")
-        if peers and timeout != 0:
-            try:
-                _core.content_wait(self, version or None, peers, meter.options(), None, True)
-            except Timeout as late:
-                late.version = version
-                raise
 
     def _wait_version(self, version: str | None, timeout: float | None, peers: int, agreed: bool,
-                      failure: str, abandoned: Event | None = None) -> None:
+                      failure: str, abandoned: Event | None = None, *,
+                      is_commit: bool = False) -> None:
         count = max(peers, 1) if agreed else peers
+        # Each slice would otherwise wait for a later version, and begin with its first file.
+        awaited = version or (self._version() if count and timeout != 0 else None)
         deadline = Deadline(self._idle_ms, timeout, count)
         why: str | None = None
 
         def ready(wait_ms: int) -> bool:
             nonlocal why
-            why = self._wait(version, count, agreed, wait_ms)
+            why = self._wait(awaited, count, agreed, wait_ms, is_commit)
             return why is None or (abandoned is not None and abandoned.is_set())
         try:
             self._wait_for(ready, timeout or deadline, failure)

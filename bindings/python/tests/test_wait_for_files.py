@@ -2,6 +2,11 @@
 """A wait for peers succeeds only once they have the files too, so that a program can then exit."""
 
 import os
+import time
+
+import pytest
+
+import meshsync as ms
 
 
 def test_a_program_can_exit_after_its_wait(pair):
@@ -18,3 +23,29 @@ def test_a_peer_that_wants_no_files_holds_nothing_up(pair):
     there.contents.want("ask")
     here.files("t").write("big", os.urandom(1 << 20))
     here.wait(peers=1, timeout=120)
+
+
+def test_a_poll_and_an_acknowledgement_cover_files(pair):
+    here, there = pair
+    files = here.files("t")
+    there.contents.want("ask")
+    with pytest.raises(ms.Timeout, match="committed.*have the files"):
+        with here.txn(peers=1, timeout=3):
+            files.write("big", os.urandom(1 << 20))
+    with here.txn(peers=1, timeout=120):
+        here.table("plain")["k"] = 1
+    there.contents.want("all")
+    data = os.urandom(20 << 20)
+    files.write("polled", data)
+    there.wait(here.version)
+    while True:
+        try:
+            here.wait(peers=1, timeout=0)
+            break
+        except ms.Timeout:
+            time.sleep(0.01)
+    with here.txn(peers=1, timeout=120):
+        files.write("acknowledged", data[::-1])
+    here.node.close()
+    assert there.files("t").read("polled", timeout=5) == data
+    assert there.files("t").read("acknowledged", timeout=5) == data[::-1]

@@ -182,8 +182,8 @@ static meshsync_status wait_behind_hubs(struct msy_content_call *call, const mes
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint8_t encoded[MSY_ROOT_BYTES];
     uint32_t count = 0;
-    meshsync_status status =
-        meshsync_wait((meshsync_space *)call->space->handle, token, 1, 0, &call->error);
+    meshsync_status status = meshsync_wait_changes((meshsync_space *)call->space->handle, token, 1,
+                                                   NULL, 0, &call->error);
     status = status == MESHSYNC_OK ? msy_token_read(token, tips, &count) : status;
     if (status == MESHSYNC_OK && !msy_files_space_exists(call->space)) { /* Starts the transfer. */
         status = msy_content_call_await(call, &request, &state, sizeof state);
@@ -208,7 +208,7 @@ static meshsync_status wait_version(struct msy_content_call *call, const meshsyn
     const struct msy_files_state state = {.stall = k > 0 ? MESHSYNC_STALL_COPIES
                                                          : MESHSYNC_STALL_VERSION};
     meshsync_space *handle = (meshsync_space *)call->space->handle;
-    meshsync_status status = meshsync_wait(handle, token, k, 0, &call->error);
+    meshsync_status status = meshsync_wait_changes(handle, token, k, NULL, 0, &call->error);
     while (status == MESHSYNC_E_TIMEOUT &&
            (status = msy_content_call_waited(call, &state)) == MESHSYNC_OK) {
         status = meshsync_wait_changes(handle, token, k, NULL, MSY_FILES_SLICE_MS, &call->error);

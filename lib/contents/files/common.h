@@ -56,6 +56,7 @@ enum msy_files_part {
     MSY_FILES_COLD,
     MSY_FILES_FETCH,
     MSY_FILES_HAND_OVER,
+    MSY_FILES_DELIVER,
     MSY_FILES_ERASURE,
     MSY_FILES_COLLECT,
     MSY_FILES_SETTINGS,
@@ -135,6 +136,10 @@ struct msy_files_space {
     struct msy_holders *holders;
     struct msy_collector *collector;
     struct msy_eraser *eraser;
+    /* See files/delivery.h. The lock guards these three. */
+    struct msy_delivery *deliveries; /* The oldest is first. */
+    uint64_t delivery_serial;
+    bool is_crowded; /* The worker is waiting to free some of them. */
 };
 
 struct msy_files_event {

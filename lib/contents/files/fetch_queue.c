@@ -447,10 +447,12 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
         *due_ms = msy_files_min(
             *due_ms, msy_files_min(queue->retry_at_ms, own->files->now_ms + QUEUE_FULL_POLL_MS));
     }
-    if (totals.queued_count > 0 || msy_follower_is_idle(own)) {
+    const bool wants_all = !own->has_ignored && msy_rules_want_all(msy_buf_bytes(&own->rules));
+    /* Waits count a node that selects its files and lacks none, which it knows once indexed. */
+    const bool is_known = totals.queued_count > 0 || msy_follower_is_idle(own);
+    if (is_known || !wants_all) {
         const struct msy_transfer_summary summary = {
-            totals.queued_count, totals.queued_bytes,
-            !own->has_ignored && msy_rules_want_all(msy_buf_bytes(&own->rules)),
+            is_known ? totals.queued_count : 1, totals.queued_bytes, wants_all,
             totals.queued_count > 0 && msy_files_is_full(msy_fetch_queue_failure(own)),
             msy_folder_hooks.is_blocked != NULL && msy_folder_hooks.is_blocked(own->space)};
         msy_transfer_summarize(own->files->transfer, own->space->number, &summary);

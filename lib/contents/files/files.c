@@ -20,6 +20,7 @@
 #include "files/cold_space.h"
 #include "files/commit_gate.h"
 #include "files/dead_letters.h"
+#include "files/delivery.h"
 #include "files/migrate.h"
 #include "files/pack_hooks.h"
 #include "files/references.h"
@@ -612,6 +613,7 @@ const struct msy_files_hooks msy_files_hooks = {.health = files_health,
                                                 .erase = files_erase,
                                                 .commit_folders = files_commit_folders,
                                                 .tag = files_tag,
+                                                .delivered = msy_deliveries_poll,
                                                 .lacks = msy_availability_lacks,
                                                 .check_put = msy_availability_check_put,
                                                 .commit_begin = files_commit_begin,

@@ -33,7 +33,8 @@ struct survey {
     uint32_t wanted; /* As in msy_transfer_query, for the next query. */
     uint32_t count, answered;
     struct msy_content_root roots[HOLDERS_BATCH];
-    uint8_t copies[HOLDERS_BATCH];
+    uint8_t copies[HOLDERS_BATCH], declining[HOLDERS_BATCH];
+    bool counts_declining;
     bool has_holder[HOLDERS_BATCH];
     struct msy_transfer_holders last;
 };
@@ -123,12 +124,69 @@ static meshsync_status survey_ask(struct msy_files_space *own, struct survey *su
     return status;
 }
 
+struct survey *msy_holders_begin(struct msy_files_space *own, uint32_t wanted)
+{
+    struct survey *survey = survey_new(own, MSY_TRANSFER_KEEPS, wanted);
+    if (survey != NULL) {
+        survey->counts_declining = true;
+    }
+    return survey;
+}
+
+meshsync_status msy_holders_ask(struct msy_files_space *own, struct survey *survey,
+                                const struct msy_content_root *root)
+{
+    return survey_ask(own, survey, root);
+}
+
+bool msy_holders_is_answered(const struct survey *survey)
+{
+    return survey->answered == survey->count;
+}
+
+bool msy_holders_answer_at(const struct survey *survey, uint32_t index,
+                           struct msy_holders_answer *answer)
+{
+    if (index < survey->count) {
+        *answer = (struct msy_holders_answer){survey->roots[index], survey->copies[index],
+                                              survey->declining[index]};
+    }
+    return index < survey->count;
+}
+
+void msy_holders_end(struct msy_files_space *own, struct survey *survey)
+{
+    survey_free(own, survey);
+}
+
+static uint8_t holders_count_declining(const struct msy_files_space *own,
+                                       const struct msy_transfer_holders *answer)
+{
+    struct msy_transfer_peer peer;
+    uint8_t count = 0;
+    for (uint32_t i = 0; count < MSY_TRANSFER_HOLDERS_MAX &&
+                         msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
+         i++) {
+        bool declines =
+            peer.has_summary && !peer.summary.wants_all && peer.summary.missing_contents == 0;
+        for (uint32_t k = 0; k < answer->retaining && declines; k++) {
+            declines = memcmp(answer->devices[k], peer.device, sizeof peer.device) != 0;
+        }
+        count += declines;
+    }
+    return count;
+}
+
 void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer_holders *answer)
 {
     for (struct survey *survey = own->holders->surveys; survey != NULL; survey = survey->next) {
         if (answer->token >= survey->token && answer->token - survey->token < survey->count) {
             survey->copies[answer->token - survey->token] = (uint8_t)answer->retaining;
             survey->has_holder[answer->token - survey->token] = answer->count > 0;
+            if (survey->counts_declining && answer->retaining < survey->wanted) {
+                survey->declining[answer->token - survey->token] =
+                    holders_count_declining(own, answer);
+            }
             survey->answered += 1;
             survey->last = *answer;
             own->files->has_news = true;
@@ -224,26 +282,12 @@ void msy_holders_renew(struct msy_files_space *own, uint64_t asker, struct msy_h
 static bool holders_selects(const struct msy_cstore_info *info, uint64_t flags)
 {
     if ((flags & MSY_FILES_RETAINED) == 0) {
-        return (flags & MSY_FILES_WANTED) == 0 || info->is_complete;
+        return true;
     }
     return (info->flags & MSY_CSTORE_KEEP) != 0 && (info->is_stored || info->is_cold) &&
            !(info->has_copies && info->is_live) &&
            ((flags & MSY_FILES_PROMISED) == 0 || info->is_cold ||
             (info->flags & MSY_CSTORE_OWN_COPY) != 0);
-}
-
-/* Returns the number of copies that a COPIES request needs. With MSY_FILES_WANTED, a peer that
- * selects its files and lacks none counts as one. */
-static uint64_t holders_needed(struct msy_files_space *own, const struct msy_files_request *request)
-{
-    struct msy_transfer_peer peer;
-    uint64_t needed = request->number;
-    for (uint32_t i = 0; needed > 0 && (request->flags & MSY_FILES_WANTED) != 0 &&
-                         msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
-         i++) {
-        needed -= peer.has_summary && !peer.summary.wants_all && peer.summary.missing_contents == 0;
-    }
-    return needed;
 }
 
 /* Asks about the current contents after *position, and advances it. Returns E_END at the end. */
@@ -285,10 +329,9 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
     const meshsync_status status = msy_files_ended(asked) == MESHSYNC_OK
                                        ? survey_await(own, survey, &request->progress)
                                        : asked;
-    for (const uint64_t needed = holders_needed(own, request);
-         status == MESHSYNC_OK && state->done_count < survey->count &&
-         (survey->copies[state->done_count] >= needed ||
-          !msy_wait_scope_needs(own, &request->scope, &survey->roots[state->done_count], false));
+    for (; status == MESHSYNC_OK && state->done_count < survey->count &&
+           (survey->copies[state->done_count] >= request->number ||
+            !msy_wait_scope_needs(own, &request->scope, &survey->roots[state->done_count], false));
          state->done_count++) {
         state->position = survey->roots[state->done_count];
         state->done_bytes += state->position.size;

@@ -20,6 +20,22 @@ void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer
 bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
                         enum msy_transfer_question question);
 
+/* A batch of queries whether `wanted` devices keep contents, for a caller that cannot wait. The
+ * first function returns NULL without memory, and the second E_LIMIT if no query fits now. */
+struct survey *msy_holders_begin(struct msy_files_space *own, uint32_t wanted);
+meshsync_status msy_holders_ask(struct msy_files_space *own, struct survey *survey,
+                                const struct msy_content_root *root);
+bool msy_holders_is_answered(const struct survey *survey);
+struct msy_holders_answer {
+    struct msy_content_root root;
+    uint32_t keeping;
+    uint32_t declining; /* Further peers, whose rules select some files and which lack none. */
+};
+/* Returns false past the last query. */
+bool msy_holders_answer_at(const struct survey *survey, uint32_t index,
+                           struct msy_holders_answer *answer);
+void msy_holders_end(struct msy_files_space *own, struct survey *survey);
+
 /* Does the work of msy_holders_poll(). `asker` is not 0. */
 void msy_holders_renew(struct msy_files_space *own, uint64_t asker, struct msy_holders_poll *poll);
 

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Waits until peers have the files that this node holds: for a node that is about to erase a space,
- * and for a wait that covers the bytes of a version. */
+ * and at the end of a sync round. */
 #include "node/only_copy.h"
 
 #include "files/api_call.h"
+#include "files/delivery.h"
 #include "files/files.h"
 #include "files/spaces.h"
 #include "files/worker.h"
@@ -89,6 +90,41 @@ static bool sole_has_waiting_peer(meshsync_space *space)
                                                            &connected) == MESHSYNC_OK);
 }
 
+static meshsync_status sole_poll_delivery(struct msy_content_call *call, struct msy_vector *heads)
+{
+    meshsync_node *node = call->space->node;
+    struct msy_files_state state = {.stall = MESHSYNC_STALL_COPIES};
+    struct msy_wait wait = {.k = 1, .files = MSY_WAIT_VERSION_FILES};
+    meshsync_status status = msy_wait_default_to_heads(call->space, &wait, heads, &call->error);
+    while (status == MESHSYNC_OK) {
+        const uint64_t version = msy_progress_version(&node->progress);
+        status = msy_deliveries_poll(node, call->space->number, &wait);
+        if (status != MESHSYNC_E_TIMEOUT && status != MESHSYNC_E_BUSY) {
+            break;
+        }
+        (void)msy_wait_progress(node, MSY_PROGRESS_PEERS, version,
+                                msy_clock_mono_ms() + MSY_FILES_SLICE_MS);
+        status = msy_content_call_waited(call, &state);
+    }
+    return status;
+}
+
+static meshsync_status sole_await_delivery(meshsync_space *space, uint64_t timeout_ms,
+                                           meshsync_error *error)
+{
+    enum { ANSWER_MS = 3000 }; /* For a peer on a slow link. */
+    const meshsync_content_options options = {
+        .size = sizeof options, .timeout_ms = timeout_ms, .stall_ms = ANSWER_MS};
+    struct msy_content_call call;
+    struct msy_vector heads;
+    msy_vector_init(&heads, &space->node->alloc);
+    meshsync_status status = msy_content_call_begin(&call, space->handle, &options, 0);
+    status = status == MESHSYNC_OK ? msy_node_may_wait(space->node, true, &call.error) : status;
+    status = status == MESHSYNC_OK ? sole_poll_delivery(&call, &heads) : status;
+    msy_vector_fini(&heads);
+    return msy_content_call_end(&call, status, "waiting for files", error);
+}
+
 static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout_ms,
                                          meshsync_error *error)
 {
@@ -100,29 +136,10 @@ static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout
     }
     const meshsync_status status = meshsync_content_wait(space->handle, NULL, 0, &options, error);
     return status == MESHSYNC_OK && sole_has_waiting_peer(space)
-               ? meshsync_content_wait_sent(space->handle, NULL, 1, &options, error)
+               ? sole_await_delivery(space, timeout_ms, error)
                : status;
 }
 
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.is_folder = sole_is_folder,
                                                         .await_files = sole_await_files,
-                                                        .await_sent = meshsync_content_wait_sent,
                                                         .check_synced = sole_check_synced};
-
-meshsync_status meshsync_content_wait_sent(meshsync_space *space, const meshsync_token *token,
-                                           uint32_t k, const meshsync_content_options *options,
-                                           meshsync_error *error)
-{
-    struct msy_files_request request = {
-        .op = MSY_FILES_COPIES, .number = k, .flags = MSY_FILES_WANTED};
-    struct msy_content_call call;
-    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
-    if (status == MESHSYNC_OK && k > 0 && msy_files_space_exists(call.space)) {
-        request.number = msy_files_min(k, MESHSYNC_CONTENT_HOLDERS_MAX);
-        status = msy_node_may_wait(call.space->node, true, &call.error);
-        status =
-            status == MESHSYNC_OK ? msy_wait_scope_find(call.space, token, &request.scope) : status;
-        status = status == MESHSYNC_OK ? sole_await_copies(&call, request, true) : status;
-    }
-    return msy_content_call_end(&call, status, "waiting for files", error);
-}

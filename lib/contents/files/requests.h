@@ -63,7 +63,6 @@ enum msy_files_request_flag {
     MSY_FILES_HINT = 256,     /* DEMAND: fetch in the background, like bytes that are read ahead. */
     MSY_FILES_RETAINED = 512, /* COPIES: only contents that this node retains outside folders. */
     MSY_FILES_PROMISED = 1024, /* With RETAINED: only those that it has added or taken over. */
-    MSY_FILES_WANTED = 2048,   /* COPIES: only contents that are here, and that peers want. */
     MSY_FILES_UNTAGGED = 4096, /* KEPT: the roots are in the draft of a tag (tag_scan.h). */
     MSY_FILES_LISTING = 8192   /* COLD_VERIFY: only compare the list of objects with the index. */
 };

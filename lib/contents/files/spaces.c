@@ -8,6 +8,7 @@
 #include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
+#include "files/delivery.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/holders.h"
@@ -140,6 +141,7 @@ static void spaces_announce(struct msy_files_space *own)
     }
     (void)msy_files_send(files, &enable); /* A failure resets the mesh, which repeats this. */
     msy_files_wake_space(own);
+    msy_waits_wake(files->node);
 }
 
 static void spaces_warn_of_links(const struct msy_files_space *own)
@@ -228,6 +230,7 @@ void msy_files_release(struct msy_files_space *own)
     msy_cold_space_free(own->cold);
     msy_eraser_close(own);
     msy_collect_close(own);
+    msy_deliveries_close(own);
     msy_holders_close(own);
     msy_leases_close(own);
     msy_fetch_queue_close(own);

@@ -11,6 +11,7 @@
 #include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
+#include "files/delivery.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/holders.h"
@@ -290,12 +291,13 @@ static void worker_handle(struct msy_files *files, const struct msy_content_link
     if (is_up && own == NULL) {
         worker_open_for_peer(files, link->space);
     }
+    msy_transfer_handle(files->transfer, link, msy_files_now_us(files));
     if (own != NULL &&
         (is_up || (link->type == MSY_CONTENT_RECEIVED && link->message == MSY_CONTENT_SUMMARY))) {
         own->handover_due = true;
         files->has_news = true;
+        msy_deliveries_review(own, is_up);
     }
-    msy_transfer_handle(files->transfer, link, msy_files_now_us(files));
     worker_track(files, link);
 }
 
@@ -398,8 +400,9 @@ static void worker_run(struct msy_files *files, struct msy_files_space *visited,
                        enum msy_files_part part)
 {
     static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
-        msy_follower_step, worker_cold,      msy_fetch_queue_step, msy_holders_step,
-        msy_eraser_step,   msy_collect_step, worker_save_settings, worker_sync};
+        msy_follower_step, worker_cold,          msy_fetch_queue_step,
+        msy_holders_step,  msy_deliveries_step,  msy_eraser_step,
+        msy_collect_step,  worker_save_settings, worker_sync};
     for (struct msy_files_space *own = visited; own != NULL; own = own->next_visited) {
         struct msy_files_outcome *last = &own->outcomes[part];
         uint64_t *due_ms = &own->due_ms;
@@ -504,6 +507,7 @@ static uint64_t worker_step(struct msy_files *files)
     worker_run(files, visited, MSY_FILES_COLD);
     worker_run(files, visited, MSY_FILES_FETCH);
     worker_run(files, visited, MSY_FILES_HAND_OVER);
+    worker_run(files, visited, MSY_FILES_DELIVER);
     const uint64_t now_us = msy_files_now_us(files);
     const uint64_t due_us = msy_transfer_step(files->transfer, now_us);
     worker_run(files, visited, MSY_FILES_SETTINGS);

@@ -655,6 +655,13 @@ void msy_transfer_summarize(struct msy_transfer *transfer, uint32_t space,
         return;
     }
     msy_transfer_remind(transfer, space);
+    /* Waits count a node that selects its files for as long as it says that it lacks none. */
+    if (!summary->wants_all && summary->missing_contents > 0 &&
+        found->summary.missing_contents == 0) {
+        XFER_EACH (xfer_peer, peer, &found->peers, in_space) {
+            peer->summary_us = 0;
+        }
+    }
     found->summary = *summary;
     found->has_summary = true;
 }

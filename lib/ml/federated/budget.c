@@ -360,7 +360,7 @@ static meshsync_status budget_await(struct budget *at, meshsync_space *space, bo
          (state.caught_up == 0 || state.unheard[0] != '\0');
          waited_ms += BUDGET_POLL_MS) {
         if (waited_ms >= BUDGET_SYNC_MS ||
-            meshsync_wait(space, NULL, 1, 0, NULL) == MESHSYNC_E_UNREACHABLE) {
+            meshsync_wait_changes(space, NULL, 1, NULL, 0, NULL) == MESHSYNC_E_UNREACHABLE) {
             return msy_fail(
                 &at->error, MESHSYNC_E_REFUSED,
                 "this node was restored from a backup, and space \"%s\" is not in sync with "

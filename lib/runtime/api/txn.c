@@ -630,6 +630,7 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
     meshsync_space *space = txn->space;
     struct msy_answer answer;
     const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), options->timeout_ms);
+    const bool has_files = txn->work.has_files;
     txn->work.ack = options->ack;
     txn->work.request.mass = options->mass != 0;
     msy_txn_prepare(txn);
@@ -648,6 +649,8 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
         const struct msy_wait wait = {.tips = &answer.tip,
                                       .count = 1,
                                       .k = (uint32_t)options->ack,
+                                      .files =
+                                          has_files ? MSY_WAIT_COMMIT_FILES : MSY_WAIT_NO_FILES,
                                       .deadline_ms = deadline.at_ms,
                                       .stall_ms = deadline.stall_ms};
         meshsync_error inner;
@@ -665,6 +668,7 @@ static meshsync_status txn_check_references(meshsync_txn *txn, meshsync_error *e
     const meshsync_status status =
         txn->has_references ? msy_files_hooks.commit_begin(&txn->work, txn->space->number, error)
                             : MESHSYNC_OK;
+    txn->work.has_files = txn->has_references;
     txn->has_references = false;
     return status;
 }

@@ -6,7 +6,6 @@
 
 #include "api/check_arguments.h"
 #include "base/buf.h"
-#include "node/only_copy.h"
 #include "node/portable_version.h"
 #include "state/version_name.h"
 #include "system/clock.h"
@@ -37,6 +36,8 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     if (status == MESHSYNC_OK && timeout_ms > 0) { /* A timeout of 0 only polls. */
         status = msy_node_may_wait(space->node, true, error);
     }
+    wait.is_hasty =
+        status == MESHSYNC_OK && msy_node_may_wait(space->node, true, NULL) != MESHSYNC_OK;
     wait.tips = tips;
     const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
     wait.deadline_ms = deadline.at_ms;
@@ -44,41 +45,29 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
 }
 
-/* A program may exit after this wait, which must not leave it with the only copy of a file. */
-static meshsync_status sync_wait_whole(meshsync_space *space, const meshsync_token *token,
-                                       struct msy_wait wait, uint64_t timeout_ms,
-                                       meshsync_error *error)
-{
-    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
-    meshsync_space *own = NULL;
-    const meshsync_status status = sync_wait(space, token, wait, timeout_ms, error);
-    if (status != MESHSYNC_OK || wait.k == 0 || timeout_ms == 0 ||
-        (wait.peer != NULL && msy_check_space(space, &own, NULL) == MESHSYNC_OK &&
-         memcmp(wait.peer, own->node->id, sizeof own->node->id) == 0)) {
-        return status;
-    }
-    const uint64_t now_ms = msy_clock_mono_ms();
-    const uint64_t left_ms = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 1;
-    const meshsync_content_options options = {.size = sizeof options,
-                                              .timeout_ms = deadline.stall_ms == 0 ? left_ms : 0,
-                                              .stall_ms = deadline.stall_ms};
-    return msy_only_copy_hooks.await_sent(space, token != NULL && token->len > 0 ? token : NULL,
-                                          wait.k, &options, error);
-}
-
 meshsync_status meshsync_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,
                               uint64_t timeout_ms, meshsync_error *error)
 {
-    return sync_wait_whole(space, token, (struct msy_wait){.k = k}, timeout_ms, error);
+    const struct msy_wait wait = {.k = k, .files = MSY_WAIT_VERSION_FILES};
+    return sync_wait(space, token, wait, timeout_ms, error);
+}
+
+meshsync_status meshsync_wait_commit(meshsync_space *space, const meshsync_token *token, uint32_t k,
+                                     uint64_t timeout_ms, meshsync_error *error)
+{
+    const bool has_commit = token != NULL && token->len > 0;
+    const struct msy_wait wait = {.k = k,
+                                  .files = has_commit ? MSY_WAIT_COMMIT_FILES : MSY_WAIT_NO_FILES};
+    return sync_wait(space, token, wait, timeout_ms, error);
 }
 
 meshsync_status meshsync_wait_peer(meshsync_space *space, const meshsync_token *token,
                                    const uint8_t peer[MESHSYNC_NODE_ID_BYTES], uint64_t timeout_ms,
                                    meshsync_error *error)
 {
-    const struct msy_wait wait = {.k = 1, .peer = peer};
+    const struct msy_wait wait = {.k = 1, .peer = peer, .files = MSY_WAIT_VERSION_FILES};
     const meshsync_status status = msy_check_given(peer, "peer", error);
-    return status == MESHSYNC_OK ? sync_wait_whole(space, token, wait, timeout_ms, error) : status;
+    return status == MESHSYNC_OK ? sync_wait(space, token, wait, timeout_ms, error) : status;
 }
 
 meshsync_status meshsync_wait_changes(meshsync_space *space, const meshsync_token *token,
@@ -92,7 +81,8 @@ meshsync_status meshsync_wait_changes(meshsync_space *space, const meshsync_toke
 meshsync_status meshsync_wait_agreed(meshsync_space *space, const meshsync_token *token, uint32_t k,
                                      uint64_t timeout_ms, meshsync_error *error)
 {
-    return sync_wait(space, token, (struct msy_wait){.k = k, .agreed = true}, timeout_ms, error);
+    const struct msy_wait wait = {.k = k, .agreed = true, .files = MSY_WAIT_VERSION_FILES};
+    return sync_wait(space, token, wait, timeout_ms, error);
 }
 
 meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeout_ms,

@@ -50,6 +50,9 @@ struct msy_share_message {
     meshsync_bytes data;
 };
 
+/* The bits of `b` in a WAIT request that follow the agreement and the number of peers. */
+enum { MSY_SHARE_WAIT_HASTY_AT = 33, MSY_SHARE_WAIT_FILES_AT = 34 };
+
 /* The code of the last message of an owner that closes or has no room for the connection. It tells
  * the client that its request, if it sent one, was not executed. */
 enum { MSY_SHARE_GOODBYE = 1 };

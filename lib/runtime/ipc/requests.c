@@ -303,7 +303,8 @@ static meshsync_status call_wait(struct call *call)
     const struct msy_share_message *request = call->request;
     const size_t len = request->data.len;
     meshsync_space *space = NULL;
-    if (len % sizeof(struct msy_tip) != 0 || request->b >> 1 > UINT32_MAX ||
+    if (len % sizeof(struct msy_tip) != 0 ||
+        request->b >> MSY_SHARE_WAIT_FILES_AT > MSY_WAIT_COMMIT_FILES ||
         (request->text.len != 0 && request->text.len != MESHSYNC_NODE_ID_BYTES)) {
         return call_malformed(call);
     }
@@ -318,6 +319,9 @@ static meshsync_status call_wait(struct call *call)
                                   .count = (uint32_t)(len / sizeof *tips),
                                   .k = (uint32_t)(request->b >> 1),
                                   .agreed = (request->b & 1) != 0,
+                                  .files =
+                                      (enum msy_wait_files)(request->b >> MSY_SHARE_WAIT_FILES_AT),
+                                  .is_hasty = (request->b >> MSY_SHARE_WAIT_HASTY_AT & 1) != 0,
                                   .peer = request->text.len != 0 ? request->text.data : NULL,
                                   .deadline_ms = call_deadline_ms(call)};
     meshsync_status status = call_space(call, &space);

@@ -8,6 +8,7 @@
 #include "wire/content_link.h"
 
 struct msy_migration;
+struct msy_wait;
 
 struct msy_files_usage {
     uint64_t kept_bytes, evictable_bytes; /* Sums over the spaces. */
@@ -49,6 +50,10 @@ struct msy_files_hooks {
     /* Writes a tag, secures its files, and reports those that remain at risk. */
     meshsync_status (*tag)(meshsync_space *space, const struct msy_new_tag *tag,
                            meshsync_error *error);
+    /* In the owner, returns OK if peers keep the files of a wait whose changes they have, E_TIMEOUT
+     * if that is not known, and E_BUSY if their answer is due in a moment. Never blocks, and later
+     * calls msy_waits_wake(). */
+    meshsync_status (*delivered)(meshsync_node *node, uint32_t space, const struct msy_wait *wait);
     /* True if an op's payload is a reference whose bytes are not all on this node. */
     bool (*lacks)(meshsync_space *space, meshsync_bytes payload);
     /* Refuses a reference that belongs to another space of this node, or whose add was erased. */

@@ -24,9 +24,6 @@ struct msy_only_copy_hooks {
      * Returns E_TIMEOUT if that makes no progress. */
     meshsync_status (*await_files)(meshsync_space *space, struct msy_kept_files_query query,
                                    meshsync_error *error);
-    /* meshsync_content_wait_sent(), which takes a public handle. */
-    meshsync_status (*await_sent)(meshsync_space *space, const meshsync_token *token, uint32_t k,
-                                  const meshsync_content_options *options, meshsync_error *error);
     /* After a sync round in the owner, fails if this node lacks a file that it wants, or has the
      * only copy of one that a peer wants. */
     meshsync_status (*check_synced)(meshsync_space *space, uint64_t timeout_ms,

@@ -5,9 +5,12 @@
 
 #include <time.h>
 
+#include <meshsync/content.h>
+
 #include "ipc/client.h"
 #include "node/common.h"
 #include "node/device_keys.h"
+#include "node/files_hooks.h"
 #include "node/node_stats.h"
 #include "system/clock.h"
 
@@ -15,8 +18,21 @@
 #define MSY_WAITS_MAX 65536u
 /* Interval at which a wait looks for progress, because its peers may come and go. */
 #define MSY_WAIT_LOOK_MS 1000u
+/* Interval at which a late wait checks whether the answer about its files is still due. */
+#define MSY_WAIT_ANSWER_MS 20u
+
+#define WAIT_FILES_MESSAGE                                                                         \
+    "too few connected peers have the files: check their rules and disk space; caches, relays "    \
+    "and bundles do not count"
 
 /* ---- Wait conditions ---- */
+
+enum wait_state {
+    WAIT_LACKS_CHANGES,
+    WAIT_LACKS_FILES,
+    WAIT_ASKING, /* The peers' answer about the files is worth a moment after the deadline. */
+    WAIT_MET
+};
 
 /* Checks whether this node's log contains all the changes in wait->tips. */
 static meshsync_status wait_here(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
@@ -76,30 +92,40 @@ static meshsync_status wait_discarded_lsn(meshsync_node *node, struct msy_store_
     return status;
 }
 
+meshsync_status msy_wait_locate(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
+                                struct msy_wait_position *position)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *position = (struct msy_wait_position){
+        .lsn = 1, .copy = msy_space_in(txn, space), .is_one_change = wait->count == 1};
+    for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK; i++) {
+        uint64_t lsn = 0;
+        status = msy_history_find(txn, position->copy, &wait->tips[i].actor, wait->tips[i].seq,
+                                  NULL, &lsn);
+        if (status == MESHSYNC_E_FORGOTTEN) {
+            position->is_one_change = false;
+            status = wait_discarded_lsn(node, txn, position->copy, &lsn);
+        }
+        position->lsn = lsn > position->lsn ? lsn : position->lsn;
+    }
+    msy_node_end_read(txn);
+    return status;
+}
+
 /* Gets the results of comparing digests with peers. Ignores comparisons that were made before this
  * node had the changes in wait->tips. The node must have those changes by now. */
 static meshsync_status wait_agreement(meshsync_node *node, uint32_t space,
                                       const struct msy_wait *wait, struct msy_agreement *agreement)
 {
-    struct msy_store_txn *txn = NULL;
-    uint64_t last = 1;
+    struct msy_wait_position position;
     *agreement = (struct msy_agreement){.agree = 0};
-    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    for (uint32_t i = 0; i < wait->count && status == MESHSYNC_OK; i++) {
-        uint64_t lsn = 0;
-        status = msy_history_find(txn, msy_space_in(txn, space), &wait->tips[i].actor,
-                                  wait->tips[i].seq, NULL, &lsn);
-        if (status == MESHSYNC_E_FORGOTTEN) {
-            status = wait_discarded_lsn(node, txn, msy_space_in(txn, space), &lsn);
-        }
-        last = lsn > last ? lsn : last;
-    }
-    msy_node_end_read(txn);
+    const meshsync_status status = msy_wait_locate(node, space, wait, &position);
     if (status == MESHSYNC_OK) {
-        msy_network_agreement(node->network, space, last, agreement);
+        msy_network_agreement(node->network, space, position.lsn, agreement);
     }
     return status;
 }
@@ -127,16 +153,18 @@ static meshsync_status wait_in_owner(meshsync_node *node, uint32_t space,
     const struct msy_share_message request = {
         .code = MSY_SHARE_WAIT,
         .space = space,
-        .b = (uint64_t)wait->k << 1 | (wait->agreed ? 1u : 0u),
+        .b = (uint64_t)wait->files << MSY_SHARE_WAIT_FILES_AT |
+             (uint64_t)wait->is_hasty << MSY_SHARE_WAIT_HASTY_AT | (uint64_t)wait->k << 1 |
+             (wait->agreed ? 1u : 0u),
         .text = msy_bytes(wait->peer, wait->peer != NULL ? sizeof node->id : 0),
         .data = msy_bytes(wait->tips, wait->count * sizeof *wait->tips)};
     return msy_client_wait(node, request, wait->deadline_ms, error);
 }
 
 /* Checks whether each change in wait->tips is stored on at least wait->k peers. This node must
- * already have these changes. */
+ * already have these changes. Sets *asks_files if the files remain to be checked. */
 static meshsync_status wait_held(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
-                                 bool *held)
+                                 bool *held, bool *asks_files)
 {
     meshsync_status status = MESHSYNC_OK;
     bool ours = wait->peer != NULL && memcmp(wait->peer, node->id, sizeof node->id) == 0;
@@ -150,6 +178,7 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
         struct msy_agreement agreement;
         status = wait_agreement(node, space, wait, &agreement);
         *held = k == 0 || (agreement.agree >= k && !agreement.differs);
+        *asks_files = k > 0;
         return status;
     }
     struct msy_key_chain peer = {.count = 0};
@@ -168,10 +197,29 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     }
     if (status == MESHSYNC_OK && *held && k > 0) {
         status = wait_admitted(node, space, held);
+        *asks_files = true;
     }
     /* E_UNREACHABLE means that the mesh state machine is restarting. That is not an error: for now,
      * no peer counts as having the changes. */
     return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
+}
+
+/* The one condition of all waits and acknowledgements, once this node has their changes. */
+static meshsync_status wait_confirmed(meshsync_node *node, uint32_t space,
+                                      const struct msy_wait *wait, enum wait_state *state)
+{
+    bool held = false;
+    bool asks_files = false;
+    meshsync_status status = wait_held(node, space, wait, &held, &asks_files);
+    *state = status == MESHSYNC_OK && held ? WAIT_MET : WAIT_LACKS_CHANGES;
+    if (*state != WAIT_MET || !asks_files || wait->files == MSY_WAIT_NO_FILES) {
+        return status;
+    }
+    status = msy_files_hooks.delivered(node, space, wait);
+    *state = status == MESHSYNC_OK                          ? WAIT_MET
+             : status == MESHSYNC_E_BUSY && !wait->is_hasty ? WAIT_ASKING
+                                                            : WAIT_LACKS_FILES;
+    return status == MESHSYNC_E_BUSY || status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
 
 /* Returns when to look for progress next. */
@@ -305,6 +353,18 @@ bool msy_waits_add(meshsync_node *node, struct msy_work *work)
     return taken;
 }
 
+void msy_waits_wake(meshsync_node *node)
+{
+    msy_progress_signal(&node->progress, MSY_PROGRESS_PEERS);
+    (void)pthread_mutex_lock(&node->waits.lock);
+    const bool has_waits = node->waits.count > 0;
+    (void)pthread_mutex_unlock(&node->waits.lock);
+    if (has_waits) {
+        atomic_store(&node->waits.due, true);
+        msy_network_wake(node->network);
+    }
+}
+
 /* Moves the waits that other threads have added from waits->added to waits->works. */
 static void waits_adopt(struct msy_waits *waits)
 {
@@ -321,42 +381,54 @@ static void waits_adopt(struct msy_waits *waits)
     }
 }
 
-static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status status)
+static void wait_end(meshsync_node *node, struct msy_work *work, meshsync_status status,
+                     enum wait_state state)
 {
     struct msy_waits *waits = &node->waits;
     (void)pthread_mutex_lock(&waits->lock);
     waits->count -= 1;
     (void)pthread_mutex_unlock(&waits->lock);
     meshsync_error error;
+    if (state == WAIT_LACKS_FILES) {
+        (void)msy_fail(&error, status, "%s" WAIT_FILES_MESSAGE,
+                       work->bytes.len == 0 ? "committed, but " : "");
+    }
     const bool explained =
-        status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, work->event.space, &error);
+        state == WAIT_LACKS_FILES ||
+        (status == MESHSYNC_E_TIMEOUT && msy_wait_explain(node, work->event.space, &error));
     node->in_callback = true;
     msy_work_answer(work, status, &work->tip, work->event.space, explained ? &error : NULL);
     node->in_callback = false;
     work->release(work);
 }
 
-/* Returns true if the condition that `work` waits for is met. A commit waits for peers to confirm
+/* Checks the condition that `work` waits for. A commit waits for peers to confirm
  * the change work->tip. Any other item waits for the changes listed in work->bytes. A peer id may
  * follow that list. */
-static bool wait_reached(meshsync_node *node, const struct msy_work *work)
+static enum wait_state wait_reached(meshsync_node *node, const struct msy_work *work)
 {
     struct msy_wait wait = {
-        .tips = &work->tip, .count = 1, .k = (uint32_t)work->ack, .peer = work->peer};
+        .tips = &work->tip,
+        .count = 1,
+        .k = (uint32_t)work->ack,
+        .peer = work->peer,
+        .files = work->has_files ? MSY_WAIT_COMMIT_FILES : MSY_WAIT_NO_FILES,
+        .is_hasty = node->client != NULL /* Its other waits and its watches share this thread. */};
     bool here = true;
-    bool held = false;
+    enum wait_state state = WAIT_LACKS_CHANGES;
     meshsync_status status = MESHSYNC_OK;
     if (work->bytes.len > 0) {
         wait.tips = (const struct msy_tip *)(const void *)work->bytes.data;
         /* A peer id may follow the array. It is shorter than one element, so the integer division
          * ignores it. */
         wait.count = (uint32_t)(work->bytes.len / sizeof *wait.tips);
+        wait.files = MSY_WAIT_VERSION_FILES;
         status = wait_here(node, work->event.space, &wait, &here);
     }
     if (status == MESHSYNC_OK && here) {
-        status = wait_held(node, work->event.space, &wait, &held);
+        (void)wait_confirmed(node, work->event.space, &wait, &state); /* It is checked again. */
     }
-    return status == MESHSYNC_OK && held;
+    return state;
 }
 
 static void waits_check(meshsync_node *node, uint64_t now_ms)
@@ -379,12 +451,13 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
                 msy_node_transfer_idle_ms(node, work->event.space, (uint32_t)work->ack));
         }
         work->deadline_ms = deadline.at_ms;
-        if (wait_reached(node, work)) {
-            wait_end(node, work, MESHSYNC_OK);
-        } else if (now_ms >= work->deadline_ms) {
-            wait_end(node, work, MESHSYNC_E_TIMEOUT);
+        const enum wait_state state = wait_reached(node, work);
+        const bool is_late = now_ms >= work->deadline_ms;
+        if (state == WAIT_MET || (is_late && state != WAIT_ASKING)) {
+            wait_end(node, work, state == WAIT_MET ? MESHSYNC_OK : MESHSYNC_E_TIMEOUT, state);
         } else {
-            const uint64_t at_ms = wait_look_ms(deadline, now_ms);
+            const uint64_t at_ms =
+                is_late ? now_ms + MSY_WAIT_ANSWER_MS : wait_look_ms(deadline, now_ms);
             waits->at_ms = at_ms < waits->at_ms ? at_ms : waits->at_ms;
             waits->version = waits->version || work->bytes.len > 0;
             work->next = waits->works;
@@ -414,7 +487,7 @@ void msy_waits_end(meshsync_node *node)
     node->waits.works = NULL;
     while (work != NULL) {
         struct msy_work *next = work->next;
-        wait_end(node, work, MESHSYNC_E_CANCELLED);
+        wait_end(node, work, MESHSYNC_E_CANCELLED, WAIT_LACKS_CHANGES);
         work = next;
     }
 }
@@ -438,9 +511,8 @@ meshsync_status msy_wait_progress(meshsync_node *node, enum msy_progress_kind ki
     return msy_progress_closing(&node->progress) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
 }
 
-/* Makes a wait without changes wait for the current heads, which it then borrows from `heads`. */
-static meshsync_status wait_default_to_heads(meshsync_space *space, struct msy_wait *wait,
-                                             struct msy_vector *heads, meshsync_error *error)
+meshsync_status msy_wait_default_to_heads(meshsync_space *space, struct msy_wait *wait,
+                                          struct msy_vector *heads, meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     if (wait->count > 0) {
@@ -504,7 +576,7 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
 {
     meshsync_node *node = space->node;
     bool here = false;
-    bool held = false;
+    enum wait_state state = WAIT_LACKS_CHANGES;
     for (;;) {
         uint64_t version = msy_progress_version(&node->progress);
         meshsync_status status = MESHSYNC_OK;
@@ -512,20 +584,32 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
             status = wait_here(node, space->number, wait, &here);
         }
         if (status == MESHSYNC_OK && here) {
-            status = wait_held(node, space->number, wait, &held);
+            status = wait_confirmed(node, space->number, wait, &state);
+        }
+        if (status == MESHSYNC_E_LIMIT && state == WAIT_LACKS_FILES) {
+            return msy_fail(error, status, "at most %d peers can confirm a file: ask for fewer",
+                            MESHSYNC_CONTENT_HOLDERS_MAX);
         }
         if (status != MESHSYNC_OK) {
             return msy_fail(error, status, "cannot read the version of \"%s\": %s", space->name,
                             meshsync_strerror(status));
         }
-        if (here && held) {
+        if (state == WAIT_MET) {
             return MESHSYNC_OK;
+        }
+        if (state == WAIT_ASKING &&
+            msy_wait_progress(node, MSY_PROGRESS_PEERS, version,
+                              msy_clock_mono_ms() + MSY_WAIT_ANSWER_MS) != MESHSYNC_E_CANCELLED) {
+            continue;
         }
         /* Check the deadline first, so that unrelated progress cannot prolong the wait. */
         status = msy_clock_mono_ms() >= wait->deadline_ms
                      ? MESHSYNC_E_TIMEOUT
                      : msy_wait_progress(node, here ? MSY_PROGRESS_PEERS : MSY_PROGRESS_COMMITS,
                                          version, wait->deadline_ms);
+        if (status == MESHSYNC_E_TIMEOUT && state == WAIT_LACKS_FILES) {
+            return msy_fail(error, status, "space \"%s\": " WAIT_FILES_MESSAGE, space->name);
+        }
         if (status == MESHSYNC_E_TIMEOUT &&
             (wait_explain_refusal(node, space->number, error) ||
              (!here && msy_wait_check_proven(space, status, error) == status))) {
@@ -591,7 +675,7 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
         return msy_fail(error, status, "the node is closing");
     }
     msy_vector_init(&heads, &node->alloc);
-    status = wait_default_to_heads(space, &full, &heads, error);
+    status = msy_wait_default_to_heads(space, &full, &heads, error);
     if (status == MESHSYNC_OK) {
         status = wait_while_moving(space, full, error);
     }
@@ -644,7 +728,7 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
     struct msy_wait full = *wait;
     struct msy_vector heads;
     msy_vector_init(&heads, &space->node->alloc);
-    meshsync_status status = wait_default_to_heads(space, &full, &heads, error);
+    meshsync_status status = msy_wait_default_to_heads(space, &full, &heads, error);
     if (status == MESHSYNC_OK) {
         status = full.count > 0
                      ? wait_start(space, &full, callback, user, error)

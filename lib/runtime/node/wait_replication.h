@@ -35,7 +35,15 @@ struct msy_waits {
     struct msy_work *added; /* Owned. New items that have not yet been moved to the `works` list. */
 };
 
-/* A wait condition. It is met when this node and k peers have each of the changes in `tips`. */
+/* Which files the peers of a wait must keep. Clients send these numbers. */
+enum msy_wait_files {
+    MSY_WAIT_NO_FILES,
+    MSY_WAIT_VERSION_FILES, /* Those of the version that this node has, and that the peers want. */
+    MSY_WAIT_COMMIT_FILES   /* All that the change in `tips` references. */
+};
+
+/* A wait condition. It is met when this node and k peers have each of the changes in `tips`, and
+ * the `files`. */
 struct msy_wait {
     const struct msy_tip *tips; /* Borrowed for the call. */
     uint32_t count;             /* Number of elements in `tips`, or 0 to wait for all changes that
@@ -46,9 +54,24 @@ struct msy_wait {
     const uint8_t *peer;
     bool agreed; /* If true, a peer counts only if its digest has matched this node's digest since
                     the changes in `tips` arrived here. */
+    enum msy_wait_files files;
+    bool is_hasty; /* It must not outlast its deadline, even for an answer that is about to come. */
     uint64_t deadline_ms;
     uint64_t stall_ms; /* As in struct msy_deadline. */
 };
+
+/* Where the changes of a wait end in this node's log. */
+struct msy_wait_position {
+    uint64_t lsn;
+    uint32_t copy;      /* As returned by msy_space_in(). */
+    bool is_one_change; /* The wait names a single change, which is at `lsn`. */
+};
+/* The node must have the changes. */
+meshsync_status msy_wait_locate(meshsync_node *node, uint32_t space, const struct msy_wait *wait,
+                                struct msy_wait_position *position);
+/* Makes a wait without changes wait for the current heads, which it then borrows from `heads`. */
+meshsync_status msy_wait_default_to_heads(meshsync_space *space, struct msy_wait *wait,
+                                          struct msy_vector *heads, meshsync_error *error);
 
 /* Blocks until the wait condition holds. Checks the condition once even if the deadline has passed.
  * Returns E_TIMEOUT at the deadline, and E_CANCELLED if the node closes. Returns E_UNREACHABLE if
@@ -80,6 +103,8 @@ void msy_waits_open(struct msy_waits *waits);
  * The item is either a wait or a commit that is already durable locally. Returns false if the
  * network is not started or too many waits are pending. May be called from any thread. */
 bool msy_waits_add(meshsync_node *node, struct msy_work *work);
+/* Makes all waits for peers check their condition again. May be called from any thread. */
+void msy_waits_wake(meshsync_node *node);
 /* Completes the waits that are satisfied or have timed out. Returns the earliest deadline of the
  * remaining waits. Set `committed` if there was a commit since the last call. Runs on the network
  * thread. */

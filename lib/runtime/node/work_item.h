@@ -51,7 +51,8 @@ struct msy_work {
     /* Returns the item to its creator, who frees or reuses it. */
     void (*release)(struct msy_work *work);
     meshsync_node *node;
-    bool is_gated; /* It is in the list of files/commit_gate.h, whose lock guards the links. */
+    bool has_files; /* The commit may reference files, which its acknowledgement then covers. */
+    bool is_gated;  /* It is in the list of files/commit_gate.h, whose lock guards the links. */
     struct msy_work *gate_next, **gate_link;
 };
 

@@ -17,13 +17,29 @@ static int wait_for_contents(struct progress *progress, const meshsync_token *to
     meshsync_error error = {.status = MESHSYNC_OK};
     struct cli_context *ctx = progress->ctx;
     const meshsync_status status =
-        (cli_given(&ctx->args, CLI_OPT_CONTENT) ? meshsync_content_wait
-                                                : meshsync_content_wait_sent)(
-            ctx->space, token, peers, progress_options(progress), &error);
+        meshsync_content_wait(ctx->space, token, peers, progress_options(progress), &error);
     progress_clear(progress);
     return status == MESHSYNC_E_TIMEOUT && ctx->running
                ? cli_error_token(ctx, status, error.message, token)
                : progress_end(progress, status, &error);
+}
+
+static int wait_for_version(struct cli_context *ctx, meshsync_space *space,
+                            const meshsync_token *token, struct sliced_wait wait)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char message[TIMEOUT_MESSAGE_BYTES];
+    const meshsync_status status = wait_in_slices(ctx, space, token, wait, &error);
+    if (status != MESHSYNC_E_TIMEOUT) {
+        return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    }
+    const bool is_explained = wait.call == meshsync_wait_agreed ||
+                              wait_for_changes(space, token, wait.peers, 0, NULL) == MESHSYNC_OK;
+    const char *late = explain_timeout(space,
+                                       "timed out before the version was in sync; check "
+                                       "'meshnode peers', or increase --timeout",
+                                       message);
+    return cli_error_token(ctx, status, is_explained ? error.message : late, token);
 }
 
 static int wait_in_space(struct cli_context *ctx, const char *name)
@@ -32,6 +48,7 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     meshsync_space *space = NULL;
     uint64_t timeout_ms = 0;
     const bool agreed = cli_given(&ctx->args, CLI_OPT_AGREED);
+    const bool has_content = cli_given(&ctx->args, CLI_OPT_CONTENT);
     struct progress progress;
     uint32_t peers = agreed ? 1 : 0;
     const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
@@ -51,7 +68,7 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
         return code;
     }
     /* The wait for contents counts the other devices, which may be behind a hub. */
-    const bool counts_copies = cli_given(&ctx->args, CLI_OPT_CONTENT) && peers > 0 && !agreed;
+    const bool counts_copies = has_content && peers > 0 && !agreed;
     if (counts_copies) {
         copies_warn_of_route(ctx, true);
     }
@@ -59,21 +76,14 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     meshsync_status status = version_text != NULL
                                  ? meshsync_token_parse(version_text, &token, &error)
                                  : meshsync_space_version(space, &token, &error);
-    if (status == MESHSYNC_OK) {
-        status = wait_in_slices(ctx, space, &token, counts_copies ? 1 : peers, timeout_ms, &error);
-    }
-    if (status == MESHSYNC_E_TIMEOUT) {
-        char message[TIMEOUT_MESSAGE_BYTES];
-        const char *late = explain_timeout(space,
-                                           "timed out before the version was in sync; check "
-                                           "'meshnode peers', or increase --timeout",
-                                           message);
-        return cli_error_token(ctx, status, agreed ? error.message : late, &token);
-    }
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    code = wait_for_contents(&progress, &token, peers);
+    const struct sliced_wait wait = {agreed        ? meshsync_wait_agreed
+                                     : has_content ? wait_for_changes
+                                                   : meshsync_wait,
+                                     counts_copies ? 1 : peers, timeout_ms};
+    code = status == MESHSYNC_OK ? wait_for_version(ctx, space, &token, wait)
+                                 : cli_error(ctx, status, &error);
+    code =
+        code == CLI_EXIT_DONE && has_content ? wait_for_contents(&progress, &token, peers) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }

@@ -82,7 +82,8 @@ static bool ack_is_held(struct record *record, const struct record_ack *ack)
         const struct failover_node *node = &own->nodes[i];
         if (i == own->rank || !record_reaches(record, i) ||
             record->receipts[i].serial >= ack->serial ||
-            meshsync_wait_peer(connector->space, &ack->token, node->id, 0, NULL) == MESHSYNC_OK) {
+            meshsync_wait_changes(connector->space, &ack->token, 1, node->id, 0, NULL) ==
+                MESHSYNC_OK) {
             continue;
         }
         if (own->looked_ms < ack->late_ms) {

@@ -301,8 +301,8 @@ static bool probe_has_caught_up(const struct probe *probe, const meshsync_space_
                                 uint64_t waited_ms)
 {
     return link->lag_changes == 0 ||
-           (probe->version.len > 0 ? meshsync_wait_peer(probe->space, &probe->version, link->id, 0,
-                                                        NULL) == MESHSYNC_OK
+           (probe->version.len > 0 ? meshsync_wait_changes(probe->space, &probe->version, 1,
+                                                           link->id, 0, NULL) == MESHSYNC_OK
                                    : probe_age_ms(link->lag_since_ms) < waited_ms);
 }
 

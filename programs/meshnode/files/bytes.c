@@ -3,7 +3,6 @@
 #include "files/bytes.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
 
 #include "commands/read_snapshot.h"
@@ -17,7 +16,6 @@
 
 enum {
     BYTES_PART = 1 << 20,
-    BYTES_INLINE_MAX = 128,  /* A reference holds a content of up to this size itself. */
     BYTES_ADVANCE = 64 << 10 /* Less traffic than this may consist of queries alone. */
 };
 
@@ -149,32 +147,22 @@ int bytes_receive(struct cli_context *ctx, const char *collection, struct owned_
     return code;
 }
 
-static uint32_t bytes_kept_copies(const meshsync_content_info *info)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < info->holders_count; i++) {
-        count += info->holders[i].holding == MESHSYNC_HOLDING_RETAINED;
-    }
-    return count;
-}
-
-/* meshsync_content_wait() would wait for all files of the space, so ask about this one. */
 static meshsync_status bytes_poll_holders(struct progress *progress, const meshsync_value *value,
-                                          uint32_t peers, meshsync_error *error)
+                                          uint32_t peers, const meshsync_token *token,
+                                          meshsync_error *error)
 {
-    const meshsync_content_options options = {.size = sizeof options,
-                                              .flags = MESHSYNC_CONTENT_HOLDERS};
     meshsync_space *space = progress->ctx->space;
     meshsync_content_status totals = {.size = sizeof totals};
     meshsync_content_info info = {.size = sizeof info};
     meshsync_content_progress now = {.reason = ""};
     meshsync_status status = meshsync_content_get_status(space, &totals, error);
+    status = status == MESHSYNC_OK ? meshsync_content_get_info(space, value, NULL, &info, error)
+                                   : status;
     const uint64_t before = totals.sent_bytes;
     uint64_t moved_ms = monotonic_ms();
     for (uint64_t moved = before; status == MESHSYNC_OK;) {
-        status = meshsync_content_get_info(space, value, &options, &info, error);
-        if (status != MESHSYNC_OK || bytes_kept_copies(&info) >= peers ||
-            info.bytes <= BYTES_INLINE_MAX) {
+        status = meshsync_wait_commit(space, token, peers, WAIT_SLICE_MS, error);
+        if (status != MESHSYNC_E_TIMEOUT) {
             break;
         }
         if (totals.sent_bytes - moved >= BYTES_ADVANCE) {
@@ -192,7 +180,6 @@ static meshsync_status bytes_poll_holders(struct progress *progress, const meshs
         if (progress_is_late(progress, moved_ms)) {
             return MESHSYNC_E_TIMEOUT;
         }
-        (void)poll(NULL, 0, WAIT_SLICE_MS);
         status = meshsync_content_get_status(space, &totals, error);
     }
     return status;
@@ -207,18 +194,13 @@ int bytes_await_peers(struct cli_context *ctx, const meshsync_value *value, uint
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const meshsync_status status =
-        peers <= MESHSYNC_CONTENT_HOLDERS_MAX
-            ? bytes_poll_holders(&progress, value, peers, &error)
-            : meshsync_content_wait(ctx->space, token, peers, progress_options(&progress), &error);
+    const meshsync_status status = bytes_poll_holders(&progress, value, peers, token, &error);
     progress_clear(&progress);
     return status == MESHSYNC_OK
                ? code
-               : cli_error_token(
-                     ctx, status,
-                     "written, but too few peers have fetched the file; check their rules and disk "
-                     "space, and use 'meshnode wait --content --peers K' to keep waiting",
-                     token);
+               : cli_error_token(ctx, status,
+                                 status == MESHSYNC_E_LIMIT ? error.message : BYTES_UNCONFIRMED,
+                                 token);
 }
 
 /* ---- Reading ---- */

@@ -9,7 +9,10 @@
 /* Reads the input of --file. A small input becomes a bytes value, unless an option asks for a
  * content. Any other is stored as a content, and *out is its reference. */
 int bytes_receive(struct cli_context *ctx, const char *collection, struct owned_value *out);
-/* Waits until `peers` peers have the content that the commit `token` references. */
+#define BYTES_UNCONFIRMED                                                                          \
+    "written, but too few peers have fetched the file; check their rules and disk space, and "     \
+    "use 'meshnode wait --content --peers K' to keep waiting"
+/* Waits for the acknowledgement of the commit `token`, and shows the progress of its content. */
 int bytes_await_peers(struct cli_context *ctx, const meshsync_value *value, uint32_t peers,
                       const meshsync_token *token);
 /* Writes the bytes of a value or content to --file, or else to standard output. No snapshot may be

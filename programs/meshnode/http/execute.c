@@ -282,7 +282,8 @@ bool request_await_version(struct request *request)
     }
     meshsync_status status = meshsync_token_parse(request->after, &token, &error);
     if (status == MESHSYNC_OK) {
-        status = wait_in_slices(ctx, space, &token, 0, timeout_ms, &error);
+        status = wait_in_slices(ctx, space, &token,
+                                (struct sliced_wait){meshsync_wait, 0, timeout_ms}, &error);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         return request_check(request, cli_fail(ctx, status,

@@ -429,10 +429,6 @@ static int idempotency_replay(struct idempotency *own, struct request *request)
         return cli_error(ctx, status, &own->error);
     }
     int code = read_ack(ctx, &ack);
-    if (code == CLI_EXIT_DONE && ack.peers > 0 && (request->flags & ROUTE_FILE) != 0) {
-        return cli_fail(ctx, MESHSYNC_E_TIMEOUT,
-                        "written locally, but not confirmed by peers; use 'wait' with content");
-    }
     code = code == CLI_EXIT_DONE ? await_peers(ctx, own->space, &ack, &ctx->version) : code;
     json_t *ops = ctx->command->handler == cmd_txn ? json_object_get(own->receipt, "ops") : NULL;
     return code != CLI_EXIT_DONE ||

@@ -598,6 +598,7 @@ static int import_into(struct import *import, const char *name)
     }
     if (code == CLI_EXIT_DONE) {
         import_conclude(import);
+        import->ack.covers_version = import->target.has_files && import->txns > 1;
         code = await_peers(ctx, import->space, &import->ack, &import->token);
     }
     return code == CLI_EXIT_DONE ? import_print_result(import) : code;

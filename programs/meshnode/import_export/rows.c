@@ -50,6 +50,7 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
         return false;
     }
     target->ops_count++;
+    target->has_files = target->has_files || value->type == MESHSYNC_VALUE_CONTENT;
     meshsync_status status = meshsync_txn_put(target->txn, target->collection, &path, value,
                                               &target->condition, &failure);
     if (status == MESHSYNC_OK && target->seen != NULL) {

@@ -24,6 +24,7 @@ struct row_target {
     struct duplicates *seen; /* Paths written so far, or NULL to skip the duplicate check. */
     bool repeated;           /* True if a put has overwritten an earlier put to the same path. */
     meshsync_condition condition; /* For puts and deletes. */
+    bool has_files;               /* A reference to a file was written. */
 };
 
 /* Sets *error to a message that starts with the member's name, and returns false. */

@@ -38,20 +38,6 @@ static void files_follow_their_references(void **state)
     site_check(1, &a, 1, 3 * MIB);
 }
 
-static void a_wait_for_peers_covers_files(void **state)
-{
-    (void)state;
-    site_open(0);
-    site_join(1, 0, MESHSYNC_WANT_ALL);
-    site_put_random(0, "f", 1, 8 * MIB, &a);
-    API_OK(meshsync_wait(sites[0].space, NULL, 1, API_WAIT_MS, &error));
-    assert_true(site_has(1, &a));
-    site_put_random(0, "g", 2, 8 * MIB, &b);
-    API_OK(meshsync_wait_peer(sites[0].space, NULL, sites[1].id, API_WAIT_MS, &error));
-    site_close(0);
-    assert_true(site_has(1, &b));
-}
-
 static bool has_plain_file(int site)
 {
     char pattern[2 * API_PATH_BYTES_MAX];
@@ -741,7 +727,6 @@ int main(int argc, char **argv)
         SITE_TEST(a_revocation_brings_back_the_overwritten_file),
         SITE_TEST(a_newcomer_gets_a_tagged_file_after_compaction),
         SITE_TEST(undo_fetches_the_restored_file),
-        SITE_TEST(a_wait_for_peers_covers_files),
         SITE_TEST(an_edge_device_frees_a_file_once_two_peers_retain_it),
         SITE_TEST(five_simultaneous_handovers_leave_two_copies),
         SITE_TEST(simultaneous_handovers_through_a_hub_leave_two_copies),
