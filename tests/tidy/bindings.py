@@ -55,7 +55,7 @@ PACKAGE_LAYERS = (
     ("_erasure", "_space_storage"),
     ("_node", "_torch_files"),
     ("_file_batch", "_open"),
-    ("_feast_search", "_file_listing", "_fs_ahead", "_fs_bypass", "_fs_reader", "_old_pickles",
+    ("_feast_search", "_file_listing", "_fs_ahead", "_fs_joining", "_fs_reader", "_old_pickles",
      "_workcopy"),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),

@@ -29,8 +29,7 @@ from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source, key_fits
 from ._file_io import SpooledFile
 from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
-from ._fs_ahead import PlansReads
-from ._fs_bypass import is_in_event_loop, open_transactions, warn_beside_transaction
+from ._fs_joining import JoinsTransactions, note_change
 from ._fs_reader import _Reader
 from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
@@ -143,7 +142,9 @@ class _FileTransaction(Transaction):
 
     def __init__(self, fs: MeshFileSystem, **options: Any) -> None:
         super().__init__(fs, **options)
-        self.batch = Batch(fs._real_folder())
+        self.folder = fs._real_folder()
+        self.batch = Batch(self.folder)
+        self.process: int | None = None  # The one in which it is open.
         self._depth = 0
         self._failed = False
 
@@ -151,7 +152,8 @@ class _FileTransaction(Transaction):
         """Start the transaction. A nested block becomes part of the outer one."""
         self._depth += 1
         self.fs._intrans, self.fs._transaction = True, self
-        open_transactions[id(self.fs)] = os.getpid(), threading.get_ident(), self.fs._real_folder()
+        self.process = self.process or os.getpid()
+        note_change(self)
 
     def __exit__(self, kind: Any, *args: Any) -> None:
         self.complete(kind is None)
@@ -176,7 +178,8 @@ class _FileTransaction(Transaction):
             self.batch.close()
             self.batch, self._failed = Batch(self.fs._real_folder()), False
             self.fs._intrans, self.fs._transaction = False, None
-            open_transactions.pop(id(self.fs), None)
+            self.process = None
+            note_change(self)
 
 
 class _Pairs:
@@ -194,7 +197,7 @@ class _Pairs:
             self.found.append((self._fs._path(path1), self._fs._path(path2)))
 
 
-class MeshFileSystem(PlansReads):
+class MeshFileSystem(JoinsTransactions):
     """Exposes spaces and tables as folders, and contents, bytes and str values as files.
 
     "lab@v7" is the space "lab" at the tag or alias "v7". Reads fetch only the ranges they need.
@@ -236,7 +239,6 @@ class MeshFileSystem(PlansReads):
             self._settings["network"] = flag("network", network)
         if not self._read_only and "mode" not in self._settings:
             self._settings.setdefault("client", "auto")
-        self._asynchronous = bool(options.get("asynchronous")) or is_in_event_loop()
         self._node: Node | None = None
         self._thread = threading.local()
         self._made: Path | None = None
@@ -600,13 +602,11 @@ class MeshFileSystem(PlansReads):
     def _change(self, changes: _Changes, pending: Batch | None) -> None:
         """Add changes to a transaction's batch, or commit them if there is none."""
         if pending is not None:
-            if open_transactions.get(id(self), (os.getpid(),))[0] != os.getpid():
+            if self._intrans and self.transaction.process != os.getpid():
                 raise Forked("the open transaction belongs to the parent process, which would not "
                              "see this change: create a file system in this process")
             pending.add(changes)
             return
-        if not self._intrans:
-            warn_beside_transaction(self._real_folder, self._asynchronous)
         with contextlib.closing(Batch(self._real_folder())) as batch:
             batch.add(changes)
             batch.commit(self._space, atomic=False)

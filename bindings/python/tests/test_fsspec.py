@@ -8,6 +8,7 @@ import random
 import threading
 import types
 import zipfile
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -458,11 +459,43 @@ def test_only_mkdir_creates_a_node(tmp_path):
         assert files.ls("", detail=False) == ["lab"]
 
 
-def test_a_write_that_bypasses_the_transaction_warns(files, options):
+def test_writes_through_a_url_join_the_transaction(files, options, tmp_path):
     other = fsspec.filesystem("meshsync", **options, skip_instance_cache=True)
-    with files.transaction, pytest.warns(ms.ArgumentWarning, match="not part of the open"):
-        other.pipe("lab/t/a", b"1")
-    other.pipe("lab/t/b", b"2")
+    apart = fsspec.filesystem("meshsync", node=tmp_path / "apart", network=False)
+    apart.mkdir("lab")
+    files.pipe("lab/t/old", b"0")
+
+    def write():
+        with fsspec.open("meshsync://lab/t/a", "wb", **options, timeout=9) as file:
+            file.write(b"1")
+        with other.transaction:
+            other.mv("lab/t/old", "lab/t/moved")
+        other.pipe("lab/t/big", bytes(5 * MIB))
+        assert other.cat("lab/t/a") == files.cat("lab/t/a") == b"1"
+
+    with pytest.raises(KeyError), files.transaction:
+        write()
+        apart.pipe("lab/t/a", b"another node")
+        with ThreadPoolExecutor() as pool:
+            pool.submit(other.pipe, "lab/t/unrelated", b"2").result()
+        raise KeyError
+    assert everything(files) == {"lab/t/old": b"0", "lab/t/unrelated": b"2"}
+    assert apart.cat("lab/t/a") == b"another node"
+    with files.transaction:
+        write()
+    other.rm("lab/t/unrelated")
+    assert everything(files) == {"lab/t/a": b"1", "lab/t/moved": b"0", "lab/t/big": bytes(5 * MIB)}
+
+
+def test_pandas_in_a_transaction(files, options):
+    frame = pytest.importorskip("pandas").DataFrame({"n": [1, 2]})
+    pytest.importorskip("pyarrow")
+    with pytest.raises(KeyError), files.transaction:
+        frame.to_csv("meshsync://lab/t/a.csv", storage_options={**options, "timeout": 9})
+        frame.to_parquet("meshsync://lab/t/a.parquet", storage_options={**options, "timeout": 9})
+        assert len(files.find("lab")) == 2
+        raise KeyError
+    assert files.find("lab") == []
 
 
 def test_zarr_in_a_transaction(files, options):
@@ -472,8 +505,20 @@ def test_zarr_in_a_transaction(files, options):
         assert files.find("lab/z/a")
         raise KeyError
     assert files.find("lab") == []
-    with files.transaction, pytest.warns(ms.ArgumentWarning, match="get_mapper"):
-        zarr.create_array("meshsync://lab/z/a", shape=(4,), dtype="i4", storage_options=options)
+
+    def create(name):
+        zarr.create_array(f"meshsync://lab/z/{name}", shape=(4,), chunks=(1,), dtype="i4",
+                          storage_options=options)[:] = 1
+
+    with pytest.raises(KeyError), files.transaction:
+        create("a")
+        with ThreadPoolExecutor() as pool:  # It shares zarr's event loop and file system.
+            pool.submit(create, "unrelated").result()
+        raise KeyError
+    assert files.ls("lab/z", detail=False) == ["lab/z/unrelated"]
+    with files.transaction:
+        create("a")
+    assert zarr.open_array(files.get_mapper("lab/z/a"))[:].sum() == 4
 
 
 def test_a_move_takes_only_what_it_names(files):
