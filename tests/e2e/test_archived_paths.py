@@ -67,6 +67,24 @@ def damaged_storage(ada, _):
     ada.checks.that(counts(ada, "backup")[0] > 0, "the path replaces a lost pack")
 
 
+def bundle_from_storage(ada, ben):
+    storage = ada.home / "storage"
+    ada.push(TREE, "--to", storage)
+    tree = {**TREE, "a": noise(3), "sub/large": noise(4, 3 << 20)}
+    ada.push(tree)
+    ben.must("space", "join", ada.must("space", "invite", "d").out.strip())
+    remove(ada.d)
+    storage.rename(ada.home / "unmounted")
+    refuses(ada, "d/files/", [("bundle", "create", "d")])
+    (ada.home / "unmounted").rename(storage)
+    made = ada.must("bundle", "create", "d", ben.home / "all", "--json").one()
+    ada.checks.equal((made["files"], made["files_missing"]), (4, 0), "all versions are fetched")
+    shutil.rmtree(storage)
+    ben.must("bundle", "apply", "all")
+    for name, data in tree.items():
+        ada.checks.that(ben.must("get", "d", "files", name, "--file", "-").raw == data, name)
+
+
 def lost_sharer(ada, ben):
     ada.push(TREE)
     sharer, ticket = ada.serve("d", "--write")
@@ -116,8 +134,8 @@ def unfetched(ada, ben):
 
 
 def test(checks):
-    for case in (lost_storage, damaged_storage, lost_sharer, partial_clone, held_deletions,
-                 unfetched):
+    for case in (lost_storage, damaged_storage, bundle_from_storage, lost_sharer, partial_clone,
+                 held_deletions, unfetched):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("archived-paths") as place:
                 try:

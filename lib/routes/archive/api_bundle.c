@@ -4,8 +4,11 @@
 #include <meshsync/cold.h>
 
 #include "archive/bundle_crypt.h"
+#include "archive/bundle_fetch.h"
 #include "archive/content_order.h"
 #include "archive/content_select.h"
+#include "files/pack_hooks.h"
+#include "files/references.h"
 #include "files/spaces.h"
 #include "node/files_hooks.h"
 #include "wire/message.h"
@@ -107,6 +110,7 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
     struct msy_content_root root;
     struct msy_content_root base;
     meshsync_status status = MESHSYNC_OK;
+    struct msy_bundle_window window = {.end = 0};
     struct msy_archive_order order;
     msy_archive_order_begin(&order, archive, store);
     archive->counts.missing = 0;
@@ -118,7 +122,14 @@ static meshsync_status bundle_put_contents(struct bundle_call *call, bool writes
         if (status == MESHSYNC_OK && !info.is_complete && info.is_used && archive->has_contents) {
             status = msy_working_files_find(archive, &source, &info);
         }
-        if (status != MESHSYNC_OK || !info.is_complete) {
+        bool fetches = false;
+        status = status == MESHSYNC_OK
+                     ? msy_bundle_fetch_is_needed(&call->selection, &info, &fetches)
+                     : status;
+        if (status == MESHSYNC_OK && fetches && writes) {
+            status = msy_bundle_fetch(&call->selection, i, &window, &info);
+        }
+        if (status != MESHSYNC_OK || !(info.is_complete || (fetches && !writes))) {
             archive->counts.missing += 1;
         } else if (writes) {
             status = source == store ? msy_archive_order_put(&order, &info, &base)
@@ -146,6 +157,10 @@ static meshsync_status bundle_written(void *user, struct msy_bundle *bundle,
     meshsync_status status = bundle_get_missing(base, &call->selection);
     status =
         status == MESHSYNC_OK ? msy_selection_add_new(&call->selection, &base->vector) : status;
+    if (status == MESHSYNC_OK && call->selection.fetches) { /* The index says what is current. */
+        struct msy_files_state state;
+        status = msy_files_archive_index(archive, call->selection.space, &state);
+    }
     status = status == MESHSYNC_OK ? bundle_put_contents(call, false) : status;
     if (status != MESHSYNC_OK || !archive->has_contents) {
         return status;
@@ -156,6 +171,29 @@ static meshsync_status bundle_written(void *user, struct msy_bundle *bundle,
     status = status == MESHSYNC_OK ? msy_files_archive_finish(archive) : status;
     bundle->info.bytes = archive->frames.at;
     return status;
+}
+
+/* All files may be in the storage, so that the space has no content store yet. */
+static meshsync_status bundle_prepare_store(struct msy_files_archive *archive,
+                                            meshsync_space *space)
+{
+    struct msy_files_state state;
+    bool has_files = false;
+    archive->has_storage = archive->has_contents && msy_pack_hooks.has_storage(space);
+    const meshsync_status status = archive->has_storage && !msy_files_space_exists(space)
+                                       ? msy_references_exist(space, &has_files)
+                                       : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !has_files) {
+        return status;
+    }
+    if (msy_requests_have_owner(space->node)) {
+        return msy_files_archive_index(archive, space, &state);
+    }
+    return (archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0
+               ? MESHSYNC_OK
+               : msy_fail(&archive->call.error, MESHSYNC_E_READ_ONLY,
+                          "the files must be fetched from the storage: open the node for writing, "
+                          "or leave them out (--no-content)");
 }
 
 static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *space,
@@ -171,6 +209,7 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     }
     status = archive->has_contents ? msy_files_hooks.commit_folders(space, &archive->call.error)
                                    : status;
+    status = status == MESHSYNC_OK ? bundle_prepare_store(archive, space) : status;
     status = status == MESHSYNC_OK ? msy_files_archive_acquire(archive, space, &own) : status;
     /* A space without files needs no search for them, and keeps the format without contents. */
     archive->has_contents =

@@ -7,11 +7,9 @@
 #include "archive/bundle_tags.h"
 #include "base/path_encoding.h"
 #include "files/ignored.h"
-#include "files/pack_hooks.h"
 #include "files/references.h"
 #include "files/rules.h"
 #include "files/series.h"
-#include "node/cold_record.h"
 #include "node/other_members.h"
 
 /* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
@@ -24,9 +22,11 @@ static const struct msy_content_root selection_no_base;
 void msy_selection_init(struct msy_selection *selection)
 {
     struct msy_alloc *alloc = &selection->space->node->alloc;
-    selection->checks =
-        selection->archive->has_contents && selection->store != NULL &&
-        (selection->archive->is_backup || !msy_pack_hooks.has_storage(selection->space));
+    const struct msy_files_archive *archive = selection->archive;
+    const bool has_files = archive->has_contents && selection->store != NULL;
+    selection->fetches =
+        has_files && archive->has_storage && msy_requests_have_owner(selection->space->node);
+    selection->checks = has_files && !selection->fetches;
     selection->is_alone = selection->checks && !msy_other_members_exist(selection->space);
     msy_buf_init(&selection->items, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof(struct msy_selected));
     msy_buf_init(&selection->bases, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof selection_no_base);
@@ -157,7 +157,7 @@ static meshsync_status selection_find_duty(const struct msy_selection *selection
     const meshsync_status status = archive->is_backup && info->is_live
                                        ? msy_working_files_lists(archive, &info->root, &is_pushed)
                                        : MESHSYNC_OK;
-    if ((is_kept && info->is_live) ||
+    if ((is_kept && info->is_live) || archive->has_storage ||
         (archive->elsewhere != NULL && (archive->elsewhere->has_storage || info->has_extents))) {
         *duty = SELECTION_ALWAYS;
     } else if (is_kept || is_pushed || (info->is_live && selection->is_alone)) {
@@ -181,19 +181,23 @@ static meshsync_status selection_fetch(struct msy_files_archive *archive,
                                               .progress = selection_tick,
                                               .user = archive};
     meshsync_reference encoded;
+    meshsync_error failure;
     struct msy_content_call encoding = {.space = archive->space};
     meshsync_status status = msy_content_encode(&encoding, reference, &encoded);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = meshsync_content_fetch(archive->space->handle, &encoded.value, 1, &options, NULL);
+    status = meshsync_content_fetch(archive->space->handle, &encoded.value, 1, &options, &failure);
+    if (status != MESHSYNC_OK && archive->has_storage) {
+        archive->fetch_failure = failure;
+    }
     *has_arrived = status == MESHSYNC_OK;
     return status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
 }
 
 /* Fails if this node lacks a file that it is meant to keep, and that is current or its own. Its own
- * file also counts if no member can have taken it over. A bundle trusts a storage or a cold tier. A
- * backup has asked them, and also answers for the current version that this node has pushed. */
+ * file also counts if no member can have taken it over. A backup has asked the storage and the cold
+ * tier, and also answers for the current version that this node has pushed. */
 static meshsync_status selection_check(const struct msy_selection *selection, struct msy_view *view,
                                        uint32_t index, const struct msy_cstore_place *place,
                                        const struct msy_reference *reference)
@@ -202,7 +206,6 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
     struct msy_cstore *store = selection->store;
     struct msy_cstore_info info;
     meshsync_sibling sibling;
-    bool has_tier = false;
     if (!selection->checks) {
         return MESHSYNC_OK;
     }
@@ -213,9 +216,8 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
         reference->root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {
         return status;
     }
-    status = archive->is_backup ? status : msy_cold_record_find(view->txn, &has_tier);
-    status = status == MESHSYNC_OK ? msy_view_sibling(view, index, &sibling, NULL) : status;
-    if (status != MESHSYNC_OK || has_tier) {
+    status = msy_view_sibling(view, index, &sibling, NULL);
+    if (status != MESHSYNC_OK) {
         return status;
     }
     const bool is_own = memcmp(sibling.device, archive->node->id, sizeof sibling.device) == 0;
@@ -230,7 +232,7 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
     bool has_arrived = false;
     /* A fetch would count the tier that has not answered. */
     const bool asks =
-        !selection->is_alone &&
+        (!selection->is_alone || archive->has_storage) &&
         (archive->elsewhere == NULL || archive->elsewhere->has_listed_tier || !info.has_extents);
     status = !asks ? status : selection_fetch(archive, reference, &has_arrived);
     return status == MESHSYNC_OK && !has_arrived ? msy_files_archive_lost(archive, place) : status;

@@ -19,6 +19,7 @@ struct msy_selection {
     struct msy_buf items, bases, rules, ignored;
     uint32_t added;
     bool checks;                     /* It looks for files that the node should have. */
+    bool fetches;                    /* Instead, they are fetched while they are written. */
     bool is_alone;                   /* The space has no other member. */
     const struct msy_vector *theirs; /* NULL while selecting missing contents. */
 };

@@ -332,6 +332,12 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
                    (int)place->collection.len, (const char *)place->collection.data, (int)key.len,
                    (const char *)key.data);
     msy_text_escape(raw, name, sizeof name);
+    if (archive->fetch_failure.status != MESHSYNC_OK) {
+        return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
+                                MESHSYNC_REASON_FILE_UNREADABLE,
+                                "cannot fetch the file '%.60s'; --anyway leaves it out: %.140s",
+                                name, archive->fetch_failure.message);
+    }
     if (archive->elsewhere != NULL && archive->elsewhere->failure.status != MESHSYNC_OK) {
         return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
                                 MESHSYNC_REASON_FILE_UNREADABLE,
@@ -346,22 +352,32 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
         name);
 }
 
+meshsync_status msy_files_archive_is_current(const struct msy_files_archive *archive,
+                                             struct msy_cstore *store,
+                                             const struct msy_cstore_info *info, bool *is_current)
+{
+    struct msy_files_space own = {.store = store};
+    *is_current = info->is_live;
+    msy_buf_init(&own.row, &archive->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    const meshsync_status status =
+        *is_current ? MESHSYNC_OK : msy_policy_is_tagged(&own, &info->root, is_current);
+    msy_buf_fini(&own.row);
+    return status;
+}
+
 /* Only an earlier version, or cache, may be left out. */
-static meshsync_status archive_check_unreadable(struct msy_files_archive *archive,
+meshsync_status msy_files_archive_check_lacking(struct msy_files_archive *archive,
                                                 struct msy_cstore *store,
                                                 const struct msy_cstore_info *info)
 {
-    struct msy_files_space own = {.store = store};
     struct msy_cstore_use use = {.replaced_ms = 0};
-    bool is_tagged = false;
-    if (((info->flags & MSY_CSTORE_KEEP) == 0 && !info->is_pinned) ||
+    bool is_current = false;
+    if (((info->flags & MSY_CSTORE_KEEP) == 0 && !info->is_pinned && !archive->has_storage) ||
         msy_elsewhere_in_storage(archive, &info->root)) {
         return MESHSYNC_OK;
     }
-    msy_buf_init(&own.row, &archive->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    meshsync_status status = msy_policy_is_tagged(&own, &info->root, &is_tagged);
-    msy_buf_fini(&own.row);
-    if (status != MESHSYNC_OK || !(info->is_live || info->is_pinned || is_tagged)) {
+    meshsync_status status = msy_files_archive_is_current(archive, store, info, &is_current);
+    if (status != MESHSYNC_OK || !(is_current || info->is_pinned)) {
         return status;
     }
     status = msy_cstore_use_next(store, &info->root, &use);
@@ -393,7 +409,7 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
     archive->call.progress.done_count += 1;
     if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT) {
         archive->counts.missing += 1;
-        return archive_check_unreadable(archive, store, info);
+        return msy_files_archive_check_lacking(archive, store, info);
     }
     archive->counts.files += 1;
     archive->counts.bytes += info->root.size;

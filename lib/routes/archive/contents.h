@@ -24,12 +24,14 @@ struct msy_files_archive {
     meshsync_space *space;        /* The one that was acquired last. */
     bool has_contents;            /* The caller wants them to be written. */
     bool is_backup;               /* False for a bundle or an export. */
+    bool has_storage;             /* Set for a bundle, which must also have the files there. */
     uint64_t was_relay;           /* As in meshsync_backup_info. */
     struct msy_files_archive_counts counts;
     struct msy_frames frames;
     struct msy_exporter *exporter;
     struct msy_working_files *working;
     struct msy_elsewhere *elsewhere; /* While a backup with files handles a space, or NULL. */
+    meshsync_error fetch_failure;    /* Why the last fetch for a bundle failed, or OK. */
     struct msy_thread_guard guard;
 };
 
@@ -65,6 +67,14 @@ bool msy_files_archive_spares(const struct msy_files_archive *archive,
 /* Fails because the file at `place` cannot be read. */
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
                                        const struct msy_cstore_place *place);
+/* Finds out whether a content is live or tagged. */
+meshsync_status msy_files_archive_is_current(const struct msy_files_archive *archive,
+                                             struct msy_cstore *store,
+                                             const struct msy_cstore_info *info, bool *is_current);
+/* Fails for a content that cannot be read, unless the archive may lack it. */
+meshsync_status msy_files_archive_check_lacking(struct msy_files_archive *archive,
+                                                struct msy_cstore *store,
+                                                const struct msy_cstore_info *info);
 /* Ends the current DATA frame, if any. */
 meshsync_status msy_files_archive_flush(struct msy_files_archive *archive);
 /* Ends the frames, and syncs the file. */

@@ -8,6 +8,7 @@
 
 #include "alarms.h"
 #include "commands.h"
+#include "commands/space_storage.h"
 #include "files/archive_report.h"
 #include "lookup.h"
 #include "streams.h"
@@ -43,6 +44,19 @@ static int bundle_check_label(struct cli_context *ctx, meshsync_space *space)
                      info.label);
 }
 
+/* Only the owner of the node can fetch files from the storage. */
+static int bundle_find_space(struct cli_context *ctx, const char *name, bool has_files,
+                             meshsync_space **space)
+{
+    int code = find_space(ctx, name, space);
+    if (code != CLI_EXIT_DONE || !has_files || ctx->running || !space_storage_exists(*space)) {
+        return code;
+    }
+    code = cli_reach_owner(ctx);
+    code = code == CLI_EXIT_DONE && !ctx->beside ? cli_reach_cold_tier(ctx) : code;
+    return code == CLI_EXIT_DONE ? find_space(ctx, name, space) : code;
+}
+
 int bundle_write(struct cli_context *ctx, const char *space_name, const char *file,
                  meshsync_bundle_info *info)
 {
@@ -50,7 +64,9 @@ int bundle_write(struct cli_context *ctx, const char *space_name, const char *fi
     meshsync_error error = {.status = MESHSYNC_OK};
     struct streams streams;
     const bool audit = ctx->command->handler == cmd_audit_export;
-    int code = find_space(ctx, space_name, &space);
+    const bool has_files =
+        audit ? cli_given(&ctx->args, CLI_OPT_CONTENT) : !cli_given(&ctx->args, CLI_OPT_NO_CONTENT);
+    int code = bundle_find_space(ctx, space_name, has_files, &space);
     if (code == CLI_EXIT_DONE && audit) {
         code = bundle_check_label(ctx, space);
     }
