@@ -12,7 +12,7 @@ import threading
 import time
 from collections.abc import Iterable, Iterator
 from datetime import datetime
-from errno import EISDIR, ENOENT, ENOTDIR, ENOTEMPTY
+from errno import EEXIST, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY
 from glob import has_magic
 from typing import Any, SupportsIndex
 
@@ -583,8 +583,8 @@ class MeshFileSystem(JoinsTransactions):
             raise Invalid(f"{path} is reserved for the parts of large files: remove the double "
                           "slash")
         if "//" in name_of(path):
-            warn(f"{path} has a double slash, so listing, copying and removing its folder will "
-                 "skip it: use single slashes")
+            raise Invalid(f"{path} has a double slash, so listing, copying and removing its folder "
+                          "would skip it: use single slashes")
         self._space(path.space)
         _check_table_name(path.table)
         if not key_fits(path.stored_key):
@@ -668,7 +668,7 @@ class MeshFileSystem(JoinsTransactions):
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
         """Create a space and a table, like mkdir()."""
         if not flag("exist_ok", exist_ok) and self.exists(path):
-            warn(f"exist_ok=False is not enforced: {self._path(path)} exists")
+            raise FileExistsError(EEXIST, "exists: pass exist_ok=True", str(self._path(path)))
         self.mkdir(path)
 
     def rmdir(self, path: str) -> None:

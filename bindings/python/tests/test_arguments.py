@@ -358,7 +358,7 @@ def test_options_of_the_file_system(tmp_path):
             files.mkdir("new/" + "t" * 65)
         with refused(space, FileNotFoundError, "missing"):
             files.rm(["lab/t/a", "lab/t/missing"])
-        with warns("exist_ok=False"):
+        with refused(space, FileExistsError, "exist_ok=True"):
             files.makedirs("lab/t")
 
 

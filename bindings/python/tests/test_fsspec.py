@@ -548,10 +548,13 @@ def test_a_child_cannot_write_into_the_transaction_of_its_parent(files):
 
 
 @pytest.mark.parametrize("path", ["lab/t//x", "meshsync://lab/t/d//x"])
-def test_a_file_that_would_not_be_listed_causes_a_warning(files, path):
-    with pytest.warns(ms.ArgumentWarning, match="double slash"):
+def test_a_file_that_would_not_be_listed_is_refused(files, space, path):
+    with pytest.raises(ms.Invalid, match="double slash"):
         files.pipe(path, b"1")
-    assert files.cat(path) == b"1"
+    assert not files.exists(path)
+    space.table("t")[path.partition("lab/t/")[2]] = b"1"  # As an earlier release has stored it.
+    files.mv(path, "lab/t/listed")
+    assert everything(files) == {"lab/t/listed": b"1"} and not files.exists(path)
 
 
 def test_tags_are_read_only_folders(files, space, node):
