@@ -253,6 +253,13 @@ def on_demand(a, b):
     error = a.fails(*TIMEOUT, "put", "s", "c", "late", "--file", "-", "--ack", "1", "--timeout",
                     "0.5", data=data)
     b.one("wait", "wait", "s", "--version", error["version"])
+    late = next(line for line in map(json.loads, a.node.run("export", "s", "c").out.splitlines())
+                if line.get("key") == "late")
+    copy = {"op": "put", "collection": "c", "key": "copy", "type": late["type"],
+            "value": late["value"]}
+    a.fails(*TIMEOUT, "txn", "s", "--ack", "1", "--timeout", "2", data=json.dumps(copy),
+            says="fetched the file")
+    a.one("write", "del", "s", "c", "copy", "--ack", "1")
     address = a.node.address()
     a.node.stop()
     b.fails(*TIMEOUT, *get, "--timeout", "0.3", says="no peer")

@@ -9,6 +9,7 @@ import threading
 import types
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import Context
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -166,7 +167,7 @@ def test_transactions_agree_with_a_dictionary(files, options, seed):
                         model[other] = model.pop(one) if action == "mv" else model[one]
                     assert everything(files) == model
                     assert files.isdir("lab/t/d") == any("t/d/" in name for name in model)
-                assert everything(outside) == committed
+                assert Context().run(everything, outside) == committed
                 if fails:
                     raise InterruptedError
             committed = model

@@ -71,6 +71,22 @@ static int teardown(void **state)
     return sites_teardown(state);
 }
 
+static void a_client_waits_for_files_like_its_owner(void **state)
+{
+    meshsync_token token;
+    (void)state;
+    site_want(0, MESHSYNC_WANT_ASK, 0);
+    site_bring(0, 1);
+    site_put_random(1, "f", 1, 5000, &a);
+    API_OK(meshsync_space_version(sites[1].space, &token, &error));
+    API_OK(meshsync_wait(sites[1].space, &token, 1, API_WAIT_MS, &error));
+    SAYS(MESHSYNC_E_TIMEOUT, "have the files",
+         meshsync_wait_commit(sites[1].space, &token, 1, 0, &error));
+    site_want(0, MESHSYNC_WANT_ALL, 0);
+    API_OK(meshsync_wait_commit(sites[1].space, &token, 1, API_WAIT_MS, &error));
+    assert_true(site_has(0, &a));
+}
+
 static void a_client_reads_fetches_and_writes(void **state)
 {
     meshsync_content_report report = {.size = sizeof report};
@@ -300,6 +316,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_timeout_ends_the_wait_for_an_owner, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_client_waits_for_files_like_its_owner, setup, teardown),
         cmocka_unit_test_setup_teardown(a_client_reads_fetches_and_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(a_waiting_client_notices_that_the_owner_has_died, setup,
                                         teardown),

@@ -43,7 +43,7 @@ static meshsync_status next_result(meshsync_queue *queue)
 static void reopen_with_room(int site)
 {
     site_close(site);
-    sites[site].options.content_bytes_max = 0;
+    sites[site].options.content_bytes_max = 64 * MIB;
     site_open(site);
     site_connect(site, 0);
 }

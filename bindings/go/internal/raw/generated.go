@@ -114,8 +114,6 @@ static meshsync_status go_meshsync_content_save(uintptr_t space_, void * value_,
 { return meshsync_content_save((meshsync_space *)space_, (const meshsync_value *)value_, (const char *)path_, (const meshsync_content_options *)options_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_content_wait(uintptr_t space_, char * token_, uint32_t k_, void * options_, char * error_)
 { return meshsync_content_wait((meshsync_space *)space_, (const meshsync_token *)token_, k_, (const meshsync_content_options *)options_, (meshsync_error *)error_); }
-static meshsync_status go_meshsync_content_wait_sent(uintptr_t space_, char * token_, uint32_t k_, void * options_, char * error_)
-{ return meshsync_content_wait_sent((meshsync_space *)space_, (const meshsync_token *)token_, k_, (const meshsync_content_options *)options_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_type_parse(char * text_, char * type_, char * error_)
 { return meshsync_type_parse((const char *)text_, (meshsync_type *)type_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_cell_text(void * cell_, char * out_, char * len_, char * error_)
@@ -148,8 +146,10 @@ static meshsync_status go_meshsync_peer_at(uintptr_t node_, uint32_t index_, cha
 { return meshsync_peer_at((meshsync_node *)node_, index_, (meshsync_peer_info *)info_); }
 static meshsync_status go_meshsync_space_version(uintptr_t space_, char * token_, char * error_)
 { return meshsync_space_version((meshsync_space *)space_, (meshsync_token *)token_, (meshsync_error *)error_); }
-static meshsync_status go_meshsync_wait_changes(uintptr_t space_, char * token_, uint32_t k_, char * peer_, uint64_t timeout_ms_, char * error_)
-{ return meshsync_wait_changes((meshsync_space *)space_, (const meshsync_token *)token_, k_, (const uint8_t *)peer_, timeout_ms_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_wait(uintptr_t space_, char * token_, uint32_t k_, uint64_t timeout_ms_, char * error_)
+{ return meshsync_wait((meshsync_space *)space_, (const meshsync_token *)token_, k_, timeout_ms_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_wait_peer(uintptr_t space_, char * token_, char * peer_, uint64_t timeout_ms_, char * error_)
+{ return meshsync_wait_peer((meshsync_space *)space_, (const meshsync_token *)token_, (const uint8_t *)peer_, timeout_ms_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_wait_agreed(uintptr_t space_, char * token_, uint32_t k_, uint64_t timeout_ms_, char * error_)
 { return meshsync_wait_agreed((meshsync_space *)space_, (const meshsync_token *)token_, k_, timeout_ms_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_space_wait_synced(uintptr_t space_, uint64_t timeout_ms_, char * error_)
@@ -1460,13 +1460,6 @@ func (c *Call) ContentWait(space_ Space, token_ *Token, k_ uint32, options_ *Con
 	return c.OK() && c.check(int32(C.go_meshsync_content_wait(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), C.uint32_t(k_), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
-func (c *Call) ContentWaitSent(space_ Space, token_ *Token, k_ uint32, options_ *ContentOptions) bool {
-	if options_ != nil {
-		options_.Size = 64
-	}
-	return c.OK() && c.check(int32(C.go_meshsync_content_wait_sent(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), C.uint32_t(k_), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(&c.failure)))))
-}
-
 func (c *Call) TypeParse(text_ *byte, type_ *Type) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_type_parse((*C.char)(unsafe.Pointer(text_)), (*C.char)(unsafe.Pointer(type_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
@@ -1546,8 +1539,12 @@ func (c *Call) SpaceVersion(space_ Space, token_ *Token) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_space_version(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
-func (c *Call) WaitChanges(space_ Space, token_ *Token, k_ uint32, peer_ *uint8, timeout_ms_ uint64) bool {
-	return c.OK() && c.check(int32(C.go_meshsync_wait_changes(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), C.uint32_t(k_), (*C.char)(unsafe.Pointer(peer_)), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
+func (c *Call) Wait(space_ Space, token_ *Token, k_ uint32, timeout_ms_ uint64) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_wait(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), C.uint32_t(k_), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WaitPeer(space_ Space, token_ *Token, peer_ *uint8, timeout_ms_ uint64) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_wait_peer(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(peer_)), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WaitAgreed(space_ Space, token_ *Token, k_ uint32, timeout_ms_ uint64) bool {

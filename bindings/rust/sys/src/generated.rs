@@ -4302,8 +4302,6 @@ unsafe extern "C" {
     pub fn meshsync_content_prefetch_range(space: *mut meshsync_space, value: *const meshsync_value, offset: u64, len: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until this node has a version and all contents that its rules and pins want. If is not 0, also wait until each content that is live or tagged is durable on other nodes that pin it or apply MESHSYNC_WANT_ALL to it. Nodes behind hubs count; caches, relays and bundles do not. A content that was written after the version counts only if it is pinned or tagged, or has replaced one of the version. The progress covers all missing contents. With the option `collection`, only that collection's files in the version and their replacements count.
     pub fn meshsync_content_wait(space: *mut meshsync_space, token: *const meshsync_token, k: u32, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until other nodes keep each file of a version that this node has. This is the last step of meshsync_wait(). A connected peer whose rules select only some files counts once it asks for none. Unlike meshsync_content_wait(), this waits for no download.
-    pub fn meshsync_content_wait_sent(space: *mut meshsync_space, token: *const meshsync_token, k: u32, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Replace this node's rules for a space. They are stored, and are not replicated.
     pub fn meshsync_content_set_rules(space: *mut meshsync_space, rules: *const meshsync_content_rule, count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// Get a rule by its zero-based index. Returns MESHSYNC_E_END past the last rule.
@@ -4540,13 +4538,15 @@ unsafe extern "C" {
     pub fn meshsync_node_sync(node: *mut meshsync_node, bytes_max: u64, timeout_ms: u64, report: *mut meshsync_sync_report, error: *mut meshsync_error) -> meshsync_status;
     /// Get a token for the current version of a space, which covers all data that this node has. The token is valid on every node of the space.
     pub fn meshsync_space_version(space: *mut meshsync_space, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until this node has stored a version durably. If is 1 or more, also wait until each change of the version is stored durably on k peers, and they keep the files that this node has for them, as in meshsync_content_wait_sent(). A timeout of 0 checks only the changes.
+    /// Wait until this node has stored a version durably. If is 1 or more, also wait until each change of the version is stored durably on k peers, and k other nodes keep each of its files that this node has. A connected peer whose rules select only some files counts once it lacks none.
     pub fn meshsync_wait(space: *mut meshsync_space, token: *const meshsync_token, k: u32, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until both this node and one specific peer have stored a version durably.
     pub fn meshsync_wait_peer(space: *mut meshsync_space, token: *const meshsync_token, peer: *const u8, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_wait(), but without the bytes of files, which may exist only on this node after it.
     pub fn meshsync_wait_changes(space: *mut meshsync_space, token: *const meshsync_token, k: u32, peer: *const u8, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until this node has a version and peers have confirmed its content. A peer confirms the content by reporting that it has the same changes and the same digest as this node. Only reports that arrive after this node has the version count. The call keeps waiting while any connected peer reports a different digest. Peers compare digests once nothing has been written for 2 seconds.
+    /// Wait for the acknowledgement of a commit, as its option `ack` does: peers have stored the commit durably, and other nodes keep each file that it references. The files of other commits do not delay it, unless one of its own has been replaced or deleted meanwhile.
+    pub fn meshsync_wait_commit(space: *mut meshsync_space, token: *const meshsync_token, k: u32, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Wait until this node has a version and peers have confirmed its content. A peer confirms the content by reporting that it has the same changes and the same digest as this node. Only reports that arrive after this node has the version count. The call keeps waiting while any connected peer reports a different digest. Peers compare digests once nothing has been written for 2 seconds. Files count as in meshsync_wait().
     pub fn meshsync_wait_agreed(space: *mut meshsync_space, token: *const meshsync_token, k: u32, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Wait for the initial sync of a joined space. The initial sync is complete when this node has all the changes that one peer had, including the collection definitions. The call returns immediately for a space that this node created, or joined in an earlier run. In an event loop, wait for MESHSYNC_EVENT_SYNCED on a queue instead.
     pub fn meshsync_space_wait_synced(space: *mut meshsync_space, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
@@ -4582,7 +4582,7 @@ unsafe extern "C" {
     pub fn meshsync_queue_wake(queue: *mut meshsync_queue) -> meshsync_status;
     /// Start a commit without waiting for its result. The queue delivers the result as one MESHSYNC_EVENT_COMMITTED, which is never dropped on overflow. Closing the queue discards the results that were not taken, but does not cancel the commits. The transaction ends whether or not this call succeeds.
     pub fn meshsync_txn_commit_queued(txn: *mut meshsync_txn, options: *const meshsync_commit_options, queue: *mut meshsync_queue, number: u64, error: *mut meshsync_error) -> meshsync_status;
-    /// The non-blocking form of meshsync_wait_changes(). The queue delivers the result as one MESHSYNC_EVENT_REACHED.
+    /// The non-blocking form of meshsync_wait(). The queue delivers the result as one MESHSYNC_EVENT_REACHED.
     pub fn meshsync_wait_queued(space: *mut meshsync_space, token: *const meshsync_token, k: u32, timeout_ms: u64, queue: *mut meshsync_queue, number: u64, error: *mut meshsync_error) -> meshsync_status;
     /// The same for one peer, as in meshsync_wait_peer(). The other parameters and the results are the same as for meshsync_wait_queued().
     pub fn meshsync_wait_peer_queued(space: *mut meshsync_space, token: *const meshsync_token, peer: *const u8, timeout_ms: u64, queue: *mut meshsync_queue, number: u64, error: *mut meshsync_error) -> meshsync_status;
