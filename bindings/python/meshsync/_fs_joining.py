@@ -7,7 +7,7 @@ import os
 from contextvars import ContextVar
 from typing import Any
 
-from ._fs_ahead import PlansReads
+from fsspec.spec import AbstractFileSystem
 
 # Unlike a thread's id, the context follows a call into the event loop and the threads of zarr.
 _started: ContextVar[tuple[Any, ...]] = ContextVar("meshsync_transactions", default=())
@@ -19,7 +19,7 @@ def note_change(transaction: Any) -> None:
     _started.set(tuple(one for one in (*others, transaction) if one.process is not None))
 
 
-class JoinsTransactions(PlansReads):
+class JoinsTransactions(AbstractFileSystem):
     """Replaces the two attributes through which fsspec finds the transaction of a file system."""
 
     _has_own = False

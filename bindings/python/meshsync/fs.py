@@ -29,6 +29,7 @@ from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source, key_fits
 from ._file_io import SpooledFile
 from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
+from ._fs_ahead import PlansReads
 from ._fs_joining import JoinsTransactions, note_change
 from ._fs_reader import _Reader
 from ._local_files import open_local
@@ -197,7 +198,7 @@ class _Pairs:
             self.found.append((self._fs._path(path1), self._fs._path(path2)))
 
 
-class MeshFileSystem(JoinsTransactions):
+class MeshFileSystem(JoinsTransactions, PlansReads):
     """Exposes spaces and tables as folders, and contents, bytes and str values as files.
 
     "lab@v7" is the space "lab" at the tag or alias "v7". Reads fetch only the ranges they need.

@@ -15,7 +15,7 @@
 
 enum {
     DELIVERIES_MAX = 256,       /* Of one space. Further waits get their turn when some end. */
-    DELIVERIES_KEPT = 32,       /* So many may stay for later polls without a wait. */
+    DELIVERIES_KEPT = 32,       /* Deliveries that stay for later polls without a wait. */
     DELIVERY_ABANDON_MS = 2000, /* A wait that still runs polls long before this. */
     DELIVERY_ANSWER_MS = 250,   /* The time in which peers are expected to answer a query. */
     DELIVERY_PAUSE_MS = 4,      /* The first pause after a shortfall, for each running delivery. */

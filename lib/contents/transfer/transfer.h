@@ -118,7 +118,8 @@ struct msy_transfer_query {
     uint32_t wanted; /* The query ends once this many devices say yes. 0 lists all holders. */
 };
 
-/* Only `vouch` may be NULL. All may use the content store, but of this module only msy_transfer_peer(). */
+/* Only `vouch` may be NULL. All may use the content store, but of the functions below only
+ * msy_transfer_peer(). */
 struct msy_transfer_port {
     void *user;
     /* Passes SEND, CLOSE or BUSY to the mesh. If SEND fails, the peer is closed. */
