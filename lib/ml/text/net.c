@@ -232,7 +232,8 @@ struct net_journal {
     struct net_event *events;
     size_t count, capacity;
     uint32_t edits;
-    struct msy_items names; /* Only its arena is used. */
+    const struct net_name *name; /* The list of the last edit. */
+    struct msy_items names;      /* Only its arena is used. */
 };
 
 static int net_by_value(const void *left, const void *right)
@@ -307,35 +308,29 @@ static meshsync_status net_finish(void *user, meshsync_txn *txn, meshsync_error 
     return status;
 }
 
-static meshsync_status net_name(struct net_journal *journal, const struct msy_sequence *sequence,
-                                const struct net_name **out)
+static meshsync_status net_select(struct net_journal *journal, const struct msy_sequence *sequence)
 {
     const uint64_t id = msy_sequence_id(sequence);
-    if (journal->count > 0 && journal->events[journal->count - 1].name->id == id) {
-        *out = journal->events[journal->count - 1].name;
+    if (journal->name != NULL && journal->name->id == id) {
         return MESHSYNC_OK;
     }
     const size_t len = strlen(sequence->collection) + 1;
+    meshsync_bytes key = sequence->key;
     struct net_name *name = msy_ml_arena_alloc(&journal->names.arena, sizeof *name + len);
-    if (name == NULL) {
+    if (name == NULL || msy_items_copy(&journal->names, &key, sequence->error) != MESHSYNC_OK) {
         return msy_ml_no_memory(sequence->error);
     }
-    *name = (struct net_name){id, memcpy(name + 1, sequence->collection, len), sequence->key};
-    *out = name;
-    return msy_items_copy(&journal->names, &name->key, sequence->error);
+    *name = (struct net_name){id, memcpy(name + 1, sequence->collection, len), key};
+    journal->name = name;
+    return MESHSYNC_OK;
 }
 
 static meshsync_status net_add(struct net_journal *journal, const struct msy_sequence *sequence,
                                enum net_kind kind, uint64_t hash)
 {
-    struct net_event event = {.hash = hash, .edit = journal->edits, .kind = kind};
-    meshsync_status status = msy_ml_reserve(&journal->events, &journal->capacity,
-                                            journal->count + 1, sizeof event, sequence->error);
-    event.name = journal->count > 0 ? journal->events[journal->count - 1].name : NULL;
-    if (status == MESHSYNC_OK &&
-        (event.name == NULL || journal->events[journal->count - 1].edit != event.edit)) {
-        status = net_name(journal, sequence, &event.name);
-    }
+    const struct net_event event = {journal->name, hash, journal->edits, kind};
+    const meshsync_status status = msy_ml_reserve(
+        &journal->events, &journal->capacity, journal->count + 1, sizeof event, sequence->error);
     if (status == MESHSYNC_OK) {
         journal->events[journal->count++] = event;
     }
@@ -356,7 +351,10 @@ meshsync_status msy_net_note(const struct msy_edit *edit)
     }
     *slot = journal;
     journal->edits++;
-    status = edit->clears ? net_add(journal, sequence, NET_CLEARS, 0) : MESHSYNC_OK;
+    status = net_select(journal, sequence);
+    if (status == MESHSYNC_OK && edit->clears) {
+        status = net_add(journal, sequence, NET_CLEARS, 0);
+    }
     for (size_t i = 0; i < edit->items.count && status == MESHSYNC_OK; i++) {
         const struct msy_item *item = &edit->items.at[i];
         if (item->assigned && !item->returns) {
