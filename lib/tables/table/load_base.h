@@ -14,6 +14,7 @@
 #ifndef MSY_TABLE_LOAD_BASE_H
 #define MSY_TABLE_LOAD_BASE_H
 
+#include <meshsync/table.h>
 #include <meshsync/version.h>
 
 #include "table/cell_type.h"
