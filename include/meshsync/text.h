@@ -122,7 +122,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_list_length(meshsync_sn
  * @retval MESHSYNC_E_INVALID    The text is not UTF-8, or @p base is malformed.
  * @retval MESHSYNC_E_LIMIT      The text or key is too long, or the transaction is too full.
  * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded @p base.
- * @retval MESHSYNC_E_CONFLICT   The edit would discard a conflict that arose after @p base.
+ * @retval MESHSYNC_E_CONFLICT   The edit would discard a conflict that arose after @p base, or
+ *                               decide one and keep a "[...]" that stands for lost words.
  * @threads One at a time per transaction. Reads the whole text.
  * @since 0.3
  */

@@ -296,12 +296,11 @@ def test_a_tag_recalls_the_words_of_its_own_time(space, other, exchange):
 
 
 @pytest.mark.parametrize("loss", ["erasure", "compaction", "branch"])
-def test_a_read_has_no_mark_for_the_words_that_the_history_lacks(space, other, exchange, loss):
+def test_a_read_marks_the_words_that_the_history_lacks(space, other, exchange, loss):
     name, lacking = "t", {"pay 20 [...] now", "pay [...] yen now"}
     space.texts(name)["k"] = ADJACENT[0]
     fields = list(space.maps(name)["k"])
-    diverge(space, other, exchange, {"k": ADJACENT, "whole": OVERLAPS[1],
-                                     "lines": [one.replace("pay ", "to\n") for one in ADJACENT]})
+    diverge(space, other, exchange, {"k": ADJACENT, "whole": OVERLAPS[1]})
     space.tag("v1")
     if loss == "erasure":
         for field in fields[1:3]:
@@ -313,15 +312,13 @@ def test_a_read_has_no_mark_for_the_words_that_the_history_lacks(space, other, e
         space.branch(name, name := "draft")
     texts = space.texts(name)
     assert texts["whole"] == OVERLAPS[1][1]  # The other side needs the history.
-    assert (read := texts["k"]) in ("pay 20 now", "pay yen now")
-    assert texts["lines"] in ("to\n20 now", "to\nyen now") or loss == "erasure"
-    del texts["lines"]
+    assert (read := texts["k"]) in lacking
     assert loss == "branch" or space.at("v1").texts(name)["k"] == read
     texts["k"] = f"Top\n{read}"
     conflict, _ = texts.conflicts()
     assert conflict.partial and set(conflict.values) == {f"Top\n{one}" for one in lacking}
-    with pytest.raises(ms.Invalid, match="replace each"):
-        conflict.resolve(conflict.values[0])
+    with pytest.raises(ms.Conflict, match="replace each"):
+        conflict.resolve(conflict.text)
     conflict.resolve("pay 20 yen now")
     assert (texts["k"], [one.key for one in texts.conflicts()]) == ("pay 20 yen now", ["whole"])
 

@@ -406,6 +406,11 @@ meshsync_status msy_patch_spare(struct msy_stored_text *text, struct msy_stored_
         }
         for (size_t i = passage.start; i < passage.end; i++) {
             struct msy_token *token = &text->tokens[i];
+            if (!spared && shown->tokens[i].gap && patch.fates[i].state != MSY_TOKEN_ABSENT) {
+                status = msy_fail(error, MESHSYNC_E_CONFLICT,
+                                  "this edit decides a conflict that lacks compacted or erased "
+                                  "words: replace each [...] in that passage");
+            }
             token->settled = !spared;
             token->spared = spared;
             token->state = spared ? shown->tokens[i].state : token->state;

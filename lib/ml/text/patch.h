@@ -12,7 +12,7 @@ meshsync_status msy_patch_plan(struct msy_edit *edit, struct msy_stored_text *be
 /* Prepares a text with conflicts for msy_patch_plan(). `shown` is its reading, which has a draft.
  * The passages that `after` changes become `settled`, and the others `spared`, unless they are
  * settled already. The text then needs a new draft. Returns E_CONFLICT instead of settling
- * one that is `unseen`. */
+ * one that is `unseen`, or storing a `gap`. */
 meshsync_status msy_patch_spare(struct msy_stored_text *text, struct msy_stored_text *shown,
                                 struct msy_stored_text *after, meshsync_error *error);
 /* Writes `wanted` over the loaded text of an open edit, and clears its `settled` conflicts. */

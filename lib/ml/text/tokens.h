@@ -18,6 +18,7 @@ struct msy_token {
     uint8_t side;          /* Its state on one side of a conflict. */
     bool spared;           /* True if it is in a conflict that the write leaves open. `state` and
                               `body` are then those that readers see. */
+    bool gap;              /* True if `body` stands for a word that the history lacks. */
     bool unseen;           /* True if the write's base lacks the conflict that starts here. */
     bool settled;          /* True if the write decides the conflict that starts here. */
     bool one_sided;        /* True if a branch merge has ruled out that conflict. */

@@ -412,8 +412,7 @@ static meshsync_status versions_time(const struct msy_sequence *sequence,
     return status;
 }
 
-/* Gets a removed word from the history, unless it has been compacted or erased. A version then
- * marks its place, but the reading has only words that somebody wrote. */
+/* Gets a removed word from the history, unless it has been compacted or erased. */
 static meshsync_status versions_recall(struct versions_search *search, struct msy_token *token)
 {
     const struct msy_sequence *sequence = search->sequence;
@@ -441,8 +440,8 @@ static meshsync_status versions_recall(struct versions_search *search, struct ms
     }
     meshsync_history_close(history);
     if (status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND) {
-        token->body = search->versions != NULL ? meshsync_bytes_of(" [...]") : token->body;
-        search->gaps = true;
+        token->body = meshsync_bytes_of(" [...]");
+        token->gap = search->gaps = true;
         return MESHSYNC_OK;
     }
     return status;
@@ -480,18 +479,10 @@ static meshsync_status versions_join(struct versions_search *search, meshsync_by
 {
     struct msy_stored_text *copy = &search->copy;
     meshsync_status status = MESHSYNC_OK;
-    uint8_t lead = MSY_TOKEN_ABSENT; /* The line break before a lost word. */
     for (size_t i = 0; i < copy->count && status == MESHSYNC_OK; i++) {
-        struct msy_token *token = &copy->tokens[i];
-        if (!token->state) {
-            continue;
+        if (copy->tokens[i].state && copy->tokens[i].body.len == 0) {
+            status = versions_recall(search, &copy->tokens[i]);
         }
-        status = token->body.len == 0 ? versions_recall(search, token) : status;
-        if (versions_breaks(lead) && !versions_breaks(token->state)) {
-            token->state = (uint8_t)((token->state & ~MSY_TOKEN_LEAD) | (lead & MSY_TOKEN_LEAD));
-        }
-        lead = token->body.len == 0 ? token->state : MSY_TOKEN_ABSENT;
-        token->state = token->body.len == 0 ? MSY_TOKEN_ABSENT : token->state;
     }
     return status == MESHSYNC_OK ? msy_text_join(copy, bytes, search->sequence->error) : status;
 }
