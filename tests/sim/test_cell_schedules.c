@@ -720,13 +720,41 @@ static void run(uint64_t seed)
     meshsync_sim_free(sim);
 }
 
+/* An edit lasts as long as a concurrent renewal. Few random schedules end with such a pair. */
+static void run_renewal(void)
+{
+    meshsync_token token;
+    start(1);
+    step = 1;
+    upgrade();
+    struct event given = {.wrote = 1u << EXPIRY | 1u << 1, .values = {start_ms + DAY_MS, 1}};
+    API_OK(write_row(&given, 2, MESHSYNC_ROW_REPLACE, &token));
+    gather(2);
+    given.values[EXPIRY] += 2 * DAY_MS;
+    API_OK(write_row(&given, 2, MESHSYNC_ROW_REPLACE, &token));
+    given = (struct event){.site = 1, .wrote = 1u << 2, .values[2] = 2};
+    API_OK(write_row(&given, 2, MESHSYNC_ROW_UPDATE, &token));
+    gather(2);
+    for (int jumps = 1; jumps <= 2; jumps++) {
+        API_OK(meshsync_sim_clock_jump(sim, 0, 2 * DAY_MS));
+        API_OK(meshsync_sim_run_for(sim, SETTLE_MS)); /* The node deletes what has expired. */
+        const struct reading read = read_row(0, NULL);
+        EXPECT(jumps == 1 ? read.shown[1] == 1 && read.shown[2] == 2 : !read.exists,
+               "the edit expires at the wrong time");
+    }
+    meshsync_sim_free(sim);
+}
+
 static void test_sites_agree_with_the_oracle(void **state)
 {
     const uint64_t base = number_of("MESHSYNC_SEED", 1);
     uint64_t count = number_of("MESHSYNC_CELL_SEEDS", 1000);
     (void)state;
+    run_renewal();
     run(188); /* An undo brought back an ancestor of a deleted row. */
     run(189); /* An undo listed a value that a later edit had overwritten. */
+    run(66);  /* A cell of a revoked site survived in another's edit. */
+    run(219); /* Such a row is edited again before a reinstatement. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         run(base + i);
     }

@@ -113,6 +113,16 @@ def test_the_members_of_a_dict_are_restored_too(story):
     assert table["k"] == {"a": 666, "b": 3, "c": 666}
 
 
+def test_its_expiry_time_does_not_apply(story):
+    story.bad.table("t").put("k0", {"a": 1, "b": 1}, ttl=3600)
+    story.edit()
+    assert story.honest.table("t").due("k0") is not None
+    table = story.revoke()
+    assert table.due("k0") is None
+    table.patch("k0", {"b": 3})
+    assert table.due("k0") is None
+
+
 def test_a_row_that_it_created_keeps_only_the_edit(story):
     story.bad.table("t")["new"] = {"a": 666, "b": 666}
     story.edit("new")
