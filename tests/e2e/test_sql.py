@@ -211,7 +211,10 @@ def partial_values(sql):
             ("count(*) OVER (ORDER BY day RANGE 7 PRECEDING)", "julianday"),
             ("count(*) OVER (ORDER BY unixepoch(day) RANGE 7 * 86400 PRECEDING)", None),
             ("count(*) OVER (ORDER BY id RANGE BETWEEN 1 PRECEDING AND 1 FOLLOWING)", None),
-            ("CAST('NaN' AS INT)", "isnan"), ("printf('%f', 'NaN')", "isnan"),
+            ("CAST('NaN' AS INT)", "isnan"), ("printf('%d', 'NaN')", "isnan"),
+            ("printf('%d', 2.5)", "trunc(x)"), ("printf('%d')", "more values"),
+            ("format('{}', id)", "not {}"), ("printf('%y', 1)", "'%y'"),
+            ("printf('5%')", "cannot read"), ("hex(0.5)", "CAST"),
             ("date('NaN' / 1000, 'unixepoch')", "isnan"), ("date()", None),
             ("'NaN'" + " + id" * 300, None), ("id IN (1, 2) * day", "julianday"),
             ('(SELECT "id + 1" FROM (SELECT id + 1))', None)):
@@ -358,7 +361,7 @@ def limits(sql):
               [3, "bb", "a", "a"])
     sql.fails("SELECT printf('%d%%%.*c', 1, 2e9, 'x')", "too long")
     sql.fails("SELECT length(format('%s%s', hex(zeroblob(5e6)), hex(zeroblob(5e6))))", "MiB", 413)
-    sql.gives("SELECT printf('%.*f %d', 1, 2.25e9, 7), printf('%d')", ["2250000000.0 7", "0"])
+    sql.gives("SELECT printf('%.*f %d', 1, 2.25e9, 7), printf('%s', 1.50)", ["2250000000.0 7", "1.50"])
     for match, wild in (("LIKE", "%"), ("GLOB", "*")):
         sql.gives(f"SELECT hex(zeroblob(1e5)) {match} '0{wild}'", [1])
         sql.fails(f"SELECT hex(zeroblob(1e6)) {match} '{wild}{1:0200}'", "too long")

@@ -69,6 +69,10 @@ def test_aggregates(check, column):
     "SELECT round(id, -1), x % 0.25, CAST(CAST(ended AS DATE) + 1 AS TEXT) FROM t WHERE id <> 5",
     "SELECT round(CAST((id - 30) * 0.1 + 1234.05 AS DOUBLE), 1), "
     "round(CAST(id * -0.005 AS DOUBLE), 2) FROM t",
+    "SELECT printf('%.2f', x), printf('%.17g %e %G', loss, x, x), printf('%.0f%%', id / 2.0), "
+    "printf('%+08.3f|%-7.1f|', -x, x), printf('%,d %05d %x %o', id * -99991, id - 30, id, id), "
+    "printf('%s', x > 0.5), printf('%4s|%-4s|', 'Ä', 'é'), printf('%s', CAST(x AS TEXT) || NULL), "
+    "hex(id * 77), hex(nullif('é', CASE WHEN id > 9 THEN 'é' END)) FROM t ORDER BY id",
     "SHOW TABLES",
     "SELECT table_schema, table_name, column_name, ordinal_position "
     "FROM information_schema.columns ORDER BY 4"])

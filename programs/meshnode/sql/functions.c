@@ -36,7 +36,7 @@ static const struct {
     {"replace trim ltrim rtrim json_type", "t", SQL_T_TEXT, false},
     {"instr unicode json_array_length", "t", SQL_T_INT, false},
     {"like glob json_valid", "t", SQL_T_BOOL, false},
-    {"hex quote typeof printf format", "v", SQL_T_TEXT, false},
+    {"quote typeof", "v", SQL_T_TEXT, false},
     {"char", "i", SQL_T_TEXT, false},
     {"zeroblob randomblob", "i", SQL_T_BLOB, false},
     {"random row_number rank dense_rank ntile", "i", SQL_T_INT, false},
@@ -203,6 +203,19 @@ static struct sql_expr functions_time(struct sql_parser *in, struct call *call)
                      kind);
 }
 
+/* Passes the values from `first` on with their forms, on which their text depends. */
+static struct sql_expr functions_print(struct sql_parser *in, struct call *call, const char *name,
+                                       int first)
+{
+    for (int i = 0; i < call->arguments.count; i++) {
+        struct sql_expr *one = &call->arguments.at[i];
+        const struct sql_form form = {.kind = one->type.kind, .scale = one->type.scale};
+        one->text = i < first ? sql_for(in, 't', *one).text
+                              : sql_write(in, "%s,%d", one->text, sql_form_pack(form));
+    }
+    return sql_typed(functions_text(in, call, name), SQL_T_TEXT);
+}
+
 static struct sql_expr functions_translate(struct sql_parser *in, struct call *call)
 {
     const struct sql_token name = call->name;
@@ -222,6 +235,12 @@ static struct sql_expr functions_translate(struct sql_parser *in, struct call *c
     }
     if (all.count == 0) { /* As in date(), which gives today. */
         return sql_typed(functions_text(in, call, NULL), SQL_T_ANY);
+    }
+    if (sql_token_is(name, "printf format")) {
+        return functions_print(in, call, ":print", 1);
+    }
+    if (sql_token_is(name, "hex")) {
+        return functions_print(in, call, ":hex", 0);
     }
     if (sql_token_is(name, "upper lower")) {
         return sql_typed(

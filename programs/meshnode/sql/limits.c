@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Bounds the time and the memory of a query, and keeps it from files. */
-#include <ctype.h>
 #include <malloc.h>
-#include <math.h>
 #include <poll.h>
 #include <pthread.h>
 #include <semaphore.h>
@@ -239,41 +237,6 @@ static void limits_search(sqlite3_context *context, int count, sqlite3_value **v
     limits_call(context, count, values, limits_length(values[0]) * limits_length(values[1]));
 }
 
-static void limits_need_number(sqlite3_value *given, bool integer)
-{
-    struct sql_value value = sql_of_sqlite(given);
-    char room[SQL_SCALAR_BYTES];
-    if (value.type == SQLITE_TEXT && strcmp((const char *)value.bytes.data, SQL_NAN) == 0) {
-        integer = true; /* That fails, as SQLite would print 0. */
-    }
-    (void)(value.type == SQLITE_NULL || value.type <= SQLITE_FLOAT ||
-           sql_cast(limits_query, (struct sql_form){.kind = SQL_T_ANY},
-                    (struct sql_form){.kind = integer ? SQL_T_INT : SQL_T_REAL}, room, &value));
-}
-
-/* The precision of %c repeats the character, even once memory has run out. A width does not, but
- * one that is too large gives NULL. */
-static void limits_format(sqlite3_context *context, int count, sqlite3_value **values)
-{
-    const char *at = count > 0 ? (const char *)sqlite3_value_text(values[0]) : NULL;
-    double bytes = 0;
-    for (int next = 1; at != NULL && (at = strchr(at, '%')) != NULL; at += *at != '\0') {
-        const char *end = at + 1 + strspn(at + 1, "-+ #!,.*l0123456789");
-        while (++at < end) {
-            if (*at == '*' && next < count) {
-                bytes += fabs(sqlite3_value_double(values[next++]));
-            } else if (isdigit((uint8_t)*at) && !isdigit((uint8_t)at[-1])) {
-                bytes += (double)strtoull(at, NULL, 10);
-            }
-        }
-        if (next < count && strspn(at, "diuxXofeEgGr") > 0) {
-            limits_need_number(values[next], strspn(at, "diuxXor") > 0);
-        }
-        next += *at != '%' && *at != 'n';
-    }
-    limits_call(context, count, values, bytes * SQL_CALL_STEPS_MAX / SQL_VALUE_BYTES_MAX);
-}
-
 static bool limits_has_match(const char *text)
 {
     return strcasestr(text, "like") != NULL || strcasestr(text, "glob") != NULL;
@@ -292,10 +255,8 @@ static int limits_guard_calls(struct sql_query *query)
     static const struct {
         const char *name;
         int count;
-    } calls[] = {{"replace", 3}, {"instr", 2},      {"trim", 2},    {"ltrim", 2},
-                 {"rtrim", 2},   {"json_patch", 2}, {"printf", -1}, {"format", -1},
-                 {"like", 2},    {"like", 3},       {"glob", 2}};
-    const int most = sqlite3_limit(query->db, SQLITE_LIMIT_FUNCTION_ARG, -1);
+    } calls[] = {{"replace", 3},    {"instr", 2}, {"trim", 2}, {"ltrim", 2}, {"rtrim", 2},
+                 {"json_patch", 2}, {"like", 2},  {"like", 3}, {"glob", 2}};
     int code = SQLITE_OK;
     for (size_t i = 0; i < sizeof calls / sizeof calls[0] && code == SQLITE_OK; i++) {
         if (strcasestr(query->text, calls[i].name) == NULL ||
@@ -305,7 +266,7 @@ static int limits_guard_calls(struct sql_query *query)
         sqlite3_stmt *call = NULL;
         sqlite3_str *text = sqlite3_str_new(NULL);
         sqlite3_str_appendf(text, "SELECT %s(", calls[i].name);
-        for (int left = calls[i].count > 0 ? calls[i].count : most; left > 0; left--) {
+        for (int left = calls[i].count; left > 0; left--) {
             sqlite3_str_appendall(text, left > 1 ? "?," : "?)");
         }
         char *whole = sqlite3_str_finish(text);
@@ -313,9 +274,9 @@ static int limits_guard_calls(struct sql_query *query)
             whole != NULL ? sqlite3_prepare_v2(query->plain, whole, -1, &call, NULL) : SQLITE_NOMEM;
         sqlite3_free(whole);
         if (code == SQLITE_OK) {
-            code = sqlite3_create_function(
-                query->db, calls[i].name, calls[i].count, SQLITE_UTF8 | SQLITE_DETERMINISTIC, call,
-                calls[i].count > 0 ? limits_search : limits_format, NULL, NULL);
+            code = sqlite3_create_function(query->db, calls[i].name, calls[i].count,
+                                           SQLITE_UTF8 | SQLITE_DETERMINISTIC, call, limits_search,
+                                           NULL, NULL);
         }
     }
     return code;

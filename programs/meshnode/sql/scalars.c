@@ -208,9 +208,14 @@ static void scalars_only_final(sqlite3_context *context)
 
 int sql_add_scalars(struct sql_query *query)
 {
-    static const struct sql_scalar own[] = {
-        {":case", 2, scalars_case}, {":like", -1, scalars_like},      {":see", 2, scalars_see},
-        {":path", 1, scalars_path}, {":modify", -1, sql_modify_time}, {NULL, 0, NULL}};
+    static const struct sql_scalar own[] = {{":case", 2, scalars_case},
+                                            {":like", -1, scalars_like},
+                                            {":see", 2, scalars_see},
+                                            {":path", 1, scalars_path},
+                                            {":modify", -1, sql_modify_time},
+                                            {":print", -1, sql_printf},
+                                            {":hex", 2, sql_hex},
+                                            {NULL, 0, NULL}};
     const struct sql_scalar *lists[] = {own, sql_number_functions, sql_cast_functions,
                                         sql_time_functions};
     int code = sqlite3_create_function(query->db, ":only", -1, SQLITE_UTF8, NULL, NULL,

@@ -147,6 +147,10 @@ bool sql_of_time(struct sql_query *query, sql_units ns, int kind, char room[SQL_
 /* ---- modifiers.c ---- */
 bool sql_modify_time(struct sql_call *call);
 
+/* ---- printing.c ---- */
+bool sql_printf(struct sql_call *call);
+bool sql_hex(struct sql_call *call);
+
 /* ---- sums.c ---- */
 /* Adds ":sumN", ":totalN" and ":avgN" for decimals of the scale N, or with -1 the plain ones. */
 int sql_add_sums(struct sql_query *query, int scale);
