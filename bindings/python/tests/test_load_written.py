@@ -40,6 +40,10 @@ def cells(table):
     ("a.csv", ["2024-01-31 09:00"], "local_time", [datetime(2024, 1, 31, 9)]),
     ("a.csv", ['"Dear Ada,\nhello, again"'], "str", ["Dear Ada,\nhello, again"]),
     ("a.csv", ['"a,b"', '"c\n3,d"'], "str", ["a,b", "c\n3,d"]),
+    ("a.csv", ["90071992547409.93", "1.5"], "decimal(38,2)",
+     [Decimal("90071992547409.93"), Decimal("1.5")]),
+    ("a.csv", ["90071992547409.94", "90071992547409.125", "883406386745030.3"], "f8",
+     [90071992547409.9375, 90071992547409.125, 883406386745030.25]),
     ("a.jsonl", ["3.9", "3.10"], "f8", [3.9, 3.1]),
     ("a.jsonl", ['"1"', '"2.5"'], "str", ["1", "2.5"]),
     ("a.jsonl", ["0.66666666666666666667", "1e3"], "decimal(38,20)",
@@ -67,6 +71,9 @@ def test_doubtful_numbers_stay_text(space, write, values, decimal, numbers):
     ("a.csv", "12", "12E3"), ("a.csv", "3.5", "3.10"), ("a.csv", "0.5", "0.66666666666666666667"),
     ("a.csv", "[0.5]", "[0.66666666666666666667]"), ("a.csv", "0.5", "9007199254740993"),
     ("a.csv", "2024-01-31T09:00Z", "2024-01-31 09:00"),
+    ("a.csv", "0.5", "-99999999999999.99"),
+    ("a.jsonl", '{"a":0.5,"b":1}', '{"b":1,"a":0.66666666666666666667}'),
+    ("a.jsonl", '[{"a":{"b":[0.5]}}]', '[{"a":{"b":[1,0.66666666666666666667]}}]'),
     ("a.jsonl", "1", '"2"'), ("a.jsonl", "0.5", "0.66666666666666666667"),
 ])
 def test_a_later_file_that_contradicts_the_first_is_refused(space, write, name, first, later):
@@ -75,6 +82,25 @@ def test_a_later_file_that_contradicts_the_first_is_refused(space, write, name, 
     with pytest.raises(ms.Error, match=f"line {line}, .*column .x.: .*nothing was written"):
         table.load(write(name, text_of(name, [first, later], start=2)))
     assert list(table) == [1]
+
+
+def test_a_struct_may_have_long_integers_beside_floats(space, write):
+    table = created(space, write, "a.jsonl", ['{"a":0.5,"n":1,"s":"x"}'])
+    later = '{"a":0.25,"n":9007199254740993,"s":"0.66666666666666666667"}'
+    table.load(write("a.jsonl", text_of("a.jsonl", [later])))
+    assert table[1]["x"]["n"] == 2**53 + 1
+
+
+@pytest.mark.parametrize("text, read", [
+    ('"id","x","y"\n1,NA,TRUE\n2,"NA",NA\n3,"a",FALSE\n', [None, "NA", "a"]),
+    ('"id","x","y","z"\n1,NA,"a",Inf\n2,NA,"b",NaN\n', [None, None]),
+    ('"id","x","y"\n1,NA,"a"\n2,US,"b"\n', ["NA", "US"]),
+    ('"id","x","y"\n1,NA,"a,b"\n', ["NA"]),
+    ('id,x,y\n1,NA,"a"\n', ["NA"])])
+def test_a_marker_without_quotes_is_missing_if_all_text_has_them(space, write, text, read):
+    table = space.create_table("t", write("a.csv", text), key="id")
+    assert cells(table) == read
+    assert table.load(write("a.csv", text)).unchanged == len(read)
 
 
 def test_a_type_that_the_call_declares_is_meant(space, write):

@@ -42,6 +42,7 @@ struct notation {
     char separator;             /* The CSV separator. */
     bool empty_strings;         /* True if "" is an empty string and not a missing value. */
     bool idle_quotes;           /* True if the file has quotes that neither protect nor mark. */
+    bool quotes_text;           /* True if all text is in quotes, as R writes it. */
 };
 
 /* The first field of a column that has some property, for a message. */
@@ -70,6 +71,7 @@ struct column {
     struct example example; /* Of a declared column that a load can extend. */
     uint64_t values;
     bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
+    bool has_bare_marker;      /* True if the current file has a marker without quotes. */
     bool has_zoned, has_local; /* True if a time has an offset, or has none. */
     bool has_marked;           /* True if the current file has a value in quotes, as in "7". */
     struct column_sample ambiguous, mixed;
@@ -113,6 +115,8 @@ bool text_resembles_value(const char *text, size_t len, enum field_form form);
 /* Notes what the quotes of a CSV field mean. Call it before column_observe(). */
 void column_observe_quotes(struct column *column, struct notation *notation,
                            const struct field *field);
+/* Returns 1 for text in quotes that it does not need, -1 for a word without quotes, and else 0. */
+int field_quoting(const struct field *field, const struct notation *notation);
 /* Returns the meshsync_kind of the cells that column_convert() makes. */
 int32_t column_cell_kind(const struct column *column);
 
@@ -137,6 +141,8 @@ enum column_reading {
 unsigned field_own_reading(const struct field *field);
 /* Returns true if the field is a missing value. `typed` is false in a text column. */
 bool field_is_missing(const struct field *field, const struct notation *notation, bool typed);
+/* Returns true for a marker of a missing value that a CSV file has without quotes, such as NA. */
+bool field_is_bare_marker(const struct field *field, const struct notation *notation);
 /* Returns true for an array of numbers that was printed with "..." in place of some. */
 bool field_is_shortened(const struct field *field);
 #define FIELD_SHORTENED_ADVICE                                                                     \

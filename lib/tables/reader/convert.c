@@ -2,6 +2,7 @@
 /* Converts the fields of a file to cells of their column's type. */
 #include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "reader/column.h"
@@ -37,6 +38,12 @@ bool field_is_missing(const struct field *field, const struct notation *notation
         }
     }
     return typed && len == 0;
+}
+
+bool field_is_bare_marker(const struct field *field, const struct notation *notation)
+{
+    return field->form == FIELD_TEXT && !field->quoted && !field->folder &&
+           !cell_is(field->text, field->len, "") && field_is_missing(field, notation, true);
 }
 
 /* Returns true for a number of days that a spreadsheet shows as a date from 1954 to 2064. */
@@ -407,26 +414,61 @@ static bool convert_is_rounded_key(const struct column *column, const struct fie
            (value.real >= 0x1p53 || value.real <= -0x1p53);
 }
 
-/* Returns true if floats would lose digits of a list's numbers. */
-static bool convert_rounds_items(const struct column *column, const meshsync_cell *cell)
+/* Returns the type of a struct's member or of a map's values, or NULL. */
+static const meshsync_type *convert_member(const meshsync_type *type, struct msy_json_span quoted)
+{
+    const meshsync_column *members = NULL;
+    const size_t count = meshsync_type_members(type, &members);
+    if (type->kind == MESHSYNC_KIND_MAP) {
+        return &members[1].type;
+    }
+    const meshsync_type *found = NULL;
+    char *name = calloc(quoted.len, 1);
+    size_t len = 0;
+    if (name != NULL && msy_json_decode(quoted, name, &len)) {
+        for (size_t i = 0; i < count && found == NULL; i++) {
+            found = strcmp(members[i].name, name) == 0 ? &members[i].type : NULL;
+        }
+    }
+    free(name);
+    return found;
+}
+
+/* Returns true if a float of the type would lose digits of a number in the JSON. */
+static bool convert_rounds(const meshsync_type *type, struct msy_json_span json, uint32_t depth)
 {
     char number[CELL_NUMBER_BYTES_MAX];
-    const char *at = (const char *)cell->bytes.data;
-    if (!column->derived || column->type.kind != MESHSYNC_KIND_F8) {
+    const meshsync_column *members = NULL;
+    const size_t count = meshsync_type_members(type, &members);
+    const char first = json.at[0];
+    struct msy_json_span quoted, value;
+    bool rounds = false;
+    if ((type->kind != MESHSYNC_KIND_F8 && count == 0) || depth > MSY_JSON_DEPTH_MAX) {
         return false;
     }
-    for (size_t len = 0; *(at += strcspn(at, "0123456789")) != '\0'; at += len) {
-        len = strspn(at, "0123456789.eE+-");
-        if (len >= sizeof number) {
-            return true;
+    if (count == 0 && (first == '-' || isdigit((uint8_t)first))) {
+        if (json.len <= NUMBER_EXACT_DIGITS || json.len >= sizeof number) {
+            return json.len >= sizeof number;
         }
-        *(char *)mempcpy(number, at, len) = '\0';
-        if (len > NUMBER_EXACT_DIGITS &&
-            !number_fits_double(number, strpbrk(number, ".eE") == NULL)) {
-            return true;
-        }
+        *(char *)mempcpy(number, json.at, json.len) = '\0';
+        return !number_fits_double(number, strpbrk(number, ".eE") == NULL);
     }
-    return false;
+    while (first == '[' && !rounds && msy_json_next(&json, NULL, &value)) {
+        rounds = convert_rounds(type, value, depth + 1);
+    }
+    while (first == '{' && count > 0 && !rounds && msy_json_next(&json, &quoted, &value)) {
+        const meshsync_type *inner = convert_member(type, quoted);
+        rounds = inner != NULL && convert_rounds(inner, value, depth + 1);
+    }
+    return rounds;
+}
+
+static bool convert_rounds_items(const struct column *column, const meshsync_cell *cell)
+{
+    struct msy_json_span json = {(const char *)cell->bytes.data, cell->bytes.len};
+    return column->derived &&
+           (column->type.kind == MESHSYNC_KIND_F8 || msy_kind_has_members(column->type.kind)) &&
+           msy_json_valid(&json, MSY_JSON_DEPTH_MAX) && convert_rounds(&column->type, json, 0);
 }
 
 static bool convert_value(struct column *column, const struct notation *notation,
@@ -506,7 +548,8 @@ static bool convert_is_missing(const struct column *column, const struct notatio
     const bool text = kind == MESHSYNC_KIND_STR ||
                       (kind == MESHSYNC_KIND_BYTES && column->declared) ||
                       (json && field->len > 0) || (json && field->form == FIELD_STRING);
-    return field_is_missing(field, notation, !text);
+    return field_is_missing(field, notation, !text) ||
+           (notation->quotes_text && field_is_bare_marker(field, notation));
 }
 
 int32_t column_convert(struct column *column, const struct notation *notation,

@@ -275,6 +275,8 @@ static bool load_observe(struct load *load)
     /* A writer that quotes everything cannot tell an empty string from a missing value. */
     notation->empty_strings = !load->rows.header_quoted;
     notation->idle_quotes = load->rows.header_quoted || load->file->input.csv.spreadsheet;
+    /* As field_quoting() gives it for the whole file. One word without quotes decides. */
+    int quoting = load->rows.header_quoted ? 0 : -1;
     while (file_next_row(load)) {
         const size_t count = load->count;
         if (!load_take_types(load)) {
@@ -286,6 +288,10 @@ static bool load_observe(struct load *load)
             notation->empty_strings |=
                 field->form == FIELD_ABSENT && !field->omitted && column->name[0] != '\0';
             load_note_key(load, column, field);
+            if (quoting == 0 || (quoting > 0 && !field->quoted)) {
+                const int shown = field_quoting(field, notation);
+                quoting = shown != 0 ? shown : quoting;
+            }
             column_observe_quotes(column, notation, field);
             column_observe(column, notation, field, file_place(load));
             if (!load_note_example(load, column, field)) {
@@ -294,6 +300,7 @@ static bool load_observe(struct load *load)
         }
         load->rows_count++;
     }
+    notation->quotes_text = quoting > 0;
     return !load->failed;
 }
 
@@ -322,6 +329,7 @@ static bool load_settle(struct load *load)
     char message[COLUMN_MESSAGE_BYTES];
     bool unnamed = false;
     part->empty_strings = notation->empty_strings;
+    part->quotes_text = notation->quotes_text;
     part->readings = malloc(load->count + 1);
     if (part->readings == NULL) {
         return file_fail(load, file_place(load), NULL, LOAD_NO_MEMORY);

@@ -149,6 +149,7 @@ bool file_start(struct load *load, size_t part)
     }
     const struct load_part *learned = &load->parts[part];
     file->notation.empty_strings = learned->empty_strings;
+    file->notation.quotes_text = learned->quotes_text;
     for (size_t i = 0; i < load->count; i++) {
         load->sources[i] = SIZE_MAX;
         load->columns[i].reading = i < learned->count ? learned->readings[i] : 0;

@@ -22,7 +22,7 @@ struct load_part {
     char *name;        /* Owned, or NULL. */
     uint8_t *readings; /* Owned. The notation of each of the first `count` columns. */
     size_t count;
-    bool empty_strings;
+    bool empty_strings, quotes_text;
 };
 
 struct load {

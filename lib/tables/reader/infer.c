@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Infers the type and the notation of a column from all of its fields. A column gets a type other
  * than text only if that alters none of its values. */
+#include <float.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +25,9 @@ enum trait {
 };
 
 enum { DOUBLE_DIGITS = 17 }; /* This many digits identify a double. */
+/* A double keeps the cents of an amount with this many digits before the point. Below that, a last
+ * digit that it does not keep comes from a program that prints floats inexactly. */
+enum { AMOUNT_DIGITS_MAX = NUMBER_EXACT_DIGITS - 2 };
 enum { DECIMAL_DIGITS_MAX = 38 };
 enum { MINOR_DIGITS_MAX = 3 };
 
@@ -80,7 +84,9 @@ bool number_fits_double(const char *number, bool integer)
     meshsync_cell cell;
     const size_t whole = strcspn(number, ".eE");
     const size_t count = infer_digits(number, digits);
-    const bool enough = whole <= NUMBER_EXACT_DIGITS && count <= DOUBLE_DIGITS;
+    const bool amount = whole - (number[0] == '-') > AMOUNT_DIGITS_MAX;
+    const bool enough =
+        whole <= NUMBER_EXACT_DIGITS && count <= (amount ? NUMBER_EXACT_DIGITS : DOUBLE_DIGITS);
     if (enough && strpbrk(number, "eE") == NULL) {
         return true;
     }
@@ -90,8 +96,15 @@ bool number_fits_double(const char *number, bool integer)
     if (enough || count == 0) {
         return true;
     }
-    (void)snprintf(printed, sizeof printed, "%.*e", (int)(integer ? whole : count) - 1, cell.real);
-    return infer_digits(printed, again) == count && memcmp(digits, again, count) == 0;
+    /* Programs round a half to the even digit, or away from zero. */
+    for (int away = 0; away <= !integer; away++) {
+        (void)snprintf(printed, sizeof printed, "%.*Le", (int)(integer ? whole : count) - 1,
+                       (long double)cell.real * (1 + away * LDBL_EPSILON));
+        if (infer_digits(printed, again) == count && memcmp(digits, again, count) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Returns true for the integers 555 123 456 and 192.168.100.200, and for the float 12E3. */
@@ -317,8 +330,10 @@ void column_observe(struct column *column, const struct notation *notation,
     bool differs = false;
     if (field->form == FIELD_TEXT && field->len == 0) {
         column->has_empty = true;
-    } else if (!column->has_text) {
-        column->has_text = !field_is_missing(field, notation, false);
+    } else if (!column->has_text && !field_is_missing(field, notation, false)) {
+        const bool marker = !column->key && field_is_bare_marker(field, notation);
+        column->has_bare_marker |= marker;
+        column->has_text = !marker;
     }
     if (field->folder && field->len > 0 && !column->declared) {
         column->readings &= infer_spelling(field);
@@ -550,12 +565,13 @@ uint64_t column_settle(struct column *column, const struct notation *notation, u
     }
     *reading = (uint8_t)column->readings;
     column->has_text |= column->has_empty && notation->empty_strings;
+    column->has_text |= column->has_bare_marker && !notation->quotes_text;
     /* The next file may use the other notation. */
     column->traits[*reading != READ_COMMA] = column->traits[*reading == READ_COMMA];
     column->readings |= (*reading & READ_NUMBER) != 0 ? READ_NUMBER : 0;
     column->readings |= (*reading & READ_DATE) != 0 ? READ_DATE : 0;
     column->ambiguous = column->comma = (struct column_sample){.line = 0};
-    column->has_empty = false;
+    column->has_empty = column->has_bare_marker = false;
     return 0;
 }
 

@@ -67,17 +67,41 @@ bool text_resembles_value(const char *text, size_t len, enum field_form form)
     return resembles;
 }
 
+/* Returns true if a field has quotes although it is not blank and has no special character. */
+static bool field_has_optional_quotes(const struct field *field, const struct notation *notation)
+{
+    const char special[] = {'"', '\r', '\n', notation->separator, '\0'};
+    return field->quoted && strcspn(field->text, special) >= field->len &&
+           !cell_is(field->text, field->len, "");
+}
+
+static bool field_is_padded(const struct field *field)
+{
+    return field->text[0] == ' ' || field->text[field->len - 1] == ' ';
+}
+
 void column_observe_quotes(struct column *column, struct notation *notation,
                            const struct field *field)
 {
-    const char special[] = {'"', '\r', '\n', notation->separator, '\0'};
-    if (!field->quoted || notation->idle_quotes || strcspn(field->text, special) < field->len ||
-        cell_is(field->text, field->len, "")) {
+    if (notation->idle_quotes || !field_has_optional_quotes(field, notation)) {
         return;
     }
     if (text_resembles_value(field->text, field->len, FIELD_TEXT)) {
         column->has_marked = true;
-    } else if (field->text[0] != ' ' && field->text[field->len - 1] != ' ') {
+    } else if (!field_is_padded(field)) {
         notation->idle_quotes = true;
     }
+}
+
+int field_quoting(const struct field *field, const struct notation *notation)
+{
+    const bool shows = field->quoted
+                           ? field_has_optional_quotes(field, notation) && !field_is_padded(field)
+                           : field->form == FIELD_TEXT && !field->folder &&
+                                 (uint8_t)field->text[0] >= 'A' &&
+                                 !field_is_bare_marker(field, notation);
+    if (!shows || text_resembles_value(field->text, field->len, FIELD_TEXT)) {
+        return 0;
+    }
+    return field->quoted ? 1 : -1;
 }
