@@ -361,7 +361,8 @@ def limits(sql):
               [3, "bb", "a", "a"])
     sql.fails("SELECT printf('%d%%%.*c', 1, 2e9, 'x')", "too long")
     sql.fails("SELECT length(format('%s%s', hex(zeroblob(5e6)), hex(zeroblob(5e6))))", "MiB", 413)
-    sql.gives("SELECT printf('%.*f %d', 1, 2.25e9, 7), printf('%s', 1.50)", ["2250000000.0 7", "1.50"])
+    sql.gives("SELECT printf('%.*f %d', 1, 2.25e9, 7), printf('%s', 1.50)",
+              ["2250000000.0 7", "1.50"])
     for match, wild in (("LIKE", "%"), ("GLOB", "*")):
         sql.gives(f"SELECT hex(zeroblob(1e5)) {match} '0{wild}'", [1])
         sql.fails(f"SELECT hex(zeroblob(1e6)) {match} '{wild}{1:0200}'", "too long")
