@@ -182,14 +182,18 @@ static void check_reading(const struct reading *read, const struct oracle *oracl
         const unsigned listed = read->listed[cell];
         const bool doubt =
             oracle_is_in_doubt(oracle) || (erased && (oracle->basis & excluded) != 0);
+        const bool lost = erased && oracle_copied(oracle, cell) != 0;
         const event_set may =
             oracle_with_revived(cell, oracle->may[cell] | oracle_contested(oracle, cell)) |
             (doubt ? oracle_copied(oracle, cell) : 0);
-        EXPECT(read->shown[cell] == oracle_shown(oracle, cell), "a wrong value is read");
+        /* An erasure may have destroyed the value that an excluded write replaced. */
+        EXPECT(read->shown[cell] == oracle_shown(oracle, cell) || (lost && read->siblings > 1),
+               "a wrong value is read");
         EXPECT((oracle_values(cell, oracle->must[cell]) & ~listed) == 0 ||
                    (doubt && read->siblings > 1),
                "a concurrent value is lost");
-        EXPECT((listed & ~oracle_values(cell, may) & (oracle->may[cell] == 0 ? ~1u : ~0u)) == 0,
+        EXPECT((listed & ~oracle_values(cell, may) &
+                (oracle->may[cell] == 0 || lost ? ~1u : ~0u)) == 0,
                "a false conflict is listed");
         counts.reverted += oracle_copied(oracle, cell) != 0;
         counts.conflicts += (listed & (listed - 1)) != 0;

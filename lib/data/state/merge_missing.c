@@ -10,12 +10,14 @@ enum { MISSING_KEY_BYTES_MAX = 48 }; /* Leaves space for the remedy. */
 
 meshsync_status msy_merge_outranked(struct msy_view *view, uint32_t index, bool *outranked)
 {
-    const uint32_t entry = view->order[index].entry;
     *outranked = false;
+    /* The siblings of a row that was merged by cell have no place in view->order. */
     if (view->schema.view != MESHSYNC_VIEW_CUSTOM || view->checker == NULL ||
-        view->leaf.entries[entry].kind != MSY_OP_VALUE) {
+        view->cell_siblings != 0 ||
+        view->leaf.entries[view->order[index].entry].kind != MSY_OP_VALUE) {
         return MESHSYNC_OK;
     }
+    const uint32_t entry = view->order[index].entry;
     const meshsync_status status = msy_merge_prefer(view);
     *outranked = true;
     for (uint32_t i = 0; i < view->siblings_count; i++) {
