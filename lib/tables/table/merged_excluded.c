@@ -121,19 +121,25 @@ static meshsync_status earlier_load(struct msy_merged_row *row, meshsync_bytes p
 }
 
 /* An excluded write that creates a row may have replaced values that it does not describe. It
- * then refers to them, or follows an excluded delete that does. */
+ * then refers to them, or follows its device's excluded delete that does. */
 static meshsync_status earlier_check_creation(struct msy_merged_row *row, meshsync_bytes path,
                                               struct earlier_op *found)
 {
     meshsync_status status = MESHSYNC_OK;
+    struct msy_stamp creation = {.actor = found->change->actor, .seq = found->change->seq};
     bool *lost = &row->earlier.lost;
     *lost = *lost || found->decoded.kills_count > 0;
     for (uint32_t left = EARLIER_WRITES_MAX;
          left > 0 && !*lost && status == MESHSYNC_OK && found->op->before != 0; left--) {
         status = earlier_load(row, path, found->op->before, found);
-        if (status == MESHSYNC_OK && found->decoded.kind != MSY_OP_VALUE) {
-            status =
-                msy_view_excludes(row->at.view, &found->change->actor, found->change->seq, lost);
+        if (status != MESHSYNC_OK || found->decoded.kind == MSY_OP_VALUE) {
+            continue;
+        }
+        struct msy_stamp removal = {.actor = found->change->actor, .seq = found->change->seq};
+        bool follows = false;
+        status = msy_stamp_implies(row->at.view, &creation, &removal, &follows);
+        if (status == MESHSYNC_OK && follows) {
+            status = msy_view_excludes(row->at.view, &removal.actor, removal.seq, lost);
         }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
