@@ -759,6 +759,7 @@ static void test_sites_agree_with_the_oracle(void **state)
     run(189); /* An undo listed a value that a later edit had overwritten. */
     run(66);  /* A cell of a revoked site survived in another's edit. */
     run(219); /* Such a row is edited again before a reinstatement. */
+    run(835); /* A revocation listed a value that an honest site had overwritten. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         run(base + i);
     }

@@ -58,6 +58,18 @@ meshsync_status msy_stamps_next_excluded(struct msy_view *view, const struct msy
     return MESHSYNC_E_END;
 }
 
+bool msy_merged_may_restore(const struct msy_merged_row *row, uint32_t stamp)
+{
+    bool may = false;
+    for (uint32_t i = row->siblings_count; i < row->sources_count && !may; i++) {
+        may = msy_bitmap_has(row->sources[i].seen, stamp);
+    }
+    for (uint32_t i = 0; i < row->earlier.count && !may; i++) { /* A sibling may stand in for it. */
+        may = row->earlier.writes[i].sibling.payload.len == 0;
+    }
+    return may;
+}
+
 /* ---- The search ---- */
 
 /* Adds a write to the search, unless it is already there. */

@@ -417,6 +417,7 @@ static meshsync_status merged_drop_excluded(struct msy_merged_row *row,
         for (uint32_t k = 0; k < column->stored_count; k++) {
             stored = stored || column->stored[k].stamp == stamp;
         }
+        drops = drops || (!stored && !msy_merged_may_restore(row, stamp));
         for (uint32_t k = i + 1; k < column->count && !drops && !stored && status == MESHSYNC_OK;
              k++) {
             status = merged_follows(row, column->versions[k].stamp, stamp, &drops);

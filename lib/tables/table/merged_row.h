@@ -171,6 +171,8 @@ meshsync_status msy_stamps_next_excluded(struct msy_view *view, const struct msy
 /* Fills row->earlier, which must be empty. */
 meshsync_status msy_merged_find_earlier(struct msy_merged_row *row, meshsync_bytes key,
                                         const struct msy_row_sibling *siblings, uint32_t count);
+/* Returns false if no excluded write can have replaced the write with this stamp. */
+bool msy_merged_may_restore(const struct msy_merged_row *row, uint32_t stamp);
 /* Sets *has if an excluded change owns a cell of a payload. Empties `row`. */
 meshsync_status msy_merged_has_excluded(struct msy_merged_row *row, struct msy_table_view at,
                                         meshsync_bytes payload, bool *has);
