@@ -2,7 +2,7 @@
 """A value of a text file is stored as written, or refused by line and column."""
 
 import math
-from datetime import date, datetime
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 
 import meshsync as ms
@@ -101,6 +101,12 @@ def test_a_marker_without_quotes_is_missing_if_all_text_has_them(space, write, t
     table = space.create_table("t", write("a.csv", text), key="id")
     assert cells(table) == read
     assert table.load(write("a.csv", text)).unchanged == len(read)
+
+
+def test_negative_durations_as_pandas_writes_them_to_json(space, write):
+    values = ['"P-1DT23H59M59S"', '"P-2DT0H0M0S"', '"P-1DT2H3M4.25S"']
+    assert cells(created(space, write, "a.jsonl", values, schema={"x": "duration"})) == [
+        timedelta(seconds=-1), timedelta(days=-2), timedelta(days=-1, seconds=7384.25)]
 
 
 def test_a_type_that_the_call_declares_is_meant(space, write):

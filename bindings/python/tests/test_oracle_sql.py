@@ -73,6 +73,8 @@ def test_aggregates(check, column):
     "printf('%+08.3f|%-7.1f|', -x, x), printf('%,d %05d %x %o', id * -99991, id - 30, id, id), "
     "printf('%s', x > 0.5), printf('%4s|%-4s|', 'Ä', 'é'), printf('%s', CAST(x AS TEXT) || NULL), "
     "hex(id * 77), hex(nullif('é', CASE WHEN id > 9 THEN 'é' END)) FROM t ORDER BY id",
+    "SELECT concat('a', id, NULL, x > 0.5, 1.50, started), concat(NULL), concat_ws(NULL, id), "
+    "concat_ws(', ', NULL, '', g, nullif(g, 3), id / 4.0) FROM t ORDER BY id",
     "SHOW TABLES",
     "SELECT table_schema, table_name, column_name, ordinal_position "
     "FROM information_schema.columns ORDER BY 4"])

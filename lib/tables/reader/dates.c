@@ -235,6 +235,25 @@ bool clock_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
                     parts.second, parts.nanos) > 0;
 }
 
+/* Rewrites P-1DT23H59M57.5S, as pandas has a negative duration in JSON, to -1 days 23:59:57.5. */
+static void duration_respell(char text[DATE_TEXT_BYTES])
+{
+    char plain[DATE_TEXT_BYTES];
+    struct date_parts parts = {.year = 0};
+    const char *at = text;
+    if (date_take(&at, "P-") && date_number(&at, &parts.day) > 0 && parts.day > 0 &&
+        date_take(&at, "DT") && date_number(&at, &parts.hour) > 0 && date_take(&at, "H") &&
+        date_number(&at, &parts.minute) > 0 && date_take(&at, "M") &&
+        date_number(&at, &parts.second) > 0) {
+        const int fraction = *at == '.' ? 1 + (int)strspn(at + 1, "0123456789") : 0;
+        if (strcmp(at + fraction, "S") == 0 &&
+            snprintf(plain, sizeof plain, "-%u days %02u:%02u:%02u%.*s", parts.day, parts.hour,
+                     parts.minute, parts.second, fraction, at) < DATE_TEXT_BYTES) {
+            memcpy(text, plain, strlen(plain) + 1);
+        }
+    }
+}
+
 bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
 {
     char copy[DATE_TEXT_BYTES];
@@ -243,6 +262,7 @@ bool duration_read(const char *text, size_t len, char iso[DATE_TEXT_BYTES])
     if (!date_copy(text, len, copy)) {
         return false;
     }
+    duration_respell(copy);
     const bool negative = date_take(&at, "-");
     const char *start = at;
     const int digits = (int)strspn(at, "0123456789.");

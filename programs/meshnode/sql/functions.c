@@ -216,6 +216,16 @@ static struct sql_expr functions_print(struct sql_parser *in, struct call *call,
     return sql_typed(functions_text(in, call, name), SQL_T_TEXT);
 }
 
+static struct sql_expr functions_concat(struct sql_parser *in, struct call *call)
+{
+    functions_take(in, call, "s");
+    for (int i = 0; i < call->arguments.count; i++) {
+        struct sql_expr *one = &call->arguments.at[i];
+        *one = sql_convert(in, *one, (struct sql_form){.kind = SQL_T_TEXT});
+    }
+    return sql_typed(functions_text(in, call, NULL), SQL_T_TEXT);
+}
+
 static struct sql_expr functions_translate(struct sql_parser *in, struct call *call)
 {
     const struct sql_token name = call->name;
@@ -238,6 +248,9 @@ static struct sql_expr functions_translate(struct sql_parser *in, struct call *c
     }
     if (sql_token_is(name, "printf format")) {
         return functions_print(in, call, ":print", 1);
+    }
+    if (sql_token_is(name, "concat concat_ws")) {
+        return functions_concat(in, call);
     }
     if (sql_token_is(name, "hex")) {
         return functions_print(in, call, ":hex", 0);

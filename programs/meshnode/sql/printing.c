@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* printf() and hex(). SQLite's own print NULL as 0 or as nothing, get only 16 digits of a float
- * right, skip what they cannot read, and take a number's text for its bytes. */
+/* printf(), hex() and concat(). In SQLite, the first two print NULL as 0 or as nothing, get only 16
+ * digits of a float right, skip what they cannot read, and read a number as text. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <math.h>
@@ -227,4 +227,48 @@ bool sql_hex(struct sql_call *call)
     text[2 * value.bytes.len] = '\0';
     sqlite3_result_text(call->context, text, (int)(2 * value.bytes.len), sqlite3_free);
     return true;
+}
+
+static void printing_join(sqlite3_context *context, int count, sqlite3_value **values,
+                          meshsync_bytes separator)
+{
+    struct sql_buffer out = {.data = NULL};
+    bool good = sql_append(&out, "", 0);
+    bool first = true;
+    for (int i = 0; good && i < count && out.len <= SQL_VALUE_BYTES_MAX; i++) {
+        const uint8_t *text = sqlite3_value_text(values[i]);
+        if (text != NULL) {
+            good = sql_append(&out, separator.data, first ? 0 : separator.len) &&
+                   sql_append(&out, text, (size_t)sqlite3_value_bytes(values[i]));
+            first = false;
+        }
+    }
+    sqlite3_result_text(context, out.data, (int)out.len, sqlite3_free);
+    if (!good) {
+        sql_abort(context);
+    }
+}
+
+static void printing_concat(sqlite3_context *context, int count, sqlite3_value **values)
+{
+    printing_join(context, count, values, meshsync_bytes_of(""));
+}
+
+static void printing_concat_ws(sqlite3_context *context, int count, sqlite3_value **values)
+{
+    const uint8_t *separator = count > 0 ? sqlite3_value_text(values[0]) : NULL;
+    if (separator != NULL) {
+        printing_join(context, count - 1, values + 1,
+                      (meshsync_bytes){separator, (size_t)sqlite3_value_bytes(values[0])});
+    }
+}
+
+int sql_add_concat(struct sql_query *query)
+{
+    const int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC;
+    const int code =
+        sqlite3_create_function(query->db, "concat", -1, flags, NULL, printing_concat, NULL, NULL);
+    return code == SQLITE_OK ? sqlite3_create_function(query->db, "concat_ws", -1, flags, NULL,
+                                                       printing_concat_ws, NULL, NULL)
+                             : code;
 }

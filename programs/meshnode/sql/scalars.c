@@ -227,5 +227,5 @@ int sql_add_scalars(struct sql_query *query)
                                            (void *)(uintptr_t)at, scalars_call, NULL, NULL);
         }
     }
-    return code;
+    return code == SQLITE_OK ? sql_add_concat(query) : code;
 }

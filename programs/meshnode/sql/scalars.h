@@ -150,6 +150,8 @@ bool sql_modify_time(struct sql_call *call);
 /* ---- printing.c ---- */
 bool sql_printf(struct sql_call *call);
 bool sql_hex(struct sql_call *call);
+/* Adds concat() and concat_ws(), which skip NULL. */
+int sql_add_concat(struct sql_query *query);
 
 /* ---- sums.c ---- */
 /* Adds ":sumN", ":totalN" and ":avgN" for decimals of the scale N, or with -1 the plain ones. */
