@@ -252,6 +252,20 @@ def test_a_merge_that_breaks_the_rules_is_a_conflict(sites, tables, exchange):
     assert tables[2]["k"] == {**FIRST, "a": 2, "b": 1} and listed(sites[2]) == {}
 
 
+def test_a_patch_keeps_the_good_cells_of_a_quarantined_edit(sites, tables, exchange):
+    tables[1].patch("k", {"b": 200})
+    tables[1].patch("k", {"c": "good"})
+    sites[0].set_rules("t", {"properties": {"b": {"maximum": 9}}})
+    tables[0].patch("k", {"a": 1})
+    exchange(*sites)
+    assert tables[0]["k"] == {**FIRST, "a": 1}
+    with pytest.raises(ms.Refused, match="b 200"):
+        tables[0].patch("k", {"a": 2})
+    tables[0].patch("k", {"b": 9})
+    assert tables[0]["k"] == {**FIRST, "a": 1, "b": 9, "c": "good"}
+    assert sites[0].quarantine("t") == [] and listed(sites[0]) == {}
+
+
 def test_a_watch_delivers_merged_rows(sites, tables, exchange):
     with tables[0].watch() as watch:
         tables[0].patch("k", {"a": 1})

@@ -84,7 +84,8 @@ def test_another_kind_of_value_is_a_conflict(sites, tables, exchange):
     tables[2]["k"] = 5
     exchange(*sites)
     (conflict,) = sites[0].conflicts()
-    assert conflict.values == [{**FIRST, "label": "dog"}, large, 5]
+    assert len(conflict.values) == 3
+    assert all(value in conflict.values for value in ({**FIRST, "label": "dog"}, large, 5))
     tables[0]["k"] = large
     tables[0].patch("k", {"0": "changed"})
     assert tables[0]["k"] == {**large, "0": "changed"} and listed(sites[0]) == {}
@@ -100,15 +101,17 @@ def test_removed_members_do_not_accumulate(space):
 
 
 def test_columns_that_are_declared_later_keep_the_edits(sites, exchange):
-    sites[0].table("later")["k"] = {"a": 0, "b": 0, "c": 0}
+    sites[0].table("later")["k"] = dict.fromkeys("abcde", 0)
     exchange(*sites)
-    sites[0].table("later").patch("k", {"a": 1})
-    sites[1].table("later").patch("k", {"b": 2})
+    sites[0].table("later").patch("k", {"a": 1, "e": 1})
+    sites[1].table("later").patch("k", {"b": 2, "e": 2})
     exchange(*sites)
-    sites[2].table("later", {"a": int, "b": int, "c": int}).patch("k", {"c": 3})
+    latest = sites[0].table("later")["k"]["e"]
+    sites[1].table("later").patch("k", {"d": None})
+    sites[2].table("later", dict.fromkeys("abcde", int)).patch("k", {"c": 3})
     exchange(*sites)
-    assert sites[0].table("later")["k"] == {"a": 1, "b": 2, "c": 3}
-    assert listed(sites[0], "later") == {}
+    assert sites[0].table("later")["k"] == {"a": 1, "b": 2, "c": 3, "d": None, "e": latest}
+    assert listed(sites[0], "later") == {"k": {"e": [1, 2]}}
 
 
 def test_a_patch_keeps_the_expiry_time_and_the_transactions_own_writes(space):

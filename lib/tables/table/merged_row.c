@@ -62,94 +62,6 @@ meshsync_status msy_row_sibling_of(struct msy_store_txn *txn, const struct msy_l
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-static meshsync_cell merged_expiry_cell(uint64_t due_ms)
-{
-    return (meshsync_cell){.type.kind = due_ms != 0 ? MESHSYNC_KIND_I8 : MESHSYNC_KIND_NULL,
-                           .integer = (int64_t)due_ms};
-}
-
-static meshsync_status merged_decode_hidden(struct msy_merged_row *row,
-                                            struct msy_row_source *source)
-{
-    const struct msy_stamps *stamps = &source->stamps;
-    source->hidden =
-        msy_arena_take(&row->arena, (stamps->hidden_count + 1) * sizeof(meshsync_cell));
-    meshsync_status status = source->hidden != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-    for (uint32_t i = 0; i < stamps->hidden_count && status == MESHSYNC_OK; i++) {
-        const meshsync_bytes bytes = stamps->hidden[i].bytes;
-        uint64_t due_ms = 0;
-        if (bytes.len > 0 && stamps->hidden[i].position < stamps->columns) {
-            status = msy_field_decode(bytes, &row->arena, &source->hidden[i]);
-            if (status == MESHSYNC_OK && row->is_object &&
-                !msy_object_accepts(&source->hidden[i])) {
-                status = MESHSYNC_E_TYPE;
-            }
-            continue;
-        }
-        const uint8_t *end = bytes.data + bytes.len;
-        if (bytes.len > 0 &&
-            (msy_row_varint(bytes.data, end, &due_ms) != end || due_ms > MSY_EXPIRY_MS_MAX)) {
-            status = MESHSYNC_E_TYPE;
-        }
-        source->hidden[i] = merged_expiry_cell(due_ms);
-    }
-    return status;
-}
-
-static meshsync_status merged_decode_cells(const struct msy_merged_row *row,
-                                           struct msy_row_source *source, meshsync_bytes key,
-                                           const meshsync_value *value)
-{
-    struct msy_row_reader *reader = &source->reader;
-    reader->as_written = true;
-    meshsync_status status = msy_row_begin(reader, key, NULL);
-    if (status == MESHSYNC_OK) {
-        status = msy_row_from_value(reader, row->at, value, source->lsn, NULL);
-    }
-    return (status == MESHSYNC_OK && !reader->is_row) || status == MESHSYNC_E_LIMIT ||
-                   status == MESHSYNC_E_INVALID
-               ? MESHSYNC_E_TYPE
-               : status;
-}
-
-static meshsync_status merged_decode(struct msy_merged_row *row, struct msy_row_source *source,
-                                     meshsync_bytes key, const struct msy_row_sibling *sibling)
-{
-    meshsync_value value;
-    source->expiry = merged_expiry_cell(msy_value_decode_timed(sibling->payload, &value));
-    source->lsn = sibling->lsn;
-    source->returns = sibling->returns;
-    const meshsync_bytes stamps = msy_value_stamps(sibling->payload, &value);
-    meshsync_status status = !row->is_object ? merged_decode_cells(row, source, key, &value)
-                             : msy_object_decode(&value, stamps, &row->arena, &source->object)
-                                 ? MESHSYNC_OK
-                                 : MESHSYNC_E_NO_MEMORY;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    const struct msy_layout *layout = source->reader.layout;
-    status = row->is_object ? msy_stamps_parse(source->object.stamps, source->object.count,
-                                               &row->arena, &source->stamps)
-             : layout != NULL
-                 ? msy_stamps_parse(stamps, layout->columns_count, &row->arena, &source->stamps)
-                 : MESHSYNC_E_TYPE;
-    status = status == MESHSYNC_OK ? merged_decode_hidden(row, source) : status;
-    if (status == MESHSYNC_E_TYPE) { /* Without usable stamps, the row counts as an insert. */
-        status = msy_stamps_parse(msy_bytes(NULL, 0), 0, &row->arena, &source->stamps);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    struct msy_stamp *own = &source->stamps.entries[source->stamps.count - 1].stamp;
-    *own = sibling->op;
-    own->time = own->time > source->stamps.floor ? own->time : source->stamps.floor;
-    own->time -= own->time == UINT64_MAX;
-    if (sibling->lsn == UINT64_MAX) {
-        *own = (struct msy_stamp){.time = UINT64_MAX};
-    }
-    return MESHSYNC_OK;
-}
-
 static int merged_stamp_order(const void *a, const void *b)
 {
     return msy_stamp_compare(a, b);
@@ -249,16 +161,19 @@ static uint32_t merged_gather(const struct msy_merged_row *row, struct msy_row_s
     const struct msy_stamps *stamps = &source->stamps;
     meshsync_cell cell = column == MSY_COLUMN_EXPIRY ? source->expiry : (meshsync_cell){0};
     uint32_t position = stamps->columns + (column != MSY_COLUMN_EXPIRY);
-    if (column >= MSY_COLUMN_FIRST && row->is_object) {
+    if (column >= MSY_COLUMN_FIRST && source->object.cells != NULL) {
         const uint32_t place = msy_object_find(&source->object, row->columns[column].name);
-        cell = place != MSY_NAME_ABSENT ? source->object.cells[place] : cell;
+        cell = row->is_object && place != MSY_NAME_ABSENT ? source->object.cells[place] : cell;
         position = place < stamps->columns ? place : position;
-    } else if (column >= MSY_COLUMN_FIRST) {
+    }
+    if (column >= MSY_COLUMN_FIRST && !row->is_object) {
         const meshsync_bytes name = msy_key_name(row->columns[column].name);
         uint32_t place = MSY_NAME_ABSENT;
         (void)msy_row_place(&source->reader, name, false, &place); /* Its names are indexed. */
         cell = place != MSY_NAME_ABSENT ? source->reader.cells[place] : cell;
-        place = stamps->columns > 0 ? msy_layout_find(source->reader.layout, name) : position;
+        place = stamps->columns > 0 && source->reader.layout != NULL
+                    ? msy_layout_find(source->reader.layout, name)
+                    : position;
         position = place != MSY_NAME_ABSENT ? place : position;
     }
     for (uint32_t k = 0; k < stamps->count; k++) {
@@ -537,13 +452,17 @@ static meshsync_status merged_list_columns(struct msy_merged_row *row,
     return status;
 }
 
+/* In a row, this adds the members that are nil or removed, which may have stamps of their own. */
 static meshsync_status merged_list_members(struct msy_merged_row *row,
                                            const struct msy_object *object)
 {
-    const meshsync_type type = msy_type_of(MESHSYNC_KIND_BYTES);
+    const meshsync_type type =
+        msy_type_of(row->is_object ? MESHSYNC_KIND_BYTES : MESHSYNC_KIND_JSON);
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < object->count && status == MESHSYNC_OK; i++) {
-        status = merged_list_column(row, object->cells[i].name, &type);
+        if (row->is_object || strcmp(object->cells[i].name, "key") != 0) { /* It is reserved. */
+            status = merged_list_column(row, object->cells[i].name, &type);
+        }
     }
     return status;
 }
@@ -556,9 +475,11 @@ static meshsync_status merged_cells(struct msy_merged_row *row)
     status = status == MESHSYNC_OK ? merged_list_column(row, NULL, &none) : status;
     for (uint32_t i = 0; i < row->sources_count && status == MESHSYNC_OK; i++) {
         most += row->sources[i].stamps.count;
-        status = row->is_object ? merged_list_members(row, &row->sources[i].object)
-                                : merged_list_columns(row, &row->sources[i]);
+        status = row->is_object ? MESHSYNC_OK : merged_list_columns(row, &row->sources[i]);
         status = status == MESHSYNC_OK ? merged_find_seen(row, &row->sources[i]) : status;
+    }
+    for (uint32_t i = 0; i < row->sources_count && status == MESHSYNC_OK; i++) {
+        status = merged_list_members(row, &row->sources[i].object);
     }
     if (status == MESHSYNC_OK && row->earlier.count > 0) {
         status = merged_find_excluded(row);
@@ -578,32 +499,6 @@ static meshsync_status merged_cells(struct msy_merged_row *row)
     return status;
 }
 
-/* Sets row->is_object. Returns E_TYPE if the siblings cannot have the wanted form. */
-static meshsync_status merged_choose_form(struct msy_merged_row *row,
-                                          const struct msy_row_sibling *siblings, uint32_t count)
-{
-    bool objects = true, merges = row->earlier.count > 0;
-    row->is_object = false;
-    for (uint32_t i = 0; i < count; i++) {
-        uint8_t id[MSY_LAYOUT_ID_BYTES];
-        meshsync_bytes body;
-        meshsync_value value;
-        const meshsync_bytes payload = siblings[i].payload;
-        (void)msy_value_decode_timed(payload, &value);
-        if (msy_row_open(&value, id, &body)) {
-            return row->form != MSY_MERGED_OBJECTS ? MESHSYNC_OK : MESHSYNC_E_TYPE;
-        }
-        objects = objects && msy_object_is(&value);
-        merges = merges || (count > 1 ? msy_value_stamps(payload, &value).len > 0
-                                      : msy_value_hides_cells(payload, &value));
-    }
-    row->is_object = objects && row->form != MSY_MERGED_ROWS;
-    /* Typed cells cannot use the stamps of objects, and would show another result than reads. */
-    return row->is_object || (row->form == MSY_MERGED_ROWS && !(objects && merges))
-               ? MESHSYNC_OK
-               : MESHSYNC_E_TYPE;
-}
-
 /* Adds the replaced rows to the sources. A value that is not a row has no cells to restore. */
 static meshsync_status merged_decode_earlier(struct msy_merged_row *row, meshsync_bytes key)
 {
@@ -619,7 +514,7 @@ static meshsync_status merged_decode_earlier(struct msy_merged_row *row, meshsyn
         (void)msy_value_decode_timed(write->sibling.payload, &value);
         status = row->is_object && !msy_object_is(&value)
                      ? MESHSYNC_E_TYPE
-                     : merged_decode(row, source, key, &write->sibling);
+                     : msy_merged_decode(row, source, key, &write->sibling);
         row->sources_count += status == MESHSYNC_OK;
         if (status != MESHSYNC_OK) {
             msy_row_reader_fini(&source->reader);
@@ -659,11 +554,11 @@ meshsync_status msy_merged_read(struct msy_merged_row *row, struct msy_table_vie
     }
     row->sources = msy_arena_take(&row->arena, most * sizeof *row->sources);
     status = row->sources != NULL ? status : MESHSYNC_E_NO_MEMORY;
-    status = status == MESHSYNC_OK ? merged_choose_form(row, siblings, count) : status;
+    status = status == MESHSYNC_OK ? msy_merged_choose_form(row, siblings, count) : status;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         struct msy_row_source *source = &row->sources[row->sources_count++];
         msy_row_reader_init(&source->reader, row->catalog);
-        status = merged_decode(row, source, key, &siblings[i]);
+        status = msy_merged_decode(row, source, key, &siblings[i]);
     }
     status = status == MESHSYNC_OK ? merged_decode_earlier(row, key) : status;
     status = status == MESHSYNC_OK ? merged_list_stamps(row) : status;

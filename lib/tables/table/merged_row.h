@@ -36,7 +36,7 @@ enum {
 
 /* How a merge treats siblings that are objects. */
 enum msy_merged_form {
-    MSY_MERGED_ROWS,    /* Each is an inserted row with typed cells. */
+    MSY_MERGED_ROWS,    /* Their members become typed cells. */
     MSY_MERGED_OBJECTS, /* All siblings must be objects, and the result is one. */
     MSY_MERGED_STORED   /* The result is a row only if a sibling has a layout. */
 };
@@ -179,7 +179,7 @@ meshsync_status msy_merged_has_excluded(struct msy_merged_row *row, struct msy_t
 
 struct msy_row_source {
     struct msy_row_reader reader;
-    struct msy_object object; /* Replaces the reader in the merge of an object. */
+    struct msy_object object; /* Its cells are NULL unless the merge needs the members. */
     struct msy_stamps stamps;
     uint32_t *numbers;     /* The position of each entry in msy_merged_row.stamps. */
     meshsync_cell *hidden; /* The decoded values of stamps.hidden. */
@@ -189,5 +189,12 @@ struct msy_row_source {
     bool returns;
     uint32_t versions_end; /* Scratch. */
 };
+
+/* Sets row->is_object. Returns E_TYPE if the siblings cannot have the wanted form. */
+meshsync_status msy_merged_choose_form(struct msy_merged_row *row,
+                                       const struct msy_row_sibling *siblings, uint32_t count);
+/* Fills a source whose reader is initialized. Returns E_TYPE if the sibling is not a row. */
+meshsync_status msy_merged_decode(struct msy_merged_row *row, struct msy_row_source *source,
+                                  meshsync_bytes key, const struct msy_row_sibling *sibling);
 
 #endif

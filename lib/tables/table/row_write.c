@@ -276,8 +276,10 @@ meshsync_status msy_row_write_find_base(const struct msy_row_write *write,
         view->hid = false;
         view->unfiltered = write->txn->unchecked || !write->txn->has_rules;
         status = msy_view_get(view, name, write->path, &base->entry, NULL);
-        if (status == MESHSYNC_E_NOT_FOUND && view->hid) {
-            view->unfiltered = true; /* Correcting one cell of a bad row keeps its other cells. */
+        /* A partial write keeps the other cells of a bad row, so it has to correct the bad ones. */
+        if (view->hid &&
+            (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && !write->complete))) {
+            view->unfiltered = true;
             status = msy_view_get(view, name, write->path, &base->entry, NULL);
         }
         base->last_lsn = view->leaf.last_lsn;
