@@ -158,6 +158,55 @@ def pushed_path(scene, checks):
         checks.that(ada.tree("images") == {"file": data}, f"the {tag} version was downloaded")
 
 
+def last_member_leaves(scene, checks):
+    ada, disk = Machine(scene.place, "last"), Path(scene.place.path("last-disk"))
+    versions = {tag: os.urandom(300_000) for tag in ("first", "second")}
+    for tag, data in versions.items():
+        ada.write("images/file", data)
+        ada.must("push", "images", "--to", str(disk), "--tag", tag)
+    refused = ada.run("push", "images", "--to", "ftp://ada:hidden@127.0.0.1/images")
+    checks.that(refused.code == 2 and "hidden" not in refused.err, "no password shows", refused)
+    disk.rename(f"{disk}.away")
+    refuses(checks, ada, ("space", "leave", "images"), "only copy")
+    Path(f"{disk}.away").rename(disk)
+    ada.must("space", "leave", "images")
+    for tag, data in versions.items():
+        shutil.rmtree(ada.home / "images")
+        ada.must("pull", "images", "--at", tag)
+        checks.that(ada.tree("images") == {"file": data}, f"the {tag} version stays readable")
+
+
+def fails_after_leaving(scene, checks):
+    _, a, b = stored.begin(scene)
+    do(a, "folder", "add", "s", scene.place.path("left"))
+    do(a, "folder", "sync", "s")
+    do(a, "space", "leave", "s")
+    device = do(b, "id")["id"]
+    for words in (("folder", "sync", "s"), ("access", "revoke", "s", device),
+                  ("access", "revoke", "s", device, "--stolen"),
+                  ("access", "grant", "s", device, "reader")):
+        answer = a.run(*words)
+        checks.that(answer.code != 0 and "has left" in answer.err, f"{words} fails", answer)
+    do(a, "access", "revoke", "s", device, "--offline")
+
+
+def archives_a_shared_file(scene, checks):
+    ada, new = Machine(scene.place, "sharer"), Machine(scene.place, "restored")
+    ada.write("model", os.urandom(300_000))
+    ada.serve("model")[0].stop()
+    backup, bundle = scene.place.path("model.backup"), scene.place.path("model.bundle")
+    data = os.urandom(300_000)
+    ada.write("model", data)
+    ada.must("backup", backup)
+    new.must("restore", backup)
+    new.must("get", "model", "model", "model", "--file", "out")
+    checks.that((new.home / "out").read_bytes() == data, "a backup has the saved file")
+    ada.must("bundle", "create", "model", bundle)
+    ada.write("model", os.urandom(300_000))
+    stale = ada.run("bundle", "create", "model", f"{bundle}.2")
+    checks.that(stale.code != 0 and "has changed" in stale.err, "no bundle is stale", stale)
+
+
 def syncs_every_space(scene, checks):
     hub, other = scene.founder(), scene.place.node("other")
     do(other, "space", "create", "t")
@@ -204,5 +253,6 @@ def waits_for_bytes(scene, checks):
 if __name__ == "__main__":
     main(lambda checks: run_scenes(checks, leaves_to_a_peer, leaves_offline, leaves_alone,
                                    leaves_to_a_relay, leaves_to_a_storage, removes_a_storage,
-                                   pushed_path, syncs_every_space, syncs_every_file,
+                                   pushed_path, last_member_leaves, fails_after_leaving,
+                                   archives_a_shared_file, syncs_every_space, syncs_every_file,
                                    waits_for_bytes))

@@ -34,6 +34,7 @@
 #include "node/files_hooks.h"
 #include "node/git_ignore.h"
 #include "node/services.h"
+#include "node/sharer_hooks.h"
 
 /* ---- Opening and closing ---- */
 
@@ -420,7 +421,12 @@ static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks 
 
 static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
 {
-    return files_commit(space, NULL, error);
+    meshsync_node *node = space->node;
+    const meshsync_status status = files_commit(space, NULL, error);
+    return status == MESHSYNC_OK && node->simulation == NULL && !space->local &&
+                   msy_node_may_block(node, true, NULL) == MESHSYNC_OK
+               ? msy_sharer_hooks.commit_file(space->handle, error)
+               : status;
 }
 
 /* Waits until the worker has copied the tagged files out of this node's folders. */

@@ -517,6 +517,17 @@ static void step_end_merge(struct msy_folder *folder)
     }
 }
 
+static bool step_has_left(struct msy_folder *folder)
+{
+    const struct msy_view *view = msy_folder_view(folder);
+    struct msy_space_row_descriptor row;
+    const bool has_left = view != NULL &&
+                          msy_access_row(view->txn, view->space, &row) == MESHSYNC_OK && row.left &&
+                          !row.joining;
+    msy_wipe(&row, sizeof row);
+    return has_left;
+}
+
 static void step_explain(struct msy_folder *folder, bool is_settling)
 {
     const struct msy_folder_totals *totals = &folder->progress.totals;
@@ -554,6 +565,10 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
                            "this device was removed from the space, so its files may be outdated: "
                            "ask an administrator for access");
+        } else if (step_has_left(folder)) {
+            (void)msy_fail(&folder->reason, MESHSYNC_OK,
+                           "this device has left the space, so its files may be outdated: join "
+                           "again with a ticket");
         }
     }
 }

@@ -183,6 +183,39 @@ static void watcher_check_file(struct watcher *watcher)
     }
 }
 
+/* A node that is not started has no watchers, and a watcher may be late. */
+static meshsync_status sharer_commit_file(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_node *handle = meshsync_space_node(space), *node = NULL;
+    if (msy_check_node(handle, &node, NULL) != MESHSYNC_OK ||
+        msy_shared_file_get(handle, space, NULL) != MESHSYNC_OK) {
+        return MESHSYNC_OK;
+    }
+    struct watcher *watcher = msy_new(&node->alloc, sizeof *watcher);
+    if (watcher == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    struct msy_shared_file *file = &watcher->file;
+    watcher->space = space;
+    meshsync_status status = MESHSYNC_OK;
+    if (watcher_read_manifest(watcher) && strcmp(watcher->manifest.format, "file") == 0 &&
+        msy_shared_file_get(handle, space, file) == MESHSYNC_OK &&
+        msy_shared_file_problem(file) != NULL && watcher_must_read(watcher, true) &&
+        watcher_is_closed(file->path)) {
+        const struct msy_source source = {space, watcher->manifest.collection,
+                                          watcher->manifest.name, error};
+        msy_shared_file_stamp(file->path, file->stamp);
+        status =
+            node->read_only
+                ? msy_fail(error, MESHSYNC_E_STATE,
+                           "the shared file has changed since it was read; repeat 'meshnode share'")
+                : msy_source_store(&source, file, NULL);
+        status = status == MESHSYNC_OK ? msy_source_remember(&source, file) : status;
+    }
+    msy_free(&node->alloc, watcher, sizeof *watcher);
+    return status;
+}
+
 /* ---- Folders ---- */
 
 static bool watcher_has_marker(const char *directory)
@@ -526,4 +559,5 @@ const struct msy_service msy_sharer_service = {.opening = {[MSY_SERVICE_INIT] = 
                                                          [MSY_SERVICE_STOP] = sharer_stop,
                                                          [MSY_SERVICE_FINI] = sharer_fini}};
 
-const struct msy_sharer_hooks msy_sharer_hooks = {.connected = sharer_connected};
+const struct msy_sharer_hooks msy_sharer_hooks = {.connected = sharer_connected,
+                                                  .commit_file = sharer_commit_file};

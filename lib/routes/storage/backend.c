@@ -101,10 +101,11 @@ static meshsync_status backend_add(meshsync_node *node, const char *url,
         status = msy_bucket_open(&node->alloc, url, &made->bucket, error);
         made->functions =
             status == MESHSYNC_OK ? msy_bucket_backend(made->bucket) : made->functions;
-    } else {
+    } else { /* What follows the scheme may hold a password. */
         status = msy_fail(error, MESHSYNC_E_INVALID,
-                          "unsupported storage '%.*s': expected s3://BUCKET/PREFIX or a directory",
-                          (int)msy_backend_shared_len(url), url);
+                          "unsupported storage '%.*s://...': expected s3://BUCKET/PREFIX or a "
+                          "directory",
+                          (int)strcspn(url, ":"), url);
     }
     if (status != MESHSYNC_OK) {
         msy_free(&node->alloc, made, sizeof *made);

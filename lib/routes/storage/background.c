@@ -8,6 +8,7 @@
 #include "node/services.h"
 #include "node/storage_hooks.h"
 #include "storage/backend.h"
+#include "storage/evacuate.h"
 #include "storage/session.h"
 
 /* Providers charge for each request, so the pause doubles while there is no news. */
@@ -537,6 +538,7 @@ const struct msy_storage_hooks msy_storage_hooks = {.changed = visitors_changed,
                                                     .erase = visitors_erase,
                                                     .has_all = visitors_has_all,
                                                     .deliver = visitors_deliver,
+                                                    .evacuate = msy_storage_evacuate,
                                                     .url = visitors_url,
                                                     .fetch = visitors_fetch,
                                                     .publish = visitors_try,

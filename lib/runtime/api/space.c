@@ -257,7 +257,9 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
     if (status == MESHSYNC_OK) {
         meshsync_node *node = space->node;
         meshsync_error *why = msy_check_inner(&inner);
-        status = what == MESHSYNC_LEAVE_ERASE ? msy_only_copy_deliver(space, why) : status;
+        status = what == MESHSYNC_LEAVE_ERASE  ? msy_only_copy_deliver(space, why)
+                 : what == MESHSYNC_LEAVE_KEEP ? msy_only_copy_download(space, why)
+                                               : status;
         status = status == MESHSYNC_OK ? msy_admin_leave(space, what != MESHSYNC_LEAVE_KEEP, why)
                                        : status;
         status = msy_check_forward(status, &inner, "leaving", error);

@@ -12,6 +12,7 @@
 #include "node/invite_create_withdraw.h"
 #include "node/recovery_key_commit.h"
 #include "node/storage_hooks.h"
+#include "node/wait_replication.h"
 #include "secure/recovery_key.h"
 
 enum {
@@ -473,12 +474,21 @@ static meshsync_status decide_run(struct decide_call *call, meshsync_error *erro
 {
     bool synced = (call->flags & (MESHSYNC_REVOKE_OFFLINE | MESHSYNC_REVOKE_STOLEN)) != 0;
     bool restricts = false;
+    meshsync_refusal own = {.size = sizeof own};
+    const bool is_cut_off =
+        (call->flags & MESHSYNC_REVOKE_OFFLINE) == 0 &&
+        msy_wait_refusal(call->space->node, call->space->number, &own) == MESHSYNC_OK &&
+        own.reason == MESHSYNC_REFUSAL_LEFT;
     meshsync_status status = MESHSYNC_E_CONFLICT;
     for (uint32_t tries = 0; status == MESHSYNC_E_CONFLICT && tries < DECIDE_TRIES_MAX; tries++) {
         struct decide decide;
         status = decide_build(&decide, call, error);
         restricts = decide.restricts;
         call->takes = decide.takes || call->revoked != NULL;
+        if (status == MESHSYNC_OK && call->takes && is_cut_off) {
+            status =
+                msy_fail(error, MESHSYNC_E_STATE, "no member would learn of that: %s", own.message);
+        }
         /* A device that is unknown here may have joined through another node. */
         if (!synced &&
             (status == MESHSYNC_OK ? restricts : status == MESHSYNC_E_NOT_FOUND && tries == 0)) {

@@ -242,3 +242,18 @@ meshsync_status msy_only_copy_deliver(meshsync_space *space, meshsync_error *err
     msy_free(&node->alloc, own, sizeof *own);
     return status;
 }
+
+meshsync_status msy_only_copy_download(meshsync_space *space, meshsync_error *error)
+{
+    char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
+    struct msy_other_members others = {.exist = false};
+    meshsync_status status = space->local ? MESHSYNC_OK : msy_storage_hooks.url(space, url, error);
+    if (status != MESHSYNC_OK || url[0] == '\0') {
+        return status;
+    }
+    status = msy_other_members_get(space, &others, error);
+    msy_buf_fini(&others.devices);
+    return status == MESHSYNC_OK && !others.exist && !others.has_recovery_key
+               ? msy_storage_hooks.evacuate(space->handle, error)
+               : status;
+}

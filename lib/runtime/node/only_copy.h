@@ -10,6 +10,9 @@
 /* Fails with E_STATE and MESHSYNC_REASON_ONLY_COPY unless the data is known to survive elsewhere.
  * It uses the network only if that is started. */
 meshsync_status msy_only_copy_deliver(meshsync_space *space, meshsync_error *error);
+/* Once the last member has left, nobody can open the storage. That member therefore downloads its
+ * files, or fails likewise. */
+meshsync_status msy_only_copy_download(meshsync_space *space, meshsync_error *error);
 
 struct msy_kept_files_query {
     bool has_peers;       /* Otherwise the first unconfirmed file ends the wait. */

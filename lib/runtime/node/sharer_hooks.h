@@ -8,6 +8,8 @@
 struct msy_sharer_hooks {
     /* Reports a new session. Never waits for a share. */
     void (*connected)(meshsync_node *node);
+    /* Stores the saved version of a space's shared file, if that is new. Takes a public handle. */
+    meshsync_status (*commit_file)(meshsync_space *space, meshsync_error *error);
 };
 extern const struct msy_sharer_hooks msy_sharer_hooks;
 

@@ -26,6 +26,8 @@ struct msy_storage_hooks {
     bool (*has_all)(meshsync_space *space);
     /* Uploads all that the storage lacks. Returns E_NOT_FOUND, and writes no error, without one. */
     meshsync_status (*deliver)(meshsync_space *space, meshsync_error *error);
+    /* Downloads the files that only the storage has, or fails. It takes a public handle. */
+    meshsync_status (*evacuate)(meshsync_space *space, meshsync_error *error);
     /* Gets the URL for tickets, or "". */
     meshsync_status (*url)(meshsync_space *space, char url[MSY_TICKET_ADDRESS_BYTES_MAX],
                            meshsync_error *error);

@@ -368,6 +368,13 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
     }
     meshsync_status status = erase ? space_erase(ctx, space, &error)
                                    : meshsync_space_leave(space, MESHSYNC_LEAVE_KEEP, &error);
+    if (status != MESHSYNC_OK && !erase &&
+        meshsync_error_reason(&error) == MESHSYNC_REASON_ONLY_COPY) {
+        return cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
+                                "the last member cannot leave yet: %s; to lose that data instead, "
+                                "first run 'meshnode storage remove %s --force'",
+                                error.message, argv[0]);
+    }
     if (status != MESHSYNC_OK) {
         return only_copy_error(ctx, status, &error);
     }
