@@ -182,7 +182,7 @@ class table
             plain.push_back(one.raw());
         }
         const meshsync_table_write row{
-            sizeof row, detail::bytes(key), plain.data(), plain.size(), only, mode, 0};
+            sizeof row, detail::bytes(key), plain.data(), plain.size(), only, mode, 0, {}};
         return txn.write(name_, key, [&](auto *, auto *, auto *error) {
             return meshsync_table_put(raw(), txn.raw(), &row, error);
         });
