@@ -194,3 +194,40 @@ def test_a_merge_writes_only_the_cells_that_the_branch_changed(sites, exchange):
     exchange(*sites)
     assert table["k"] == ZEROS | {"a": 1, "b": 2} and not list(sites[0].conflicts())
     assert table.due("k") and table.due("j") == sites[0].table("b").due("j")
+
+
+@pytest.mark.parametrize("version", [4])
+@pytest.mark.parametrize("both", [False, True])
+def test_a_merge_writes_only_the_members_that_the_branch_changed(sites, exchange, both):
+    table = start(sites, exchange, typed=False)
+    sites[1].table("t").put("k", ZEROS | {"b": 2}, ttl=3600)
+    sites[0].table("b")["k"] = {"a": 1, "b": 0, "c": 0, "e": None}
+    table.patch("k", {"c": int(both)})
+    assert sites[0].merge("b").changes == 1
+    exchange(*sites)
+    assert table["k"] == {"a": 1, "b": 2, "c": int(both), "e": None}
+    assert table.due("k") and not list(sites[0].conflicts())
+
+
+@pytest.mark.parametrize("version", [4])
+@pytest.mark.parametrize("prefer", [None, "branch", "target"])
+@pytest.mark.parametrize("shown", [0, 1])
+def test_a_merge_keeps_the_conflicts_of_other_members(sites, exchange, prefer, shown):
+    table = start(sites, exchange, typed=False)
+    edit(sites, exchange, "t", {"a": shown}, {"a": 2})
+    sites[0].table("b")["k"] = {"a": 0, "b": 1, "c": 0}
+    assert sites[0].merge("b", prefer=prefer)[:3] == (1, 0, [])
+    assert table["k"] | {"a": 0} == {"a": 0, "b": 1, "c": 0}
+    assert [sorted(one.cells["a"]) for one in sites[0].conflicts()] == [[shown, 2]]
+
+
+@pytest.mark.parametrize("version", [4])
+@pytest.mark.parametrize("shown", [0, 1])
+def test_a_dict_with_too_many_members_is_merged_whole(sites, exchange, shown):
+    table = sites[0].table("t")
+    wide = {f"m{i}": 0 for i in range(300)}
+    table["k"] = wide
+    sites[0].branch("t", "b")
+    table["k"] = wide | {"m0": shown}
+    sites[0].table("b")["k"] = wide | {"m1": 2}
+    assert sites[0].merge("b").changes == 1 and table["k"] == wide | {"m0": shown, "m1": 2}

@@ -60,6 +60,12 @@ static bool packed_value(meshsync_bytes *rest, meshsync_bytes *value, meshsync_b
     return true;
 }
 
+bool msy_cells_is_map(const meshsync_value *value)
+{
+    return value->type == MESHSYNC_VALUE_MSGPACK && value->bytes.len > 0 &&
+           ((value->bytes.data[0] & 0xf0) == 0x80 || (value->bytes.data[0] & 0xfe) == 0xde);
+}
+
 /* Counts the members, and fills row->cells unless it is NULL. Returns false for no object. */
 static bool object_members(struct msy_cells_row *row)
 {
@@ -68,11 +74,9 @@ static bool object_members(struct msy_cells_row *row)
     const bool is_json = row->item.entry.value.type == MESHSYNC_VALUE_JSON;
     uint64_t halves = 0;
     row->count = 0;
-    if (rest.len == 0 ||
-        (is_json ? !msy_json_valid(&text, MSY_JSON_DEPTH_MAX) || text.at[0] != '{'
-                 : row->item.entry.value.type != MESHSYNC_VALUE_MSGPACK ||
-                       ((rest.data[0] & 0xf0) != 0x80 && (rest.data[0] & 0xfe) != 0xde) ||
-                       !packed_head(&rest, &data, &halves))) {
+    if (rest.len == 0 || (is_json ? !msy_json_valid(&text, MSY_JSON_DEPTH_MAX) || text.at[0] != '{'
+                                  : !msy_cells_is_map(&row->item.entry.value) ||
+                                        !packed_head(&rest, &data, &halves))) {
         return false;
     }
     for (; is_json ? msy_json_next(&text, &key, &value) : row->count < halves / 2; row->count++) {
@@ -414,6 +418,50 @@ static meshsync_status cells_collect(struct msy_cells_merge *merge, bool removed
     return status;
 }
 
+/* Writes only the members that come from the branch, so that concurrent edits of the others merge
+ * and their conflicts stay. `joined` has the resulting map. Returns E_UNSUPPORTED if the target's
+ * map does not merge by member. */
+static meshsync_status cells_write_members(struct msy_cells_merge *merge,
+                                           struct msy_branch_batch *batch,
+                                           struct msy_side_item joined, meshsync_table_write row)
+{
+    struct msy_cells_row *ours = &merge->ours;
+    meshsync_error *error = batch->call->error;
+    struct msy_cells_cell *members =
+        msy_ml_arena_alloc(&ours->arena, (ours->count + 1) * sizeof *members);
+    uint8_t *out = msy_ml_arena_alloc(&ours->arena, joined.entry.value.bytes.len + 1);
+    size_t count = 0;
+    bool removes = false;
+    if (members == NULL || out == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    for (size_t i = 0; i < ours->count; i++) {
+        members[count] = ours->cells[i];
+        count += ours->cells[i].from_branch;
+    }
+    for (size_t i = 0; i < merge->theirs.count; i++) {
+        const struct msy_cells_cell *cell = &merge->theirs.cells[i];
+        removes = removes || (cell->from_branch && cells_find(ours, cell->id) == NULL);
+    }
+    qsort(members, count, sizeof *members, object_order);
+    row.object = msy_bytes(out, object_encode(members, count, false, out));
+    meshsync_status status = msy_branch_batch_prepare(batch, &joined);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_put(merge->target->table, batch->txn, &row, error);
+    }
+    if (status != MESHSYNC_OK || !removes) {
+        return status;
+    }
+    /* Only a replacement removes members. With a context it would also settle every conflict, so
+     * it relies on the condition of the update. */
+    row = (meshsync_table_write){
+        .size = sizeof row, .key = row.key, .object = joined.entry.value.bytes};
+    joined.keeps_due = false;
+    status = msy_branch_batch_prepare(batch, &joined);
+    return status == MESHSYNC_OK ? meshsync_table_put(merge->target->table, batch->txn, &row, error)
+                                 : status;
+}
+
 meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch_batch *batch,
                                 uint64_t due_ms)
 {
@@ -425,10 +473,22 @@ meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch
         .condition = {.context = item.entry.context, .kind = MESHSYNC_IF_CONTEXT},
         .mode = MESHSYNC_ROW_UPDATE};
     item.due_ms = due_ms;
+    item.keeps_due = due_ms == merge->theirs.item.due_ms && (due_ms != 0 || !batch->default_ttl);
     if (merge->ours.is_object && merge->theirs.is_object) {
         meshsync_table_row typed;
         meshsync_status status = msy_cells_join(merge, &item.entry.value);
         status = status == MESHSYNC_OK ? msy_side_row(merge->target, &item, false, &typed) : status;
+        if (status == MESHSYNC_OK && merge->target->has_stamps &&
+            msy_cells_is_map(&item.entry.value)) {
+            status = cells_write_members(merge, batch, item, row);
+            /* A whole write must not destroy the conflicts that the merge has left standing. */
+            if (status != MESHSYNC_E_UNSUPPORTED ||
+                (item.entry.siblings_count > 1 && !msy_side_lacks_stamps(merge->target, row.key))) {
+                return status;
+            }
+            status = MESHSYNC_OK;
+        }
+        item.keeps_due = false;
         return status == MESHSYNC_OK ? msy_branch_batch_put(batch, &item, &row.condition) : status;
     }
     meshsync_cell *cells = msy_ml_arena_alloc(
@@ -437,7 +497,6 @@ meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch
         return msy_ml_no_memory(error);
     }
     row.cells = cells;
-    item.keeps_due = due_ms == merge->theirs.item.due_ms && (due_ms != 0 || !batch->default_ttl);
     item.entry.value.bytes.len += merge->ours.item.entry.value.bytes.len; /* An upper bound. */
     meshsync_status status = cells_collect(merge, true, cells, &row.cells_count);
     status = status == MESHSYNC_OK ? cells_collect(merge, false, cells, &row.cells_count) : status;

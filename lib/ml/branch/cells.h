@@ -22,6 +22,8 @@ struct msy_cells_row {
     struct msy_ml_arena arena;
 };
 
+/* True for a msgpack map, the only kind of object that can have stamps. */
+bool msy_cells_is_map(const meshsync_value *value);
 /* Reads row->item with the columns of `reader`. For `own`, see msy_side_digest(). */
 meshsync_status msy_cells_split(struct msy_cells_row *row, struct msy_side *reader, bool own);
 

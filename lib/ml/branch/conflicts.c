@@ -38,17 +38,6 @@ static meshsync_status resolve_split(struct resolver *at, struct msy_cells_row *
     return msy_cells_split(row, &at->side, false);
 }
 
-/* True if reads show one of the stored rows whole, as they do for rows from before an upgrade. */
-static bool resolve_lacks_stamps(const struct msy_side *side, meshsync_bytes key)
-{
-    meshsync_table_info before = {.size = sizeof before}, after = before;
-    meshsync_table_row row = {.size = sizeof row};
-    return meshsync_table_get_info(side->table, side->snapshot, &before, NULL) == MESHSYNC_OK &&
-           meshsync_table_get(side->table, side->snapshot, key, &row, NULL) == MESHSYNC_OK &&
-           meshsync_table_get_info(side->table, side->snapshot, &after, NULL) == MESHSYNC_OK &&
-           after.conflicts_read > before.conflicts_read;
-}
-
 /* Sets at->merge.base to the base of a sibling and those before it. */
 static meshsync_status resolve_base(struct resolver *at, uint32_t index)
 {
@@ -58,10 +47,8 @@ static meshsync_status resolve_base(struct resolver *at, uint32_t index)
                                   .siblings = at->siblings,
                                   .siblings_count = index + 1};
     struct msy_cells_row other = {.count = 0};
-    /* Reads have already merged typed rows with stamps, so what still differs is in conflict. */
-    meshsync_status status = at->side.has_stamps && !merge->ours.is_object &&
-                                     !merge->theirs.is_object &&
-                                     !resolve_lacks_stamps(&at->side, ancestry.key)
+    /* Reads have already merged rows with stamps, so what still differs is in conflict. */
+    meshsync_status status = at->side.has_stamps && !msy_side_lacks_stamps(&at->side, ancestry.key)
                                  ? MESHSYNC_E_FORGOTTEN
                                  : meshsync_table_ancestors(at->side.table, at->side.snapshot,
                                                             &ancestry, at->call.error);

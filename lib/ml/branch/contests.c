@@ -143,7 +143,10 @@ static meshsync_status contest_row(struct contest_search *search, const meshsync
         return status;
     }
     if (item.in_target && rows->target->has_stamps && rows->ours.is_row && rows->theirs.is_row &&
-        !rows->ours.is_object && !rows->theirs.is_object) {
+        (msy_cells_is_map(&rows->theirs.item.entry.value)
+             ? msy_cells_is_map(&rows->ours.item.entry.value) &&
+                   !msy_side_lacks_stamps(rows->target, path->parts[0])
+             : rows->target->has_columns && !rows->ours.is_object)) {
         item.in_target = false;
         status = contest_target_cells(search, path);
         status = status == MESHSYNC_OK && in_branch ? contest_add(contests, item) : status;

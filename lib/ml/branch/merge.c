@@ -70,6 +70,18 @@ static meshsync_status merge_put(void *user, const struct msy_side_item *item)
     const meshsync_condition unchanged = {.context = old.entry.context,
                                           .kind = merge->replaces ? MESHSYNC_WITH_CONTEXT
                                                                   : MESHSYNC_IF_CONTEXT};
+    if (status == MESHSYNC_OK && merge->target.has_stamps && !merge->replaces &&
+        old.entry.kind == MSY_SIDE_VALUE && msy_cells_is_map(&item->entry.value)) {
+        /* The table sets only the members that differ, so concurrent edits of others merge. */
+        const meshsync_table_write write = {.size = sizeof write,
+                                            .key = item->path->parts[0],
+                                            .condition = unchanged,
+                                            .object = item->entry.value.bytes};
+        status = msy_branch_batch_prepare(&merge->batch, item);
+        return status == MESHSYNC_OK ? meshsync_table_put(merge->target.table, merge->batch.txn,
+                                                          &write, merge->call.error)
+                                     : status;
+    }
     return status == MESHSYNC_OK ? msy_branch_batch_put(&merge->batch, item, &unchanged) : status;
 }
 
@@ -180,7 +192,10 @@ static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf,
     meshsync_status status = msy_base_cells(&merge->base, leaf->path, &rows.base);
     status = status == MESHSYNC_OK ? merge_split(merge, &merge->branch, &rows.ours) : status;
     status = status == MESHSYNC_OK ? merge_split(merge, &merge->target, &rows.theirs) : status;
-    *done = status == MESHSYNC_OK && (both || !rows.ours.is_object) && msy_cells_choose(&rows);
+    /* merge_put() keeps the exact members of an object, but would settle the target's conflicts. */
+    const bool contested = rows.theirs.item.entry.siblings_count > 1 && !merge->contest.in_target;
+    *done = status == MESHSYNC_OK && (both || !rows.ours.is_object || contested) &&
+            msy_cells_choose(&rows);
     if (*done && !rows.prefers_branch) {
         msy_contests_spare(&merge->contests, &rows);
     }

@@ -83,7 +83,7 @@ static meshsync_status side_open_table(struct msy_side *side, const char *versio
                  : status;
     side->type = info.by_column != 0 ? MESHSYNC_MAP : MESHSYNC_REGISTER;
     side->has_columns = info.columns_count + info.key_count > 0;
-    side->has_stamps = space.space_version >= STAMPS_SPACE_VERSION && side->has_columns &&
+    side->has_stamps = space.space_version >= STAMPS_SPACE_VERSION &&
                        side->type == MESHSYNC_REGISTER && side->view == MESHSYNC_VIEW_LWW;
     side->dropped = calloc(info.names_count + 1, sizeof *side->dropped);
     for (size_t i = 0; side->dropped != NULL && i < info.names_count; i++) {
@@ -386,6 +386,16 @@ static bool side_rules_decide(const struct msy_side *side, meshsync_bytes key)
            meshsync_table_get_info(side->table, side->snapshot, &after, NULL) == MESHSYNC_OK &&
            after.preferred_read > before.preferred_read &&
            after.conflicts_read == before.conflicts_read;
+}
+
+bool msy_side_lacks_stamps(const struct msy_side *side, meshsync_bytes key)
+{
+    meshsync_table_info before = {.size = sizeof before}, after = before;
+    meshsync_table_row row = {.size = sizeof row};
+    return meshsync_table_get_info(side->table, side->snapshot, &before, NULL) == MESHSYNC_OK &&
+           meshsync_table_get(side->table, side->snapshot, key, &row, NULL) == MESHSYNC_OK &&
+           meshsync_table_get_info(side->table, side->snapshot, &after, NULL) == MESHSYNC_OK &&
+           after.conflicts_read > before.conflicts_read;
 }
 
 meshsync_status msy_side_hides(struct msy_side *side, const meshsync_path *path, bool *hides)

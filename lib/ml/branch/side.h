@@ -54,7 +54,7 @@ struct msy_side {
     meshsync_snapshot *snapshot;
     meshsync_table *table; /* NULL for a set. */
     bool has_columns;
-    bool has_stamps;   /* True if its typed rows merge by cell, so that siblings are conflicts. */
+    bool has_stamps;   /* True if its rows merge by cell, so that siblings are conflicts. */
     uint64_t *dropped; /* Owned. The hashes of the stored names of dropped columns. */
     size_t dropped_count;
     uint64_t now_ms; /* Values that have expired by then are absent, even at an earlier version. */
@@ -70,6 +70,8 @@ meshsync_status msy_side_get(struct msy_side *side, const meshsync_path *path,
 /* Sets *hides if reads of a path omit a different concurrent value, which neither the view nor the
  * rules have rejected. */
 meshsync_status msy_side_hides(struct msy_side *side, const meshsync_path *path, bool *hides);
+/* True if reads show one of the stored rows whole, as they do for rows from before an upgrade. */
+bool msy_side_lacks_stamps(const struct msy_side *side, meshsync_bytes key);
 /* Returns E_END to end the walk without an error. */
 typedef meshsync_status (*msy_side_visit_fn)(void *user, const struct msy_side_item *item);
 /* Visits the items at and below a path in order, or all items if `path` is NULL. */
