@@ -313,6 +313,20 @@ def test_an_undone_delete_merges_with_a_concurrent_edit(table, sites, exchange):
 
 
 @WITH_STAMPS
+@pytest.mark.parametrize("schema", [SCHEMA, None])
+@pytest.mark.parametrize("how", ["commit", "tag"])
+def test_a_restored_insert_merges_with_a_concurrent_edit(sites, exchange, schema, how):
+    space, table = sites[0], sites[0].table("t", schema)
+    table["k"] = FIRST
+    space.tag("good")
+    patch(other(table, sites, exchange), stock=5)
+    del table["k"]
+    space.undo(commit(table)) if how == "commit" else space.undo(to="good")
+    exchange(*sites)
+    assert table["k"] == FIRST | {"stock": 5} and not listed(space)
+
+
+@WITH_STAMPS
 def test_a_cell_that_was_confirmed_stays(table):
     bad = patch(table, price=300, note=1)
     patch(table, price=300)

@@ -34,7 +34,8 @@ static meshsync_status undo_enter(struct msy_undo_path *at, meshsync_bytes key)
         status = msy_schema_find(at->txn, at->undo->space, name, &at->schema);
     }
     at->collection = status == MESHSYNC_OK ? number : 0;
-    at->row.last_writer_wins = at->schema.view == MESHSYNC_VIEW_LWW;
+    at->row.last_writer_wins =
+        at->schema.type == MESHSYNC_REGISTER && at->schema.view == MESHSYNC_VIEW_LWW;
     return status;
 }
 

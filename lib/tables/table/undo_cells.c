@@ -452,9 +452,7 @@ static meshsync_status trace_combine(struct msy_undo_row *row, struct msy_undo_v
         return status;
     }
     struct trace *trace = (struct trace *)row->state;
-    const bool inserted =
-        live.count == 0 && wanted.count == 1 && !trace_is_stamped(wanted.items[0].payload);
-    if (!trace->has_stamps || !row->last_writer_wins || inserted) {
+    if (!trace->has_stamps || !row->last_writer_wins || msy_collection_is_reserved(row->table)) {
         return MESHSYNC_E_TYPE;
     }
     /* Rules judge each sibling by itself. If that decides the read, the siblings stay apart. */

@@ -65,12 +65,13 @@ static meshsync_status replay_merge(struct msy_undo_stamps *work, struct msy_mer
 }
 
 /* Chooses the form of the next merges. Returns E_TYPE for a mixture of rows and objects, and for
- * objects that nobody has edited, which are restored as any other values are. */
+ * live objects that nobody has edited, which are restored as any other values are. A deleted one
+ * returns with the stamp of its insert, so that it merges with concurrent edits. */
 static meshsync_status replay_choose_form(struct msy_undo_stamps *work, struct msy_undo_values one,
                                           struct msy_undo_values other)
 {
     uint32_t objects = 0;
-    bool stamped = false;
+    bool stamped = one.count == 0;
     for (uint32_t i = 0; i < one.count + other.count; i++) {
         const meshsync_bytes payload =
             (i < one.count ? one.items[i] : other.items[i - one.count]).payload;
