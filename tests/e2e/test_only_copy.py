@@ -207,6 +207,98 @@ def archives_a_shared_file(scene, checks):
     checks.that(stale.code != 0 and "has changed" in stale.err, "no bundle is stale", stale)
 
 
+def leaves_after_an_offline_push(scene, checks):
+    ada, ben = Machine(scene.place, "owner"), Machine(scene.place, "clone")
+    disk = Path(scene.place.path("offline-disk"))
+    ada.write("d/old", "1")
+    ada.must("push", "d", "--to", str(disk))
+    ben.must("clone", ada.share("d", "--write"))
+    ben.write("d/new", os.urandom(100_000))
+    ben.must("push", "d", "--offline")
+    disk.rename(f"{disk}.away")
+    refuses(checks, ben, ("space", "leave", "d"), "unsent changes")
+    Path(f"{disk}.away").rename(disk)
+    ben.must("space", "leave", "d")
+    ada.must("pull", "d", "--at", "main")
+    checks.that(ada.tree("d") == ben.tree("d"), "leaving delivers the push")
+
+
+def waits_after_leaving(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    job = job_of(scene, hub, "job")
+    assert job.start()
+    do(job, "wait", "s", "--peers", 1, seconds=SECONDS)
+    do(job, "space", "leave", "s")
+    answer = job.run("wait", "s", "--peers", 1, "--timeout", 0.2)
+    checks.that(answer.code != 0 and "has left" in answer.err, "no peer confirms", answer)
+
+
+def backs_up_a_storage(scene, checks):
+    ada, disk = Machine(scene.place, "pusher"), scene.place.path("backed-up-disk")
+    versions = {tag: os.urandom(100_000) for tag in ("first", "second")}
+    for tag, data in versions.items():
+        ada.write("d/file", data)
+        ada.must("push", "d", "--to", disk, "--tag", tag)
+    ada.must("backup", "whole", "--content")
+    for path in disk, ada.home / "meshnode-data":
+        shutil.rmtree(path)
+    ada.must("restore", "whole")
+    for tag, data in versions.items():
+        shutil.rmtree(ada.home / "d")
+        ada.must("pull", "d", "--at", tag, "--offline")
+        checks.that(ada.tree("d") == {"file": data}, f"the backup has the {tag} version")
+
+
+def misses_the_only_copy(scene, checks):
+    ada = Machine(scene.place, "alone")
+    ada.write("a/file", os.urandom(100_000))
+    for line in "space create s", "folder add s a", "folder sync s", "folder remove s":
+        ada.must(*line.split())
+    shutil.rmtree(ada.home / "a")
+    checks.equal([ada.run("content", "verify", "s").code for _ in range(2)], [4, 4], "verify")
+    ada.must("folder", "add", "s", "b", "--collection", "a")
+    answer = ada.run("backup", "backup")
+    checks.that(answer.code == 1 and "s/a/file" in answer.err, "the backup fails", answer)
+
+
+def reports_excluded_changes(scene, checks):
+    hub, bundle = scene.founder(), scene.place.path("late.bundle")
+    assert hub.start()
+    job = job_of(scene, hub, "job")
+    hub.stop()
+    do(hub, "access", "revoke", "s", do(job, "id")["id"], "--offline")
+    do(job, "put", "s", "c", "late", "1")
+    do(job, "bundle", "create", "s", bundle)
+    answer = hub.run("bundle", "apply", bundle)
+    checks.that("1 change excluded" in answer.err, "a revoked device's change", answer)
+
+
+def doubts_old_tickets(scene, checks):
+    hub, backup = scene.founder(), scene.place.path("hub.backup")
+    assert hub.start()
+    job_of(scene, hub, "member")
+    do(hub, "put", "s", "c", "secret", "1")
+    old = do(hub, "space", "invite", "s")["ticket"]
+    do(hub, "backup", backup)
+    hub.stop()
+    restored = scene.place.node("restored")
+    do(restored, "restore", backup)
+    assert restored.start()
+
+    def admits(guest):
+        guest.run("sync", "--peer", restored.address(), "--timeout", 3)
+        return guest.run("get", "s", "c", "secret").code == 0
+
+    early, late = scene.place.node("early"), scene.place.node("late")
+    do(early, "space", "join", old)
+    do(late, "space", "join", do(restored, "space", "invite", "s")["ticket"])
+    checks.that(admits(late), "a ticket from after the restore works")
+    checks.that(not admits(early), "an older ticket may have been withdrawn")
+    do(restored, "space", "caught-up", "s", "--assume")
+    checks.that(admits(early), "it works once the node has caught up")
+
+
 def syncs_every_space(scene, checks):
     hub, other = scene.founder(), scene.place.node("other")
     do(other, "space", "create", "t")
@@ -254,5 +346,8 @@ if __name__ == "__main__":
     main(lambda checks: run_scenes(checks, leaves_to_a_peer, leaves_offline, leaves_alone,
                                    leaves_to_a_relay, leaves_to_a_storage, removes_a_storage,
                                    pushed_path, last_member_leaves, fails_after_leaving,
-                                   archives_a_shared_file, syncs_every_space, syncs_every_file,
+                                   archives_a_shared_file, leaves_after_an_offline_push,
+                                   waits_after_leaving, backs_up_a_storage, misses_the_only_copy,
+                                   reports_excluded_changes, doubts_old_tickets,
+                                   syncs_every_space, syncs_every_file,
                                    waits_for_bytes))

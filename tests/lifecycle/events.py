@@ -358,6 +358,7 @@ def leave_with_loss(world: World, device: Device, step: str) -> None:
             and any(fact.topic in stored for fact in world.only_at(device))):
         reply = device.cli("space leave --erase lab", check=False)
         expect(f"a refusal in {reply.text}", "may have the only copy" in reply.text, True)
+    device.exposed |= step == "leave" and isinstance(world.route, Storage)  # It delivers first.
     remove_with(world, device, f"space {step} lab" + ("" if step == "leave" else " --force"))
     device.stop()
     lose_store(world, device, device.knows if step == "leave" else set())

@@ -246,7 +246,8 @@ class NodeBase(_core.Node):
         """Write a backup of the whole node, with its identity key and its files, to a new file.
 
         Args:
-            content: False leaves out the bytes of files. True also downloads those of a cold tier.
+            content: False leaves out the bytes of files. True also downloads those of a storage
+                or a cold tier.
             anyway: Leave out files that are damaged or gone, instead of raising NotFound.
             progress: True to print the progress, or a function that receives it.
         """

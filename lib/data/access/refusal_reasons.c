@@ -23,7 +23,8 @@ const char *msy_refusal_text(int32_t reason)
         return "it is not a known member; one of the two nodes must sync with another member";
     case MESHSYNC_REFUSAL_OUTDATED: return "its release is too old for the space; update meshsync";
     case MESHSYNC_REFUSAL_TICKET_UNKNOWN:
-        return "its ticket is unknown; the device that made the ticket must sync first";
+        return "its ticket is unknown; the device that made the ticket must sync first, or a "
+               "restored node must catch up";
     case MESHSYNC_REFUSAL_PENDING:
         return "it is waiting for a member with the invite right to admit it, or for a required "
                "label";

@@ -8,6 +8,7 @@
 #include "folder/registry.h"
 #include "folder/remote.h"
 #include "folder/step.h"
+#include "node/other_members.h"
 
 static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
 {
@@ -224,6 +225,9 @@ static bool hooks_is_working(meshsync_space *space, meshsync_bytes collection, b
                      info->state <= MESHSYNC_FOLDER_SYNCING &&
                      (may_hold || info->held_deletions == 0);
     }
+    /* A folder that is stuck, with no member to supply its files, does not explain their loss. */
+    is_working = is_working && (may_hold || info->pending_files == 0 || info->reason[0] == '\0' ||
+                                msy_other_members_exist(space));
     msy_free(&space->node->alloc, info, sizeof *info);
     return is_working;
 }

@@ -14,6 +14,7 @@
 #include "api/options.h"
 #include "archive/backup_place.h"
 #include "archive/backup_restore.h"
+#include "archive/bundle_fetch.h"
 #include "archive/content_order.h"
 #include "archive/content_select.h"
 #include "files/pack_hooks.h"
@@ -45,10 +46,40 @@ static void backup_seek(struct msy_files_archive *archive, const struct msy_file
 
 /* ---- Writing ---- */
 
+/* Fetches the selected contents from the storage, and writes each before it can be evicted. */
+static meshsync_status backup_put_stored(const struct msy_selection *stored)
+{
+    struct msy_files_archive *archive = stored->archive;
+    struct msy_bundle_window window = {.end = 0};
+    struct msy_content_root root, base;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; status == MESHSYNC_OK && msy_selection_at(stored, i, &root, &base); i++) {
+        struct msy_cstore_info info;
+        struct msy_cstore_use use = {.replaced_ms = 0};
+        const uint64_t written = archive->counts.files;
+        status = msy_cstore_info(stored->store, &root, &info);
+        if (status == MESHSYNC_OK && !info.is_complete) {
+            status = msy_bundle_fetch(stored, i, &window, &info);
+        }
+        if (status == MESHSYNC_OK && info.is_complete) {
+            status = msy_files_archive_put(archive, stored->store, &info, &base);
+        } else {
+            archive->counts.missing += 1;
+        }
+        if (status == MESHSYNC_OK && archive->counts.files == written &&
+            (archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) == 0) {
+            status = msy_cstore_use_next(stored->store, &root, &use);
+            status = status == MESHSYNC_OK ? msy_files_archive_lost(archive, &use.place)
+                                           : msy_files_ended(status);
+        }
+    }
+    return status;
+}
+
 /* Counts the contents of a store, or writes them. Replaced ones are included, so a file that is
  * replaced during the backup is still there. */
-static meshsync_status backup_put_contents(struct msy_files_archive *archive,
-                                           struct msy_cstore *store, bool writes)
+__attribute__((noinline)) static meshsync_status
+backup_put_contents(struct msy_files_archive *archive, struct msy_cstore *store, bool writes)
 {
     static const struct msy_content_root no_base;
     struct msy_cstore_info next = {.flags = 0};
@@ -56,21 +87,32 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
     const bool has_cold = (archive->call.options.flags & MESHSYNC_ARCHIVE_CONTENT) != 0;
     const bool has_storage = msy_pack_hooks.has_storage(archive->space);
     meshsync_status status = writes ? MESHSYNC_OK : msy_selection_check_all(archive, store);
+    struct msy_selection stored = {.archive = archive, .space = archive->space, .store = store};
+    msy_selection_init(&stored);
+    stored.fetches = has_cold;
     msy_archive_order_begin(&order, archive, store);
     while (status == MESHSYNC_OK && (status = msy_cstore_next(store, &next)) == MESHSYNC_OK) {
         struct msy_cstore *source = store;
         struct msy_cstore_info info = next;
         const bool is_kept = (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned;
         const bool is_in_storage = msy_elsewhere_in_storage(archive, &info.root);
+        const bool stays_out = is_in_storage && !has_cold;
+        bool fetches = false;
         msy_elsewhere_correct(archive, &info);
         /* The cache may have the last copy of what a storage has lost. */
-        if (!is_kept && (is_in_storage || !(has_storage ? info.is_used : info.is_live))) {
+        if (!is_kept && (stays_out || !(has_storage ? info.is_used : info.is_live))) {
             info.is_complete = false;
         }
-        if (!info.is_complete && info.is_used && archive->has_contents && !is_in_storage) {
+        if (!info.is_complete && info.is_used && archive->has_contents && !stays_out) {
             status = msy_working_files_find(archive, &source, &info);
         }
-        if (!info.is_complete) {
+        if (status == MESHSYNC_OK && is_in_storage) {
+            status = msy_bundle_fetch_is_needed(&stored, &info, &fetches);
+        }
+        if (fetches && writes) {
+            status =
+                status == MESHSYNC_OK ? msy_selection_add(&stored, &info.root, &no_base) : status;
+        } else if (!info.is_complete && !fetches) {
             archive->counts.missing += info.is_live || info.is_queued ? 1 : 0;
         } else if (!archive->has_contents || (info.is_cold && !has_cold)) {
             archive->counts.omitted += 1;
@@ -83,6 +125,8 @@ static meshsync_status backup_put_contents(struct msy_files_archive *archive,
         }
     }
     status = msy_archive_order_end(&order, msy_files_ended(status));
+    status = status == MESHSYNC_OK ? backup_put_stored(&stored) : status;
+    msy_selection_fini(&stored);
     return status == MESHSYNC_OK ? msy_files_archive_flush(archive) : status;
 }
 

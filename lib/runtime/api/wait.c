@@ -42,7 +42,15 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
     wait.deadline_ms = deadline.at_ms;
     wait.stall_ms = deadline.stall_ms;
-    return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
+    status = status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
+    meshsync_refusal own = {.size = sizeof own};
+    /* Acknowledgements outlive the departure, and then say nothing about the peers. */
+    if (status == MESHSYNC_OK && wait.k > 0 &&
+        msy_wait_refusal(space->node, space->number, &own) == MESHSYNC_OK &&
+        own.reason == MESHSYNC_REFUSAL_LEFT) {
+        return msy_fail(error, MESHSYNC_E_STATE, "%s", own.message);
+    }
+    return status;
 }
 
 meshsync_status meshsync_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,

@@ -243,6 +243,25 @@ meshsync_status msy_only_copy_deliver(meshsync_space *space, meshsync_error *err
     return status;
 }
 
+/* The others expect to find this device's work in the storage. A removed one cannot deliver it. */
+static meshsync_status deliver_unsent(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    meshsync_error why = {.status = MESHSYNC_OK};
+    if (space->node->is_read_key || msy_storage_hooks.has_all(space) ||
+        (msy_wait_refusal(space->node, space->number, &refusal) == MESHSYNC_OK &&
+         refusal.reason != MESHSYNC_REFUSAL_NONE)) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_storage_hooks.deliver(space, &why);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+           : status == MESHSYNC_E_CANCELLED
+               ? msy_fail(error, status, "the delivery was interrupted")
+               : msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_ONLY_COPY,
+                                  "this node may have the only copy of unsent changes: %.180s",
+                                  why.message);
+}
+
 meshsync_status msy_only_copy_download(meshsync_space *space, meshsync_error *error)
 {
     char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
@@ -253,7 +272,8 @@ meshsync_status msy_only_copy_download(meshsync_space *space, meshsync_error *er
     }
     status = msy_other_members_get(space, &others, error);
     msy_buf_fini(&others.devices);
-    return status == MESHSYNC_OK && !others.exist && !others.has_recovery_key
-               ? msy_storage_hooks.evacuate(space->handle, error)
-               : status;
+    return status != MESHSYNC_OK ? status
+           : others.exist || others.has_recovery_key
+               ? deliver_unsent(space, error)
+               : msy_storage_hooks.evacuate(space->handle, error);
 }

@@ -173,6 +173,21 @@ static json_t *bundle_counts(const meshsync_bundle_info *info)
     return line;
 }
 
+/* Counts in all spaces, because only applying a bundle reveals its space. */
+static uint64_t bundle_count_excluded(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    uint64_t total = 0;
+    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
+        uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
+        uint64_t changes = 0;
+        while (meshsync_access_next_excluded(space, device, &changes, NULL) == MESHSYNC_OK) {
+            total += changes;
+        }
+    }
+    return total;
+}
+
 int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -180,6 +195,7 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     meshsync_bundle_info info = {.size = sizeof info};
     struct streams streams;
     meshsync_queue *alarms = NULL;
+    const uint64_t before = bundle_count_excluded(ctx->node);
     int code = alarms_begin(ctx, &alarms);
     if (code == CLI_EXIT_DONE) {
         code = streams_begin(ctx, &streams, argv[0], NULL);
@@ -194,6 +210,13 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     const meshsync_backup_info files = bundle_files(&info);
+    const uint64_t after = bundle_count_excluded(ctx->node);
+    if (after > before) {
+        cli_warn(ctx,
+                 "%" PRIu64 " change%s excluded, and without effect: the author was revoked, or "
+                 "lacked the right to write; see 'meshnode access'",
+                 after - before, plural_s(after - before));
+    }
     archive_warn(ctx, info.files_omitted, "skipped, which this node does not reference or want");
     archive_warn(ctx, info.files_missing,
                  "still missing; run 'bundle request' here, and answer it with 'bundle create "

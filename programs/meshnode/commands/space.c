@@ -371,7 +371,7 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK && !erase &&
         meshsync_error_reason(&error) == MESHSYNC_REASON_ONLY_COPY) {
         return cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
-                                "the last member cannot leave yet: %s; to lose that data instead, "
+                                "cannot leave yet: %s; to lose that data instead, "
                                 "first run 'meshnode storage remove %s --force'",
                                 error.message, argv[0]);
     }
