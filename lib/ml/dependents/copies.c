@@ -644,7 +644,7 @@ static int32_t copies_visit_pushed(void *user, const char *path)
     struct copies_pushed *at = user;
     char reason[MSY_REASON_BYTES + COPIES_PATH_SHOWN_BYTES];
     const size_t len = strlen(path);
-    (void)snprintf(reason, sizeof reason, "a pushed path has %s, which may contain erased data",
+    (void)snprintf(reason, sizeof reason, "a pushed path still has the erased file %s",
                    len > COPIES_PATH_SHOWN_BYTES ? strchr(path + len - COPIES_PATH_SHOWN_BYTES, '/')
                                                  : path);
     msy_command_raw(&at->call, "rm -f");
