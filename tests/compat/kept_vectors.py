@@ -119,11 +119,11 @@ def reading(node: Node) -> dict[str, Any]:
     return found
 
 
-def verified(site: "Site", node: Node) -> dict[str, Any]:
+def verified(archive: str, node: Node) -> dict[str, Any]:
     for space in spaces(node):
         answer = node.run("content", "verify", space)
         # An early default backup had no files, and its space has no member to supply them.
-        lacks = site.name == "archives-1" and "found 1 missing content" in answer.err
+        lacks = archive == "archives-1" and "found 1 missing content" in answer.err
         assert answer.code == 0 or lacks, answer
     return reading(node)
 
@@ -265,7 +265,7 @@ def check_node(site: Site, path: Path) -> Any:
 
 def check_backup(site: Site, path: Path) -> Any:
     node = site.restored(path)
-    found = verified(site, node)
+    found = verified(site.name, node)
     sync_directly(site, node)
     return found
 
@@ -278,7 +278,7 @@ def check_bundle(site: Site, path: Path) -> Any:
     if (ticket := site.root / path.with_name("ticket")).exists():
         readers["ticket"] = site.new()
         do(readers["ticket"], "space", "join", "-", data=ticket.read_text())
-    found = {name: verified(site, node) for name, node in readers.items()
+    found = {name: verified(site.name, node) for name, node in readers.items()
              if node.run("bundle", "apply", site.root / path, "--trust").code == 0}
     assert found, "no node accepts the bundle"
     return found
@@ -301,7 +301,7 @@ def check_mailboxes(site: Site, path: Path) -> Any:
     assert relay.start(listen={address for *_, address in routes} or ["127.0.0.1:0"], extra=APART)
     for name, _, _ in routes * 2:
         sync_once(members[name], "sync")
-    found |= {name: verified(site, members[name]) for name, _, _ in routes}
+    found |= {name: verified(site.name, members[name]) for name, _, _ in routes}
     for name, space, _ in routes[:1]:
         node = members[name]
         do(node, "collection", space, "later", "--type", "register")
@@ -326,7 +326,7 @@ def check_storage(site: Site, path: Path) -> Any:
     do(peer, "storage", "locate", space, site.root / path)
     write_back(node, peer, space,
                lambda: [do(one, "storage", "sync", space) for one in (node, peer) * 2])
-    return verified(site, peer)
+    return verified(site.name, peer)
 
 
 def check_pin(site: Site, path: Path) -> Any:

@@ -341,6 +341,22 @@ static meshsync_status space_erase(struct cli_context *ctx, meshsync_space *spac
     return meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error);
 }
 
+/* Other members still need the storage, so only the last one is told to remove it. */
+static int space_refuse_to_leave(struct cli_context *ctx, meshsync_space *space,
+                                 meshsync_status status, const meshsync_error *error)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    return meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members == 1
+               ? cli_fail_because(
+                     ctx, status, MESHSYNC_REASON_ONLY_COPY,
+                     "the last member cannot leave yet: %s; to lose that data instead, "
+                     "first run 'meshnode storage remove %s --force'",
+                     error->message, meshsync_space_name(space))
+               : cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
+                                  "%s; to lose that data instead, add --erase --force",
+                                  error->message);
+}
+
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -370,10 +386,7 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
                                    : meshsync_space_leave(space, MESHSYNC_LEAVE_KEEP, &error);
     if (status != MESHSYNC_OK && !erase &&
         meshsync_error_reason(&error) == MESHSYNC_REASON_ONLY_COPY) {
-        return cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
-                                "cannot leave yet: %s; to lose that data instead, "
-                                "first run 'meshnode storage remove %s --force'",
-                                error.message, argv[0]);
+        return space_refuse_to_leave(ctx, space, status, &error);
     }
     if (status != MESHSYNC_OK) {
         return only_copy_error(ctx, status, &error);
