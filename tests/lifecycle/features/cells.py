@@ -19,7 +19,7 @@ Row = dict[str, str | None]
 
 @dataclasses.dataclass(eq=False)
 class Edit:
-    cells: Row  # Those that it sets. An insert sets all.
+    cells: Row  # Those that it sets. An insert sets all, unless it is a patch.
     base: set[Fact]  # The earlier writes that made up its row. An insert has none.
     selection: str = ""  # How an undo names it.
     is_undo: bool = False
@@ -30,7 +30,8 @@ def lineage(siblings: Iterable[Fact]) -> set[Fact]:
 
 
 def values(writes: Iterable[Fact], column: str) -> set[str | None]:
-    return {fact.value.cells[column] for fact in writes}
+    """A cell that no write has set is missing."""
+    return {fact.value.cells[column] for fact in writes} or {None}
 
 
 class Cells(Registers):
@@ -53,7 +54,7 @@ class Cells(Registers):
         return [fact for fact in own if not any(fact in other.value.base for other in own)]
 
     def view(self, device: Device, at: set[Fact] | None = None) -> dict[str, Row]:
-        return {key: {column: self.remaining(lineage(facts), column)[-1].value.cells[column]
+        return {key: {column: values(self.remaining(lineage(facts), column)[-1:], column).pop()
                       for column in COLUMNS}
                 for key, facts in self.model.siblings(self.name, device.knows, at).items()}
 
@@ -74,10 +75,10 @@ class Cells(Registers):
         else:  # Like an export, the file also has rows that did not change.
             rows = {one: row for one, row in rows.items() if self.is_certain(device, one)}
             selection, version = self.load(device, rows | {key: old | cells}), ""
-        if not (base := self.writes(device, key)):
-            cells = old | cells
-        elif how != "patch":
-            cells = {column: word for column, word in cells.items() if word != old[column]}
+        base = self.writes(device, key)
+        if how != "patch":
+            cells = {column: word for column, word in (old | cells).items()
+                     if not base or word != old[column]}
         self.note(device, key, Edit(cells, base, selection), version)
 
     def patch(self, device: Device, key: str, cells: Row) -> str:
@@ -153,7 +154,7 @@ class Cells(Registers):
         if len(certain) > 1:
             self.world.cover("siblings in cells" if len(found) > 1 else "equal cells")
         latest = [fact for fact in self.model.facts if fact in writes][-1]
-        if remaining[-1] not in lineage([latest]):
+        if remaining and remaining[-1] not in lineage([latest]):
             self.world.cover("merged cells")
 
     def undo(self, device: Device) -> None:
