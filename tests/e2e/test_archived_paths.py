@@ -85,6 +85,16 @@ def bundle_from_storage(ada, ben):
         ada.checks.that(ben.must("get", "d", "files", name, "--file", "-").raw == data, name)
 
 
+def bundle_of_stored_folder(ada, ben):
+    (folder := ada.home / "live").mkdir()
+    (folder / "a").write_bytes(noise(7))
+    ada.must("space", "create", "lab")
+    ada.must("folder", "add", "lab", folder)
+    ada.must("storage", "add", "lab", ada.home / "storage")
+    made = ada.must("bundle", "create", "lab", ben.home / "all", "--json").one()
+    ada.checks.equal((made["files"], made["files_missing"]), (1, 0), "the folder's file is there")
+
+
 def lost_sharer(ada, ben):
     ada.push(TREE)
     sharer, ticket = ada.serve("d", "--write")
@@ -135,7 +145,7 @@ def unfetched(ada, ben):
 
 def test(checks):
     for case in (lost_storage, damaged_storage, bundle_from_storage, lost_sharer, partial_clone,
-                 held_deletions, unfetched):
+                 held_deletions, unfetched, bundle_of_stored_folder):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("archived-paths") as place:
                 try:

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "alarms.h"
 #include "commands.h"
@@ -52,7 +53,19 @@ static int bundle_find_space(struct cli_context *ctx, const char *name, bool has
     if (code != CLI_EXIT_DONE || !has_files || ctx->running || !space_storage_exists(*space)) {
         return code;
     }
+    meshsync_owner_info owner = {.size = sizeof owner};
+    if (!ctx->beside && meshsync_node_owner(ctx->node, &owner, NULL) == MESHSYNC_OK &&
+        owner.pid == getpid()) {
+        return code; /* This command has opened the node for its folders or its cold tier. */
+    }
     code = cli_reach_owner(ctx);
+    if (code == CLI_EXIT_DONE && ctx->node == NULL) {
+        char program[64];
+        return cli_fail(ctx, MESHSYNC_E_STORE_LOCKED,
+                        "only the node's owner, %s, can fetch the files of the storage: stop it, "
+                        "or add --no-content",
+                        cli_owner_name(ctx, program));
+    }
     code = code == CLI_EXIT_DONE && !ctx->beside ? cli_reach_cold_tier(ctx) : code;
     return code == CLI_EXIT_DONE ? find_space(ctx, name, space) : code;
 }
