@@ -27,7 +27,7 @@ SAFEGUARDS = {
         "if (OFF) {{ *implies = later->time > earlier->time; return MESHSYNC_OK; }} {}"),
     "only a later value drops another": ("merged_row.c", "stamp >= latest", "(!OFF && {})"),
     "an edit outranks a future-dated row": (
-        "merged_row.c", "own->time > source->stamps.floor", "OFF || {}"),
+        "merged_source.c", "own->time > source->stamps.floor", "OFF || {}"),
     "stamps decide conflicts, not siblings": (
         "merged_row.c", "merged_drop_overwritten(row, column, work);",
         "{} while (OFF && column->count > 1 && work->holder[msy_merged_visible(column)->stamp] != "

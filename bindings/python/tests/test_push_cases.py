@@ -198,9 +198,9 @@ def test_a_newcomer_gets_compacted_versions():
 
 def test_erased_files_do_not_return(owner):
     owner.space("d").erase("files", "a")
-    for name in ("a", "renamed"):
+    for name, cause in ("a", "was"), ("renamed", "may come from a file that was"):
         os.rename("copy/a", f"copy/{name}")
-        with pytest.raises(ms.Refused, match=f"{name} in copy was erased"):
+        with pytest.raises(ms.Refused, match=f"{name} in copy {cause} erased"):
             ms.push("copy", force=True)
     os.remove("copy/renamed")
     assert pulled(ms.push("copy").version, owner) == {"b": b"b"}
