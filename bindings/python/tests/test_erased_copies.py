@@ -645,9 +645,13 @@ def test_dead_letters(node, space, tmp_path):
     assert b"of ripe age" not in Path(alone.path, "data.mdb").read_bytes()
     shell(*(one.command for one in copies))
     assert not cli(alone.path, "connector", "dead-letters", "--json").stdout
-    assert printed(cli(folder, "erase", "lab", "people", "8")) == [
-        "meshnode connector discard source/in"]
+    (command,) = printed(cli(folder, "erase", "lab", "people", "8"))
+    assert "connector discard" in command and command.endswith("source/in")
     assert len(letters()) == 1
+    assert printed(cli(folder, "erase", "lab", code=1)) == [command]
+    copy = shutil.copytree(folder, tmp_path / "discarded")
+    cli(copy, "connector", "discard", "source/in")
+    assert "complete" in cli(copy, "erase", "lab").stdout
     cli(folder, "space", "leave", "lab", "--erase", "--force")
     assert not letters()
 

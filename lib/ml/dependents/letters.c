@@ -2,6 +2,7 @@
 /* Reports each source that has dead letters without a key, which no erasure can match. */
 #include "ml/dependents/letters.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/dead_letter.h"
@@ -31,10 +32,14 @@ static meshsync_status letters_visit(const struct msy_versions *at, meshsync_byt
         return MESHSYNC_OK;
     }
     memcpy(search->reported, letter.connector, strlen(letter.connector) + 1);
-    search->copy.reason = "dead letters without a key may hold the values";
+    char reason[MSY_REASON_BYTES];
+    (void)snprintf(reason, sizeof reason, "dead letters of %s have no key, and may hold the values",
+                   letter.connector);
+    meshsync_dependent copy = search->copy;
+    copy.reason = reason;
     msy_command_verb(search->call, "connector discard");
     msy_command_arguments(search->call, letter.connector, NULL, NULL);
-    return msy_command_report(search->call, search->copy);
+    return msy_command_report(search->call, copy);
 }
 
 meshsync_status msy_letters_report(struct msy_command *call, meshsync_space *space,

@@ -14,6 +14,7 @@
 
 #include "base/erase_pending.h"
 #include "ml/dependents/copies.h"
+#include "ml/dependents/letters.h"
 #include "ml/dependents/published.h"
 #include "ml/dependents/versions.h"
 
@@ -52,7 +53,7 @@ struct remaining {
     struct msy_ml_arena arena;
     meshsync_path *paths;
     size_t paths_count, paths_capacity;
-    const char *sought; /* The command of a publication, until it is found. */
+    const char *sought; /* What identifies a copy in its command, until that is found. */
 };
 
 /* ---- Lists ---- */
@@ -183,6 +184,16 @@ static int32_t remaining_see_publication(void *user, const meshsync_dependent *o
     return 0;
 }
 
+static int32_t remaining_see_letters(void *user, const meshsync_dependent *one)
+{
+    struct remaining *at = user;
+    /* The last word names the connector. The others depend on the caller's folder. */
+    if (at->sought != NULL && strcmp(at->sought, strrchr(one->command, ' ')) == 0) {
+        at->sought = NULL;
+    }
+    return 0;
+}
+
 static meshsync_status remaining_check(struct remaining *at, const struct remaining_copy *copy,
                                        bool *remains)
 {
@@ -198,6 +209,13 @@ static meshsync_status remaining_check(struct remaining *at, const struct remain
                                    .error = at->error};
         at->sought = one.command;
         status = msy_published_report(&call, at->space, one.collection);
+        *remains = at->sought == NULL;
+        free(call.text);
+    } else if (remaining_is(copy, REMAINING_KIND, "letter")) {
+        struct msy_command call = {.options = {.found = remaining_see_letters, .user = at},
+                                   .error = at->error};
+        at->sought = strrchr(one.command, ' ');
+        status = msy_letters_report(&call, at->space, one.collection);
         *remains = at->sought == NULL;
         free(call.text);
     }
@@ -338,6 +356,7 @@ static bool remaining_is_tracked(const struct remaining *at, const struct remain
         return (at->erasure->flags & MESHSYNC_ERASE_ONLY_HERE) == 0;
     }
     return remaining_is(copy, REMAINING_KIND, "published") ||
+           remaining_is(copy, REMAINING_KIND, "letter") ||
            remaining_is(copy, REMAINING_KIND, "unsearched") ||
            remaining_is(copy, REMAINING_KIND, "report") ||
            (copy->path.parts_count > 0 && !remaining_is(copy, REMAINING_KIND, "source"));

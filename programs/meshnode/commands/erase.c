@@ -116,9 +116,6 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
                  "the owner of the storage must delete any backups, snapshots and replicas of it");
     }
     code = letters_erase(ctx);
-    if (erasure != NULL) {
-        letters_warn_of_keyless(ctx);
-    }
     if (code == CLI_EXIT_DONE && report.held_by != MESHSYNC_HELD_BY_NOTHING) {
         code = CLI_EXIT_NEGATIVE;
     }

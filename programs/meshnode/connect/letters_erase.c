@@ -20,7 +20,7 @@ enum { ERASING_MARK_BYTES = 16, ERASING_SPACE_CHARS = 2 * MESHSYNC_SPACE_ID_BYTE
 struct erasing {
     meshsync_node *node;
     json_t *names; /* Of the spaces, by id. */
-    json_t *found; /* A set of stored keys, or of connectors. */
+    json_t *found; /* A set of stored keys. */
     meshsync_error *error;
 };
 
@@ -144,37 +144,4 @@ int letters_erase(struct cli_context *ctx)
                ? CLI_EXIT_DONE
                : cli_fail(ctx, status, "dead letters may still hold erased values: %s",
                           error.message);
-}
-
-static meshsync_status erasing_visit_keyless(void *user, const char *stored, meshsync_bytes value)
-{
-    struct erasing *at = user;
-    struct msy_letter letter;
-    (void)stored;
-    if (!msy_letter_decode(value, &letter) || letter.has_key ||
-        json_object_get(at->names, letter.space_id) == NULL) {
-        return MESHSYNC_OK;
-    }
-    return json_put(at->found, letter.connector, json_true()) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
-}
-
-void letters_warn_of_keyless(struct cli_context *ctx)
-{
-    char id[ERASING_SPACE_CHARS];
-    meshsync_error error = {.status = MESHSYNC_OK};
-    struct erasing at = {ctx->node, json_object(), json_object(), &error};
-    if (erasing_add_space(&at, ctx->space, id) != MESHSYNC_OK ||
-        state_scan(at.node, MSY_SOURCE_LETTERS, erasing_visit_keyless, &at, &error) !=
-            MESHSYNC_OK) {
-        cli_warn(ctx, "dead letters cannot be searched: %s", error.message);
-    }
-    for (void *it = json_object_iter(at.found); it != NULL;
-         it = json_object_iter_next(at.found, it)) {
-        cli_warn(ctx,
-                 "dead letters without a key may hold the values; to remove them, run: meshnode "
-                 "connector discard %s",
-                 json_object_iter_key(it));
-    }
-    json_decref(at.names);
-    json_decref(at.found);
 }

@@ -11,7 +11,5 @@
 meshsync_status letters_follow_erasures(meshsync_node *node, meshsync_error *error);
 /* The same for a command. Returns its exit code. */
 int letters_erase(struct cli_context *ctx);
-/* Warns of the letters of ctx->space that have a message but no key. */
-void letters_warn_of_keyless(struct cli_context *ctx);
 
 #endif

@@ -14,9 +14,6 @@ static int32_t dependents_add(void *user, const meshsync_dependent *one)
 {
     struct dependents *found = user;
     found->is_partial = found->is_partial || strcmp(one->kind, "unsearched") == 0;
-    if (strcmp(one->kind, "letter") == 0) {
-        return 0; /* The command deals with dead letters itself. */
-    }
     return json_array_append_new(found->list,
                                  json_pack("{ss ss ss ss ss}", "kind", one->kind, "space",
                                            one->space, "collection", one->collection, "reason",
