@@ -260,18 +260,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_join(meshsync_nod
 
 /** Whether a node keeps its copy of a space when it leaves. */
 typedef enum meshsync_leave {
-    MESHSYNC_LEAVE_KEEP = 0,   /**< Stop syncing. The local data stays and can still be written. */
-    MESHSYNC_LEAVE_ERASE = 1,  /**< Deliver the local data, stop syncing, and delete it here. */
-    MESHSYNC_LEAVE_DISCARD = 2 /**< Stop syncing and delete the local data, even the only copy.
-                                    Since 0.6. */
+    MESHSYNC_LEAVE_KEEP = 0,    /**< Deliver the local data and stop syncing. The data stays here
+                                     and can still be written. */
+    MESHSYNC_LEAVE_ERASE = 1,   /**< Deliver the local data, stop syncing, and delete it here. */
+    MESHSYNC_LEAVE_DISCARD = 2, /**< Stop syncing and delete the local data, even the only copy.
+                                     Since 0.6. */
+    MESHSYNC_LEAVE_DETACH = 3   /**< Stop syncing and keep the local data, even if the other members
+                                     lack some of it. Since 0.6. */
 } meshsync_leave;
 
 /**
  * Leave a space. If the node later joins again with a ticket, it syncs the data that it kept,
  * including any writes made in between.
  *
- * MESHSYNC_LEAVE_ERASE first delivers unsent changes and files to the space's storage or, if the
- * node is started, to a peer or the relay. The files of a synced folder stay, and need no delivery.
+ * MESHSYNC_LEAVE_KEEP and MESHSYNC_LEAVE_ERASE first deliver unsent changes and files to the
+ * space's storage or, if the node is started, to a peer or the relay. MESHSYNC_LEAVE_KEEP needs no
+ * delivery if there is no other member, or if this device may not write. The last member downloads
+ * the files of the storage instead.
  *
  * Erasing removes the space immediately and invalidates its handle. The time needed to
  * delete the data grows with its size, but other writes continue meanwhile. If an error or a crash

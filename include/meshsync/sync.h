@@ -465,7 +465,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
 /**
  * Wait until this node has stored a version durably. If @p k is 1 or more, also wait until each
  * change of the version is stored durably on k peers, and k other nodes keep each of its files that
- * this node has. A connected peer whose rules select only some files counts once it lacks none.
+ * this node has. A peer that declines a file is no copy of it. Such a peer suffices only for a file
+ * that this node merely has in its cache.
  *
  * The peers must be asked about files, so a wait may outlast its timeout by up to 250 ms for their
  * answer. In a callback or a simulation it does not, and a later call gets that answer.
@@ -478,6 +479,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_version(meshsync_
  * @retval MESHSYNC_E_TIMEOUT      The timeout expired. The token stays valid, so the wait can be
  *                                 repeated.
  * @retval MESHSYNC_E_UNREACHABLE  @p k is 1 or more, but the node is not started.
+ * @retval MESHSYNC_E_STATE        This node has left the space. It can then only confirm, with a
+ *                                 @p k of 0, that it has the version of a given token.
  * @retval MESHSYNC_E_INVALID      The token is malformed.
  * @threads Any except the network thread. With a timeout of 0, any thread, even in a callback.
  *     Blocks for up to timeout_ms.
@@ -582,6 +585,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_wait_agreed(meshsync_sp
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_TIMEOUT      The initial sync did not complete in time.
  * @retval MESHSYNC_E_UNREACHABLE  The initial sync is not complete, and the node is not started.
+ * @retval MESHSYNC_E_STATE        This node has left the space.
  * @threads Any except the network thread. Blocks for up to timeout_ms.
  * @since 0.2
  */

@@ -173,7 +173,8 @@ MESHSYNC_API uint64_t meshsync_txn_retry(uint64_t attempt, const char *message);
  * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist.
  * @retval MESHSYNC_E_TYPE       The collection is not a register or a map, or the path has the
  *                               wrong number of parts. A register needs one part, and a map needs
- *                               at least two.
+ *                               at least two. Or a plain value, such as a number, would replace a
+ *                               row with declared columns, and has no condition or prior delete.
  * @retval MESHSYNC_E_INVALID    The path, value or context is malformed.
  * @retval MESHSYNC_E_LIMIT      The path, value or transaction exceeds its limit.
  * @threads One at a time per transaction. Does not block.

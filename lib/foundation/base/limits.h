@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Internal limits that several modules share. The public limits are in meshsync/types.h and
- * meshsync/options.h. Each constant here needs a row in docs/reference/limits.md. */
+ * meshsync/options.h. The comment of each constant here becomes its row in the docs. */
 #ifndef MSY_BASE_LIMITS_H
 #define MSY_BASE_LIMITS_H
 

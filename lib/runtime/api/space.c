@@ -247,9 +247,9 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
 {
     meshsync_error inner;
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK && (unsigned)what > MESHSYNC_LEAVE_DISCARD) {
-        status = msy_fail(error, MESHSYNC_E_INVALID, "what: %d is not KEEP, ERASE or DISCARD",
-                          (int)what);
+    if (status == MESHSYNC_OK && (unsigned)what > MESHSYNC_LEAVE_DETACH) {
+        status = msy_fail(error, MESHSYNC_E_INVALID,
+                          "what: %d is not KEEP, ERASE, DISCARD or DETACH", (int)what);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_enter(space->node, error);
@@ -260,8 +260,8 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
         status = what == MESHSYNC_LEAVE_ERASE  ? msy_only_copy_deliver(space, why)
                  : what == MESHSYNC_LEAVE_KEEP ? msy_only_copy_download(space, why)
                                                : status;
-        status = status == MESHSYNC_OK ? msy_admin_leave(space, what != MESHSYNC_LEAVE_KEEP, why)
-                                       : status;
+        const bool erases = what == MESHSYNC_LEAVE_ERASE || what == MESHSYNC_LEAVE_DISCARD;
+        status = status == MESHSYNC_OK ? msy_admin_leave(space, erases, why) : status;
         status = msy_check_forward(status, &inner, "leaving", error);
         msy_progress_leave(&node->progress);
     }

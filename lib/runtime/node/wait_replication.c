@@ -250,6 +250,15 @@ meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_r
     return status;
 }
 
+meshsync_status msy_wait_check_member(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_refusal own = {.size = sizeof own};
+    return !space->local && msy_wait_refusal(space->node, space->number, &own) == MESHSYNC_OK &&
+                   own.reason == MESHSYNC_REFUSAL_LEFT
+               ? msy_fail(error, MESHSYNC_E_STATE, "%s", own.message)
+               : MESHSYNC_OK;
+}
+
 meshsync_status msy_wait_check_proven(meshsync_space *space, meshsync_status failure,
                                       meshsync_error *error)
 {

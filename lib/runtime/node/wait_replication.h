@@ -38,8 +38,9 @@ struct msy_waits {
 /* Which files the peers of a wait must keep. Clients send these numbers. */
 enum msy_wait_files {
     MSY_WAIT_NO_FILES,
-    MSY_WAIT_VERSION_FILES, /* Those of the version that this node has, and that the peers want. */
-    MSY_WAIT_COMMIT_FILES   /* All that the change in `tips` references. */
+    MSY_WAIT_VERSION_FILES, /* Those of the version that this node has. */
+    MSY_WAIT_COMMIT_FILES,  /* All that the change in `tips` references. */
+    MSY_WAIT_WANTED_FILES   /* Those of the version that the peers want. Proves no copy. */
 };
 
 /* A wait condition. It is met when this node and k peers have each of the changes in `tips`, and
@@ -87,6 +88,8 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
 meshsync_status msy_wait_synced(meshsync_space *space, uint64_t deadline_ms, meshsync_error *error);
 /* Explains why this device is not admitted to the space, using msy_refusal_own(). */
 meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_refusal *refusal);
+/* Fails with E_STATE if this node has left the space, and so cannot know how the others stand. */
+meshsync_status msy_wait_check_member(meshsync_space *space, meshsync_error *error);
 /* If this device knows why it is not admitted, or has refused a peer of the space as too old, sets
  * error to E_TIMEOUT with that reason and returns true. */
 bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error);

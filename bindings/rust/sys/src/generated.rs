@@ -212,6 +212,7 @@ pub type meshsync_leave = i32;
 pub const MESHSYNC_LEAVE_KEEP: meshsync_leave = 0;
 pub const MESHSYNC_LEAVE_ERASE: meshsync_leave = 1;
 pub const MESHSYNC_LEAVE_DISCARD: meshsync_leave = 2;
+pub const MESHSYNC_LEAVE_DETACH: meshsync_leave = 3;
 pub type meshsync_clash = i32;
 pub const MESHSYNC_CLASH_REGISTER: meshsync_clash = 2;
 pub const MESHSYNC_CLASH_COUNTER: meshsync_clash = 4;
@@ -4538,7 +4539,7 @@ unsafe extern "C" {
     pub fn meshsync_node_sync(node: *mut meshsync_node, bytes_max: u64, timeout_ms: u64, report: *mut meshsync_sync_report, error: *mut meshsync_error) -> meshsync_status;
     /// Get a token for the current version of a space, which covers all data that this node has. The token is valid on every node of the space.
     pub fn meshsync_space_version(space: *mut meshsync_space, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until this node has stored a version durably. If is 1 or more, also wait until each change of the version is stored durably on k peers, and k other nodes keep each of its files that this node has. A connected peer whose rules select only some files counts once it lacks none.
+    /// Wait until this node has stored a version durably. If is 1 or more, also wait until each change of the version is stored durably on k peers, and k other nodes keep each of its files that this node has. A peer that declines a file is no copy of it. Such a peer suffices only for a file that this node merely has in its cache.
     pub fn meshsync_wait(space: *mut meshsync_space, token: *const meshsync_token, k: u32, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until both this node and one specific peer have stored a version durably.
     pub fn meshsync_wait_peer(space: *mut meshsync_space, token: *const meshsync_token, peer: *const u8, timeout_ms: u64, error: *mut meshsync_error) -> meshsync_status;
