@@ -19,7 +19,6 @@ static int change(meshsync_space *space, const meshsync_path *path, meshsync_err
     if (meshsync_txn_begin(space, &txn, error) != MESHSYNC_OK) {
         return failed("begin", error);
     }
-    /* [why] */
     static const char *const inputs[] = {"raw/days/monday", "https://example.org/prices.csv"};
     const meshsync_lineage lineage = {.size = sizeof lineage,
                                       .why = "prices were in cents",
@@ -32,7 +31,6 @@ static int change(meshsync_space *space, const meshsync_path *path, meshsync_err
         meshsync_txn_abort(txn);
         return failed("put", error);
     }
-    /* [why end] */
     return meshsync_txn_commit(txn, NULL, NULL, error) == MESHSYNC_OK ? 0 : failed("commit", error);
 }
 
@@ -40,7 +38,6 @@ static int read_at(meshsync_space *space, const meshsync_path *path, const meshs
                    meshsync_error *error)
 {
     meshsync_entry entry;
-    /* [at] */
     /* The version can also be a time, such as "2026-07-01T12:00Z". */
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_snapshot *snapshot = NULL;
@@ -52,13 +49,11 @@ static int read_at(meshsync_space *space, const meshsync_path *path, const meshs
     }
     printf("it was %lld\n", (long long)entry.value.integer);
     meshsync_snapshot_close(snapshot);
-    /* [at end] */
     return 0;
 }
 
 static int print_history(meshsync_space *space, const meshsync_path *path, meshsync_error *error)
 {
-    /* [history] */
     meshsync_history *history = NULL;
     meshsync_history_change change = {.size = sizeof change};
     if (meshsync_history_open(space, "prices", path, &history, error) != MESHSYNC_OK) {
@@ -69,7 +64,6 @@ static int print_history(meshsync_space *space, const meshsync_path *path, meshs
         printf("%lld: %s\n", (long long)change.ops[0].value.integer, why != NULL ? why : "-");
     }
     meshsync_history_close(history);
-    /* [history end] */
     return 0;
 }
 
@@ -77,7 +71,6 @@ static int compare(meshsync_space *space, const meshsync_token *before, meshsync
 {
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_token_format(before, version);
-    /* [diff] */
     meshsync_diff *diff = NULL;
     meshsync_difference found = {.size = sizeof found};
     if (meshsync_diff_open(space, version, NULL, NULL, &diff, error) != MESHSYNC_OK) {
@@ -87,7 +80,6 @@ static int compare(meshsync_space *space, const meshsync_token *before, meshsync
         printf("%lld -> %lld\n", (long long)found.before.integer, (long long)found.after.integer);
     }
     meshsync_diff_close(diff);
-    /* [diff end] */
     return 0;
 }
 
@@ -95,7 +87,6 @@ static int undo_to(meshsync_space *space, const meshsync_token *before, meshsync
 {
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_token_format(before, version);
-    /* [undo] */
     const meshsync_undo_selection selection = {
         .size = sizeof selection, .to = version, .collection = "prices", .why = "the wrong file"};
     meshsync_undo_report report = {.size = sizeof report};
@@ -104,7 +95,6 @@ static int undo_to(meshsync_space *space, const meshsync_token *before, meshsync
     }
     printf("%llu of %llu prices are back\n", (unsigned long long)report.restored,
            (unsigned long long)report.changed);
-    /* [undo end] */
     return 0;
 }
 

@@ -84,7 +84,6 @@ static int queue_drain(meshsync_queue *queue)
 }
 /* [queue end] */
 
-/* [commit_async] */
 static void committed(void *user, meshsync_status status, const meshsync_token *token,
                       const meshsync_error *error)
 {
@@ -111,7 +110,6 @@ static meshsync_status put_without_waiting(meshsync_space *space, const char *ke
     }
     return meshsync_txn_commit_async(txn, NULL, committed, left, error);
 }
-/* [commit_async end] */
 
 static void test_own_thread(void **state)
 {
