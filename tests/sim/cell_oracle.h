@@ -26,7 +26,7 @@ struct event {
     int64_t values[CELLS];
     bool deletes, patches;
     int undone;
-    event_set revives[CELLS]; /* Of an undo: the conflicts that the undone write had settled. */
+    event_set dropped; /* Of an undo: the deleted writes that only the undone one had kept. */
     uint64_t time;
     uint8_t actor[MESHSYNC_ACTOR_ID_BYTES];
     uint64_t due_ms;
@@ -79,10 +79,13 @@ static inline struct oracle oracle_of(event_set known)
     known &= ~excluded;
     struct oracle oracle = {.heads = known};
     EACH (one, known) {
-        oracle.heads &= ~(events[one].past | (events[one].wrote == 0 ? ONLY(one) : 0));
-        oracle.deleted |= events[one].deletes ? events[one].past : 0;
-        /* A write replaces the rows that its author saw deleted, even by an excluded delete. */
-        EACH (other, events[one].past & excluded) {
+        /* A write replaces the rows that its author saw deleted, even by an excluded delete. An
+         * undo replaces only the rows that it builds on. */
+        const event_set replaced =
+            events[one].undone == NO_EVENT ? events[one].past : events[one].basis & ~ONLY(one);
+        oracle.heads &= ~(replaced | (events[one].wrote == 0 ? ONLY(one) : 0));
+        oracle.deleted |= events[one].deletes ? events[one].past : events[one].dropped;
+        EACH (other, replaced & excluded) {
             oracle.deleted |= events[other].deletes ? events[other].past & ~events[one].basis : 0;
         }
     }
@@ -124,12 +127,32 @@ static inline unsigned oracle_values(int cell, event_set writers)
     return values;
 }
 
-/* Adds to some writers of a cell the values that they have brought back. */
+/* Returns the writes of a cell that remain in the row of an undo. */
+static inline event_set oracle_left_by(int cell, const struct event *undo)
+{
+    return oracle_register(cell, undo->basis & undo->past & ~ONLY(undo->undone), true);
+}
+
+/* Returns the deleted writes that are part of the row only because an edit outlived the delete. */
+static inline event_set oracle_kept_only_by(const struct oracle *oracle, int edit)
+{
+    event_set keepers = oracle->basis & ~oracle->deleted & ~ONLY(edit);
+    event_set only = events[edit].basis & oracle->deleted;
+    EACH (one, oracle_undos(oracle->basis)) {
+        keepers &= ~ONLY(events[one].undone);
+    }
+    EACH (one, keepers) {
+        only &= ~events[one].basis;
+    }
+    return only;
+}
+
+/* Adds to some writers of a cell the conflicts that they have brought back. */
 static inline event_set oracle_with_revived(int cell, event_set writers)
 {
     event_set all = writers;
-    EACH (one, writers) {
-        all |= events[one].revives[cell];
+    EACH (one, oracle_undos(writers)) {
+        all |= oracle_left_by(cell, &events[one]);
     }
     return all;
 }

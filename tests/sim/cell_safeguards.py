@@ -61,6 +61,10 @@ SAFEGUARDS = {
         "row_edit.c", "write->typed != NULL || (!write->forces", "OFF || {}"),
     "an edit outlasts a concurrent renewal's old time": (
         "merged_view.c", "merger_is_renewed(&view->merger->row, now_ms)", "!OFF && {}"),
+    "edits of a row that a patch created know each other": (
+        "merged_implies.c", "msy_stamp_is_unset(&entries[i].stamp);", "!OFF && {}"),
+    "a new row does not stand in for a lost one": (
+        "merged_row.c", "bool shares = false;", "{} shares = OFF;"),
     "an undo works by cell": (
         "undo_stamps.c", "msy_merged_visible(edited)->stamp == own", "OFF || {}"),
 }

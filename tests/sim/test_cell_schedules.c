@@ -260,7 +260,7 @@ static void event_commit(struct event *event, const meshsync_token *token)
     meshsync_token_format(token, event->version);
     event_read_change(event);
     event->due_ms = read.due_ms;
-    EACH (one, event->basis & ~own) { /* An edit ranks above the rows that it replaces. */
+    EACH (one, (event->basis | event->dropped) & ~own) { /* It ranks above the replaced rows. */
         event->time = events[one].time >= event->time ? events[one].time + 1 : event->time;
     }
     const struct oracle after = check_site(event->site);
@@ -363,7 +363,7 @@ static void act_write(uint32_t site, const struct oracle *oracle, bool assigns)
 static bool plan_undo(struct event *event, const struct oracle *oracle)
 {
     for (int cell = 0; cell < CELLS; cell++) {
-        const event_set left = oracle_register(cell, oracle->basis & ~ONLY(event->undone), true);
+        const event_set left = oracle_left_by(cell, event);
         if ((oracle->must[cell] & ONLY(event->undone)) == 0) {
             continue;
         }
@@ -379,8 +379,9 @@ static bool plan_undo(struct event *event, const struct oracle *oracle)
             return false;
         }
         event_set_cell(event, cell, left != 0 ? events[oracle_latest(left)].values[cell] : 0);
-        event->revives[cell] = left;
     }
+    event->dropped = oracle_kept_only_by(oracle, event->undone);
+    event->basis &= ~event->dropped;
     const struct oracle after = oracle_of(event->past | ONLY(events_count));
     return event->wrote != 0 && !breaks_rules(&after) &&
            !expiry_is_ambiguous(
@@ -725,17 +726,22 @@ static void run(uint64_t seed)
 }
 
 /* An edit lasts as long as a concurrent renewal. Few random schedules end with such a pair. */
-static void run_renewal(void)
+static void run_renewal(meshsync_row_mode creation)
 {
     meshsync_token token;
     start(1);
     step = 1;
     upgrade();
     struct event given = {.wrote = 1u << EXPIRY | 1u << 1, .values = {start_ms + DAY_MS, 1}};
-    API_OK(write_row(&given, 2, MESHSYNC_ROW_REPLACE, &token));
+    API_OK(write_row(&given, 2, creation, &token));
     gather(2);
     given.values[EXPIRY] += 2 * DAY_MS;
+    given.site = 2; /* A concurrent insert takes over the cells that a patch has left unset. */
     API_OK(write_row(&given, 2, MESHSYNC_ROW_REPLACE, &token));
+    carry(2, given.site = 0);
+    for (int i = 0; i < 3; i++) { /* The row then no longer lists a patch that created it. */
+        API_OK(write_row(&given, 2, MESHSYNC_ROW_UPDATE, &token));
+    }
     given = (struct event){.site = 1, .wrote = 1u << 2, .values[2] = 2};
     API_OK(write_row(&given, 2, MESHSYNC_ROW_UPDATE, &token));
     gather(2);
@@ -743,7 +749,7 @@ static void run_renewal(void)
         API_OK(meshsync_sim_clock_jump(sim, 0, 2 * DAY_MS));
         API_OK(meshsync_sim_run_for(sim, SETTLE_MS)); /* The node deletes what has expired. */
         const struct reading read = read_row(0, NULL);
-        EXPECT(jumps == 1 ? read.shown[1] == 1 && read.shown[2] == 2 : !read.exists,
+        EXPECT(jumps == 1 ? read.shown[1] == 1 && (read.listed[2] & 1u << 2) != 0 : !read.exists,
                "the edit expires at the wrong time");
     }
     meshsync_sim_free(sim);
@@ -754,12 +760,18 @@ static void test_sites_agree_with_the_oracle(void **state)
     const uint64_t base = number_of("MESHSYNC_SEED", 1);
     uint64_t count = number_of("MESHSYNC_CELL_SEEDS", 1000);
     (void)state;
-    run_renewal();
-    run(188); /* An undo brought back an ancestor of a deleted row. */
-    run(189); /* An undo listed a value that a later edit had overwritten. */
-    run(66);  /* A cell of a revoked site survived in another's edit. */
-    run(219); /* Such a row is edited again before a reinstatement. */
-    run(835); /* A revocation listed a value that an honest site had overwritten. */
+    run_renewal(MESHSYNC_ROW_REPLACE);
+    run_renewal(MESHSYNC_ROW_UPDATE);
+    run(188);  /* An undo brought back an ancestor of a deleted row. */
+    run(189);  /* An undo listed a value that a later edit had overwritten. */
+    run(66);   /* A cell of a revoked site survived in another's edit. */
+    run(219);  /* Such a row is edited again before a reinstatement. */
+    run(835);  /* A revocation listed a value that an honest site had overwritten. */
+    run(1281); /* An undo brings back the conflict that an excluded write had settled. */
+    run(1424); /* An undo drops the deleted cells that the undone edit has kept. */
+    run(1451); /* A new row stood in for an erased one that an excluded write had replaced. */
+    run(2335); /* A row that only excluded writes have removed returns beside an undo. */
+    run(1799426354009); /* An edit of a row that patches had created expired despite a renewal. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         run(base + i);
     }

@@ -140,3 +140,15 @@ def test_a_value_that_cannot_be_restored_is_a_conflict(story):
     assert [one.cells for one in story.founder.conflicts()] == [{"a": [666, None]}]
     table.patch("k0", {"a": 1})
     assert not list(story.founder.conflicts())
+
+
+def test_a_new_row_does_not_stand_in_for_an_erased_one(story):
+    story.bad.table("t").patch("k0", {"a": 666})
+    story.edit()
+    story.founder.erase("t", "k0", allow_pending=True)
+    story.founder.table("t").patch("k0", {"b": 2})
+    story.founder.revoke(story.bad.node.id, offline=True)
+    story.honest.create_bundle(story.folder / "edit", encrypt=False)
+    story.founder.node.apply_bundle(story.folder / "edit", trust=True)
+    assert story.founder.table("t")["k0"] == {"a": None, "b": 2}
+    assert [one.cells for one in story.founder.conflicts()] == [{"a": [666, None]}]

@@ -326,6 +326,42 @@ def test_a_restored_insert_merges_with_a_concurrent_edit(sites, exchange, schema
     assert table["k"] == FIRST | {"stock": 5} and not listed(space)
 
 
+@pytest.fixture
+def outlived(table, sites, exchange, tmp_path):
+    """Two edits outlive a delete. Only the one of the price keeps the deleted stock."""
+    with ms.open(tmp_path / "2", network=False) as node:
+        third = node.join(sites[0].invite())
+        exchange(*sites, third)
+        note = patch(third.table("t"), note=1)
+        patch(sites[1].table("t"), stock=7)
+        exchange(*sites)
+        del sites[1].table("t")["k"]
+        price = patch(table, price=300)
+        exchange(*sites, third)
+    assert table["k"] == {"price": 300, "stock": 7, "note": 1}
+    return {"note": note, "price": price}
+
+
+@WITH_STAMPS
+def test_an_undo_drops_deleted_cells_without_setting_them(table, sites, exchange, outlived):
+    patch(sites[1].table("t"), stock=9)
+    table.space.undo(outlived["price"])
+    assert table["k"] == FIRST | {"note": 1}
+    exchange(*sites)
+    assert table["k"] == FIRST | {"stock": 9, "note": 1} and not listed(table.space)
+
+
+@WITH_STAMPS
+def test_dropped_cells_return_only_with_their_edit(table, outlived):
+    table.space.undo(outlived["price"])
+    undo = commit(table)
+    patch(table, note=2)
+    table.space.undo(outlived["note"])
+    assert table["k"] == FIRST | {"note": 2}
+    table.space.undo(undo)
+    assert table["k"] == {"price": 300, "stock": 7, "note": 2}
+
+
 @WITH_STAMPS
 def test_a_cell_that_was_confirmed_stays(table):
     bad = patch(table, price=300, note=1)

@@ -533,8 +533,8 @@ static meshsync_status values_write_row(const struct values *wanted, const struc
                                  ? values_as_rows(wanted, &then)
                                  : MESHSYNC_E_TYPE;
     status = status == MESHSYNC_OK ? values_as_rows(live, &now) : status;
-    if (status == MESHSYNC_OK && at->undo->records_count > 0 && at->row.count == 0) {
-        status = msy_undo_row_read(at); /* To recognize the cells that earlier undos have set. */
+    if (status == MESHSYNC_OK && at->row.count == 0) {
+        status = msy_undo_row_read(at); /* To recognize the cells that undone writes have set. */
     }
     status =
         status == MESHSYNC_OK ? at->undo->rows->combine(&at->row, now, then, &payload) : status;

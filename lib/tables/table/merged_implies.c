@@ -40,13 +40,27 @@ meshsync_status msy_stamp_implies(const struct msy_view *view, struct msy_stamp 
                                 implies);
 }
 
+bool msy_stamps_share(const struct msy_stamps *a, const struct msy_stamps *b, bool unset_counts)
+{
+    for (uint32_t i = 0, k = 0; i + 1 < a->count && k + 1 < b->count;) {
+        const int order = msy_stamp_compare(&a->entries[i].stamp, &b->entries[k].stamp);
+        if (order == 0 && (unset_counts || !msy_stamp_is_unset(&a->entries[i].stamp))) {
+            return true;
+        }
+        i += order <= 0;
+        k += order >= 0;
+    }
+    return false;
+}
+
 meshsync_status msy_stamps_prune(const struct msy_view *view, struct msy_stamps *stamps)
 {
     struct msy_stamp_entry *entries = stamps->entries;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i + 1 < stamps->count && status == MESHSYNC_OK; i++) {
-        const bool held = msy_stamps_owns_cell(stamps, i);
-        entries[i].omitted = !held && msy_stamp_is_unset(&entries[i].stamp);
+        /* The unset stamp stays, because it may be all that two edits of one row share. */
+        const bool held = msy_stamps_owns_cell(stamps, i) || msy_stamp_is_unset(&entries[i].stamp);
+        entries[i].omitted = false;
         for (uint32_t k = stamps->count - 1;
              k-- > 0 && !held && !entries[i].omitted && status == MESHSYNC_OK;) {
             if (k != i && !entries[k].omitted) {

@@ -273,8 +273,28 @@ static bool merged_has_seen(const struct msy_row_source *source, uint32_t number
     return number != MSY_NAME_ABSENT && msy_bitmap_has(source->seen, number);
 }
 
-/* Marks the excluded stamps. A replaced row that the log lacks is no loss if a source has built on
- * it without the write that replaced it. */
+/* Tells whether a source has built on a replaced row without the write that replaced it. It is not
+ * enough to have seen that row, because its device may have deleted it and created another. */
+static bool merged_stands_in(const struct msy_merged_row *row, const struct msy_row_source *source,
+                             const struct msy_earlier_write *write)
+{
+    const uint32_t by = merged_stamp_number(row, &write->by);
+    if (!merged_has_seen(source, merged_stamp_number(row, &write->sibling.op)) ||
+        merged_has_seen(source, by)) {
+        return false;
+    }
+    bool shares = false;
+    for (uint32_t i = 0; i < source->stamps.count && !shares; i++) {
+        shares = msy_stamp_compare(&source->stamps.entries[i].stamp, &write->sibling.op) == 0;
+    }
+    for (uint32_t i = 0; i < row->sources_count && !shares; i++) {
+        shares = merged_has_seen(&row->sources[i], by) &&
+                 msy_stamps_share(&row->sources[i].stamps, &source->stamps, false);
+    }
+    return shares;
+}
+
+/* Marks the excluded stamps. A replaced row that the log lacks is lost unless another stands in. */
 static meshsync_status merged_find_excluded(struct msy_merged_row *row)
 {
     const size_t bytes = (row->stamps_count + 7) / 8;
@@ -290,8 +310,7 @@ static meshsync_status merged_find_excluded(struct msy_merged_row *row)
             msy_bitmap_set(row->excluded, number);
         }
         for (uint32_t k = 0; k < row->sources_count && !known; k++) {
-            known = merged_has_seen(&row->sources[k], number) &&
-                    !merged_has_seen(&row->sources[k], merged_stamp_number(row, &write->by));
+            known = merged_stands_in(row, &row->sources[k], write);
         }
         row->earlier.lost = row->earlier.lost || !known;
     }

@@ -153,6 +153,9 @@ meshsync_status msy_merged_value(struct msy_merged_row *row, uint32_t stamp, mes
 /* Sets *implies if the author of `later` made `earlier` in the same or an earlier change. */
 meshsync_status msy_stamp_implies(const struct msy_view *view, struct msy_stamp *later,
                                   struct msy_stamp *earlier, bool *implies);
+/* Returns true if two rows list a common earlier write, and so are edits of one row. The unset
+ * stamp shows only that patches have created both, perhaps before and after a delete. */
+bool msy_stamps_share(const struct msy_stamps *a, const struct msy_stamps *b, bool unset_counts);
 /* Omits the entries that have no cell and that another one implies. */
 meshsync_status msy_stamps_prune(const struct msy_view *view, struct msy_stamps *stamps);
 

@@ -203,20 +203,6 @@ static bool merger_is_renewed(const struct msy_merged_row *row, uint64_t now_ms)
     return lasts;
 }
 
-/* Returns true if a sibling is an edit of the same row as another, and not of a later insert. */
-static bool merger_shares_insert(const struct msy_stamps *sibling, const struct msy_stamps *other)
-{
-    bool shares = false;
-    for (uint32_t i = 0; i + 1 < sibling->count && !shares; i++) {
-        const struct msy_stamp_entry *entry = &sibling->entries[i];
-        const bool inserts = msy_bitmap_has(entry->cells, sibling->columns + MSY_COLUMN_OTHERS);
-        for (uint32_t k = 0; inserts && k + 1 < other->count && !shares; k++) {
-            shares = msy_stamp_compare(&entry->stamp, &other->entries[k].stamp) == 0;
-        }
-    }
-    return shares;
-}
-
 /* Merges entry `index` of a leaf, as the first sibling, with the other edits of its row. */
 static meshsync_status merger_read_edits(struct msy_view *view, meshsync_bytes key,
                                          const struct msy_leaf *leaf, uint32_t index)
@@ -237,7 +223,8 @@ static meshsync_status merger_read_edits(struct msy_view *view, meshsync_bytes k
         if (status == MESHSYNC_OK) {
             status = msy_merged_peek(row, siblings[count].payload, &stamps[i > 0]);
         }
-        count += status == MESHSYNC_OK && (i == 0 || merger_shares_insert(&stamps[1], &stamps[0]));
+        count +=
+            status == MESHSYNC_OK && (i == 0 || msy_stamps_share(&stamps[1], &stamps[0], true));
     }
     return status == MESHSYNC_OK ? msy_merged_read(row, row->at, key, siblings, count) : status;
 }

@@ -271,7 +271,46 @@ static bool combine_has_stamp(const struct msy_merged_row *row,
     return has;
 }
 
-/* Decides whether the undo writes a cell. The replay omits earlier undos, so it can also differ
+/* Returns false if no undone write has a part in a cell. An undo to a tag has no versions. It may
+ * change any cell, as may one that puts a write back into effect or removes the row's creation. */
+static bool combine_concerns(const struct msy_undo_stamps *work, uint32_t at)
+{
+    const struct msy_merged_column *now = replay_column(&work->stored, &work->result, at);
+    const struct msy_merged_column *then = replay_column(&work->before, &work->result, at);
+    bool concerns = work->row->count == 0 || work->row->toggles_delete ||
+                    msy_stamp_is_unset(&work->stored.stamps[msy_merged_visible(now)->stamp]);
+    for (uint32_t i = 0; i < work->row->count && !concerns; i++) {
+        const struct msy_undo_version *version = &work->row->versions[i];
+        bool suspect = version->omitted;
+        if (version->affected && !suspect) { /* A row without stamps claims what it has copied. */
+            meshsync_value value;
+            (void)msy_value_decode_timed(version->value.reverted, &value);
+            suspect = msy_value_stamps(version->value.reverted, &value).len == 0;
+        }
+        concerns = (version->toggled && !version->omitted) ||
+                   (suspect && (combine_has_stamp(&work->stored, now, version) ||
+                                combine_has_stamp(&work->before, then, version)));
+    }
+    return concerns;
+}
+
+/* Tells whether a cell that the undo does not concern loses a value. That is a deleted one, which
+ * only an undone edit has kept. The reverse would bring back what an earlier undo has dropped. */
+static bool combine_drops(const struct msy_undo_stamps *work, uint32_t at)
+{
+    const struct msy_merged_column *now = replay_column(&work->stored, &work->result, at);
+    const struct msy_merged_column *then = replay_column(&work->before, &work->result, at);
+    int order = 0;
+    for (uint32_t i = now->count, k = then->count; order == 0 && i-- > now->doubts;) {
+        order = k-- > then->doubts
+                    ? msy_stamp_compare(&work->stored.stamps[now->versions[i].stamp],
+                                        &work->before.stamps[then->versions[k].stamp])
+                    : 1;
+    }
+    return order > 0;
+}
+
+/* Decides whether the undo changes a cell. The replay omits earlier undos, so it can also differ
  * where one of them has met a concurrent edit. Such a cell stays, unless this undo concerns it. */
 static meshsync_status combine_changes(struct msy_undo_stamps *work, uint32_t at, bool *changes)
 {
@@ -333,12 +372,14 @@ meshsync_status msy_undo_stamps_combine(struct msy_undo_stamps *work, struct msy
     /* This merge provides only the columns and the stamps. */
     status = status == MESHSYNC_OK ? replay_merge(work, result, all) : status;
     for (uint32_t i = 0; status == MESHSYNC_OK && i < result->columns_count; i++) {
-        bool writes = false;
-        status = combine_changes(work, i, &writes);
-        differs = differs || writes;
-        status = status == MESHSYNC_OK
-                     ? combine_cell(result, i, writes ? &work->before : &work->stored, writes)
-                     : status;
+        /* To set a cell that only loses a value would conflict with a concurrent edit of it. */
+        const bool concerns = combine_concerns(work, i);
+        const bool drops = !concerns && combine_drops(work, i);
+        bool changes = false;
+        status = concerns || drops ? combine_changes(work, i, &changes) : MESHSYNC_OK;
+        differs = differs || changes;
+        const struct msy_merged_row *from = changes || drops ? &work->before : &work->stored;
+        status = status == MESHSYNC_OK ? combine_cell(result, i, from, changes && !drops) : status;
     }
     *payload = msy_bytes(NULL, 0);
     return status == MESHSYNC_OK && differs ? replay_encode(work, payload) : status;
