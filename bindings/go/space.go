@@ -96,11 +96,19 @@ func (s *Space) WaitSynced(ctx context.Context) error {
 	return poll(ctx, s.node.do, func(c *raw.Call) { c.SpaceWaitSynced(s.handle, waitSliceMs) })
 }
 
-// Wait waits until a version is durable on this node and on a number of peers, including the files
-// that those want from this node.
+// Wait waits until a version is durable on this node and on a number of peers, and as many other
+// nodes keep each of its files that this node keeps.
 func (s *Space) Wait(ctx context.Context, v Version, peers uint32) error {
 	return s.await(ctx, v, peers, func(c *raw.Call, token *raw.Token) {
 		c.Wait(s.handle, token, peers, waitSliceMs)
+	})
+}
+
+// WaitChanges is like [Space.Wait], but omits the bytes of files, which may then exist only on this
+// node. Use it if the peers fetch files only on demand.
+func (s *Space) WaitChanges(ctx context.Context, v Version, peers uint32) error {
+	return s.await(ctx, v, peers, func(c *raw.Call, token *raw.Token) {
+		c.WaitChanges(s.handle, token, peers, nil, waitSliceMs)
 	})
 }
 

@@ -578,7 +578,7 @@ static const struct cli_command commands[] = {
      CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1, cmd_erase},
     {"wait", "SPACE...", "Wait until a version has reached this node or K peers", NULL,
      CLI_OPTIONS(CLI_OPT_VERSION, CLI_OPT_PEERS, CLI_OPT_AGREED, CLI_OPT_RELAY, CLI_OPT_STORED,
-                 CLI_OPT_CONTENT, CLI_OPT_VERBOSE, CLI_OPT_TIMEOUT),
+                 CLI_OPT_CONTENT, CLI_OPT_NO_CONTENT, CLI_OPT_VERBOSE, CLI_OPT_TIMEOUT),
      CLI_LONG_RUNNING | CLI_ANY_ARGS, 1, 1, cmd_wait},
     {"digest", "SPACE", "Print a digest for comparing the data of two nodes", NULL, 0, CLI_PRINTS,
      1, 1, cmd_digest},

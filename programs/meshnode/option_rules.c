@@ -267,6 +267,8 @@ static const struct rule rules[] = {
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_MSGPACK), 0, CLI_OPTIONS(CLI_OPT_FILE), NULL, "needs --file"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_NO_CONTENT), CLI_OPTIONS(CLI_OPT_CONTENT), 0, NULL,
      "cannot be combined with --content: give one of them"},
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_NO_CONTENT), CLI_OPTIONS(CLI_OPT_AGREED), 0, NULL,
+     "cannot be combined with --agreed, which also waits for files"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_BASE), 0, CLI_OPTIONS(CLI_OPT_FILE),
      rule_write, "needs --file"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_BASE),

@@ -449,6 +449,7 @@ COMMANDS = {
     "content flush": Command("content flush s", FETCHING),
     "wait": Command("wait s", {
         "content": ON_FILES, "verbose": PROGRESS,
+        "no-content": Option(shown_by="tests/e2e/test_only_copy.py", alone=True),
         "version": Option("{foreign}", "{version}", "!", base="wait s --timeout 0"),
         "peers": Option("1", "2", "many", shown_by="tests/e2e/test_mesh.py"),
         "relay": Option(shown_by=RELAYED),

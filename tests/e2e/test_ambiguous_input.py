@@ -129,7 +129,7 @@ def admission(case, guest):
     carry(guest.node, case.node, "s")
     revoked = case.node.json("access", "revoke", "s", guest.do("id")["id"], "--with", "--dry-run")
     case.checks.equal(revoked.code, 0, "--with is still --with-invited")
-    guest.do("space leave s")
+    guest.do("space leave s --force")
     answer = guest.node.run("sync", "--timeout", "0", "--peer", f"unix:{guest.node.folder}.none")
     case.checks.equal(warnings(answer), [], "sync does not warn about a space that was left")
 

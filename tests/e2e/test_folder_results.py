@@ -101,7 +101,7 @@ def absent_holder(checks: support.Checks, place: support.Place) -> None:
     def add(name: str) -> None:
         (here / name).write_bytes(os.urandom(5000))
         do(a, "folder", "sync", "lab")
-        do(a, "wait", "lab", "--peers", "1")
+        do(a, "wait", "lab", "--peers", "1", "--no-content")
 
     add("one")
     do(b, "tag", "lab", "v1")
@@ -129,7 +129,7 @@ def secured_first(checks: support.Checks, place: support.Place) -> None:
     def add(name: str, data: bytes) -> None:
         write(here / name, data, age=3600)  # A recent file is copied when it is committed.
         do(a, "folder", "sync", "lab")
-        do(a, "wait", "lab", "--peers", "1")
+        do(a, "wait", "lab", "--peers", "1", "--no-content")
 
     assert a.start(extra=["--content-bytes-max", "2MiB"]) and b.start(peers=[a.address()])
     small = os.urandom(5000)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Leaving with erasure and removing a storage deliver the data first, or refuse. `sync` and `wait`
-succeed only once nothing remains."""
+"""Leaving and removing a storage deliver the data first, or refuse. `sync` and `wait` succeed
+only once nothing remains."""
 
 import os
 import shutil
@@ -13,7 +13,8 @@ from diagnosis import SECONDS, do, run_scenes
 from sharers import Machine
 from support import main
 
-LEAVE = ("space", "leave", "s", "--erase")
+KEEP = ("space", "leave", "s")
+LEAVE = (*KEEP, "--erase")
 
 
 def add_file(scene, node, key, size=300_000):
@@ -23,10 +24,10 @@ def add_file(scene, node, key, size=300_000):
     return data
 
 
-def has_file(scene, node, key, data):
+def has_file(scene, node, key, data, collection="c"):
     path = Path(scene.place.path(f"{key}.out"))
     path.unlink(missing_ok=True)
-    return (node.run("get", "s", "c", key, "--file", str(path), "--timeout", 5).code == 0
+    return (node.run("get", "s", collection, key, "--file", str(path), "--timeout", 5).code == 0
             and path.read_bytes() == data)
 
 
@@ -73,14 +74,51 @@ def leaves_offline(scene, checks):
     data = add_file(scene, lazy, "unwanted")
     do(lazy, "sync")
     hub.stop()
+    do(done, *KEEP)
     do(done, *LEAVE)
     refuses(checks, lazy, LEAVE, "only copy of files")
     checks.that(has_file(scene, lazy, "unwanted", data), "the refusal keeps the file")
     do(unsent, "put", "s", "c", "unsent", "1")
     refuses(checks, unsent, LEAVE, 'changes to "c"')
-    do(unsent, "space", "leave", "s")
+    refuses(checks, lazy, KEEP, "only copy of files")
+    refuses(checks, unsent, KEEP, 'changes to "c"')
+    do(unsent, *KEEP, "--force")
+    checks.equal(unsent.run("get", "s", "c", "unsent").code, 0, "a forced leave keeps the data")
     refuses(checks, unsent, LEAVE, "join the space again")
     do(unsent, *LEAVE, "--force")
+
+
+def leaves_and_keeps(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    files = {}
+    for mode in "stopped", "running":
+        job = job_of(scene, hub, mode)
+        assert mode == "stopped" or job.start(extra=("--rate", "1MB"))
+        files[mode] = add_file(scene, job, mode)
+        do(job, *KEEP, seconds=SECONDS)
+        job.stop()
+    editor, revoked = (job_of(scene, hub, name) for name in ("editor", "revoked"))
+    folder = Path(scene.place.path("edited"))
+    folder.mkdir()
+    files["edit"] = os.urandom(300_000)
+    (folder / "edit").write_bytes(files["edit"])
+    do(editor, "folder", "add", "s", str(folder), "--collection", "edits")
+    do(editor, "folder", "sync", "s")
+    do(editor, *KEEP, seconds=SECONDS)
+    do(revoked, "put", "s", "c", "late", "1")
+    do(hub, "access", "revoke", "s", do(revoked, "id")["id"], "--offline")
+    revoked.run("sync", "--timeout", 3)
+    hub.stop()
+    do(revoked, *KEEP)
+    for key, data in files.items():
+        checks.that(has_file(scene, hub, key, data, "edits" if key == "edit" else "c"),
+                    f"leaving delivers the file '{key}'")
+    alone = scene.place.node("alone")
+    do(alone, "space", "create", "s")
+    do(alone, "collection", "s", "c", "--type", "register")
+    add_file(scene, alone, "own")
+    do(alone, *KEEP)
 
 
 def leaves_alone(scene, checks):
@@ -216,7 +254,7 @@ def leaves_after_an_offline_push(scene, checks):
     ben.write("d/new", os.urandom(100_000))
     ben.must("push", "d", "--offline")
     disk.rename(f"{disk}.away")
-    refuses(checks, ben, ("space", "leave", "d"), "unsent changes")
+    refuses(checks, ben, ("space", "leave", "d"), "only copy of changes")
     Path(f"{disk}.away").rename(disk)
     ben.must("space", "leave", "d")
     ada.must("pull", "d", "--at", "main")
@@ -228,10 +266,12 @@ def waits_after_leaving(scene, checks):
     assert hub.start()
     job = job_of(scene, hub, "job")
     assert job.start()
-    do(job, "wait", "s", "--peers", 1, seconds=SECONDS)
+    version = do(job, "wait", "s", "--peers", 1, seconds=SECONDS)["version"]
     do(job, "space", "leave", "s")
-    answer = job.run("wait", "s", "--peers", 1, "--timeout", 0.2)
-    checks.that(answer.code != 0 and "has left" in answer.err, "no peer confirms", answer)
+    for options in (), ("--content",), ("--peers", 1):
+        answer = job.run("wait", "s", *options)
+        checks.that(answer.code == 5 and "has left" in answer.err, f"wait {options} fails", answer)
+    do(job, "wait", "s", "--version", version)
 
 
 def backs_up_a_storage(scene, checks):
@@ -339,7 +379,9 @@ def waits_for_bytes(scene, checks):
     do(hub, "content", "want", "s", "ask")
     assert job.start()
     add_file(scene, job, "unwanted")
-    do(job, "wait", "s", "--peers", 1, seconds=SECONDS)
+    do(job, "wait", "s", "--peers", 1, "--no-content", seconds=SECONDS)
+    answer = job.run("wait", "s", "--peers", 1, "--timeout", 1)
+    checks.that(answer.code == 1 and "their rules" in answer.err, "a lazy peer is no copy", answer)
 
 
 if __name__ == "__main__":
@@ -350,4 +392,4 @@ if __name__ == "__main__":
                                    waits_after_leaving, backs_up_a_storage, misses_the_only_copy,
                                    reports_excluded_changes, doubts_old_tickets,
                                    syncs_every_space, syncs_every_file,
-                                   waits_for_bytes))
+                                   waits_for_bytes, leaves_and_keeps))

@@ -339,7 +339,7 @@ def limited_guest_of_an_unsynced_inviter(scene):
     scene.syncs(scene.founder, inviter, guest)
     scene.do(guest, "space", "leave", "s")
     scene.says(guest, 0, 'has left "s"', "status")
-    scene.says(guest, 1, 'has left "s"', "wait", "s", "--peers", "3", *QUICK)
+    scene.says(guest, 5, 'has left "s"', "wait", "s", "--peers", "3", *QUICK)
 
 
 def guest_cannot_verify_its_inviter(scene):

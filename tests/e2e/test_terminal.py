@@ -193,7 +193,7 @@ def cases(world):
         "access recover": [quiet(SPACE, data=EVIL.encode())],
         "space caught-up": [quiet(SPACE)],
         "space resync": [quiet(SPACE)],
-        "space leave": [Case(SPACE)],
+        "space leave": [Case(SPACE, "--force")],
         "key status": [quiet()],
         "key protect": [Case("--secret-file", EVIL, "--secret-file", "other")],
         "key unprotect": [quiet()],

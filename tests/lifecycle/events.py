@@ -351,15 +351,16 @@ def leave_with_unsent_work(world: World, device: Device, receiver: Device) -> No
 
 
 def leave_with_loss(world: World, device: Device, step: str) -> None:
-    """Only --force discards unsent work. Without --erase, the node keeps it."""
+    """Only --force leaves with unsent work. Without --erase, the node keeps it."""
     world.begin("rejoin", device)
     stored = {feature.name for feature in world.features if not feature.commits_later}
     if (step != "leave" and isinstance(world.route, Bundles)
             and any(fact.topic in stored for fact in world.only_at(device))):
         reply = device.cli("space leave --erase lab", check=False)
         expect(f"a refusal in {reply.text}", "may have the only copy" in reply.text, True)
-    device.exposed |= step == "leave" and isinstance(world.route, Storage)  # It delivers first.
-    remove_with(world, device, f"space {step} lab" + ("" if step == "leave" else " --force"))
+    delivers = step == "leave" and isinstance(world.route, Storage)
+    device.exposed |= delivers
+    remove_with(world, device, f"space {step} lab" + ("" if delivers else " --force"))
     device.stop()
     lose_store(world, device, device.knows if step == "leave" else set())
 

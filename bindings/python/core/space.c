@@ -225,17 +225,18 @@ static PyObject *space_version(struct core_space *self, PyObject *args)
     return PyUnicode_FromString(text);
 }
 
-/* _wait(version, peers, agreed, wait_ms, is_commit=False): returns None on success, or the
- * library's message on timeout. */
+/* _wait(version, peers, agreed, wait_ms, is_commit=False, content=True):
+ * returns None on success, or the library's message on timeout. */
 static PyObject *space_wait(struct core_space *self, PyObject *args)
 {
     const char *text = NULL;
     unsigned int peers = 0;
     unsigned long long wait_ms = 0;
-    int agreed = 0, is_commit = 0;
+    int agreed = 0, is_commit = 0, content = 1;
     meshsync_token token = {.len = 0};
     meshsync_error error = {.status = 0};
-    if (!PyArg_ParseTuple(args, "zIpK|p", &text, &peers, &agreed, &wait_ms, &is_commit) ||
+    if (!PyArg_ParseTuple(args, "zIpK|pp", &text, &peers, &agreed, &wait_ms, &is_commit,
+                          &content) ||
         core_check(self->node) != 0) {
         return NULL;
     }
@@ -245,7 +246,9 @@ static PyObject *space_wait(struct core_space *self, PyObject *args)
         PyThreadState *state = core_release_gil(self->node);
         status = agreed      ? meshsync_wait_agreed(self->handle, &token, peers, wait_ms, &error)
                  : is_commit ? meshsync_wait_commit(self->handle, &token, peers, wait_ms, &error)
-                             : meshsync_wait(self->handle, &token, peers, wait_ms, &error);
+                 : content
+                     ? meshsync_wait(self->handle, &token, peers, wait_ms, &error)
+                     : meshsync_wait_changes(self->handle, &token, peers, NULL, wait_ms, &error);
         core_acquire_gil(self->node, state);
     }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_TIMEOUT) {
@@ -291,12 +294,11 @@ static PyObject *space_leave(struct core_space *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "pp", &erase, &force) || core_check(self->node) != 0) {
         return NULL;
     }
+    const meshsync_leave what = erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP;
+    const meshsync_leave forced = erase ? MESHSYNC_LEAVE_DISCARD : MESHSYNC_LEAVE_DETACH;
     PyThreadState *state = core_release_gil(self->node);
-    const meshsync_status status = meshsync_space_leave(self->handle,
-                                                        !erase  ? MESHSYNC_LEAVE_KEEP
-                                                        : force ? MESHSYNC_LEAVE_DISCARD
-                                                                : MESHSYNC_LEAVE_ERASE,
-                                                        &error);
+    const meshsync_status status =
+        meshsync_space_leave(self->handle, force ? forced : what, &error);
     core_acquire_gil(self->node, state);
     if (status != MESHSYNC_OK) {
         return core_raise(status, &error);

@@ -618,12 +618,11 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
     def leave(self, *, erase: bool = False, force: bool = False) -> None:
         """Stop syncing the space. The local data is kept unless `erase` is true.
 
-        Erasing first delivers unsent changes and files. If this node may still have the only copy
-        of some data, the call raises WrongState, unless `force` is true.
+        It first delivers unsent changes and files, and raises WrongState if this node may still
+        have the only copy of some data. Without `erase`, that applies only if there are other
+        members and this device may write. `force` leaves without any delivery.
         """
-        if flag("force", force) and not flag("erase", erase):
-            raise ValueError("force applies only to erasing: also pass erase=True")
-        self._leave(flag("erase", erase), force)
+        self._leave(flag("erase", erase), flag("force", force))
         self.node._spaces_open.pop(self.id, None)
 
     def _repr_html_(self) -> str:

@@ -69,29 +69,34 @@ class WaitMixin(RelayMixin):
                 raise Timeout(f"{failure} after {deadline}: {why}")
 
     def wait(self, version: str | None = None, *, timeout: float | None = None, peers: int = 0,
-             agreed: bool = False) -> None:
+             agreed: bool = False, content: bool = True) -> None:
         """Wait until this node, and optionally some peers, have a version.
 
         Args:
             version: The version to wait for. The default is this node's current version.
             timeout: The maximum time to wait, in seconds. By default, the wait ends after 30
                 seconds without progress.
-            peers: The number of peers that must also have the version, and those of its files that
-                they want from this node.
+            peers: The number of peers that must also have the version. As many other nodes must
+                keep each of its files that this node keeps.
             agreed: Also require those peers to report the same digest as this node. This waits for
                 at least one peer, even with `peers=0`. Peers compare digests after 2 seconds
                 without writes.
+            content: False omits the bytes of files, which may then exist only on this node. Use it
+                if the peers fetch files only on demand.
 
         Raises:
+            WrongState: This node has left the space.
             Timeout: The time ran out. The version stays valid, so the wait can be repeated.
         """
         timeout = limit_of(timeout)
         peers, agreed = integer("peers", peers, 0, U32_MAX), flag("agreed", agreed)
-        self._wait_version(version, timeout, peers, agreed, "version not reached")
+        if not flag("content", content) and agreed:
+            raise ValueError("agreed also waits for files: omit content=False")
+        self._wait_version(version, timeout, peers, agreed, "version not reached", content=content)
 
     def _wait_version(self, version: str | None, timeout: float | None, peers: int, agreed: bool,
                       failure: str, abandoned: Event | None = None, *,
-                      is_commit: bool = False) -> None:
+                      is_commit: bool = False, content: bool = True) -> None:
         count = max(peers, 1) if agreed else peers
         # Each slice would otherwise wait for a later version, and begin with its first file.
         awaited = version or (self._version() if count and timeout != 0 else None)
@@ -100,7 +105,7 @@ class WaitMixin(RelayMixin):
 
         def ready(wait_ms: int) -> bool:
             nonlocal why
-            why = self._wait(awaited, count, agreed, wait_ms, is_commit)
+            why = self._wait(awaited, count, agreed, wait_ms, is_commit, content)
             return why is None or (abandoned is not None and abandoned.is_set())
         try:
             self._wait_for(ready, timeout or deadline, failure)

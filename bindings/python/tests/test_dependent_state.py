@@ -186,7 +186,7 @@ def test_a_second_ticket_undoes_what_its_role_forbids(team, caplog, role, how):
     late.invite()
     ticket = team[1].invite(role=role)
     if how == "left":
-        late.leave()
+        late.leave(force=True)
     if how == "client":
         code = "import sys, meshsync; meshsync.open(sys.argv[1], client=True).join(sys.argv[2])"
         subprocess.run([sys.executable, "-c", code, late.node.path, ticket], check=True)

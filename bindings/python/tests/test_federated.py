@@ -482,7 +482,8 @@ def test_a_restored_budget_trusts_only_a_current_total(sites, event):
         del sites[2].maps("meshsync.budgets")[sites.ids[2]]
     sites.sync()
     sites.restore(2)
-    {"leave": sites[2].leave, "assume": sites[2].assume_caught_up}.get(event, sites.sync)()
+    {"leave": lambda: sites[2].leave(force=True),
+     "assume": sites[2].assume_caught_up}.get(event, sites.sync)()
     if event == "undo":
         sites.send(1, 2)
         assert sites.nodes[2].set_budget("people", **NOISE) == before

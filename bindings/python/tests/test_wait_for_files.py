@@ -18,11 +18,31 @@ def test_a_program_can_exit_after_its_wait(pair):
     assert there.files("t").read("big", timeout=5) == data
 
 
-def test_a_peer_that_wants_no_files_holds_nothing_up(pair):
+def test_a_peer_that_declines_a_file_is_no_copy(pair):
     here, there = pair
     there.contents.want("ask")
-    here.files("t").write("big", os.urandom(1 << 20))
+    here.table("plain")["k"] = 1
     here.wait(peers=1, timeout=120)
+    data = os.urandom(1 << 20)
+    here.files("t").write("big", data)
+    here.wait(peers=1, timeout=120, content=False)
+    with pytest.raises(ms.Timeout, match="have the files"):
+        here.wait(peers=1, timeout=1)
+    assert there.files("t").read("big") == data
+    here.contents.want("ask")
+    there.wait(peers=1, timeout=120)  # A file in its cache holds nothing up.
+
+
+def test_leaving_delivers_and_ends_all_waits(pair):
+    here, there = pair
+    data = os.urandom(5 << 20)
+    there.files("t").write("last", data)
+    there.leave()
+    there.wait(there.version)
+    with pytest.raises(ms.WrongState, match="has left"):
+        there.wait()
+    there.node.close()
+    assert here.files("t").read("last", timeout=5) == data
 
 
 def test_a_poll_and_an_acknowledgement_cover_files(pair):

@@ -30,6 +30,7 @@ struct msy_delivery {
     uint64_t serial;
     uint32_t k;
     bool is_commit;
+    bool is_lenient; /* It asks only whether the peers have what they want. */
     /* Guarded by files->lock. Only the holder of the turn unlinks a delivery, or ends it. */
     struct msy_delivery *next;
     uint64_t polled_ms, wanted_ms, short_until_ms;
@@ -80,7 +81,8 @@ static meshsync_status delivery_poll_locked(struct msy_files_space *own,
     uint32_t count = 0;
     for (; *link != NULL &&
            ((*link)->scope.lsn != key->scope.lsn || (*link)->k != key->k ||
-            (*link)->scope.copy != key->scope.copy || (*link)->is_commit != key->is_commit);
+            (*link)->scope.copy != key->scope.copy || (*link)->is_commit != key->is_commit ||
+            (*link)->is_lenient != key->is_lenient);
          link = &(*link)->next) {
         count += 1;
     }
@@ -127,6 +129,7 @@ static meshsync_status delivery_poll(struct msy_files_space *own, const struct m
 static meshsync_status delivery_check(struct msy_files_space *own, const struct msy_wait *wait)
 {
     struct msy_delivery key = {.k = (uint32_t)msy_files_min(wait->k, MESHSYNC_CONTENT_HOLDERS_MAX),
+                               .is_lenient = wait->files == MSY_WAIT_WANTED_FILES,
                                .batch = DELIVERY_FIRST_BATCH};
     struct msy_wait_position position;
     meshsync_status status = msy_wait_locate(own->files->node, own->space->number, wait, &position);
@@ -294,12 +297,21 @@ static void delivery_finish(struct msy_files_space *own, struct msy_delivery *de
     for (struct msy_delivery *other = own->deliveries; other != NULL; other = other->next) {
         if (other == delivery ||
             (!delivery->is_commit && !delivery->has_skipped && !other->is_commit &&
-             other->k <= delivery->k && other->serial <= delivery->covered_serial)) {
+             (other->is_lenient || !delivery->is_lenient) && other->k <= delivery->k &&
+             other->serial <= delivery->covered_serial)) {
             other->is_done = true;
             other->is_wanted = false;
         }
     }
     (void)pthread_mutex_unlock(&own->files->lock);
+}
+
+/* A file that this node may evict at any time is the responsibility of others. */
+static bool delivery_is_cached(struct msy_files_space *own, const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    return msy_cstore_info(own->store, root, &info) == MESHSYNC_OK &&
+           (info.flags & MSY_CSTORE_KEEP) == 0 && !info.is_pinned && !info.has_copies;
 }
 
 /* Reads the answers of the survey. Returns true if the waits have news. */
@@ -312,7 +324,8 @@ static bool delivery_conclude(struct msy_files_space *own, struct msy_delivery *
     for (uint32_t i = 0; msy_holders_answer_at(delivery->survey, i, &answer); i++) {
         delivery->has_asked = true;
         if (answer.keeping < delivery->k) {
-            if (is_version && answer.keeping + answer.declining >= delivery->k) {
+            if (is_version && answer.keeping + answer.declining >= delivery->k &&
+                (delivery->is_lenient || delivery_is_cached(own, &answer.root))) {
                 if (!has_asked) { /* A peer may have answered before it indexed the change. */
                     return false;
                 }
@@ -429,6 +442,7 @@ meshsync_status msy_deliveries_step(struct msy_files_space *own, uint64_t *due_m
         struct msy_delivery *each = running[i];
         /* A later version cannot be complete before an earlier one, whose pass may cover it. */
         const bool follows = !each->is_commit && leader != NULL && leader->k <= each->k &&
+                             (leader->is_lenient || !each->is_lenient) &&
                              leader->scope.lsn <= each->scope.lsn;
         if (!each->is_done && !follows) {
             leader = leader == NULL && !each->is_commit ? each : leader;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Waits until peers have the files that this node holds: for a node that is about to erase a space,
+/* Waits until peers have the files that this node holds: for a node that is about to leave a space,
  * and at the end of a sync round. */
 #include "node/only_copy.h"
 
@@ -94,7 +94,7 @@ static meshsync_status sole_poll_delivery(struct msy_content_call *call, struct 
 {
     meshsync_node *node = call->space->node;
     struct msy_files_state state = {.stall = MESHSYNC_STALL_COPIES};
-    struct msy_wait wait = {.k = 1, .files = MSY_WAIT_VERSION_FILES};
+    struct msy_wait wait = {.k = 1, .files = MSY_WAIT_WANTED_FILES};
     meshsync_status status = msy_wait_default_to_heads(call->space, &wait, heads, &call->error);
     while (status == MESHSYNC_OK) {
         const uint64_t version = msy_progress_version(&node->progress);

@@ -257,10 +257,10 @@ meshsync_status meshsync_space_leave(meshsync_space *space, meshsync_leave what,
     if (status == MESHSYNC_OK) {
         meshsync_node *node = space->node;
         meshsync_error *why = msy_check_inner(&inner);
-        status = what == MESHSYNC_LEAVE_ERASE  ? msy_only_copy_deliver(space, why)
-                 : what == MESHSYNC_LEAVE_KEEP ? msy_only_copy_download(space, why)
-                                               : status;
         const bool erases = what == MESHSYNC_LEAVE_ERASE || what == MESHSYNC_LEAVE_DISCARD;
+        if (what == MESHSYNC_LEAVE_KEEP || what == MESHSYNC_LEAVE_ERASE) {
+            status = msy_only_copy_deliver(space, !erases, why);
+        }
         status = status == MESHSYNC_OK ? msy_admin_leave(space, erases, why) : status;
         status = msy_check_forward(status, &inner, "leaving", error);
         msy_progress_leave(&node->progress);

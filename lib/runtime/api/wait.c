@@ -33,6 +33,10 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     if (status == MESHSYNC_OK) {
         status = msy_version_awaited(space, token, tips, &wait.count, error);
     }
+    /* A node that has left can only tell whether it has a given version itself. */
+    if (status == MESHSYNC_OK && (wait.k > 0 || wait.count == 0)) {
+        status = msy_wait_check_member(space, error);
+    }
     if (status == MESHSYNC_OK && timeout_ms > 0) { /* A timeout of 0 only polls. */
         status = msy_node_may_wait(space->node, true, error);
     }
@@ -42,15 +46,7 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
     const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
     wait.deadline_ms = deadline.at_ms;
     wait.stall_ms = deadline.stall_ms;
-    status = status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
-    meshsync_refusal own = {.size = sizeof own};
-    /* Acknowledgements outlive the departure, and then say nothing about the peers. */
-    if (status == MESHSYNC_OK && wait.k > 0 &&
-        msy_wait_refusal(space->node, space->number, &own) == MESHSYNC_OK &&
-        own.reason == MESHSYNC_REFUSAL_LEFT) {
-        return msy_fail(error, MESHSYNC_E_STATE, "%s", own.message);
-    }
-    return status;
+    return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
 }
 
 meshsync_status meshsync_wait(meshsync_space *space, const meshsync_token *token, uint32_t k,
@@ -99,6 +95,9 @@ meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeo
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = msy_node_may_wait(space->node, true, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_wait_check_member(space, error);
     }
     if (status != MESHSYNC_OK) {
         return status;

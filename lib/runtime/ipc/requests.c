@@ -304,7 +304,7 @@ static meshsync_status call_wait(struct call *call)
     const size_t len = request->data.len;
     meshsync_space *space = NULL;
     if (len % sizeof(struct msy_tip) != 0 ||
-        request->b >> MSY_SHARE_WAIT_FILES_AT > MSY_WAIT_COMMIT_FILES ||
+        request->b >> MSY_SHARE_WAIT_FILES_AT > MSY_WAIT_WANTED_FILES ||
         (request->text.len != 0 && request->text.len != MESHSYNC_NODE_ID_BYTES)) {
         return call_malformed(call);
     }

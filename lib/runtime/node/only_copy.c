@@ -25,8 +25,11 @@ struct delivery {
     meshsync_space_info info;
     struct msy_other_members others;
     struct msy_change_header header;
-    meshsync_error cause; /* Why the last route has failed. */
+    struct msy_vector heads; /* If not empty, the changes after these need no delivery. */
+    meshsync_error cause;    /* Why the last route has failed. */
     bool has_peers;
+    bool keeps;       /* The data stays here, so the delivery serves only the other members. */
+    bool lacks_files; /* A connected peer wants files that it did not get. */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* One with an undelivered change. */
     char folder[MESHSYNC_NAME_BYTES_MAX + 1];     /* The last one that proved to be a folder. */
 };
@@ -44,8 +47,8 @@ static bool deliver_is_data(struct delivery *own, meshsync_bytes name)
             return false;
         }
     }
-    if (strcmp(own->collection, own->folder) != 0 &&
-        !msy_only_copy_hooks.is_folder(own->space, own->collection)) {
+    if (own->keeps || (strcmp(own->collection, own->folder) != 0 &&
+                       !msy_only_copy_hooks.is_folder(own->space, own->collection))) {
         return true;
     }
     memcpy(own->folder, own->collection, sizeof own->folder);
@@ -111,7 +114,7 @@ static meshsync_status deliver_search_log(struct delivery *own, meshsync_error *
 /* An acknowledgement outlives its session, and so may come from a device that has since left. */
 static bool deliver_is_acknowledged(const struct delivery *own)
 {
-    struct msy_wait wait = {.k = 1};
+    struct msy_wait wait = {.tips = own->heads.tips, .count = own->heads.count, .k = 1};
     if (msy_wait_for(own->space, &wait, NULL) != MESHSYNC_OK) {
         return false;
     }
@@ -140,11 +143,17 @@ static meshsync_status deliver_send(struct delivery *own, meshsync_error *error)
             ? msy_sync_round_run(space->node, 0, MESHSYNC_WHILE_MOVING + DELIVER_STALL_MS, &report,
                                  NULL)
             : MESHSYNC_OK;
-    const struct msy_wait wait = {.k = 1,
-                                  .deadline_ms = msy_clock_mono_ms() + DELIVER_STALL_MS,
-                                  .stall_ms = DELIVER_STALL_MS};
+    struct msy_wait wait = {.k = 1,
+                            .deadline_ms = msy_clock_mono_ms() + DELIVER_STALL_MS,
+                            .stall_ms = DELIVER_STALL_MS};
     meshsync_status status =
         synced != MESHSYNC_E_CANCELLED ? msy_wait_for(space, &wait, &own->cause) : synced;
+    if (status == MESHSYNC_OK && own->keeps) { /* Nothing else waits for the files of folders. */
+        wait.files = MSY_WAIT_WANTED_FILES;
+        wait.deadline_ms = msy_clock_mono_ms() + DELIVER_STALL_MS;
+        status = msy_wait_for(space, &wait, &own->cause);
+        own->lacks_files = status != MESHSYNC_OK;
+    }
     if (status == MESHSYNC_E_CANCELLED) {
         return msy_fail(error, status, "the delivery was interrupted");
     }
@@ -152,18 +161,18 @@ static meshsync_status deliver_send(struct delivery *own, meshsync_error *error)
     return msy_other_members_get(space, &own->others, error);
 }
 
-static meshsync_status deliver_to_peers(struct delivery *own, meshsync_error *error)
+/* Returns E_EXISTS unless the other members are known to have all changes and files. */
+static meshsync_status deliver_check(struct delivery *own, meshsync_error *error)
 {
-    meshsync_status status = own->info.left == 0 && (own->others.exist || own->info.joined == 0)
-                                 ? deliver_send(own, error)
-                                 : MESHSYNC_OK;
-    if (status == MESHSYNC_OK && !deliver_is_acknowledged(own)) {
-        status = deliver_search_log(own, error);
-    }
+    meshsync_status status =
+        deliver_is_acknowledged(own) ? MESHSYNC_OK : deliver_search_log(own, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     own->collection[0] = '\0';
+    if (own->lacks_files) {
+        return MESHSYNC_E_EXISTS;
+    }
     const struct msy_kept_files_query query = {own->has_peers,
                                                !own->others.exist || own->others.has_former};
     meshsync_error why = {.status = MESHSYNC_OK};
@@ -171,6 +180,28 @@ static meshsync_status deliver_to_peers(struct delivery *own, meshsync_error *er
     return status == MESHSYNC_OK          ? status
            : status == MESHSYNC_E_TIMEOUT ? MESHSYNC_E_EXISTS
                                           : msy_fail_from(error, status, &why, "%s", why.message);
+}
+
+/* True if asking a peer costs neither a wait for it nor metered bytes. */
+static bool deliver_is_connected(const struct delivery *own)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    return own->info.joined != 0 &&
+           msy_node_space_peer_at(own->space->node, own->space->number, 0, &peer) == MESHSYNC_OK &&
+           peer.metered == 0;
+}
+
+static meshsync_status deliver_to_peers(struct delivery *own, meshsync_error *error)
+{
+    meshsync_status status =
+        own->keeps && !deliver_is_connected(own) ? deliver_check(own, error) : MESHSYNC_E_EXISTS;
+    if (status != MESHSYNC_E_EXISTS) {
+        return status;
+    }
+    status = own->info.left == 0 && (own->others.exist || own->info.joined == 0)
+                 ? deliver_send(own, error)
+                 : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? deliver_check(own, error) : status;
 }
 
 /* A mailbox is no copy without a recipient. */
@@ -198,16 +229,67 @@ static meshsync_status deliver_refuse(const struct delivery *own, meshsync_error
         : own->has_peers ? "no connected node keeps them; sync with one that does"
                          : "sync with another member first";
     return msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_ONLY_COPY,
-                            "this node may have the only copy of %s%.40s%s, so nothing was erased: "
-                            "%s",
+                            "this node may have the only copy of %s%.40s%s, so %s: %s",
                             own->collection[0] != '\0' ? "changes to \"" : "files", own->collection,
-                            own->collection[0] != '\0' ? "\"" : "", remedy);
+                            own->collection[0] != '\0' ? "\"" : "",
+                            own->keeps ? "it has not left" : "nothing was erased", remedy);
+}
+
+/* Finds out whether this device has lost the right to deliver anything, or never had it. */
+static meshsync_status deliver_is_barred(meshsync_space *space, bool *is_barred,
+                                         meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access = {.member = false};
+    meshsync_status status = msy_wait_refusal(node, space->number, &refusal);
+    status = status == MESHSYNC_OK ? msy_node_begin_read(node, &txn, NULL) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_may(node, txn, msy_space_in(txn, space->number), node->id, &access);
+        msy_node_end_read(txn);
+    }
+    /* From this reason on, a refusal lasts until the device joins with a new ticket. */
+    *is_barred =
+        refusal.reason >= MESHSYNC_REFUSAL_TICKET_USED_UP ||
+        (access.member && (access.actions & ~(uint32_t)(MSY_ACTION_READ | MSY_ACTION_INVITE)) == 0);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "reading the rights in \"%s\": %s",
+                                            space->name, meshsync_strerror(status));
+}
+
+/* Returns E_EXISTS if a node that keeps its data may have some that the others still need. */
+static meshsync_status deliver_settle_kept(struct delivery *own, meshsync_error *error)
+{
+    char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
+    bool is_barred = false;
+    meshsync_status status = msy_storage_hooks.url(own->space, url, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (!own->others.exist && url[0] != '\0' && !own->others.has_recovery_key) {
+        return msy_storage_hooks.evacuate(own->space->handle, error);
+    }
+    if (url[0] != '\0' ? msy_storage_hooks.has_all(own->space)
+                       : !own->others.exist && own->info.joined != 0) {
+        return MESHSYNC_OK;
+    }
+    status = deliver_is_barred(own->space, &is_barred, error);
+    return status != MESHSYNC_OK || is_barred ? status : MESHSYNC_E_EXISTS;
 }
 
 static meshsync_status deliver_run(struct delivery *own, meshsync_error *error)
 {
     meshsync_status status = msy_other_members_get(own->space, &own->others, error);
     status = status == MESHSYNC_OK ? msy_admin_info(own->space, &own->info, error) : status;
+    if (status != MESHSYNC_OK ||
+        (own->keeps && (status = deliver_settle_kept(own, error)) != MESHSYNC_E_EXISTS)) {
+        return status;
+    }
+    /* Writing may go on after leaving, so a busy writer must not prevent it. */
+    struct msy_wait now = {.count = 0};
+    status =
+        own->keeps ? msy_wait_default_to_heads(own->space, &now, &own->heads, error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -225,7 +307,7 @@ static meshsync_status deliver_run(struct delivery *own, meshsync_error *error)
     return deliver_to_relay(own) ? MESHSYNC_OK : deliver_refuse(own, error);
 }
 
-meshsync_status msy_only_copy_deliver(meshsync_space *space, meshsync_error *error)
+meshsync_status msy_only_copy_deliver(meshsync_space *space, bool keeps, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     if (space->local || node->is_read_key || (node->read_only && node->client == NULL)) {
@@ -236,44 +318,12 @@ meshsync_status msy_only_copy_deliver(meshsync_space *space, meshsync_error *err
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     own->space = space;
+    own->keeps = keeps;
+    msy_vector_init(&own->heads, &node->alloc);
     own->info.size = sizeof own->info;
     const meshsync_status status = deliver_run(own, error);
     msy_buf_fini(&own->others.devices);
+    msy_vector_fini(&own->heads);
     msy_free(&node->alloc, own, sizeof *own);
     return status;
-}
-
-/* The others expect to find this device's work in the storage. A removed one cannot deliver it. */
-static meshsync_status deliver_unsent(meshsync_space *space, meshsync_error *error)
-{
-    meshsync_refusal refusal = {.size = sizeof refusal};
-    meshsync_error why = {.status = MESHSYNC_OK};
-    if (space->node->is_read_key || msy_storage_hooks.has_all(space) ||
-        (msy_wait_refusal(space->node, space->number, &refusal) == MESHSYNC_OK &&
-         refusal.reason != MESHSYNC_REFUSAL_NONE)) {
-        return MESHSYNC_OK;
-    }
-    const meshsync_status status = msy_storage_hooks.deliver(space, &why);
-    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
-           : status == MESHSYNC_E_CANCELLED
-               ? msy_fail(error, status, "the delivery was interrupted")
-               : msy_fail_because(error, MESHSYNC_E_STATE, MESHSYNC_REASON_ONLY_COPY,
-                                  "this node may have the only copy of unsent changes: %.180s",
-                                  why.message);
-}
-
-meshsync_status msy_only_copy_download(meshsync_space *space, meshsync_error *error)
-{
-    char url[MSY_TICKET_ADDRESS_BYTES_MAX] = "";
-    struct msy_other_members others = {.exist = false};
-    meshsync_status status = space->local ? MESHSYNC_OK : msy_storage_hooks.url(space, url, error);
-    if (status != MESHSYNC_OK || url[0] == '\0') {
-        return status;
-    }
-    status = msy_other_members_get(space, &others, error);
-    msy_buf_fini(&others.devices);
-    return status != MESHSYNC_OK ? status
-           : others.exist || others.has_recovery_key
-               ? deliver_unsent(space, error)
-               : msy_storage_hooks.evacuate(space->handle, error);
 }

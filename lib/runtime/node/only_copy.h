@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Delivers the data of a space before this node erases its copy, and refuses if it cannot. */
+/* Delivers the data of a space before this node leaves it, and refuses if it cannot. */
 #ifndef MSY_NODE_ONLY_COPY_H
 #define MSY_NODE_ONLY_COPY_H
 
@@ -8,11 +8,10 @@
 #include "node/common.h"
 
 /* Fails with E_STATE and MESHSYNC_REASON_ONLY_COPY unless the data is known to survive elsewhere.
- * It uses the network only if that is started. */
-meshsync_status msy_only_copy_deliver(meshsync_space *space, meshsync_error *error);
-/* Once the last member has left, nobody can open the storage. That member therefore downloads its
- * files, or fails likewise. */
-meshsync_status msy_only_copy_download(meshsync_space *space, meshsync_error *error);
+ * It uses the network only if that is started. A node that `keeps` its copy delivers only if it may
+ * write and somebody can receive. Once the last member has left, nobody can open the storage, so
+ * that member downloads its files instead. */
+meshsync_status msy_only_copy_deliver(meshsync_space *space, bool keeps, meshsync_error *error);
 
 struct msy_kept_files_query {
     bool has_peers;       /* Otherwise the first unconfirmed file ends the wait. */

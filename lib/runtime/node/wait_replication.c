@@ -12,6 +12,7 @@
 #include "node/device_keys.h"
 #include "node/files_hooks.h"
 #include "node/node_stats.h"
+#include "node/space_info.h"
 #include "system/clock.h"
 
 /* Maximum number of asynchronous commits and waits that are waiting for peers. */
@@ -253,8 +254,11 @@ meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_r
 meshsync_status msy_wait_check_member(meshsync_space *space, meshsync_error *error)
 {
     meshsync_refusal own = {.size = sizeof own};
-    return !space->local && msy_wait_refusal(space->node, space->number, &own) == MESHSYNC_OK &&
-                   own.reason == MESHSYNC_REFUSAL_LEFT
+    meshsync_space_info info = {.size = sizeof info};
+    /* A local or adopted space has the same refusal, but never had other members. */
+    return msy_wait_refusal(space->node, space->number, &own) == MESHSYNC_OK &&
+                   own.reason == MESHSYNC_REFUSAL_LEFT &&
+                   msy_admin_info(space, &info, NULL) == MESHSYNC_OK && info.left != 0
                ? msy_fail(error, MESHSYNC_E_STATE, "%s", own.message)
                : MESHSYNC_OK;
 }
@@ -737,7 +741,10 @@ meshsync_status msy_wait_async(meshsync_space *space, const struct msy_wait *wai
     struct msy_wait full = *wait;
     struct msy_vector heads;
     msy_vector_init(&heads, &space->node->alloc);
-    meshsync_status status = msy_wait_default_to_heads(space, &full, &heads, error);
+    meshsync_status status =
+        wait->k > 0 || wait->count == 0 ? msy_wait_check_member(space, error) : MESHSYNC_OK;
+    status =
+        status == MESHSYNC_OK ? msy_wait_default_to_heads(space, &full, &heads, error) : status;
     if (status == MESHSYNC_OK) {
         status = full.count > 0
                      ? wait_start(space, &full, callback, user, error)

@@ -312,24 +312,27 @@ static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *spa
     }
 }
 
-/* A stopped node goes online to announce its departure only if that syncs nothing else, and to
- * deliver data in any case. */
-static meshsync_status space_erase(struct cli_context *ctx, meshsync_space *space,
+/* A stopped node goes online to deliver data. To announce its departure, it does so only if it
+ * erases the space, and if that syncs nothing else. */
+static meshsync_status space_leave(struct cli_context *ctx, meshsync_space *space, bool erase,
                                    meshsync_error *error)
 {
     meshsync_space_info info = {.size = sizeof info};
+    const meshsync_leave what = erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP;
     const bool may_start = !ctx->running && !ctx->beside &&
                            meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK &&
                            info.left == 0;
-    const bool departs = may_start && info.space_version >= 2 && space_stands_alone(ctx, space);
+    const bool departs =
+        erase && may_start && info.space_version >= 2 && space_stands_alone(ctx, space);
     if (cli_given(&ctx->args, CLI_OPT_FORCE_DISCARD)) {
         if (departs) {
             space_connect_to_depart(ctx, space);
         }
-        return meshsync_space_leave(space, MESHSYNC_LEAVE_DISCARD, error);
+        return meshsync_space_leave(space, erase ? MESHSYNC_LEAVE_DISCARD : MESHSYNC_LEAVE_DETACH,
+                                    error);
     }
     if (!departs) {
-        const meshsync_status status = meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error);
+        const meshsync_status status = meshsync_space_leave(space, what, error);
         if (status == MESHSYNC_OK || !may_start ||
             meshsync_error_reason(error) != MESHSYNC_REASON_ONLY_COPY) {
             return status;
@@ -338,23 +341,7 @@ static meshsync_status space_erase(struct cli_context *ctx, meshsync_space *spac
     if (info.members > 1 || info.joined == 0) {
         (void)!meshsync_node_start(ctx->node, NULL); /* The library refuses if that matters. */
     }
-    return meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, error);
-}
-
-/* Other members still need the storage, so only the last one is told to remove it. */
-static int space_refuse_to_leave(struct cli_context *ctx, meshsync_space *space,
-                                 meshsync_status status, const meshsync_error *error)
-{
-    meshsync_space_info info = {.size = sizeof info};
-    return meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members == 1
-               ? cli_fail_because(
-                     ctx, status, MESHSYNC_REASON_ONLY_COPY,
-                     "the last member cannot leave yet: %s; to lose that data instead, "
-                     "first run 'meshnode storage remove %s --force'",
-                     error->message, meshsync_space_name(space))
-               : cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
-                                  "%s; to lose that data instead, add --erase --force",
-                                  error->message);
+    return meshsync_space_leave(space, what, error);
 }
 
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
@@ -382,11 +369,11 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
     if (meshsync_space_id(space) != NULL) {
         memcpy(id, meshsync_space_id(space), sizeof id);
     }
-    meshsync_status status = erase ? space_erase(ctx, space, &error)
-                                   : meshsync_space_leave(space, MESHSYNC_LEAVE_KEEP, &error);
+    meshsync_status status = space_leave(ctx, space, erase, &error);
     if (status != MESHSYNC_OK && !erase &&
         meshsync_error_reason(&error) == MESHSYNC_REASON_ONLY_COPY) {
-        return space_refuse_to_leave(ctx, space, status, &error);
+        return cli_fail_because(ctx, status, MESHSYNC_REASON_ONLY_COPY,
+                                "%s; to leave anyway, add --force", error.message);
     }
     if (status != MESHSYNC_OK) {
         return only_copy_error(ctx, status, &error);

@@ -57,6 +57,11 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
         code = find_space(ctx, name, &space);
     }
     code = code == CLI_EXIT_DONE ? read_peers(ctx, &peers) : code;
+    /* The slices below name a version, which even a node that has left may have. */
+    if (code == CLI_EXIT_DONE && version_text == NULL &&
+        meshsync_wait(space, NULL, 0, 0, &error) == MESHSYNC_E_STATE) {
+        code = cli_error(ctx, MESHSYNC_E_STATE, &error);
+    }
     if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_RELAY)) {
         code = space_relay_wait(ctx, space, timeout_ms);
     }
@@ -76,8 +81,9 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     meshsync_status status = version_text != NULL
                                  ? meshsync_token_parse(version_text, &token, &error)
                                  : meshsync_space_version(space, &token, &error);
+    const bool omits_files = has_content || cli_given(&ctx->args, CLI_OPT_NO_CONTENT);
     const struct sliced_wait wait = {agreed        ? meshsync_wait_agreed
-                                     : has_content ? wait_for_changes
+                                     : omits_files ? wait_for_changes
                                                    : meshsync_wait,
                                      counts_copies ? 1 : peers, timeout_ms};
     code = status == MESHSYNC_OK ? wait_for_version(ctx, space, &token, wait)

@@ -461,7 +461,8 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
                      "rows that break their rules");
     exposition_count(page, "space_devices", info.members, "admitted devices, including this one");
     exposition_count(page, "space_synced",
-                     meshsync_space_wait_synced(space, 0, NULL) == MESHSYNC_OK,
+                     info.left != 0 ? info.joined != 0
+                                    : meshsync_space_wait_synced(space, 0, NULL) == MESHSYNC_OK,
                      "1 once the first sync is complete");
     exposition_count(page, "space_install_bytes", info.install_bytes,
                      "downloaded bytes of a signed snapshot that is not yet installed");

@@ -79,7 +79,8 @@ static void a_client_waits_for_files_like_its_owner(void **state)
     site_bring(0, 1);
     site_put_random(1, "f", 1, 5000, &a);
     API_OK(meshsync_space_version(sites[1].space, &token, &error));
-    API_OK(meshsync_wait(sites[1].space, &token, 1, API_WAIT_MS, &error));
+    API_OK(meshsync_wait_changes(sites[1].space, &token, 1, NULL, API_WAIT_MS, &error));
+    SAYS(MESHSYNC_E_TIMEOUT, "have the files", meshsync_wait(sites[1].space, &token, 1, 0, &error));
     SAYS(MESHSYNC_E_TIMEOUT, "have the files",
          meshsync_wait_commit(sites[1].space, &token, 1, 0, &error));
     site_want(0, MESHSYNC_WANT_ALL, 0);

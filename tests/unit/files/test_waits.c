@@ -129,11 +129,15 @@ static void a_peer_that_selects_files_counts_once_it_has_them(void **state)
     API_OK(meshsync_wait_changes(sites[0].space, NULL, 2, NULL, API_WAIT_MS, &error));
     API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait(sites[0].space, NULL, 2, 700, &error));
 
-    /* An acknowledgement asks for copies, so a peer that declines the file gives none. */
+    /* A peer that declines a file is no copy of it. */
     site_put_random(0, NULL, 9, 3 * MIB, &b);
     site_close(2);
     API_FAILS(MESHSYNC_E_TIMEOUT, put_acked("declined", &b.value, 300, NULL));
+    API_OK(meshsync_wait_changes(sites[0].space, NULL, 1, NULL, API_WAIT_MS, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_wait(sites[0].space, NULL, 1, 700, &error));
+    API_OK(meshsync_content_set_rules(sites[1].space, NULL, 0, &error));
     API_OK(meshsync_wait(sites[0].space, NULL, 1, API_WAIT_MS, &error));
+    assert_true(site_has(1, &b));
 }
 
 static void more_waits_than_run_at_once_all_end(void **state)

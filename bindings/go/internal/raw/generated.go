@@ -150,6 +150,8 @@ static meshsync_status go_meshsync_wait(uintptr_t space_, char * token_, uint32_
 { return meshsync_wait((meshsync_space *)space_, (const meshsync_token *)token_, k_, timeout_ms_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_wait_peer(uintptr_t space_, char * token_, char * peer_, uint64_t timeout_ms_, char * error_)
 { return meshsync_wait_peer((meshsync_space *)space_, (const meshsync_token *)token_, (const uint8_t *)peer_, timeout_ms_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_wait_changes(uintptr_t space_, char * token_, uint32_t k_, char * peer_, uint64_t timeout_ms_, char * error_)
+{ return meshsync_wait_changes((meshsync_space *)space_, (const meshsync_token *)token_, k_, (const uint8_t *)peer_, timeout_ms_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_wait_agreed(uintptr_t space_, char * token_, uint32_t k_, uint64_t timeout_ms_, char * error_)
 { return meshsync_wait_agreed((meshsync_space *)space_, (const meshsync_token *)token_, k_, timeout_ms_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_space_wait_synced(uintptr_t space_, uint64_t timeout_ms_, char * error_)
@@ -1545,6 +1547,10 @@ func (c *Call) Wait(space_ Space, token_ *Token, k_ uint32, timeout_ms_ uint64) 
 
 func (c *Call) WaitPeer(space_ Space, token_ *Token, peer_ *uint8, timeout_ms_ uint64) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_wait_peer(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(peer_)), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) WaitChanges(space_ Space, token_ *Token, k_ uint32, peer_ *uint8, timeout_ms_ uint64) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_wait_changes(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(token_)), C.uint32_t(k_), (*C.char)(unsafe.Pointer(peer_)), C.uint64_t(timeout_ms_), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) WaitAgreed(space_ Space, token_ *Token, k_ uint32, timeout_ms_ uint64) bool {
