@@ -9,6 +9,7 @@ and the cells, or with only the key if the row was removed. Arguments name langu
 """
 
 import csv
+import itertools
 import json
 import subprocess
 import sys
@@ -160,7 +161,8 @@ def replay(changes: Iterable[tuple[str, Any]], start: Rows | None = None) -> Row
 
 
 def base_of(name: str) -> Rows:
-    return replay((key, case.base) for key, case in TABLES[name].keys.items())
+    keys = TABLES[name].keys if name in TABLES else {}
+    return replay((key, case.base) for key, case in keys.items())
 
 
 def records(rows: Iterable[Any]) -> Rows:
@@ -278,7 +280,7 @@ def compare(checks: Checks, what: str, read: Callable[[], Rows], wanted: Rows | 
     """A text stands for a failure with that message."""
     try:
         got: Rows | str = read()
-    except (Failed, ms.Error) as error:
+    except (Failed, ms.Error, OSError) as error:  # PyArrow raises the last.
         got = wanted if isinstance(wanted, str) and wanted in str(error) else str(error)
     checks.equal(got, wanted, what)
 
@@ -318,8 +320,95 @@ def check_programs(checks: Checks, node: Node, answers: dict[str, Rows]) -> None
     checks.equal(node.run("conflicts", "lab").code, 0, "listing conflicts needs no function")
 
 
+def check_all_values(checks: Checks, place: Place) -> None:
+    """With merge="all", a reader shows every sibling of a key, or fails on that key."""
+    node, refusal = place.node("all"), "has concurrent values"
+    with open_site(node.folder) as site, open_site(place.path("all-other")) as far:
+        space = site.space("lab")
+        table = space.table("every", COLUMNS, merge="all")
+        for key in "one", "two":
+            write(table, key, BASE)
+        space.table("loose", merge="all")["two"] = 0
+        space.tag("base")
+        other = far.join(space.invite())
+        send(place, space, other)
+        for writer, row in (space, GOOD), (other, BETTER):
+            write(writer.table("every"), "two", row)
+            writer.table("loose")["two"] = row[1]
+        send(place, other, space)
+        space.tag("final")
+        for what, read in python_readers(place, space, "every"):
+            if what in ("find", "pandas", "Arrow", "Parquet"):
+                compare(checks, f"all: Python {what}", read, refusal)
+        with table.watch(since="") as watch:
+            *_, last = iter(lambda: watch.next(0), None)
+        (difference,) = space.diff("base", table="every")
+        for rows in table["two"], last.value, difference.after:
+            checks.equal(set(map(cells, rows)), {GOOD, BETTER}, "all: Python lists the siblings")
+    checks.that("show all its values" in node.run("profile", "lab", "every").err, "all: profile")
+    for name in "every", "loose":
+        for what, read in meshnode_readers(node, name):
+            if what not in ("get", "scan", "watch"):
+                compare(checks, f"{name}: meshnode {what}", read, refusal)
+        checks.that(refusal in node.run("get", "lab", name, "two").err, f"{name}: get")
+        (line,) = node.run("get", "lab", name, "two", "--json").lines()
+        checks.equal(len(line["siblings"]), 2, f"{name}: get --json")
+    checks.equal(node.run("sql", "lab", "SELECT label FROM every WHERE key = 'one'", "--format",
+                          "jsonl").lines(), [{"label": "base"}], "all: a key without siblings")
+    config = place.write("all.conf", (
+        "[sink every]\ndriver = exec\nspace = lab\ncollections = every\nstart = snapshot\n"
+        f"command = sh -c 'cat >> {place.path('every')}.jsonl'\n").encode())
+    assert node.start(extra=("--config", config))
+    checks.that(until(lambda: refusal in node.run("connector", "list").out, 120), "all: sink")
+    node.run("put", "lab", "every", "two", json.dumps(dict(zip(COLUMNS, BEST))))
+    resolved = {"one": BASE, "two": BEST}
+    checks.that(until(lambda: sink_rows(place, "every") == resolved, 120), "all: the sink resumes")
+    compare(checks, "all: resolved", dict(meshnode_readers(node, "every"))["SQL"], resolved)
+    node.stop()
+
+
+def check_updates(checks: Checks, place: Place) -> None:
+    """`put --update` edits Python's dicts and JSON objects, and loses no concurrent edit."""
+    nodes = [place.node("near"), place.node("far")]
+
+    def meet() -> dict[str, Any]:
+        with open_site(nodes[0].folder) as near, open_site(nodes[1].folder) as far:
+            spaces = near.space("lab"), far.space("lab")
+            for source, target in spaces, spaces[::-1]:
+                source.create_bundle(bundle := place.path(f"met{next(numbers)}"), encrypt=False)
+                target.node.apply_bundle(bundle)
+            return dict(spaces[0].table("t"))
+
+    def update(node: Node, key: str, members: Any) -> Any:
+        return node.run("put", "lab", "t", key, json.dumps(members), "--update")
+
+    numbers = itertools.count()
+    with open_site(nodes[0].folder) as near, open_site(nodes[1].folder) as far:
+        near.space("lab").table("t").update({"dict": {"a": 0, "b": 0}, "text": "{}"})
+        send(place, near.space("lab"), far.join(near.space("lab").invite()))
+    nodes[0].run("put", "lab", "t", "json", '{"b":0,"a":0}', "--json-value", "--ttl", "3000d")
+    meet()
+    due_ms = nodes[0].run("get", "lab", "t", "json", "--json").lines()[0]["due_ms"]
+    nested = [None, True, -1, 2**63 - 1, 0.5, "é", {"z": [], "y": {}}]
+    for node, members in zip(nodes, ({"a": nested}, {"b": 2})):
+        for key in "dict", "json", "new":
+            checks.equal(update(node, key, members).err, "", f"an update of {key}")
+    (line,) = nodes[1].run("get", "lab", "t", "json", "--json").lines()
+    checks.equal((line["value"], line["due_ms"]), ({"b": 2, "a": 0}, due_ms), "JSON and its expiry")
+    merged, met = {"a": nested, "b": 2}, meet()
+    checks.equal((met["dict"], met["new"]), (merged, merged), "maps merge by member")
+    checks.that("merge --conflicts" in update(nodes[0], "json", {"c": 3}).err, "JSON conflicts")
+    nodes[0].run("merge", "lab", "t", "--conflicts")
+    update(nodes[0], "json", {"c": 3})
+    checks.equal(meet()["json"], {**merged, "c": 3}, "the remedy keeps both edits")
+    checks.that("not an object" in update(nodes[0], "text", {"a": 1}).err, "a text is refused")
+    checks.that("out of range" in update(nodes[0], "dict", {"a": 2**63}).err, "a huge number")
+
+
 def test(checks: Checks) -> None:
     with Place("one-answer") as place:
+        check_all_values(checks, place)
+        check_updates(checks, place)
         node = place.node("a")
         with open_site(node.folder) as site:
             write_base(site.space("lab"))

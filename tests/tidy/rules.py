@@ -10,7 +10,8 @@ DATA = (*TOOLS, "store/store.h", "log/log.h")
 STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h", "state/read_set.h")
 # Code outside the core library uses the public API, and its own copy of these utilities.
 OUTSIDE = ("ml", "reader")
-UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
+UTILITIES = ("base/all_values.h",
+             "base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
              "base/byte_size.h", "base/deadline.h", "bucket/protocol.h", "bucket/url.h",
              "base/duration.h", "base/json_scan.h", "base/utf8.h", "base/cell_kinds.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h",

@@ -170,7 +170,7 @@ static int columns_fill(struct columns_read *read, struct core_batch *batch,
         return -1;
     }
     read->options.range = gather ? NULL : &read->range.options;
-    read->options.merge = table->merge == NULL ? NULL : columns_merge;
+    read->options.merge = core_table_has_function(table) ? columns_merge : NULL;
     if (!gather || read->options.keys_count >= COLUMNS_BRIEF_KEYS) {
         read->state = PyEval_SaveThread();
     }

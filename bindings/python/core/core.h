@@ -378,6 +378,8 @@ PyObject *core_siblings(struct core_table *table, struct core_snapshot *snapshot
                         const meshsync_path *path, uint32_t count, bool with_authors);
 /* Returns whether a Python merge function applies to a key with this many siblings. */
 bool core_table_merges(const struct core_table *table, uint32_t siblings_count);
+/* Returns true if Python merges siblings into one value, which merge="all" does not. */
+bool core_table_has_function(const struct core_table *table);
 /* Looks up a key, and returns the result of the merge function. */
 PyObject *core_table_merged(struct core_table *table, struct core_snapshot *snapshot,
                             meshsync_bytes key);

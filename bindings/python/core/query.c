@@ -142,7 +142,7 @@ static int query_open(struct core_query *self)
         .size = sizeof options,
         .table = self->declares ? &table->options : &plain,
         .bytes_max = self->bytes_max,
-        .merge = table->merge == NULL && self->decode == NULL ? NULL : query_merge,
+        .merge = core_table_has_function(table) || self->decode != NULL ? query_merge : NULL,
         .progress = query_progress,
         .user = self,
         .decode = self->decode != NULL};

@@ -80,6 +80,11 @@ PyObject *core_siblings(struct core_table *table, struct core_snapshot *snapshot
     return all;
 }
 
+bool core_table_has_function(const struct core_table *table)
+{
+    return table->merge != NULL && table->merge != (PyObject *)&PyList_Type;
+}
+
 bool core_table_merges(const struct core_table *table, uint32_t siblings_count)
 {
     /* merge="all" always returns a list. */

@@ -296,7 +296,7 @@ def test_a_tag_recalls_the_words_of_its_own_time(space, other, exchange):
 
 
 @pytest.mark.parametrize("loss", ["erasure", "compaction", "branch"])
-def test_a_read_marks_the_words_that_the_history_lacks(space, other, exchange, loss):
+def test_a_read_fails_if_the_history_lacks_its_words(space, other, exchange, loss):
     name, lacking = "t", {"pay 20 [...] now", "pay [...] yen now"}
     space.texts(name)["k"] = ADJACENT[0]
     fields = list(space.maps(name)["k"])
@@ -312,14 +312,20 @@ def test_a_read_marks_the_words_that_the_history_lacks(space, other, exchange, l
         space.branch(name, name := "draft")
     texts = space.texts(name)
     assert texts["whole"] == OVERLAPS[1][1]  # The other side needs the history.
-    assert (read := texts["k"]) in lacking
-    assert loss == "branch" or space.at("v1").texts(name)["k"] == read
+    for source in (space,) if loss == "branch" else (space, space.at("v1")):
+        with pytest.raises(ms.Error, match="history lacks"):
+            source.texts(name)["k"]
+        assert (read := source.texts(name).conflicts()[0].text) in lacking
+    assert "k" in texts and list(texts) == ["k", "whole"]
     texts["k"] = f"Top\n{read}"
     conflict, _ = texts.conflicts()
     assert conflict.partial and set(conflict.values) == {f"Top\n{one}" for one in lacking}
     with pytest.raises(ms.Conflict, match="replace each"):
         conflict.resolve(conflict.text)
-    conflict.resolve("pay 20 yen now")
+    if loss == "compaction":
+        texts["k"] = "pay 20 yen now"
+    else:
+        conflict.resolve("pay 20 yen now")
     assert (texts["k"], [one.key for one in texts.conflicts()]) == ("pay 20 yen now", ["whole"])
 
 

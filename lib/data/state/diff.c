@@ -607,6 +607,11 @@ static meshsync_status diff_compare(struct msy_diff *diff, meshsync_difference *
         }
         there[i] = status == MESHSYNC_OK;
         due_ms[i] = there[i] && entries[i].kind == 0 ? diff->views[i].expiry_ms : 0;
+        if (there[i] && diff->rules != NULL && entries[i].kind == 0 &&
+            entries[i].siblings_count > 1 &&
+            diff->views[i].schema.view == MESHSYNC_VIEW_MV) { /* A difference has one value. */
+            entries[i].value.reserved = MESHSYNC_MERGE_MISSING;
+        }
         unknown = unknown || (there[i] && diff->rules != NULL && entries[i].siblings_count > 1 &&
                               entries[i].value.reserved == MESHSYNC_MERGE_MISSING);
     }

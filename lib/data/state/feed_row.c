@@ -153,6 +153,10 @@ static meshsync_status feed_row_read(struct msy_feed_rows *rows, meshsync_event 
     }
     event->type = MESHSYNC_EVENT_PUT;
     event->value = entry.value;
+    if (rows->view.unmerged && entry.siblings_count > 1 &&
+        rows->view.schema.view == MESHSYNC_VIEW_MV) {
+        event->value.reserved = MESHSYNC_MERGE_MISSING; /* The caller reads all siblings. */
+    }
     if (entry.value.bytes.len == 0) {
         event->value.bytes = msy_key_name("");
         return MESHSYNC_OK;

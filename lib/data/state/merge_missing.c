@@ -2,7 +2,7 @@
 /* Ranks siblings for a caller that merges them itself, and explains a missing merge function. */
 #include "state/merge_missing.h"
 
-#include "base/error.h"
+#include "base/all_values.h"
 #include "base/path_encoding.h"
 #include "state/merge_rules.h"
 
@@ -35,6 +35,9 @@ meshsync_status msy_merge_fail(const struct msy_view *view, const char *key, mes
         msy_path_first_bytes(msy_bytes(path, view->key_len - MSY_STATE_PREFIX_BYTES));
     for (size_t i = 0; i + 2 < len && i + 1 < sizeof text; i++) { /* Without the terminator. */
         text[i] = (char)(path[i] >= ' ' && path[i] <= '~' ? path[i] : '?');
+    }
+    if (view->schema.view == MESHSYNC_VIEW_MV) {
+        return msy_fail_all_values(view->schema.name, key != NULL ? key : text, error);
     }
     return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
                     "key \"%.*s\" of \"%s\" has a conflict, and this program lacks the merge "

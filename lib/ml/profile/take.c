@@ -20,6 +20,7 @@ struct take {
     bool after_row;
     const char *key_names[MESHSYNC_KEY_COLUMNS_MAX]; /* NULL unless the key column is selected. */
     bool with_key;
+    bool all_values;      /* The view chooses none of a key's siblings. */
     bool may_repeat_key;  /* Some column has repeated the key in every row so far. */
     bool may_nest;        /* The collection holds maps, and has no declared columns. */
     meshsync_cell *cells; /* A row together with its key, or a map's fields. */
@@ -228,11 +229,14 @@ static meshsync_status take_row(struct take *take, meshsync_error *error)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (row.siblings_count > 1 && row.other.reserved == MESHSYNC_MERGE_MISSING) {
-        return msy_fail(error, MESHSYNC_E_UNSUPPORTED,
-                        "%s has a conflict, and a profile cannot run its merge function: resolve "
-                        "the conflict, or profile a frame of the table",
-                        take->collection);
+    if (row.siblings_count > 1 &&
+        (take->all_values || row.other.reserved == MESHSYNC_MERGE_MISSING)) {
+        return msy_fail(
+            error, MESHSYNC_E_UNSUPPORTED, "%s has a conflict, and a profile cannot %s",
+            take->collection,
+            take->all_values
+                ? "show all its values: resolve the conflict"
+                : "run its merge function: resolve the conflict, or profile a frame of the table");
     }
     /* Profiles would only be counted, so a report on them could never show drift. */
     if (row.is_row == 0 && take->profile->rows == 0 && take_is_profile(&row.other)) {
@@ -271,6 +275,7 @@ static meshsync_status take_open(struct take *take, meshsync_space *space, meshs
     if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) { /* It may have been dropped. */
         return status;
     }
+    take->all_values = info.view == MESHSYNC_VIEW_MV;
     if (info.type == MESHSYNC_SET) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "%s holds sets; only rows, values and counters can be profiled",

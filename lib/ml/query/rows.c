@@ -2,6 +2,7 @@
 /* Reads rows from a snapshot, and adds them to and removes them from the columns of a view. */
 #include <stdlib.h>
 
+#include "base/all_values.h"
 #include "ml/query/view.h"
 
 enum { ROWS_PER_PROGRESS = 4096 };
@@ -264,6 +265,14 @@ meshsync_status msy_rows_read(struct msy_query_call *call, meshsync_scan *scan,
             "key \"%s\" holds a plain value, not a row with columns: replace or delete it",
             msy_rows_show_key(view, row->key, shown));
     }
-    return row->siblings_count > 1 && view->options.merge != NULL ? rows_merge(call, row)
-                                                                  : MESHSYNC_OK;
+    if (row->siblings_count < 2 || view->options.merge != NULL) {
+        return row->siblings_count > 1 ? rows_merge(call, row) : MESHSYNC_OK;
+    }
+    meshsync_collection_info info = {.size = sizeof info};
+    status = meshsync_collection_find(view->space, view->name, &info, call->error);
+    if (status == MESHSYNC_OK && info.view == MESHSYNC_VIEW_MV) {
+        return msy_fail_all_values(view->name, msy_rows_show_key(view, row->key, shown),
+                                   call->error);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* It may have been dropped. */
 }

@@ -376,13 +376,31 @@ static meshsync_status text_join(const struct msy_sequence *sequence,
     return MESHSYNC_OK;
 }
 
-static meshsync_status text_copy_out(struct msy_sequence *sequence, meshsync_text **text)
+static meshsync_status text_check_words(const struct msy_stored_text *shown, meshsync_error *error)
+{
+    for (size_t i = 0; i < shown->count; i++) {
+        if (shown->tokens[i].gap && shown->tokens[i].state != MSY_TOKEN_ABSENT) {
+            return msy_fail(
+                error, MESHSYNC_E_FORGOTTEN,
+                "the text has a conflict whose sides need words that this history lacks: "
+                "list the conflicts, and write the text with each [...] replaced");
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+/* Only a text that is `listed` as a conflict may have marks in place of lost words. */
+static meshsync_status text_copy_out(struct msy_sequence *sequence, bool listed,
+                                     meshsync_text **text)
 {
     struct text_state state = {.merged.count = 0};
     struct msy_versions versions;
     meshsync_status status = msy_sequence_open(sequence);
     if (status == MESHSYNC_OK) {
         status = text_load(&state, sequence, false, sequence->basis.lsn == 0);
+    }
+    if (status == MESHSYNC_OK && !listed) {
+        status = text_check_words(&state.reading.text, sequence->error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_versions_find(&state.merged, sequence, &versions);
@@ -406,7 +424,7 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
         return msy_fail(error, MESHSYNC_E_INVALID, "text is NULL");
     }
     *text = NULL;
-    return text_copy_out(&sequence, text);
+    return text_copy_out(&sequence, false, text);
 }
 
 /* Leaves *text NULL unless the key holds a text with conflicts. */
@@ -419,7 +437,7 @@ static meshsync_status text_read_conflict(meshsync_snapshot *snapshot, const cha
                                     .key = key,
                                     .kind = MSY_POSITION_TEXT,
                                     .error = error};
-    const meshsync_status status = text_copy_out(&sequence, text);
+    const meshsync_status status = text_copy_out(&sequence, true, text);
     if (*text != NULL && (*text)->conflicts_count == 0) {
         meshsync_text_free(*text);
         *text = NULL;

@@ -404,12 +404,8 @@ static meshsync_status export_row(struct msy_exporter *at, meshsync_table_row *r
 {
     const bool merged = exists && at->options.merge != NULL && row->siblings_count > 1;
     meshsync_status status = export_key(at, row->key);
-    if (status == MESHSYNC_OK && exists && row->is_row == 0) {
-        char key[MSY_KEY_DESCRIPTION_BYTES];
-        return msy_fail(&at->error, MESHSYNC_E_TYPE,
-                        "key \"%s\" holds a plain value, not a row with columns: read it by "
-                        "itself, or replace or delete it",
-                        msy_key_describe(row->key, key));
+    if (status == MESHSYNC_OK && exists && (row->is_row == 0 || row->siblings_count > 1)) {
+        status = msy_export_check_row(at, row);
     }
     if (status == MESHSYNC_OK && merged) {
         status = export_merge(at, row);

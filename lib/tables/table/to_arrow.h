@@ -4,7 +4,11 @@
 #ifndef MSY_TABLE_TO_ARROW_H
 #define MSY_TABLE_TO_ARROW_H
 
+#include "api/read.h"
+#include "base/all_values.h"
 #include "table/arena.h"
+#include "table/handle.h"
+#include "table/key_encoding.h"
 #include "table/row_direct.h"
 
 struct msy_export_column {
@@ -69,5 +73,22 @@ meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *s
 /* Copies the error of a step to `error`, and returns `status`. */
 meshsync_status msy_export_report(struct msy_exporter *at, meshsync_status status,
                                   meshsync_error *error);
+
+/* Fails unless the key that was just read has one row to show. */
+static inline meshsync_status msy_export_check_row(struct msy_exporter *at,
+                                                   const meshsync_table_row *row)
+{
+    char key[MSY_KEY_DESCRIPTION_BYTES];
+    if (row->is_row == 0) {
+        return msy_fail(&at->error, MESHSYNC_E_TYPE,
+                        "key \"%s\" holds a plain value, not a row with columns: read it by "
+                        "itself, or replace or delete it",
+                        msy_key_describe(row->key, key));
+    }
+    return row->siblings_count > 1 && at->options.merge == NULL &&
+                   at->snapshot->view.schema.view == MESHSYNC_VIEW_MV
+               ? msy_fail_all_values(at->table->name, msy_key_describe(row->key, key), &at->error)
+               : MESHSYNC_OK;
+}
 
 #endif

@@ -104,7 +104,14 @@ static int read_show(struct reading *reading, const char *collection, json_t *li
 {
     struct cli_context *ctx = reading->ctx;
     const bool has_cells = entry->kind == ENTRY_CONTAINER;
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = /* JSON lists the siblings. */
+        ctx->json ? MESHSYNC_OK
+                  : entry_check_single(&reading->tables, collection, entry, &reading->error);
+    if (status != MESHSYNC_OK) {
+        json_decref(shown->row);
+        json_decref(line);
+        return cli_fail(ctx, status, "%s; add --json to see them all", reading->error.message);
+    }
     if (cli_given(&ctx->args, CLI_OPT_FILE) ||
         (entry->value.type == MESHSYNC_VALUE_CONTENT && !ctx->json)) {
         json_decref(shown->row);

@@ -282,6 +282,7 @@ static int write_store(struct write_run *run, struct tables *tables, const meshs
                             .condition = run->condition,
                             .update = cli_given(&run->ctx->args, CLI_OPT_UPDATE),
                             .guarded = true,
+                            .expires = run->ttl_ms != 0,
                             .alone = true};
     const bool typed = table != NULL && table->typed;
     row.value = typed || row.update ? write_json(run, value, &problem) : NULL;
@@ -313,15 +314,16 @@ static int write_stage(struct write_run *run, const meshsync_value *value)
 }
 
 /* Like write_stage(), but commits if a request has conditions. One such as "If-Match: *" may still
- * hold after a concurrent write, so it is then checked again. */
+ * hold after a concurrent write, so it is then checked again. An update of JSON is repeated too. */
 static int write_apply(struct write_run *run, const meshsync_value *value)
 {
-    if (!http_has_condition(run->ctx)) {
+    const bool observes = http_has_condition(run->ctx);
+    if (!observes && !cli_given(&run->ctx->args, CLI_OPT_UPDATE)) {
         return write_stage(run, value);
     }
     for (int attempt = 0; attempt < WRITE_ATTEMPTS_MAX; attempt++) {
         int code = attempt > 0 ? write_open(run) : CLI_EXIT_DONE;
-        code = code == CLI_EXIT_DONE ? write_observe(run, value == NULL) : code;
+        code = code == CLI_EXIT_DONE && observes ? write_observe(run, value == NULL) : code;
         code = code == CLI_EXIT_DONE ? write_stage(run, value) : code;
         if (code != CLI_EXIT_DONE) {
             return code;
@@ -329,7 +331,8 @@ static int write_apply(struct write_run *run, const meshsync_value *value)
         tables_close(&run->tables);
         const meshsync_status status = commit_attempt(run->ctx, run->txn, &run->ack, &run->error);
         run->txn = NULL;
-        if (status != MESHSYNC_E_CONFLICT) {
+        if (status != MESHSYNC_E_CONFLICT ||
+            (!observes && meshsync_error_reason(&run->error) != MESHSYNC_REASON_STALE_READ)) {
             return status == MESHSYNC_OK ? code : cli_error(run->ctx, status, &run->error);
         }
     }

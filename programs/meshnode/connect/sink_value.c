@@ -274,8 +274,11 @@ static meshsync_status value_walk(struct sink_values *values, const meshsync_pat
             sink_add_bytes(&values->current, name);
         }
         bytes += name.data != NULL ? name.len + entry.value.bytes.len + strlen("\"\",") : 0;
+        status = bytes > SINK_VALUE_BYTES_MAX
+                     ? MESHSYNC_E_LIMIT
+                     : entry_check_single(&reading->tables, values->last.collection, &entry,
+                                          &reading->error);
         meshsync_snapshot_release(reading->snapshot);
-        status = bytes > SINK_VALUE_BYTES_MAX ? MESHSYNC_E_LIMIT : MESHSYNC_OK;
     }
     meshsync_scan_close(scan);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
@@ -347,6 +350,10 @@ static meshsync_status value_read(struct sink_values *values, bool *container)
     if (status != MESHSYNC_OK) {
         json_buffer_text(out, "\"current\":null");
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = entry_check_single(&reading->tables, values->last.collection, &entry, &reading->error);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     const uint64_t due_ms = entry.kind == ENTRY_VALUE ? reading_expiry(reading) : 0;
     *container = entry.kind == ENTRY_CONTAINER;

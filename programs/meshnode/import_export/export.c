@@ -301,6 +301,10 @@ static int export_values(struct export_run *run, bool csv)
         meshsync_entry entry;
         meshsync_snapshot_release(run->reading.snapshot);
         status = meshsync_scan_next(scan, &entry, &run->reading.error);
+        if (status == MESHSYNC_OK) {
+            status = entry_check_single(&run->reading.tables, run->collection, &entry,
+                                        &run->reading.error);
+        }
         if (status == MESHSYNC_OK && !(csv ? export_csv(run, &entry) : export_jsonl(run, &entry))) {
             code = export_fail(run, &entry);
         }

@@ -42,6 +42,10 @@ static int export_each(struct table_export *export, export_row_fn take)
         meshsync_table_row row = {.size = sizeof row};
         meshsync_snapshot_release(reading->snapshot);
         status = meshsync_table_next(export->table->handle, scan, &row, &reading->error);
+        if (status == MESHSYNC_OK) {
+            status = key_check_single(export->tables, export->run->collection, row.key,
+                                      row.siblings_count, &reading->error);
+        }
         code = status == MESHSYNC_OK ? take(export, &row) : code;
     }
     meshsync_scan_close(scan);

@@ -324,7 +324,9 @@ static bool row_route_op(struct tables *tables, struct row_target *target, enum 
                                     .value = json_object_get(line, "value"),
                                     .condition = target->condition,
                                     .update = json_is_true(update),
-                                    .guarded = !json_is_false(update)};
+                                    .guarded = !json_is_false(update),
+                                    .expires = target->ttl_ms != 0 ||
+                                               json_is_integer(json_object_get(line, "due_ms"))};
     const char *type = json_string_value(json_object_get(line, "type"));
     const bool puts = op == ROW_PUT || (op == ROW_MSET && path->count > 1);
     /* {"b64":...} is a value of bytes, and a "type" says how to store the value. */

@@ -258,7 +258,8 @@ static meshsync_status text_check_empty(struct edit *edit, meshsync_txn *txn)
     if (status == MESHSYNC_OK) {
         status = meshsync_text_read(snapshot, edit->collection, edit->key, &text, &edit->error);
     }
-    if (status == MESHSYNC_E_CONFLICT || (status == MESHSYNC_OK && text->len > 0)) {
+    if (status == MESHSYNC_E_CONFLICT || status == MESHSYNC_E_FORGOTTEN ||
+        (status == MESHSYNC_OK && text->len > 0)) {
         status = msy_fail(&edit->error, MESHSYNC_E_REFUSED,
                           "the input is empty, which would remove all words of the text: add "
                           "--mass if you mean that, or delete the text with 'meshnode del'");

@@ -51,7 +51,11 @@ bool sql_row_finish(struct sql_table *table, meshsync_bytes path)
         count = 0;
     }
     row->has_typed_key = count > 0;
-    return sql_table_learn(table);
+    struct reading *reading = &query->reading;
+    return (!table->declared || row->stored.siblings_count < 2 ||
+            sql_check(query, key_check_single(&reading->tables, table->name, row->stored.key,
+                                              row->stored.siblings_count, &reading->error))) &&
+           sql_table_learn(table);
 }
 
 static bool rows_of_entry(struct sql_table *table, const meshsync_entry *entry)
@@ -60,7 +64,7 @@ static bool rows_of_entry(struct sql_table *table, const meshsync_entry *entry)
     meshsync_bytes below = {row->parts[1], 0};
     row->stored.key.data = row->parts[0];
     row->stored.other = entry->value;
-    row->stored.siblings_count = entry->siblings_count;
+    row->stored.siblings_count = entry->kind == ENTRY_VALUE ? entry->siblings_count : 1;
     const bool nested =
         meshsync_entry_part(entry->key, 0, row->parts[0], &row->stored.key.len) == MESHSYNC_OK &&
         meshsync_entry_part(entry->key, 1, row->parts[1], &below.len) == MESHSYNC_OK;

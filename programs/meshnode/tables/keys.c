@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/all_values.h"
+#include "reader/cells.h"
 #include "tables/tables.h"
 
 /* See docs/internals/table-format.md. */
@@ -178,4 +180,35 @@ json_t *key_json(struct tables *tables, const char *collection, meshsync_bytes p
 {
     struct table_key text;
     return json_of_bytes(key_text(tables, collection, path, &text));
+}
+
+meshsync_status key_check_single(struct tables *tables, const char *collection, meshsync_bytes key,
+                                 uint32_t siblings, meshsync_error *error)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    const meshsync_status status =
+        siblings > 1 ? meshsync_collection_find(tables->space, collection, &info, error)
+                     : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || info.view != MESHSYNC_VIEW_MV) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                              : status; /* It may have been dropped. */
+    }
+    struct table_key text;
+    char shown[CELL_SHOWN_BYTES];
+    key = key_to_text(tables, collection, key, &text);
+    return msy_fail_all_values(collection, cell_show((const char *)key.data, key.len, shown),
+                               error);
+}
+
+meshsync_status entry_check_single(struct tables *tables, const char *collection,
+                                   const meshsync_entry *entry, meshsync_error *error)
+{
+    uint8_t room[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes key = {room, 0};
+    if (entry->kind != 0 || entry->siblings_count < 2) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = meshsync_entry_part(entry->key, 0, room, &key.len);
+    return key_check_single(tables, collection, status == MESHSYNC_OK ? key : entry->key,
+                            entry->siblings_count, error);
 }

@@ -211,10 +211,13 @@ meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
                         "the row has more members than a table has columns");
     }
     if (write->update &&
-        (!table->has_columns || write->path.parts_count > 1 || !json_is_object(write->value))) {
+        (table->handle == NULL || write->path.parts_count > 1 || !json_is_object(write->value))) {
         return put_fail(tables, MESHSYNC_E_INVALID,
-                        "an update needs a JSON object and a table with columns; declare them with "
-                        "'meshnode collection --columns'");
+                        "an update needs a JSON object and a table; create one with "
+                        "'meshnode collection'");
+    }
+    if (write->update && !table->has_columns) {
+        return object_update(tables, table, txn, write);
     }
     if (write->path.parts_count == 1) {
         return put_row(tables, table, txn, write);

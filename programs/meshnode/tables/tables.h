@@ -74,6 +74,13 @@ int key_argument(struct cli_context *ctx, const char *collection, const char *te
 /* Gets the text of the key of an encoded path, which is the first part. */
 meshsync_bytes key_text(struct tables *tables, const char *collection, meshsync_bytes path,
                         struct table_key *text);
+/* For a reader that shows one value of a key: fails if the collection's view chooses none of the
+ * `siblings` values. */
+meshsync_status key_check_single(struct tables *tables, const char *collection, meshsync_bytes key,
+                                 uint32_t siblings, meshsync_error *error);
+/* Like key_check_single(), for an entry. */
+meshsync_status entry_check_single(struct tables *tables, const char *collection,
+                                   const meshsync_entry *entry, meshsync_error *error);
 /* Like key_text(), for a key. */
 meshsync_bytes key_to_text(struct tables *tables, const char *collection, meshsync_bytes key,
                            struct table_key *text);
@@ -124,6 +131,7 @@ struct row_write {
     meshsync_condition condition;
     bool update;
     bool guarded; /* Refuse to empty a stored cell that the object omits. */
+    bool expires; /* The write has a TTL or an expiry time of its own. */
     bool alone;   /* The transaction has no other writes. */
 };
 /* Returns true if the write goes to declared columns, and so needs row_write_apply(). */
@@ -133,5 +141,11 @@ meshsync_status row_value_check(struct tables *tables, const char *collection,
                                 const meshsync_path *path, const meshsync_value *value);
 meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
                                 const struct row_write *write);
+
+/* ---- update.c ---- */
+
+/* Sets the given members of a key's object, in a register without columns. */
+meshsync_status object_update(struct tables *tables, const struct open_table *table,
+                              meshsync_txn *txn, const struct row_write *write);
 
 #endif
