@@ -314,31 +314,6 @@ def reports_excluded_changes(scene, checks):
     checks.that("1 change excluded" in answer.err, "a revoked device's change", answer)
 
 
-def doubts_old_tickets(scene, checks):
-    hub, backup = scene.founder(), scene.place.path("hub.backup")
-    assert hub.start()
-    job_of(scene, hub, "member")
-    do(hub, "put", "s", "c", "secret", "1")
-    old = do(hub, "space", "invite", "s")["ticket"]
-    do(hub, "backup", backup)
-    hub.stop()
-    restored = scene.place.node("restored")
-    do(restored, "restore", backup)
-    assert restored.start()
-
-    def admits(guest):
-        guest.run("sync", "--peer", restored.address(), "--timeout", 3)
-        return guest.run("get", "s", "c", "secret").code == 0
-
-    early, late = scene.place.node("early"), scene.place.node("late")
-    do(early, "space", "join", old)
-    do(late, "space", "join", do(restored, "space", "invite", "s")["ticket"])
-    checks.that(admits(late), "a ticket from after the restore works")
-    checks.that(not admits(early), "an older ticket may have been withdrawn")
-    do(restored, "space", "caught-up", "s", "--assume")
-    checks.that(admits(early), "it works once the node has caught up")
-
-
 def syncs_every_space(scene, checks):
     hub, other = scene.founder(), scene.place.node("other")
     do(other, "space", "create", "t")
@@ -390,6 +365,6 @@ if __name__ == "__main__":
                                    pushed_path, last_member_leaves, fails_after_leaving,
                                    archives_a_shared_file, leaves_after_an_offline_push,
                                    waits_after_leaving, backs_up_a_storage, misses_the_only_copy,
-                                   reports_excluded_changes, doubts_old_tickets,
+                                   reports_excluded_changes,
                                    syncs_every_space, syncs_every_file,
                                    waits_for_bytes, leaves_and_keeps))

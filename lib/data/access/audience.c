@@ -7,6 +7,7 @@
 #include "access/permissions_data.h"
 #include "access/recipients.h"
 #include "access/rules_invitation.h"
+#include "access/suspended_ticket.h"
 
 static int audience_order(const void *a, const void *b)
 {
@@ -82,7 +83,14 @@ static meshsync_status audience_add_device(struct msy_audience *audience, struct
     return msy_buf_append(&audience->parties, &party, sizeof party);
 }
 
+struct audience_space {
+    struct msy_perms_cache *cache;
+    struct msy_store_txn *txn;
+    uint32_t number;
+};
+
 static meshsync_status audience_add_ticket(struct msy_audience *audience,
+                                           const struct audience_space *space,
                                            const struct msy_perms *perms, uint32_t index,
                                            uint64_t now_ms)
 {
@@ -100,21 +108,26 @@ static meshsync_status audience_add_ticket(struct msy_audience *audience,
                               .is_excluded = has_ended || !perms->answers[issuer].now.member ||
                                              !msy_guests_authorized(perms, perms->keys[index])};
     memcpy(party.key, perms->keys[index], sizeof party.key);
+    const meshsync_status status =
+        party.is_excluded ? MESHSYNC_OK
+                          : msy_ticket_suspended(space->cache, space->txn, space->number, party.key,
+                                                 &party.is_excluded);
     memcpy(party.sponsor, perms->devices[issuer], sizeof party.sponsor);
     if (has_expired && expires_ms > audience->expired_ms) {
         audience->expired_ms = expires_ms;
     }
     audience_digest(audience, &party, has_ended ? UINT32_MAX : perms->answers[issuer].about_count);
     /* An invitation whose key is a device's must not stand in for that device. */
-    return msy_perms_find(perms, party.key, &at) == NULL
+    return status == MESHSYNC_OK && msy_perms_find(perms, party.key, &at) == NULL
                ? msy_buf_append(&audience->parties, &party, sizeof party)
-               : MESHSYNC_OK;
+               : status;
 }
 
-meshsync_status msy_audience_list(struct msy_store_txn *txn, uint32_t space,
-                                  struct msy_perms *perms, uint64_t now_ms,
+meshsync_status msy_audience_list(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                  uint32_t space, struct msy_perms *perms, uint64_t now_ms,
                                   struct msy_audience *audience)
 {
+    const struct audience_space at = {cache, txn, space};
     msy_buf_reset(&audience->parties);
     memset(audience->exclusions, 0, sizeof audience->exclusions);
     audience->expired_ms = 0;
@@ -126,7 +139,7 @@ meshsync_status msy_audience_list(struct msy_store_txn *txn, uint32_t space,
         status = audience_add_device(audience, perms, perms->device_order[i], now_ms);
     }
     for (uint32_t i = 0; i < perms->keys_count && status == MESHSYNC_OK; i++) {
-        status = audience_add_ticket(audience, perms, perms->key_order[i], now_ms);
+        status = audience_add_ticket(audience, &at, perms, perms->key_order[i], now_ms);
     }
     if (audience->parties.len > 0) {
         qsort(audience->parties.data, audience->parties.len / sizeof(struct msy_party),

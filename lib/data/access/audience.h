@@ -4,7 +4,7 @@
 #ifndef MSY_ACCESS_AUDIENCE_H
 #define MSY_ACCESS_AUDIENCE_H
 
-#include "access/permissions_snapshot.h"
+#include "access/permissions_cache.h"
 
 /* A device or an unlimited ticket. */
 struct msy_party {
@@ -25,9 +25,10 @@ struct msy_audience {
     uint64_t expired_ms;    /* The last expiry time that has passed, or 0. */
 };
 
-/* `perms` may be NULL. Tickets that expire up to `now_ms` are closed. */
-meshsync_status msy_audience_list(struct msy_store_txn *txn, uint32_t space,
-                                  struct msy_perms *perms, uint64_t now_ms,
+/* `perms` comes from `cache`, and may be NULL. Tickets that expire up to `now_ms` are closed,
+ * and so are suspended ones. */
+meshsync_status msy_audience_list(struct msy_perms_cache *cache, struct msy_store_txn *txn,
+                                  uint32_t space, struct msy_perms *perms, uint64_t now_ms,
                                   struct msy_audience *audience);
 /* Returns NULL for a stranger. */
 struct msy_party *msy_audience_find(const struct msy_audience *audience, const uint8_t key[32]);

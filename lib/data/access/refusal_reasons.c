@@ -7,6 +7,7 @@
 
 #include "access/device_name.h"
 #include "access/recent_changes.h"
+#include "access/suspended_ticket.h"
 #include "base/date.h"
 #include "base/error.h"
 #include "secure/join_proof.h"
@@ -59,6 +60,13 @@ static meshsync_status refusal_ticket(struct msy_perms_cache *cache, struct msy_
     }
     if (status == MESHSYNC_OK) {
         status = msy_query_invite(txn, space, claim->invite, invite);
+    }
+    if (open && status == MESHSYNC_OK) {
+        bool suspended = false;
+        status = msy_ticket_suspended(cache, txn, space, claim->invite, &suspended);
+        if (suspended || status != MESHSYNC_OK) {
+            return status; /* The reason stays TICKET_UNKNOWN, which waiting can end. */
+        }
     }
     if (open) { /* A use limit or a required label still calls for an access decision. */
         *reason =

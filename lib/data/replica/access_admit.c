@@ -4,6 +4,7 @@
 #include "replica/access_admit.h"
 
 #include "access/replaced_ticket.h"
+#include "access/suspended_ticket.h"
 #include "base/error.h"
 #include "replica/access_track.h"
 #include "replica/access_update.h"
@@ -85,6 +86,17 @@ struct admit_guest {
     bool may;         /* True if this node may admit the joining device, now or later. */
 };
 
+static meshsync_status admit_suspended(struct msy_replica *replica, uint32_t space,
+                                       const uint8_t key[32], bool *suspended)
+{
+    struct msy_perms_cache perms;
+    msy_perms_cache_init(&perms, replica->alloc, replica->verified);
+    const meshsync_status status =
+        msy_ticket_suspended(&perms, replica->txn, space, key, suspended);
+    msy_perms_cache_fini(&perms);
+    return status;
+}
+
 static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_space_state *space,
                                       uint32_t held, struct admit_guest *guest)
 {
@@ -103,6 +115,11 @@ static meshsync_status admit_evaluate(struct msy_replica *replica, struct msy_sp
         open = msy_guests_authorized(perms, guest->key) &&
                (!guest->counts || (msy_perms_used(perms, guest->key) < invite->uses &&
                                    !msy_guests_withdrawn(perms, guest->key)));
+    }
+    if (status == MESHSYNC_OK && open && guest->counts) {
+        bool suspended = false;
+        status = admit_suspended(replica, space->number, guest->key, &suspended);
+        open = !suspended;
     }
     if (status == MESHSYNC_OK && guest->rejoined) {
         /* The holder of a withdrawn ticket must not renew its access with a ticket of its own. */

@@ -31,6 +31,8 @@ static meshsync_status catch_up_count(struct msy_replica *replica,
     msy_perms_cache_fini(&perms);
     if (changed) {
         msy_replica_space_changed(replica, space); /* Peers and folders must learn of it. */
+        /* Devices with a suspended ticket may be waiting for their admission. */
+        msy_replica_space(replica, space->number)->admit_controls = UINT64_MAX;
         status = msy_gap_write(replica->txn, space->row.id, &gap);
     }
     return status;

@@ -37,24 +37,6 @@ static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint
     return msy_perms_cache_may_join((struct msy_perms_cache *)user, txn, space, claim, may);
 }
 
-/* Until it has caught up, a restored node cannot tell whether an older ticket was withdrawn. */
-static meshsync_status port_doubt_ticket(struct msy_perms_cache *perms, struct msy_store_txn *txn,
-                                         uint32_t space, const struct msy_query_invite *invite,
-                                         int32_t *reason)
-{
-    struct msy_space_row_descriptor row;
-    struct msy_history_gap gap = {.cause = MESHSYNC_GAP_NONE};
-    const struct msy_gap_space at = {perms, txn, space, &row};
-    meshsync_status status = msy_access_row(txn, space, &row);
-    status = status == MESHSYNC_OK && !row.joining ? msy_gap_get(&at, &gap) : status;
-    msy_wipe(&row, sizeof row);
-    if (status == MESHSYNC_OK && gap.cause == MESHSYNC_GAP_RESTORED && msy_gap_is_open(&gap) &&
-        invite->made_ms < msy_get_be64(gap.since_ms)) {
-        *reason = MESHSYNC_REFUSAL_TICKET_UNKNOWN;
-    }
-    return status;
-}
-
 static meshsync_status port_refusal(void *user, struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_join_claim *claim,
                                     struct msy_mesh_verdict *verdict)
@@ -68,10 +50,6 @@ static meshsync_status port_refusal(void *user, struct msy_store_txn *txn, uint3
     }
     if (status == MESHSYNC_OK && claim->invite != NULL) {
         status = msy_refusal_shared(txn, space, claim->invite, &verdict->reason);
-    }
-    if (status == MESHSYNC_OK && claim->invite != NULL &&
-        (verdict->reason == MESHSYNC_REFUSAL_NONE || verdict->reason == MESHSYNC_REFUSAL_PENDING)) {
-        status = port_doubt_ticket(user, txn, space, &invite, &verdict->reason);
     }
     verdict->blank = genesis == 0;
     verdict->recorded = invite.lsn != 0;

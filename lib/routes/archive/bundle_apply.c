@@ -498,6 +498,9 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
     status = status == MESHSYNC_OK ? bundle_read_snapshots(&bundle, space, BUNDLE_CHECK, &waits)
                                    : status;
     status = status == MESHSYNC_OK ? bundle_read_all(&bundle, NULL) : status;
+    if (status == MESHSYNC_OK && space != NULL) {
+        status = msy_bundle_check_newcomer(&bundle, space);
+    }
     if (status == MESHSYNC_OK && bundle.origin != NULL) {
         status = bundle.origin->version != 0
                      ? msy_admin_adopt(node, bundle.origin, job->adopt_as, &space, error)

@@ -2,6 +2,8 @@
 /* Dates bundles, and decides what an applied one proves. */
 #include "archive/bundle_catch_up.h"
 
+#include "access/suspended_ticket.h"
+#include "base/path_encoding.h"
 #include "node/catch_up.h"
 #include "wire/message.h"
 
@@ -16,6 +18,101 @@ meshsync_status msy_bundle_date(struct msy_bundle *bundle, const meshsync_space 
         memcpy(bundle->header + BUNDLE_AT_GAP, gap.since_ms, sizeof gap.since_ms);
     }
     return status;
+}
+
+/* Sets `ticket` if the change has a member record of the bundle's creator. */
+static void bundle_read_ticket(const struct msy_bundle *bundle, const struct msy_change *change,
+                               uint8_t ticket[32])
+{
+    uint8_t path[64 + 32], key[32], proof[64];
+    size_t len = 0;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("member"));
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(bundle->info.maker, 32));
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        const struct msy_op *op = &change->ops[i];
+        meshsync_bytes array;
+        if (op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
+            msy_bytes_equal(op->path, msy_bytes(path, len)) &&
+            msy_control_array(op->payload, &array) && msy_access_read_member(array, key, proof)) {
+            memcpy(ticket, key, sizeof key);
+        }
+    }
+}
+
+/* Finds the ticket with which the bundle's creator joined last. The replica rejects malformed
+ * changes later. */
+static meshsync_status bundle_find_ticket(struct msy_bundle *bundle, uint8_t ticket[32])
+{
+    meshsync_bytes content = {NULL, 0}, list, bytes;
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t channel = 0, flags = 0;
+    uint8_t type = 0;
+    struct msy_change *change = msy_new(bundle->alloc, sizeof *change);
+    if (change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(change, bundle->alloc);
+    bundle->at = BUNDLE_HEADER_BYTES;
+    while (status == MESHSYNC_OK &&
+           (status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK) {
+        struct msy_cursor cursor;
+        if (type != MSY_MESSAGE_CHANGES ||
+            !msy_message_get_changes(content, &channel, &flags, &list)) {
+            continue;
+        }
+        msy_cursor_init(&cursor, list);
+        while (status == MESHSYNC_OK && msy_changes_next(&cursor, &bytes)) {
+            status = msy_change_parse(change, bytes, NULL);
+            if (status == MESHSYNC_OK) {
+                bundle_read_ticket(bundle, change, ticket);
+            }
+            status = status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
+        }
+    }
+    msy_change_fini(change);
+    msy_free(bundle->alloc, change, sizeof *change);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_bundle_check_newcomer(struct msy_bundle *bundle, const meshsync_space *space)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_perms_cache perms;
+    struct msy_history_gap gap;
+    struct msy_access creator = {.member = true};
+    uint8_t ticket[32] = {0};
+    bool suspended = false;
+    /* A creator without a gap was admitted by another member, and may be the only source. */
+    if (msy_get_be64(bundle->header + BUNDLE_AT_GAP) == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_node_begin_read(space->node, &txn, bundle->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint32_t number = msy_space_in(txn, space->number);
+    msy_perms_cache_init(&perms, bundle->alloc, NULL);
+    status = msy_gap_read(txn, space->id, &gap);
+    if (status == MESHSYNC_OK && msy_gap_is_open(&gap) && msy_gap_is_loss(&gap)) {
+        status = msy_perms_cache_may(&perms, txn, number, bundle->info.maker, &creator);
+    }
+    if (status == MESHSYNC_OK && !creator.member) {
+        status = bundle_find_ticket(bundle, ticket);
+        status = status == MESHSYNC_OK
+                     ? msy_ticket_suspended(&perms, txn, number, ticket, &suspended)
+                     : status;
+    }
+    msy_perms_cache_fini(&perms);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_STORE_CORRUPT) { /* It may be the repair. */
+        return msy_fail(bundle->error, status, "cannot check the bundle's creator: %s",
+                        meshsync_strerror(status));
+    }
+    return suspended ? msy_fail(bundle->error, MESHSYNC_E_REFUSED,
+                                "the bundle's creator joins with a ticket that may have been "
+                                "withdrawn, and this node has not caught up: sync with a member "
+                                "and apply the bundle again, or give its creator a new ticket")
+                     : MESHSYNC_OK;
 }
 
 /* Returns E_NOT_FOUND if the log lacks a change of the creator's version vector. */

@@ -438,6 +438,9 @@ static meshsync_status join_answer(struct join *join, meshsync_error *error)
                      : status;
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
+    if (reason == MESHSYNC_REFUSAL_TICKET_UNKNOWN && courier->view.incomplete) {
+        courier->ledger.requests.deferred = true;
+    }
     return join_refuse(join, &request, reason, error);
 }
 

@@ -95,7 +95,8 @@ struct msy_ledger {
         bool waiting;         /* Only this is stored. The others are 0 if they are unknown. */
         uint64_t after, mark; /* The position before the first. */
         uint64_t last;
-    } requests; /* The join requests that were read, but not yet judged. */
+        bool deferred; /* One of them must be judged again once this node has caught up. */
+    } requests;        /* The join requests that were read, but not yet judged. */
     struct msy_blob_secret secret;
     bool secret_is_shared;    /* Every member gets it by reading from the root. */
     bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */

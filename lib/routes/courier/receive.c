@@ -208,6 +208,7 @@ static meshsync_status reader_take(struct reader *reader)
             ledger->requests.mark = item->at.mark; /* A request repeats the mark before it. */
         }
         ledger->requests.last = item->at.seq;
+        ledger->requests.deferred = false;
     }
     return status == MESHSYNC_OK && !reader->again ? msy_receipt_add(&reader->receipts, &receipt)
                                                    : status;
@@ -303,7 +304,8 @@ static meshsync_status reader_judge_requests(struct reader *reader)
         }
         more = page->more && page->end.seq > after.seq && page->end.seq < last;
     }
-    ledger->requests.waiting = status != MESHSYNC_OK;
+    ledger->requests.waiting = status != MESHSYNC_OK || ledger->requests.deferred;
+    ledger->requests.deferred = ledger->requests.deferred && status == MESHSYNC_OK;
     return status;
 }
 
@@ -341,7 +343,7 @@ static meshsync_status reader_run(struct reader *reader, struct msy_mailbox_posi
         }
     }
     if (status == MESHSYNC_OK && !reader->again && !courier->only_reads &&
-        courier->ledger.requests.waiting) {
+        courier->ledger.requests.waiting && !courier->ledger.requests.deferred) {
         status = reader_judge_requests(reader);
     }
     status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;

@@ -155,6 +155,20 @@ static meshsync_status step_receive(struct msy_courier *courier, meshsync_error 
     return status;
 }
 
+/* Any route may have closed the gap for which join requests were deferred. */
+static meshsync_status step_judge_deferred(struct msy_courier *courier, meshsync_error *error)
+{
+    if (!courier->ledger.requests.deferred) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_courier_look(courier, error);
+    if (status != MESHSYNC_OK || courier->view.incomplete) {
+        return status;
+    }
+    courier->ledger.requests.deferred = false;
+    return step_receive(courier, error);
+}
+
 /* Rules 1 and 2. Returns E_END if the budget is used up. */
 static meshsync_status step_read(struct msy_courier *courier, bool first, meshsync_error *error)
 {
@@ -169,6 +183,7 @@ static meshsync_status step_read(struct msy_courier *courier, bool first, meshsy
         return status == MESHSYNC_OK ? msy_courier_request(courier, error) : status;
     }
     status = step_caught_up(courier, error);
+    status = status == MESHSYNC_OK ? step_judge_deferred(courier, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -421,6 +436,7 @@ static bool step_is_idle(const struct msy_courier *courier, const struct step_pl
 {
     const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
     return courier->order.local && !courier->order.hurry && !plan->sends &&
+           (!courier->ledger.requests.deferred || courier->view.incomplete) &&
            !courier->view.erasing && msy_mailbox_connected(courier->client) &&
            state->run == courier->run && state->version == courier->version &&
            state->last == courier->ledger.at.cursor;

@@ -66,7 +66,8 @@ static meshsync_status rules_list(struct msy_storage *storage, uint64_t now_ms)
     meshsync_status status =
         msy_spaces_borrow_perms(storage->space->node, log.txn, log.space, &perms);
     if (status == MESHSYNC_OK) {
-        status = msy_audience_list(log.txn, log.space, perms, now_ms, &storage->state->audience);
+        status = msy_audience_list(&storage->space->node->spaces.perms_cache, log.txn, log.space,
+                                   perms, now_ms, &storage->state->audience);
     }
     msy_spaces_return_perms(storage->space->node);
     return status;

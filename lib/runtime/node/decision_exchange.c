@@ -217,6 +217,31 @@ static void exchange_await(struct exchange *at)
     } while (may_wait && msy_progress_sleep(&node->progress, EXCHANGE_LOOK_MS));
 }
 
+static meshsync_status exchange_check_caught_up(meshsync_space *space, meshsync_error *error)
+{
+    meshsync_catch_up state;
+    const meshsync_status status = msy_catch_up_get(space, &state, error);
+    return status == MESHSYNC_OK && state.caught_up == 0 && state.cause > MESHSYNC_GAP_JOINED
+               ? msy_fail(error, MESHSYNC_E_UNREACHABLE,
+                          "this node has not caught up, and may have lost changes that it had "
+                          "acknowledged" EXCHANGE_REMEDY)
+               : status;
+}
+
+/* A gap closes only some time after a peer's backlog has ended: snapshots and tags may follow, and
+ * the writer must store the report. */
+static void exchange_await_caught_up(meshsync_space *space)
+{
+    struct exchange at = {.space = space};
+    meshsync_node *node = space->node;
+    const uint64_t begin_ms = msy_clock_mono_ms();
+    bool waits = msy_node_may_block(node, true, NULL) == MESHSYNC_OK;
+    while (waits && exchange_check_caught_up(space, NULL) == MESHSYNC_E_UNREACHABLE) {
+        waits = exchange_look(&at) > 0 && msy_clock_mono_ms() - begin_ms < EXCHANGE_STALL_MS &&
+                msy_progress_sleep(&node->progress, EXCHANGE_LOOK_MS);
+    }
+}
+
 /* Returns true if the node is started, and starts it if the flags allow that. */
 static bool exchange_start(struct exchange *at, uint32_t flags)
 {
@@ -265,7 +290,6 @@ meshsync_status msy_exchange_before(meshsync_space *space, const struct msy_stak
                                     uint32_t flags, meshsync_error *error)
 {
     struct exchange at = {.space = space};
-    meshsync_catch_up state;
     if (space->node->simulation != NULL) {
         return MESHSYNC_OK; /* Its caller decides when nodes sync. */
     }
@@ -295,12 +319,10 @@ meshsync_status msy_exchange_before(meshsync_space *space, const struct msy_stak
                                 is_started ? "no peer answered" : "the node is not started",
                                 space->name);
     }
-    const meshsync_status status = msy_catch_up_get(space, &state, error);
-    return status == MESHSYNC_OK && state.caught_up == 0 && state.cause > MESHSYNC_GAP_JOINED
-               ? msy_fail(error, MESHSYNC_E_UNREACHABLE,
-                          "this node has not caught up, and may have lost changes that it had "
-                          "acknowledged" EXCHANGE_REMEDY)
-               : status;
+    if (is_started) {
+        exchange_await_caught_up(space);
+    }
+    return exchange_check_caught_up(space, error);
 }
 
 static meshsync_status exchange_undelivered(const char *route, const char *cause,
