@@ -136,7 +136,7 @@ def test_a_restored_hub_counts_once_it_has_caught_up(lab):
 
 def test_a_newcomer_cannot_vouch_for_the_node_that_it_copied(lab):
     lab.restore("a")
-    lab.open("d").join(lab.ticket)
+    lab.open("d").join(lab["a"].invite())
     lab.send("a", "d")
     lab.send("d", "a")
     assert lab.state("d")[0] and not lab.state("a")[0]
