@@ -255,8 +255,8 @@ static const struct cli_command commands[] = {
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
      CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_ONLY, CLI_OPT_NO_FILES, CLI_OPT_ALLOW_ERASED, CLI_OPT_STORAGE,
                  CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR,
-                 CLI_OPT_CLONE_ANYWAY, CLI_OPT_PREFER_FILE, CLI_OPT_MASS, FETCH_OPTIONS,
-                 NETWORK_OPTIONS, CREATE_OPTIONS),
+                 CLI_OPT_CLONE_ANYWAY, CLI_OPT_PREFER_FILE, CLI_OPT_MASS, CLI_OPT_ALL_ROWS,
+                 FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"push", "PATH", "Record a version of a folder or file, and pin it in PATH.mesh",
      "Commit PATH.mesh to Git, and use 'share' to give others access. On a clone, the\n"

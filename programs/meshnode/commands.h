@@ -14,8 +14,9 @@
 /* Options that say how to read the rows of a file. */
 #define TABLE_FILE_OPTIONS                                                                         \
     CLI_OPT_FORMAT_IN, CLI_OPT_ENCODING, CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL, CLI_OPT_SKIP_LINES,   \
-        CLI_OPT_COMMENT, CLI_OPT_QUOTE, CLI_OPT_SHORT_ROWS, CLI_OPT_LIST, CLI_OPT_DUPLICATES,      \
-        CLI_OPT_SKIP_MISSING_KEYS, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER, CLI_OPT_SPREADSHEET
+        CLI_OPT_COMMENT, CLI_OPT_QUOTE, CLI_OPT_SHORT_ROWS, CLI_OPT_ALL_ROWS, CLI_OPT_LIST,        \
+        CLI_OPT_DUPLICATES, CLI_OPT_SKIP_MISSING_KEYS, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER,        \
+        CLI_OPT_SPREADSHEET
 
 /* Node administration. */
 int cmd_init(struct cli_context *ctx, int argc, char **argv);

@@ -130,6 +130,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_QUOTE] = {"quote", "HOW",
                        "'double' if double quotes enclose CSV fields, 'none' if they are text", 0},
     [CLI_OPT_SHORT_ROWS] = {"short-rows", NULL, "accept CSV rows that omit their last fields", 0},
+    [CLI_OPT_ALL_ROWS] = {"all-rows", NULL,
+                          "take CSV rows that resemble comments or totals as data", 0},
     [CLI_OPT_LIST] = {"list", "NAME", "import this array of a JSON object that contains several",
                       0},
     [CLI_OPT_SPREADSHEET] = {"spreadsheet", NULL,

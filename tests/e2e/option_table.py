@@ -315,6 +315,7 @@ COMMANDS = {
             "comment": Option("#", "%", data="key,value\n#k2,x\n%k3,x\nk1,x\n"),
             "quote": Option("none", "double", "single", data='key,value\nk1,"x"\n'),
             "short-rows": Option(data="key,value\nk1\n"),
+            "all-rows": Option(data="# c\nkey,value\n#k,1\n"),
             "spreadsheet": Option(data='key,value\nk1,"=""007"""\n'),
             "replace": Option(data="key,value\nk1,x\nk1,y\n"),
             "list": Option("a", "b", "c", base="import s r - --format json --key id",
@@ -580,7 +581,7 @@ COMMANDS["share"] = Command("share absent", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
                                     "quote short-rows list duplicates skip-missing-keys missing "
-                                    "date-order spreadsheet"),
+                                    "date-order spreadsheet all-rows"),
     **borrowed("run", "http"), "read-key": PUSHED_NAME, "revoke-key": PUSHED_NAME,
     "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING), **SENDING_EDITS,
     "expires": replace(SPAN, shown_by=SHARING),
@@ -589,7 +590,7 @@ COMMANDS["share"] = Command("share absent", {
 COMMANDS["clone"] = Command("clone {ticket} .", {
     **borrowed("folder add", "work-dir"),
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
-    "current": Option(shown_by=RETENTION), **SENDING_EDITS,
+    "current": Option(shown_by=RETENTION), **SENDING_EDITS, "all-rows": Option(shown_by=EDITS),
     "anyway": Option(shown_by="tests/e2e/test_share_results.py"),
     **{word: replace(option, base="clone {ticket} copy --at a --timeout 0")
        for word, option in SELECTION.items()},

@@ -38,7 +38,18 @@ TABLES = (
     ("header that starts with #", "# title\n#n,id\n1,a\n", (), {"a": {"#n": 1}}),
     ("column named #", "#,id\n1,id\n", (), {"id": {"#": 1}}),
     ("key named with its #", "# title\n#id,n\na,1\n", (), "the columns are '#id', 'n'"),
-    ("rows that start with #", "# title\nid,n\n#f00,1\n", (), {"#f00": {"n": 1}}),
+    ("rows that start with #", "! title\nid,n\n#f00,1\n", (), {"#f00": {"n": 1}}),
+    ("the same below a comment", "# title\nid,n\n#f00,1\n", (), "line 3: this line may be a comm"),
+    ("the same in quotes", '# title\nid,n\n"#f00",1\n', (), {"#f00": {"n": 1}}),
+    ("the same, confirmed", "# title\nid,n\n#f00,1\n", ("--all-rows",), {"#f00": {"n": 1}}),
+    ("comment among short rows", "id,n\n# note\n", ("--short-rows",), "--comment '#' to skip"),
+    ("comment among numbers", "id,n\n1,1\n# so, so\n", (), "--all-rows"),
+    ("total below numbers", "id,n\n1,1\n2,2\nAll,3\n", (), "line 4: the last row may be a total"),
+    ("rounded total", "id;n\na;10,33\nb;20,33\nc;30,67\n", (), "--all-rows"),
+    ("total, confirmed", "id,n\n1,1\n2,2\nAll,3\n", ("--all-rows",),
+     {"1": {"n": 1}, "2": {"n": 2}, "All": {"n": 3}}),
+    ("sum by chance", "id,n\na,1\nb,2\nc,3\n", (), {**ROWS, "c": {"n": 3}}),
+    ("key named Total", "id,n\na,1\nb,2\nTotal,777\n", (), {**ROWS, "Total": {"n": 777}}),
     ("comment between rows", "id,n\na,1\n# note\nb,2\n", (), "--comment '#'"),
     ("comments, named", '#a,"\nid,n\na,1\n# x,"y\n;z\nb,2\n#', ("--comment", "#", "--comment", ";"),
      ROWS),
@@ -80,7 +91,9 @@ TABLES = (
     ("line 1, insisted on", "x,id\nid,a\n", ("--skip-lines", "0"), {"a": {"x": "id"}}),
     # A row that contains it.
     ("key that is the name", "id,n\nid,5\n", (), {"id": {"n": 5}}),
-    ("the same with text", "id,n\nid,x\na,1\n", (), {"id": {"n": "x"}, **item("1")}),
+    ("the same with text", "id,n\nid,x\na,1\n", (), "--skip-lines 0 if this"),
+    ("the same, settled", "id,n\nid,x\na,1\n", ("--skip-lines", "0"),
+     {"id": {"n": "x"}, **item("1")}),
     ("value that is the name", "id,n\na,id\n", (), item("id")),
     ("unnamed first column", ",id\n0,id\n", (), {"id": {"": 0}}),
     ("header repeated in quotes", 'id,n\na,1\n\n"ID","N"\nb,2\n', (), ROWS),
@@ -122,8 +135,6 @@ TABLES = (
 
 # The name of a file, its text, options, and a part of the warning.
 WARNINGS = (
-    ("x.csv", "id,n\nid,x\na,y\n", (), "line 2 resembles a header"),
-    ("x.csv", "id,n\n# note\n", ("--short-rows",), "imported as data: 1"),
     ("x.json", '[{"id":1}]', ("--list", "nope"), "--list has no effect"),
 )
 
@@ -142,7 +153,7 @@ def test(checks):
         files.check("one column of a .tsv", place.write("x.tsv", "Title\nid\na, b\n"),
                     ("--key", "id"), {"a, b": {}})
         for option in (("--skip-lines", "1"), ("--comment", "#"), ("--quote", "none"),
-                       ("--short-rows",)):
+                       ("--short-rows",), ("--all-rows",)):
             files.check(f"{option} with jsonl", place.write("x.jsonl", "{}"), option, "with csv")
         for line, says in (("// rows", "no comments"), ('{"key":"a","value":NaN}', "no NaN")):
             files.check(line, place.write("x.jsonl", line), (), says)
@@ -157,14 +168,12 @@ def test(checks):
                               *options)
             checks.that(answer.code == 0 and says in answer.err, f"warning for {data!r}", answer)
 
-        file = place.write("x.csv", "# one\n\nTwo\nid,n\n#a,1\n")
+        file = place.write("x.csv", "# one\n\nTwo\nid,n\na,1\n")
         answer = node.run("import", "s", files.fresh(), file, "--key", "id")
-        checks.that("passed over: 2" in answer.err and "imported as data: 1" in answer.err,
-                    "skipped lines and doubtful rows are reported", answer)
-        file = place.write("x.csv", "# one\n\nTwo\nkey,value\n#a,1\n")
+        checks.that("passed over: 2" in answer.err, "skipped lines are reported", answer)
+        file = place.write("x.csv", "# one\n\nTwo\nkey,value\na,1\n")
         answer = node.run("import", "s", "values", file, "--decimal", ",")
-        checks.that(all(part in answer.err for part in ("passed over: 2", "imported as data: 1",
-                                                        "--decimal has no effect")),
+        checks.that("passed over: 2" in answer.err and "--decimal has no effect" in answer.err,
                     "also for values, and so are idle options", answer)
         counters = files.fresh("counter")
         for row, options, code, says in (

@@ -314,18 +314,12 @@ def exports(files):
     more = "\r\n".join(",".join((*row, "remarks" if i == 0 else "seen"))
                        for i, row in enumerate(rows))
     moved = "\r\n".join(";".join((row[2].upper(), row[0], row[1])) for row in rows)
-    files.check("own table with a column more", files.place.write("x.csv", more), (), OWN_VALUES)
+    files.check("own table with a column more", files.place.write("x.csv", more), (), "'remarks'")
     files.check("own table with columns moved", files.place.write("x.csv", moved), (), OWN_VALUES)
-    answer = files.node.json("import", "s", "values", files.place.write("x.csv", more))
-    files.checks.equal(answer.one().get("not_read"), "'remarks'",
-                       "a column that is not read is told")
-    words = files.node.run("import", "s", "values", files.place.write("x.csv", "Title\r\n" + more))
-    files.checks.that("passed over: 1\n" in words.err and "not read: 'remarks'" in words.err,
-                      "what was passed over is told in words", words)
-    sums = files.place.write("x.csv", table((*ROWS, ("Total:", "", "", "182,5", ""))))
-    answer = files.node.json("import", "s", files.fresh(), sums, "--key", "id")
-    files.checks.equal((answer.one().get("rows"), answer.one().get("sums")), (4, True),
-                       "a row of sums is told")
+    words = files.node.run("import", "s", "values", files.place.write("x.csv", "Title\r\n" + OWN))
+    files.checks.that("passed over: 1\n" in words.err, "what was passed over is told", words)
+    sums = table((*ROWS, ("Total:", "", "", "1416,5", "")), separator=";")
+    files.check("a row of sums", files.place.write("x.csv", sums), ("--key", "id"), "--all-rows")
 
 
 def cells_of(text):

@@ -114,6 +114,9 @@ def edited_copy(checks, a, b):
         b.write("t.csv", text)
         b.must("clone", ticket, "t.csv")
     checks.equal(table(a)[1], "1,12,b", "a return to an earlier version is an edit too")
+    b.write("t.csv", "# mine\nx,id,y\n12,1,b\n2,2,\n#N/A,4,d\n")
+    refused(checks, b.run("clone", ticket, "t.csv"), "--all-rows")
+    b.must("clone", ticket, "t.csv", "--all-rows")
 
 
 def lasting_base(checks, a, _):
@@ -128,6 +131,7 @@ def lasting_base(checks, a, _):
     share_again(3)
     a.must("backup", a.home / "saved")
     restore(a)
+    a.must("space", "caught-up", "t", "--assume")
     share_again(4)
     checks.equal(table(a), ["id,x,y", "1,4,mine", "2,2,secret"], "after compaction and a restore")
     a.run("erase", "t", "t", "2")
@@ -172,10 +176,55 @@ def restored_sharer(checks, a, b):
     checks.equal(table(a)[1], "1,1,20,1", "the base is current again")
 
 
+def restored_before_a_join(checks, a, b):
+    a.write("t.csv", "id,x,y\n1,1,1\n")
+    node, ticket = a.serve(*SHARE)
+    a.must("backup", a.home / "saved")
+    reshare(a, "id,x,y", "1,10,1")
+    b.must("clone", ticket, "t.csv")
+    node.stop()
+    patch(b, "1", '{"x":20}')
+    restore(a)
+    refused(checks, a.run("share", *SHARE[:-1], "--listen", "127.0.0.1:0"), "may have lost edits")
+    address = f"unix:{a.place.path('a.sock')}"
+    a.start("run", "--shares", "--listen", address)
+    until(lambda: os.path.exists(address[5:]), 30)
+    b.run("clone", ticket, "t.csv", "--peer", address)
+    checks.that(until(lambda: reshare(a, "id,x,y", "1,10,2").code == 0, 30), "it catches up")
+    checks.equal(table(a), ["id,x,y", "1,20,2"], "the later edit stays")
+
+
+def restored_reverts(checks, a, b):
+    def clone(text, *options):
+        if text:
+            b.write("t.csv", text)
+        return b.run("clone", ticket, "t.csv", *options)
+
+    a.write("t.csv", "id,x\n1,a\n2,b\n")
+    ticket = a.serve(*SHARE)[1]
+    clone("")
+    first = (b.home / "t.csv").read_bytes()
+    b.must("backup", b.home / "saved")
+    reshare(a, "id,x", "1,new", "3,c")
+    restore(b)
+    done = clone("")
+    checks.that(done.code == 0, "a copy that is older than the change is updated", done)
+    restore(b)
+    for text, says in ((first, "t.csv has missed"), ("id,x\n1,a\n3,d\n", 'column "x"'),
+                       ("id,x\n1,new\n2,b\n3,d\n", "this row"), ("id,x\n1,e\n", "")):
+        refused(checks, clone(text), "--anyway" if says else "--prefer file", says)
+    refused(checks, clone("id,x\n1,new\n"), "--anyway", 'key "3"')
+    checks.equal(table(a), ["id,x", "1,new", "3,c"], "nothing was sent")
+    for options in ("--anyway",), ():
+        done = clone(first, *options)
+        checks.that(done.code == 0, "the remedy", done)
+    checks.equal(table(a), first.decode().split(), "the repeated revert is sent")
+
+
 def restored_writer(checks, a, b):
-    def edit(old, new):
+    def edit(old, new, *options):
         b.write("t.csv", b.text("t.csv").replace(old, new))
-        return b.run("clone", ticket, "t.csv")
+        return b.run("clone", ticket, "t.csv", *options)
 
     a.write("t.csv", "id,x,y,z\n1,a,b,c\n")
     ticket = a.serve(*SHARE)[1]
@@ -186,7 +235,10 @@ def restored_writer(checks, a, b):
         edit(",a,", f",{x},")
         patch(a, "1", '{"x":"a","y":"later"}')
         restore(b)
-        done = edit(f",{old}\n", f",{new}\n")
+        edited = f",{old}\n", f",{new}\n"
+        if x == "sent":  # The copy may have received the later values, and have reverted them.
+            refused(checks, edit(*edited), "--anyway")
+        done = edit(*edited, "--anyway")
         checks.that(done.code == 0, "the clone succeeds", done)
         checks.equal(table(a)[1], f"1,a,later,{new}", "only the new edit is sent")
         (b.home / "saved").unlink()
@@ -259,7 +311,8 @@ def damaged_file(checks, a, b):
 
 def test(checks):
     for case in (both_edit, edited_copy, lasting_base, restored_sharer, restored_writer,
-                 stale_columns, times_become_text, erased_rows, damaged_file):
+                 restored_before_a_join, restored_reverts, stale_columns, times_become_text,
+                 erased_rows, damaged_file):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share-edits") as place:
                 case(checks, Machine(place, "a"), Machine(place, "b"))

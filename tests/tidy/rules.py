@@ -114,7 +114,7 @@ MAY_INCLUDE = {
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "undo/rows.h", "system", "node", "api"),
     "reader": (*UTILITIES, "table/arrow_builder.h", "table/arrow_input.h", "table/cell_convert.h",
-               "table/load_lines.h"),
+               "table/load_lines.h", "table/number.h"),
     "ml": UTILITIES,
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
             "node/files_hooks.h", "node/sampler.h", "content_store/content_store.h",

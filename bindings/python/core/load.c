@@ -20,7 +20,7 @@ struct load_call {
     struct core_txn *txn;
     meshsync_table *handle;
     PyThreadState *state;
-    PyObject *progress, *key_function, *warnings;
+    PyObject *progress, *key_function;
     PyObject *open_file; /* Returns the description of the file with an index. */
     PyObject *opened;    /* Its last result, whose strings the reader borrows. */
     PyObject *key;       /* The last result of key_function. */
@@ -105,18 +105,6 @@ static bool load_key(void *user, const meshsync_cell *cells, size_t count, meshs
     return good;
 }
 
-static void load_warn(void *warnings, const char *message)
-{
-    char spelled[FILE_MESSAGE_BYTES];
-    PyObject *text = PyErr_Occurred() ? NULL
-                                      : PyUnicode_FromString(spell_options(
-                                            message, SPELLING_KEYWORDS, spelled, sizeof spelled));
-    if (text != NULL) {
-        (void)PyList_Append(warnings, text);
-        Py_DECREF(text);
-    }
-}
-
 /* Reads the file of an O_PATH descriptor, and keeps the program's locks on it. */
 static ssize_t load_read_at(void *user, void *data, size_t len, uint64_t offset)
 {
@@ -144,7 +132,7 @@ static bool load_parse_input(struct load_call *call, size_t index, struct file_i
     struct csv_options *csv = &input->csv;
     PyObject *comments = NULL;
     const char *separator = NULL, *quote = NULL, *spool_key = NULL;
-    int format = 0, tabs = 0, sheet = 0, short_rows = 0, spreadsheet = 0;
+    int format = 0, tabs = 0, sheet = 0, short_rows = 0, all_rows = 0, spreadsheet = 0;
     long long skip_lines = 0, spool_size = 0;
     Py_ssize_t key_len = 0;
     PyObject *file = PyObject_CallFunction(call->open_file, "n", (Py_ssize_t)index);
@@ -153,10 +141,10 @@ static bool load_parse_input(struct load_call *call, size_t index, struct file_i
     }
     Py_XDECREF(call->opened);
     call->opened = file;
-    if (!PyArg_ParseTuple(file, "iz#LippzzsLO!sppzz", &input->fd, &spool_key, &key_len, &spool_size,
-                          &format, &tabs, &sheet, &input->encoding, &input->list, &separator,
-                          &skip_lines, &PyTuple_Type, &comments, &quote, &short_rows, &spreadsheet,
-                          &input->name, &input->partition)) {
+    if (!PyArg_ParseTuple(file, "iz#LippzzsLO!spppzz", &input->fd, &spool_key, &key_len,
+                          &spool_size, &format, &tabs, &sheet, &input->encoding, &input->list,
+                          &separator, &skip_lines, &PyTuple_Type, &comments, &quote, &short_rows,
+                          &all_rows, &spreadsheet, &input->name, &input->partition)) {
         return false;
     }
     input->spool_key = (meshsync_bytes){(const uint8_t *)spool_key, (size_t)key_len};
@@ -171,6 +159,7 @@ static bool load_parse_input(struct load_call *call, size_t index, struct file_i
                                 .pinned = skip_lines >= 0,
                                 .tabs = tabs,
                                 .short_rows = short_rows,
+                                .all_rows = all_rows,
                                 .spreadsheet = spreadsheet,
                                 .quote_given = quote[0] != '\0',
                                 .literal = strcmp(quote, "none") == 0};
@@ -293,10 +282,6 @@ static void load_file(struct load_call *call)
     core_table_return(call->table, description);
     (void)load_raise(status, &error, described ? call->file.reason : meshsync_error_reason(&error),
                      described ? call->file.message : error.message);
-    csv_notes_warn(&call->file.notes, load_warn, call->warnings);
-    if (call->file.notes.sums) {
-        load_warn(call->warnings, "the last row looks like a total, but was loaded as a row");
-    }
 }
 
 static void load_stream(struct load_call *call, struct ArrowArrayStream *stream)
@@ -373,7 +358,7 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
 
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
  *      exact, mirror, mass, ttl_ms, absent_column, checked), (why, job, run, inputs, notes),
- *      progress, reports, warnings, superseded)
+ *      progress, reports, superseded)
  * The source is a pair for core_load_stream(), or text files. A large stream is only checked,
  * unless it has been. Otherwise the report is appended to `reports`, even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)
@@ -390,13 +375,13 @@ static PyObject *load_run(PyObject *module, PyObject *args)
                                        .lineage = &call.lineage,
                                        .progress = load_progress,
                                        .user = &call};
-    if (!PyArg_ParseTuple(args, "O!OO(iippIIpIpKzI)(zzzOO)OO!O!Y", core.table, &call.table, &source,
+    if (!PyArg_ParseTuple(args, "O!OO(iippIIpIpKzI)(zzzOO)OO!Y", core.table, &call.table, &source,
                           &key, &options->mode, &options->duplicates, &options->skip_missing_keys,
                           &options->add_columns, &options->rewrite, &options->keep_nan, &exact,
                           &options->mirror, &mass, &ttl_ms, &options->absent_column,
                           &options->checked, &call.lineage.why, &call.lineage.job,
                           &call.lineage.run, &inputs, &notes, &call.progress, &PyList_Type,
-                          &reports, &PyList_Type, &call.warnings, &superseded) ||
+                          &reports, &superseded) ||
         core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
         return NULL;
     }

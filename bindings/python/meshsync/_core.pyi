@@ -131,7 +131,7 @@ def load(table: Table, source: object, key: tuple[str, ...],
          options: tuple[Any, ...],
          lineage: tuple[str | None, str | None, str | None, tuple[str, ...], tuple[str, ...]],
          progress: Callable[[int], object], reports: list[tuple[Any, ...]],
-         warnings: list[str], superseded: bytearray,
+         superseded: bytearray,
          /) -> None: ...
 def build(schema: tuple[Any, ...], columns: tuple[Any, ...], count: int,
           blame: Callable[[int, int, BaseException], object], types: tuple[Any, ...],

@@ -49,8 +49,6 @@ class Target:
     cleanup: ExitStack
     default_key: bool
     """Whether the key is the one that the rows of an exported file have."""
-    warnings: list[str]
-    """Issued if the load succeeds."""
     node: str
     """The node's folder."""
     forbids_nan: Callable[[str], bool]

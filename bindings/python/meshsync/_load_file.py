@@ -48,6 +48,7 @@ class FileOptions(TypedDict, total=False):
     comment: str | Sequence[str] | None
     quote: Literal["double", "none"] | None
     short_rows: bool
+    all_rows: bool
     spreadsheet: bool
     list: str | None
     sheet: str | int | None
@@ -71,6 +72,7 @@ class TextFile(NamedTuple):
     comments: tuple[str, ...]
     quote: str
     short_rows: bool
+    all_rows: bool
     spreadsheet: bool
     name: str | None
     partition: str | None
@@ -101,9 +103,9 @@ class Files(NamedTuple):
 _VALUES = {"decimal", "date_order", "missing"}
 _OPTIONS = {  # The options of each format. The C reader numbers the first three.
     "csv": _VALUES | {"encoding", "separator", "skip_lines", "comment", "quote", "short_rows",
-                      "spreadsheet"},
+                      "all_rows", "spreadsheet"},
     "json": _VALUES | {"encoding", "list"}, "jsonl": _VALUES | {"encoding"},
-    "xlsx": _VALUES | {"sheet", "skip_lines"}, "parquet": set(), "arrow": set(),
+    "xlsx": _VALUES | {"sheet", "skip_lines", "all_rows"}, "parquet": set(), "arrow": set(),
     "delta": {"version"}}
 _EXTENSIONS = {"csv": "csv", "tsv": "csv", "tab": "csv", "json": "json", "jsonl": "jsonl",
                "ndjson": "jsonl"}
@@ -249,6 +251,7 @@ def _text_file(file: IO[bytes], found: str, tabs: bool, options: FileOptions) ->
         -1 if skip is None else _arguments.integer("skip_lines", skip, 0, 2**63 - 1), comments,
         "double" if sheet else options.get("quote") or "",
         sheet or _arguments.flag("short_rows", options.get("short_rows", False)),
+        _arguments.flag("all_rows", options.get("all_rows", False)),
         _arguments.flag("spreadsheet", options.get("spreadsheet", False)), None, None)
 
 

@@ -187,7 +187,7 @@ class LoadMixin(_core.Table):
                       _as_text(function) if function and typed == _COMPUTED_KEY else function,
                       cleanup,
                       not generate and (key is None or names == tuple(name for name, _ in typed)),
-                      [], table.space.node.path, table.space._forbids_nan(self.name), creates,
+                      table.space.node.path, table.space._forbids_nan(self.name), creates,
                       records)
 
     def _is_blank(self) -> bool:
@@ -255,8 +255,8 @@ class LoadMixin(_core.Table):
             **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
                 Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
                 `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
-                `spreadsheet`, `list` and `sheet`, as in the guide to loading data. For a Delta
-                table, `version`. For an s3:// URL, `storage_options`, as in publish().
+                `all_rows`, `spreadsheet`, `list` and `sheet`, as in the guide to loading data. For
+                a Delta table, `version`. For an s3:// URL, `storage_options`, as in publish().
         """
         return self._load(frame, key, options, mode=mode, duplicates=duplicates,
                           missing_keys=missing_keys, add_columns=add_columns, progress=progress,
@@ -314,8 +314,7 @@ class LoadMixin(_core.Table):
                     if not reports and (source.total != 0 or records or mirror):
                         _core.load(into, source.open(), target.key,
                                    (*rules, txn._ttl_ms or 0, source.absent_column, checked),
-                                   self._lineage(txn, data_set), report, reports, target.warnings,
-                                   superseded)
+                                   self._lineage(txn, data_set), report, reports, superseded)
                 result = LoadResult(*reports[0]) if reports else LoadResult()
                 report(int(result))
         except BaseException as error:
@@ -329,7 +328,4 @@ class LoadMixin(_core.Table):
             raise
         cast(Any, self)._columns_added()
         cast(Any, self.space)._review_rules(self)
-        for warning in dict.fromkeys(target.warnings):
-            _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
-                            warning)
         return result

@@ -2,6 +2,7 @@
 """A value of a text file is stored as written, or refused by line and column."""
 
 import math
+import random
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 
@@ -42,8 +43,13 @@ def cells(table):
     ("a.csv", ['"a,b"', '"c\n3,d"'], "str", ["a,b", "c\n3,d"]),
     ("a.csv", ["90071992547409.93", "1.5"], "decimal(38,2)",
      [Decimal("90071992547409.93"), Decimal("1.5")]),
-    ("a.csv", ["90071992547409.94", "90071992547409.125", "883406386745030.3"], "f8",
-     [90071992547409.9375, 90071992547409.125, 883406386745030.25]),
+    ("a.csv", ["90071992547409.94", "883406386745030.2", "5.960464477539063e-08"], "f8",
+     [90071992547409.9375, 883406386745030.25, 2**-24]),
+    ("a.csv", ["883406386745030.3"], "decimal(38,1)", [Decimal("883406386745030.3")]),
+    ("a.jsonl", ["1234567890123.4567"], "decimal(38,4)", [Decimal("1234567890123.4567")]),
+    ("a.csv", ["0.10000000000000001"], "decimal(38,27)", [Decimal("0.10000000000000001")]),
+    ("a.csv", ["0.10000000000000001", "inf"], "f8", [0.1, math.inf]),
+    ("a.jsonl", ["[0.10000000000000001]"], "json", [[0.1]]),
     ("a.jsonl", ["3.9", "3.10"], "f8", [3.9, 3.1]),
     ("a.jsonl", ['"1"', '"2.5"'], "str", ["1", "2.5"]),
     ("a.jsonl", ["0.66666666666666666667", "1e3"], "decimal(38,20)",
@@ -71,7 +77,8 @@ def test_doubtful_numbers_stay_text(space, write, values, decimal, numbers):
     ("a.csv", "12", "12E3"), ("a.csv", "3.5", "3.10"), ("a.csv", "0.5", "0.66666666666666666667"),
     ("a.csv", "[0.5]", "[0.66666666666666666667]"), ("a.csv", "0.5", "9007199254740993"),
     ("a.csv", "2024-01-31T09:00Z", "2024-01-31 09:00"),
-    ("a.csv", "0.5", "-99999999999999.99"),
+    ("a.csv", "0.5", "-99999999999999.99"), ("a.csv", "0.5", "883406386745030.3"),
+    ("a.csv", "0.5", "1234567890123.4567"), ("a.csv", "0.5", "90071992547409.91"),
     ("a.jsonl", '{"a":0.5,"b":1}', '{"b":1,"a":0.66666666666666666667}'),
     ("a.jsonl", '[{"a":{"b":[0.5]}}]', '[{"a":{"b":[1,0.66666666666666666667]}}]'),
     ("a.jsonl", "1", '"2"'), ("a.jsonl", "0.5", "0.66666666666666666667"),
@@ -82,6 +89,25 @@ def test_a_later_file_that_contradicts_the_first_is_refused(space, write, name, 
     with pytest.raises(ms.Error, match=f"line {line}, .*column .x.: .*nothing was written"):
         table.load(write(name, text_of(name, [first, later], start=2)))
     assert list(table) == [1]
+
+
+@pytest.mark.parametrize("form", ["", ".17g", ".18e", ".6f"])
+def test_a_float_column_takes_floats_as_programs_print_them(space, write, form):
+    rng = random.Random(1)
+    floats = [rng.uniform(-1, 1) * 10.0**rng.randint(-9, 19) for _ in range(3000)]
+    floats += [2.0**n for n in range(-1074, 1024)] + [1000 + n / 2**14 for n in range(99)]
+    texts = [format(one, form) for one in floats if form != ".6f" or abs(one) < 1e20]
+    table = created(space, write, "a.csv", texts if form == "" else ["0.5"])
+    table.load(write("a.csv", text_of("a.csv", texts)))
+    assert dict(table.columns_kinds)["x"] == "f8"
+    assert cells(table) == [float(one) for one in texts]
+
+
+def test_a_total_is_refused_unless_it_is_confirmed(space, write):
+    path = write("a.csv", "id,x\nNorth,120\nSouth,35.5\nBoth,155.5\n")
+    with pytest.raises(ms.Invalid, match="line 4: the last row may be a total.*all_rows"):
+        space.create_table("t", path, key="id")
+    assert len(space.create_table("t", path, key="id", all_rows=True)) == 3
 
 
 def test_a_struct_may_have_long_integers_beside_floats(space, write):

@@ -288,7 +288,8 @@ meshsync_status msy_gap_apply(const struct msy_gap_space *space,
     if (status == MESHSYNC_OK && report->route == MESHSYNC_ROUTE_ASSUMED && !msy_gap_is_open(gap)) {
         meshsync_catch_up state = {.unheard = ""}; /* The route records the user's waiver. */
         status = msy_gap_find_unheard(space, gap, &state);
-        gap->route = state.unheard[0] != '\0' ? report->route : gap->route;
+        const bool waives = state.unheard[0] != '\0' || gap->route == MESHSYNC_ROUTE_ALONE;
+        gap->route = waives ? report->route : gap->route;
     }
     *changed = status == MESHSYNC_OK && memcmp(&before, gap, sizeof before) != 0;
     return status;

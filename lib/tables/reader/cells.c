@@ -98,21 +98,6 @@ void cell_list(char *list, size_t list_size, const char *text, size_t len)
     }
 }
 
-bool cell_is_sum(const char *text, size_t len)
-{
-    static const char *const labels[] = {"total",  "totals", "grand total", "sum",    "summe",
-                                         "gesamt", "somme",  "suma",        "totale", "totaal"};
-    len = cell_trim(&text, len);
-    len -= len > 0 && text[len - 1] == ':' ? 1 : 0;
-    const bool is_word = len > 0 && (uint8_t)text[0] > '9'; /* Most keys are numbers. */
-    for (size_t i = 0; is_word && i < sizeof labels / sizeof labels[0]; i++) {
-        if (cell_is(text, len, labels[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool cell_refuse(char message[CELL_MESSAGE_BYTES], const char *text, size_t len,
                         const char *why)
 {

@@ -27,8 +27,6 @@ bool cell_is(const char *text, size_t len, const char *word);
 const char *cell_show(const char *text, size_t len, char shown[CELL_SHOWN_BYTES]);
 /* Appends a quoted text to a comma-separated list, or "..." if the list is full. */
 void cell_list(char *list, size_t list_size, const char *text, size_t len);
-/* Returns true if the text is a typical label of a totals row, such as "Total". */
-bool cell_is_sum(const char *text, size_t len);
 
 /* Parses a boolean cell. Like the two number parsers below, it returns false and sets `message` if
  * the cell is invalid. */

@@ -11,6 +11,7 @@
 #include "reader/example.h"
 #include "reader/lists.h"
 #include "reader/shape.h"
+#include "table/number.h"
 
 enum field_form {
     FIELD_ABSENT, /* An unquoted empty CSV field, JSON's null, or a member that an object lacks. */
@@ -51,6 +52,15 @@ struct column_sample {
     char text[CELL_SHOWN_BYTES];
 };
 
+/* The numbers of a column in the current file, for totals.h. */
+struct column_tally {
+    double sum[2], largest[2], last[2]; /* For each decimal separator. The sum includes the last. */
+    uint8_t places[2], digits[2];       /* Of the last number. */
+    bool has_last;                      /* True if the current row has a number. */
+    bool is_gap;                        /* True if its field is empty. */
+    uint64_t terms, gaps; /* Numbers other than 0, and empty fields of earlier rows. */
+};
+
 struct column {
     const char *name;
     meshsync_type type; /* The declared type, or the inferred one after column_decide(). It is
@@ -68,6 +78,7 @@ struct column {
     unsigned forms;     /* Bit f is set if a value has the field_form f. */
     unsigned traits[2]; /* Properties of the values, for each decimal separator. */
     struct shape shape;
+    struct column_tally tally;
     struct example example; /* Of a declared column that a load can extend. */
     uint64_t values;
     bool has_text, has_empty;  /* True if a field would be a string, or is "" in a CSV file. */
@@ -152,8 +163,8 @@ bool number_to_json(const char *text, size_t len, char decimal,
                     char json[CELL_NUMBER_BYTES_MAX + 1]);
 /* A double preserves this many decimal digits. */
 enum { NUMBER_EXACT_DIGITS = 15 };
-/* Returns true if a double keeps all digits of a JSON number, or was printed to produce them. */
-bool number_fits_double(const char *number, bool integer);
+/* Says how a double holds a finite JSON number. */
+enum msy_fit number_fit(const char *number);
 /* Parses zero-terminated text as a scalar of a kind other than decimal. */
 bool scalar_parse(const char *text, int32_t kind, meshsync_cell *cell);
 

@@ -161,10 +161,8 @@ static const char *convert_loss(const struct column *column, const struct field 
         return "it is written as text, so write a plain number, or declare the column as str and "
                "set widen";
     }
-    return kind == MESHSYNC_KIND_F8 && (field->len > NUMBER_EXACT_DIGITS || exponent != NULL) &&
-                   !number_fits_double(number, strpbrk(number, ".eE") == NULL)
-               ? convert_rounding_hint
-               : NULL;
+    return kind == MESHSYNC_KIND_F8 && number_fit(number) == MSY_FIT_NONE ? convert_rounding_hint
+                                                                          : NULL;
 }
 
 static bool convert_number(struct column *column, const struct field *field, meshsync_cell *cell,
@@ -451,7 +449,7 @@ static bool convert_rounds(const meshsync_type *type, struct msy_json_span json,
             return json.len >= sizeof number;
         }
         *(char *)mempcpy(number, json.at, json.len) = '\0';
-        return !number_fits_double(number, strpbrk(number, ".eE") == NULL);
+        return number_fit(number) == MSY_FIT_NONE;
     }
     while (first == '[' && !rounds && msy_json_next(&json, NULL, &value)) {
         rounds = convert_rounds(type, value, depth + 1);

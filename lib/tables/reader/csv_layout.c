@@ -64,11 +64,11 @@ struct layout_trial {
     char separator;
     struct layout_record header;
     enum layout_rank rank;
-    uint64_t below;             /* Number of non-comment records seen below the header. */
-    bool settled;               /* True if reading more input would not change the choice of
+    uint64_t below;   /* Number of non-comment records seen below the header. */
+    bool settled;     /* True if reading more input would not change the choice of
                                    header. */
-    bool pinned;                /* True if the user chose the header. */
-    bool commented;             /* True if a line above the header looks like a comment. */
+    bool pinned;      /* True if the user chose the header. */
+    const char *mark; /* Of the first line above the header that looks like a comment, or NULL. */
     uint64_t excluded_line;     /* Line number of a record that --comment skips although it contains
                                    the required column names, or 0. */
     struct layout_record table; /* First record of the largest group of consecutive records with
@@ -287,7 +287,9 @@ static void layout_consider(struct layout_trial *trial, const struct layout_reco
         return;
     }
     if (trial->rank == RANK_NONE) {
-        trial->commented = trial->commented || record->comment;
+        trial->mark = trial->mark != NULL
+                          ? trial->mark
+                          : csv_comment_mark((const char *)record->text, record->len);
         return;
     }
     const bool fits = layout_fits(header, record);
@@ -399,7 +401,7 @@ static bool layout_is_title(const struct layout_record *first, const struct layo
 
 /* Searches below the detected header for another record that contains the required column names.
  * Usually such a record is just a data row. Returns true if the record stored in *other may be the
- * real header. Otherwise *other is a data row that resembles a header, or other->line is 0. */
+ * real header. */
 static bool layout_contested(const struct byte_reader *in, const struct csv_wanted *wanted,
                              const struct layout_trial *trial, struct layout_record *other)
 {
@@ -420,10 +422,12 @@ static bool layout_contested(const struct byte_reader *in, const struct csv_want
         if (record.names && !repeated) {
             const bool text = record.numbers == 0 && record.filled == record.used;
             const bool near = text && below <= LAYOUT_NEAR_ROWS;
-            contested = record.used > used || (near && layout_is_title(header, &record)) ||
+            const bool in_place = record.exact && record.key == header->key;
+            contested = record.used > used ||
+                        (near && (in_place || layout_is_title(header, &record))) ||
                         (below <= LAYOUT_SURE_ROWS && record.filled >= header->filled &&
                          layout_heads_rows(&scan, &record, below == 1));
-            *other = contested || (near && other->line == 0) ? record : *other;
+            *other = contested ? record : *other;
         }
         used = record.used > used ? record.used : used;
     }
@@ -523,7 +527,7 @@ static struct csv_layout layout_decide(const struct byte_reader *in,
     struct csv_layout layout = {.header = CSV_HEADER_FOUND,
                                 .separator = best->separator,
                                 .spaced = best->header.spaced,
-                                .commented = best->commented,
+                                .mark = best->mark,
                                 .line = best->header.line,
                                 .above = best->header.above};
     if (best->rank == RANK_NONE) {

@@ -280,12 +280,23 @@ const char *csv_table_begin(struct csv_table *table, struct byte_reader *bytes,
         return problem;
     }
     table->header_line = layout.line;
-    table->commented = layout.commented;
-    table->notes.titles = layout.above;
-    table->notes.header_like_line = layout.other_line;
+    table->mark = layout.mark;
+    table->titles = layout.above;
     table->csv.spaced = layout.spaced;
     problem = table_names(table);
     return problem != NULL ? problem : table_check_quotes(table);
+}
+
+/* Values may start with a comment's mark too, so that needs a second sign: the file has such
+ * comments, or the record is unlike the rows before it. */
+static bool table_may_be_comment(const struct csv_table *table, const char *mark)
+{
+    const struct csv_reader *csv = &table->csv;
+    const struct text *first = &csv->fields[0];
+    const bool spaced = strstr(first->data, mark)[strlen(mark)] == ' ';
+    return (csv->fields_count < table->count && (spaced || csv_blank(csv, 1))) ||
+           (!first->quoted &&
+            (mark == table->mark || (spaced && table->rows > 0 && !table->has_words)));
 }
 
 /* Checks a record that holds a row. Returns an error message, or NULL on success. */
@@ -298,14 +309,20 @@ static const char *table_row(struct csv_table *table)
         !csv_blank(csv, table->count)) {
         return table_misfit(table, mark);
     }
+    if (mark != NULL && !table->options->all_rows && table_may_be_comment(table, mark)) {
+        (void)snprintf(
+            table->message, sizeof table->message,
+            "this line may be a comment or a row: add " OPTION(
+                "comment '%s'") " to skip such lines, or " OPTION("all-rows") " to load them",
+            mark);
+        return table->message;
+    }
     const char *problem = table_check_quotes(table);
     if (problem != NULL || !csv_pad(csv, table->count)) {
         return problem != NULL ? problem : BUDGET_MESSAGE;
     }
-    const struct text *key = &csv->fields[table->key];
-    table->notes.commented_rows += (table->commented || few) && mark != NULL ? 1 : 0;
-    table->notes.sums =
-        key->len > 0 && key->len < CELL_SHOWN_BYTES && cell_is_sum(key->data, key->len);
+    const struct text *first = &csv->fields[0];
+    table->has_words |= first->len == 0 || first->data[0] < '0' || first->data[0] > '9';
     table->rows++;
     return NULL;
 }
@@ -330,26 +347,6 @@ int csv_table_next(struct csv_table *table, const char **problem)
             *problem = table_row(table);
             return *problem == NULL ? 1 : -1;
         }
-        table->notes.titles++;
-    }
-}
-
-void csv_notes_warn(const struct csv_notes *notes, csv_warn_fn warn, void *user)
-{
-    char message[256];
-    if (notes->header_like_line != 0) {
-        (void)snprintf(message, sizeof message,
-                       "line %" PRIu64
-                       " resembles a header but was imported as a row; if it is the "
-                       "header, import the file with " SKIP_LINES,
-                       notes->header_like_line, notes->header_like_line - 1);
-        warn(user, message);
-    }
-    if (notes->commented_rows > 0) {
-        (void)snprintf(message, sizeof message,
-                       "rows that look like comments were imported as data: %" PRIu64
-                       "; " OPTION("comment TEXT") " skips them",
-                       notes->commented_rows);
-        warn(user, message);
+        table->titles++;
     }
 }

@@ -20,31 +20,25 @@ struct csv_options {
     bool pinned;      /* True if the user gave skip_lines. */
     bool tabs;        /* True if the file name suggests tabs rather than commas. */
     bool short_rows;  /* True if rows may omit their last fields. */
+    bool all_rows;    /* True if rows that resemble comments or totals are data. */
     bool quote_given; /* True if the user chose the value of `literal`. */
     bool literal;     /* True if quotes are ordinary characters. */
     bool spreadsheet; /* True to decode formulas with sheet_read_field(). */
 };
 
-/* What the user should know about a file that was read successfully. */
-struct csv_notes {
-    uint64_t titles;           /* Number of skipped titles and repeats of the header. */
-    uint64_t commented_rows;   /* Number of rows that look like comments. */
-    uint64_t header_like_line; /* Line of a row that resembles a header, or 0. */
-    bool sums;                 /* True if the last row looks like a row of totals. */
-};
-
 struct csv_table {
     const struct csv_options *options;
     struct csv_reader csv; /* Holds the current record. */
-    struct csv_notes notes;
-    char **names; /* Trimmed column names; the array and the strings are owned. */
+    uint64_t titles;       /* Number of skipped titles and repeats of the header. */
+    char **names;          /* Trimmed column names; the array and the strings are owned. */
     size_t count;
     int key;       /* Index of the key column. */
     uint64_t line; /* Line of the current record or error. */
     uint64_t header_line;
     uint64_t rows;
     unsigned quoted_fields; /* Counts up to 2. */
-    bool commented;         /* True if there are comments above the header. */
+    const char *mark;       /* That of the comments above the header, or NULL. */
+    bool has_words;         /* True if a row so far does not start with a digit. */
     bool exported;          /* True if the header has the columns key, value and type. */
     char message[2 * CELL_MESSAGE_BYTES + CSV_COLUMNS_BYTES];
 };
@@ -57,9 +51,5 @@ const char *csv_table_begin(struct csv_table *table, struct byte_reader *bytes,
  * message in *problem. */
 int csv_table_next(struct csv_table *table, const char **problem);
 void csv_table_fini(struct csv_table *table);
-
-typedef void (*csv_warn_fn)(void *user, const char *message);
-/* Calls `warn` for each sign that lines were misread as rows or fields. */
-void csv_notes_warn(const struct csv_notes *notes, csv_warn_fn warn, void *user);
 
 #endif

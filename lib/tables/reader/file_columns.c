@@ -277,6 +277,7 @@ static bool load_observe(struct load *load)
     notation->idle_quotes = load->rows.header_quoted || load->file->input.csv.spreadsheet;
     /* As field_quoting() gives it for the whole file. One word without quotes decides. */
     int quoting = load->rows.header_quoted ? 0 : -1;
+    load->totals = (struct totals){.rows = 0};
     while (file_next_row(load)) {
         const size_t count = load->count;
         if (!load_take_types(load)) {
@@ -293,12 +294,16 @@ static bool load_observe(struct load *load)
                 quoting = shown != 0 ? shown : quoting;
             }
             column_observe_quotes(column, notation, field);
+            column->tally.has_last = false;
+            column->tally.gaps += column->tally.is_gap;
+            column->tally.is_gap = field->len == 0;
             column_observe(column, notation, field, file_place(load));
             if (!load_note_example(load, column, field)) {
                 return file_fail(load, file_place(load), NULL, LOAD_NO_MEMORY);
             }
         }
         load->rows_count++;
+        totals_note_row(&load->totals, &load->rows);
     }
     notation->quotes_text = quoting > 0;
     return !load->failed;
@@ -308,13 +313,7 @@ static bool load_observe(struct load *load)
 static void load_count_file(struct load *load)
 {
     struct file_load *file = load->file;
-    const struct csv_notes *notes = &load->rows.table.notes;
-    file->notes.titles += notes->titles;
-    file->notes.commented_rows += notes->commented_rows;
-    file->notes.sums |= notes->sums;
-    if (file->notes.header_like_line == 0) {
-        file->notes.header_like_line = notes->header_like_line;
-    }
+    file->titles += load->rows.table.titles;
     file->bytes += load->rows.cursor.offset;
     file->marked |= load->rows.bytes.source.marked || load->rows.lines.lines.source.marked;
     file->list_unused |= load->rows.items.list != NULL && !load->rows.items.list_found;
@@ -356,6 +355,16 @@ static bool load_settle(struct load *load)
         }
     }
     return true;
+}
+
+/* A last row of totals is no row of the table, but only the user knows that it is one. */
+static bool load_check_totals(struct load *load)
+{
+    const bool is_sum = totals_end_file(&load->totals, load->columns, load->count);
+    return !is_sum || load->file->input.csv.all_rows ||
+           file_fail(load, file_place_at(load, load->totals.line), NULL,
+                     "the last row may be a total, because it holds the sum of the rows above: "
+                     "remove it, or add " OPTION("all-rows") " to load it as a row");
 }
 
 /* Drops the unnamed columns that have no values, such as those after a trailing separator. */
@@ -410,7 +419,8 @@ static bool load_decide(struct load *load)
 bool file_infer_columns(struct load *load)
 {
     for (size_t part = 0; part < load->parts_count; part++) {
-        if (!file_start(load, part) || !load_observe(load) || !load_settle(load)) {
+        if (!file_start(load, part) || !load_observe(load) || !load_settle(load) ||
+            !load_check_totals(load)) {
             return false;
         }
         load_count_file(load);

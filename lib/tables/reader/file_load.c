@@ -355,7 +355,7 @@ meshsync_status file_load(struct file_load *file, meshsync_table *table,
         return MESHSYNC_E_NO_MEMORY;
     }
     load->file = file;
-    file->notes = (struct csv_notes){.titles = 0};
+    file->titles = 0;
     file->bytes = 0;
     msy_alloc_init(&load->alloc, NULL, NULL, 0);
     msy_arena_init(&load->plan, &load->alloc);

@@ -42,7 +42,7 @@ struct file_load {
     void *row_user; /* Passed to that function. */
 
     /* Set by the load. */
-    struct csv_notes notes;
+    uint64_t titles; /* As in struct csv_table. */
     uint64_t bytes;
     uint64_t rows;
     bool marked;       /* True if the input has a byte order mark. */

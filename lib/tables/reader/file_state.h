@@ -4,6 +4,7 @@
 #define READER_FILE_STATE_H
 
 #include "reader/file_load.h"
+#include "reader/totals.h"
 #include "table/arrow_builder.h"
 #include "table/arrow_input.h"
 #include "table/load_lines.h"
@@ -43,16 +44,17 @@ struct load {
     size_t sources[LOAD_COLUMNS_MAX]; /* Each column's field in the current file, or SIZE_MAX. */
     bool twins[LOAD_COLUMNS_MAX];     /* True if a column has the field of the one before it. */
     meshsync_cell cells[LOAD_COLUMNS_MAX];
-    size_t count;        /* Number of columns that are read from the files. */
-    size_t known;        /* Number of the current file's fields that have their column. */
-    uint64_t rows_count; /* Number of rows in the first pass. */
-    size_t key_parts;    /* Number of cells that the key function returns. */
-    int64_t due_ms;      /* When the current row expires, or 0. */
-    bool has_due;        /* True if some row expires. */
-    bool has_absent;     /* True if a row may lack a column. */
-    bool decided;        /* True after the first pass. */
-    bool file_ended;     /* True after the last row of the current file. */
-    bool ended;          /* True once a pass has read all files. */
+    size_t count;         /* Number of columns that are read from the files. */
+    size_t known;         /* Number of the current file's fields that have their column. */
+    uint64_t rows_count;  /* Number of rows in the first pass. */
+    struct totals totals; /* Of the current file. */
+    size_t key_parts;     /* Number of cells that the key function returns. */
+    int64_t due_ms;       /* When the current row expires, or 0. */
+    bool has_due;         /* True if some row expires. */
+    bool has_absent;      /* True if a row may lack a column. */
+    bool decided;         /* True after the first pass. */
+    bool file_ended;      /* True after the last row of the current file. */
+    bool ended;           /* True once a pass has read all files. */
     bool cancelled, failed;
 
     /* The stream. */

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Infers the type and the notation of a column from all of its fields. A column gets a type other
  * than text only if that alters none of its values. */
-#include <float.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/json_scan.h"
 #include "reader/column.h"
+#include "reader/totals.h"
 
 enum trait {
     TRAIT_FLOAT = 1,
@@ -21,13 +21,10 @@ enum trait {
     TRAIT_NOT_LIST = 256,    /* A decimal comma that cannot separate two numbers. */
     TRAIT_NOT_VERSION = 512, /* A number that is not of the form 3.10. */
     TRAIT_ZERO_MINOR = 1024, /* A number such as 3.05, which few versions resemble. */
-    TRAIT_RESPELLED = 2048   /* A number that is not written as its type would write it. */
+    TRAIT_RESPELLED = 2048,  /* A number that is not written as its type would write it. */
+    TRAIT_PRINTED = 4096     /* A float with more digits than an export would write. */
 };
 
-enum { DOUBLE_DIGITS = 17 }; /* This many digits identify a double. */
-/* A double keeps the cents of an amount with this many digits before the point. Below that, a last
- * digit that it does not keep comes from a program that prints floats inexactly. */
-enum { AMOUNT_DIGITS_MAX = NUMBER_EXACT_DIGITS - 2 };
 enum { DECIMAL_DIGITS_MAX = 38 };
 enum { MINOR_DIGITS_MAX = 3 };
 
@@ -61,50 +58,14 @@ static void infer_sample(struct column_sample *sample, const struct field *field
     }
 }
 
-/* Copies the significant digits of a number, and returns how many there are. */
-static size_t infer_digits(const char *number, char *digits)
+enum msy_fit number_fit(const char *number)
 {
-    size_t count = 0;
-    for (; *number != '\0' && *number != 'e' && *number != 'E'; number++) {
-        if ((*number >= '1' && *number <= '9') || (*number == '0' && count > 0)) {
-            digits[count++] = *number;
-        }
+    const meshsync_bytes text = {(const uint8_t *)number, strlen(number)};
+    struct msy_number parsed;
+    if (text.len <= NUMBER_EXACT_DIGITS && strpbrk(number, "eE") == NULL) {
+        return MSY_FIT_EXACT;
     }
-    while (count > 0 && digits[count - 1] == '0') {
-        count--;
-    }
-    return count;
-}
-
-bool number_fits_double(const char *number, bool integer)
-{
-    char digits[CELL_NUMBER_BYTES_MAX + 1];
-    char printed[2 * CELL_NUMBER_BYTES_MAX];
-    char again[2 * CELL_NUMBER_BYTES_MAX];
-    meshsync_cell cell;
-    const size_t whole = strcspn(number, ".eE");
-    const size_t count = infer_digits(number, digits);
-    const bool amount = whole - (number[0] == '-') > AMOUNT_DIGITS_MAX;
-    const bool enough =
-        whole <= NUMBER_EXACT_DIGITS && count <= (amount ? NUMBER_EXACT_DIGITS : DOUBLE_DIGITS);
-    if (enough && strpbrk(number, "eE") == NULL) {
-        return true;
-    }
-    if (!scalar_parse(number, MESHSYNC_KIND_F8, &cell) || (cell.real == 0 && count > 0)) {
-        return false;
-    }
-    if (enough || count == 0) {
-        return true;
-    }
-    /* Programs round a half to the even digit, or away from zero. */
-    for (int away = 0; away <= !integer; away++) {
-        (void)snprintf(printed, sizeof printed, "%.*Le", (int)(integer ? whole : count) - 1,
-                       (long double)cell.real * (1 + away * LDBL_EPSILON));
-        if (infer_digits(printed, again) == count && memcmp(digits, again, count) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return msy_number_parse(text, &parsed) ? msy_number_fit(&parsed) : MSY_FIT_NONE;
 }
 
 /* Returns true for the integers 555 123 456 and 192.168.100.200, and for the float 12E3. */
@@ -140,7 +101,10 @@ static unsigned infer_traits(const char *text, size_t len, const char *number)
         traits |= scalar_parse(number, MESHSYNC_KIND_I8, &cell) ? 0 : TRAIT_NOT_I8;
         traits |= scalar_parse(number, MESHSYNC_KIND_U8, &cell) ? 0 : TRAIT_NOT_U8;
     }
-    return traits | (number_fits_double(number, integer) ? 0 : TRAIT_NOT_F8);
+    const enum msy_fit fit = number_fit(number);
+    return traits | (fit == MSY_FIT_NONE      ? TRAIT_NOT_F8
+                     : fit == MSY_FIT_PRINTED ? TRAIT_PRINTED
+                                              : 0);
 }
 
 /* Notes the digits that a decimal would need for a number. */
@@ -183,6 +147,10 @@ static unsigned infer_number(struct column *column, const char *text, size_t len
         }
     }
     *differs = allowed == READ_NUMBER && strcmp(numbers[0], numbers[1]) != 0;
+    if (allowed != 0 && !column->key) {
+        const char *usual = numbers[allowed == READ_COMMA];
+        totals_add(&column->tally, usual, *differs ? numbers[1] : NULL);
+    }
     return allowed;
 }
 
@@ -432,12 +400,13 @@ unsigned column_shown(const struct column *column, const struct notation *notati
 /* Returns the type of JSON numbers that neither an integer nor a float holds. */
 static meshsync_type infer_long_numbers(const struct column *column)
 {
+    const int64_t spare = DECIMAL_DIGITS_MAX - column->whole_digits - column->scale;
+    /* Printed floats have no fixed scale, so a later file may need more places. */
+    const bool floats = (column->traits[0] & (TRAIT_PRINTED | TRAIT_NOT_F8)) == TRAIT_PRINTED;
     const meshsync_type decimal = {.kind = MESHSYNC_KIND_DECIMAL,
                                    .precision = DECIMAL_DIGITS_MAX,
-                                   .scale = (uint8_t)column->scale};
-    return column->whole_digits + column->scale <= DECIMAL_DIGITS_MAX
-               ? decimal
-               : (meshsync_type){.kind = MESHSYNC_KIND_JSON};
+                                   .scale = (uint8_t)(column->scale + (floats ? spare / 2 : 0))};
+    return spare >= 0 ? decimal : (meshsync_type){.kind = MESHSYNC_KIND_JSON};
 }
 
 static meshsync_type infer_type(struct column *column)
@@ -469,6 +438,10 @@ static meshsync_type infer_type(struct column *column)
         type.kind = column->nested ? MESHSYNC_KIND_JSON : 0;
     } else if (column->readings == READ_BOOL) {
         type.kind = MESHSYNC_KIND_BOOL;
+    }
+    if (type.kind == MESHSYNC_KIND_F8 && (traits & TRAIT_PRINTED) != 0 && !column->key &&
+        infer_long_numbers(column).kind == MESHSYNC_KIND_DECIMAL) {
+        return infer_long_numbers(column);
     }
     if (type.kind == 0 && column->forms == 1U << FIELD_NUMBER && !column->key) {
         return infer_long_numbers(column);
@@ -634,8 +607,9 @@ uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_ME
         column->type = infer_type(column);
     }
     if (tentative != NULL &&
-        (tentative->lists > 0 ? !column->nested || (column->forms & 1U << FIELD_OBJECT) != 0
-                              : (column->readings & READ_NUMBER) != 0)) {
+        (tentative->lists > 0
+             ? !column->nested || (column->forms & 1U << FIELD_OBJECT) != 0
+             : (column->readings & READ_NUMBER) != 0 && (column->traits[0] & TRAIT_NOT_F8) == 0)) {
         column->type = *tentative;
         column->declared = true;
         column->nested = false;

@@ -27,11 +27,25 @@ const char *real_text(double real, char text[REAL_TEXT_BYTES])
      * 15 digits, which a normal double always preserves. For a subnormal number, which has less
      * precision, it starts at 1. */
     int precision = fabs(real) < DBL_MIN ? 1 : DBL_DIG;
+    int power = 0;
     do {
         (void)snprintf(digits, sizeof digits, "%.*e", precision - 1, real);
+        /* A power of two is also identified by a number that is twice as far above it. */
+        char *last = strchr(digits, 'e') - 1;
+        if (precision == DBL_DIG + 1 && fabs(frexp(real, &power)) == 0.5 && *last < '9' &&
+            strtod(digits, NULL) != real) {
+            ++*last;
+        }
     } while (strtod(digits, NULL) != real && ++precision <= DBL_DECIMAL_DIG);
     char *mark = strchr(digits, 'e');
     long exponent = strtol(mark + 1, NULL, 10);
+    /* Here the plain form would have more digits than those that identify the double. */
+    if (exponent == REAL_PLAIN_MAX && exponent >= precision) {
+        const int sign = real < 0;
+        (void)snprintf(text, REAL_TEXT_BYTES, "%.*s%.*s%0*d.0", sign + 1, digits, precision - 1,
+                       digits + sign + 2, (int)exponent + 1 - precision, 0);
+        return text;
+    }
     if (exponent >= REAL_PLAIN_MIN && exponent <= REAL_PLAIN_MAX) {
         long decimals = precision - 1 - exponent;
         (void)snprintf(text, REAL_TEXT_BYTES, "%.*f", decimals > 1 ? (int)decimals : 1, real);

@@ -96,8 +96,7 @@ struct csv_wanted {
                                     it contains the required column names. */
 };
 enum csv_header {
-    CSV_HEADER_FOUND,     /* The header was found. If other_line is not 0, the row on that line also
-                             resembles a header. */
+    CSV_HEADER_FOUND,     /* The header was found. */
     CSV_HEADER_MISSING,   /* No header was found. The `line` and `columns` fields describe the most
                              likely candidate. */
     CSV_HEADER_AMBIGUOUS, /* The record at `line` has the required column names, but could be a data
@@ -114,7 +113,7 @@ struct csv_layout {
     enum csv_header header;
     char separator;
     bool spaced;                     /* See struct csv_reader. */
-    bool commented;                  /* True if a line above the header looks like a comment. */
+    const char *mark;                /* That of a comment above the header, or NULL. */
     uint64_t line, other_line;       /* Line numbers of the header and of a competing candidate; see
                                         enum csv_header. */
     uint64_t above;                  /* Number of lines above the header, excluding empty lines and

@@ -26,6 +26,8 @@ static const struct remedy {
     {"load", "set duplicates", "add --duplicates first or --duplicates last",
      "pass duplicates='first' or duplicates='last'"},
     {"load", "or set overwrite", "or add --prefer file", REMEDY_UNREACHED},
+    {"load", "keep the table's version", "add --anyway to keep the table's version",
+     REMEDY_UNREACHED},
     {"load", "set rewrite", "add --rewrite", "pass rewrite=True"},
     {"load", "set mode to update", "add --update", "pass mode='update'"},
     {"load", "undo load ", "revert them with meshnode undo SPACE --load ",

@@ -24,7 +24,8 @@ enum shape_form {
     SHAPE_NOT_U8 = 128,
     SHAPE_NOT_F8 = 256,
     SHAPE_NONFINITE = 512,
-    SHAPE_WORD = 1024 /* A string such as "NaN", which is a float if it is among numbers. */
+    SHAPE_WORD = 1024,   /* A string such as "NaN", which is a float if it is among numbers. */
+    SHAPE_PRINTED = 2048 /* A float with more digits than an export would write. */
 };
 
 static unsigned shape_number(struct msy_json_span json)
@@ -40,7 +41,10 @@ static unsigned shape_number(struct msy_json_span json)
         return SHAPE_FLOAT | SHAPE_NONFINITE;
     }
     const bool integer = strpbrk(number, ".eE") == NULL;
-    unsigned forms = number_fits_double(number, integer) ? 0 : SHAPE_NOT_F8;
+    const enum msy_fit fit = number_fit(number);
+    unsigned forms = fit == MSY_FIT_NONE      ? SHAPE_NOT_F8
+                     : fit == MSY_FIT_PRINTED ? SHAPE_PRINTED
+                                              : 0;
     forms |= !integer ? SHAPE_FLOAT : number[0] == '-' ? SHAPE_NOT_U8 : 0;
     if (integer && json.len > NUMBER_EXACT_DIGITS) {
         forms |= scalar_parse(number, MESHSYNC_KIND_I8, &cell) ? 0 : SHAPE_NOT_I8;
@@ -130,7 +134,10 @@ const char *shape_format(const struct shape_node *node)
     case SHAPE_OBJECT: return node->count > 0 && node->count <= SHAPE_MEMBERS_MAX ? "+s" : NULL;
     case SHAPE_NUMBER:
         if ((forms & SHAPE_FLOAT) != 0) {
-            return (forms & SHAPE_NOT_F8) == 0 ? "g" : NULL;
+            /* JSON text keeps the digits of printed floats, but cannot hold NaN. */
+            const bool as_text =
+                (forms & (SHAPE_PRINTED | SHAPE_NONFINITE | SHAPE_WORD)) == SHAPE_PRINTED;
+            return (forms & SHAPE_NOT_F8) == 0 && !as_text ? "g" : NULL;
         }
         return (forms & SHAPE_NOT_I8) == 0 ? "l" : (forms & SHAPE_NOT_U8) == 0 ? "L" : NULL;
     default: return NULL;

@@ -100,9 +100,10 @@ meshsync_status msy_base_fingerprint(const meshsync_cell *cell, struct msy_buf *
 const char *msy_base_take_outdated(meshsync_bytes *bytes)
 {
     const size_t len = strlen(MSY_BASE_OUTDATED);
-    const bool has_prefix = bytes->len > len && memcmp(bytes->data, MSY_BASE_OUTDATED, len) == 0;
+    const bool has_prefix =
+        bytes->len > len + MSY_BASE_TIME_DIGITS && memcmp(bytes->data, MSY_BASE_OUTDATED, len) == 0;
     const uint8_t *end = has_prefix ? memchr(bytes->data, 0, bytes->len) : NULL;
-    if (end == NULL) {
+    if (end == NULL || end < bytes->data + len + MSY_BASE_TIME_DIGITS) {
         return NULL;
     }
     const char *version = (const char *)bytes->data + len;

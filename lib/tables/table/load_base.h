@@ -8,8 +8,9 @@
  *   row  = the 16-byte hash of its key, and a be64 fingerprint for each of the first `hashed` names
  *
  * A base is outdated if later mirrors may have run, as after a restore from a backup. It is then
- * passed after MSY_BASE_OUTDATED, the version at which it was current, and a zero byte. Those bytes
- * are never stored, and precede nothing if the base is given as a version.
+ * passed after MSY_BASE_OUTDATED, a time, the version at which it was current, and a zero byte. The
+ * input may have received the table's changes up to that time, which is in Unix milliseconds. Those
+ * bytes are never stored, and precede nothing if the base is given as a version.
  */
 #ifndef MSY_TABLE_LOAD_BASE_H
 #define MSY_TABLE_LOAD_BASE_H
@@ -22,6 +23,7 @@
 #include "table/name_index.h"
 
 #define MSY_BASE_OUTDATED "outdated since "
+enum { MSY_BASE_TIME_DIGITS = 20 };
 
 /* Start with all zeros, except for what `rows` needs. It borrows the parsed bytes. */
 struct msy_base {
@@ -44,7 +46,7 @@ uint64_t msy_base_cell(const struct msy_base *base, const uint8_t *row, uint32_t
 meshsync_status msy_base_fingerprint(const meshsync_cell *cell, struct msy_buf *scratch,
                                      uint64_t *print);
 
-/* Removes the prefix of an outdated base, and returns its version, or NULL. */
+/* Removes the prefix of an outdated base, and returns its time and version, or NULL. */
 const char *msy_base_take_outdated(meshsync_bytes *bytes);
 /* Returns true if a device has made a change with the job and the run of this lineage. */
 bool msy_base_is_own(const meshsync_history_change *change, const uint8_t *device,

@@ -108,7 +108,8 @@ static meshsync_status mirror_recall(struct msy_load *load, meshsync_bytes key, 
         }
         differs = differs || cell->now != mirror->prints[i];
     }
-    mirror->recalled[load->columns_count] = (struct msy_recalled){.now = now != NULL};
+    mirror->recalled[load->columns_count] =
+        (struct msy_recalled){.now = now != NULL, .is_given = is_given};
     return status == MESHSYNC_OK && differs ? msy_recall_row(load, key, was) : status;
 }
 
@@ -123,6 +124,14 @@ static meshsync_status mirror_check_reversal(struct msy_load *load, const char *
                           subject);
 }
 
+static meshsync_status mirror_refuse_revert(struct msy_load *load, const char *subject)
+{
+    return msy_fail(&load->error, MESHSYNC_E_CONFLICT,
+                    "after a restore, it is unknown whether the input has missed a change of %s or "
+                    "reverts it: keep the table's version, and then repeat any revert",
+                    subject);
+}
+
 /* Corrects mirror->same. A value that the table has had since the base is no new edit. */
 static meshsync_status mirror_apply_recall(struct msy_load *load, bool *is_edited)
 {
@@ -135,18 +144,21 @@ static meshsync_status mirror_apply_recall(struct msy_load *load, bool *is_edite
         const bool is_old = mirror->same[i] || cell->was_held;
         is_new = is_new || !is_old;
         mirror->same[i] = cell->now == mirror->prints[i] || (is_old && !cell->is_own);
-        if (row->now != 0 && is_old && !mirror->same[i]) {
+        if (row->now != 0 && is_old && cell->now != mirror->prints[i] &&
+            (cell->is_own || cell->may_revert)) {
             char shown[48];
             char subject[64];
             msy_text_escape(load->columns[i].name, shown, sizeof shown);
             (void)snprintf(subject, sizeof subject, "column \"%s\"", shown);
-            status = mirror_check_reversal(load, subject);
+            status = (cell->is_own ? mirror_check_reversal : mirror_refuse_revert)(load, subject);
         }
     }
     *is_edited = *is_edited && (is_new || !row->was_held);
     if (row->now == 0 && row->is_own && !*is_edited) {
         *is_edited = true;
         status = mirror_check_reversal(load, "this row");
+    } else if (row->now == 0 && row->may_revert && !*is_edited) {
+        status = mirror_refuse_revert(load, "this row");
     }
     return status;
 }
@@ -405,6 +417,9 @@ static meshsync_status mirror_survey_stored(struct msy_load *load, meshsync_byte
         status = mirror_recall(load, key, NULL, &now, false);
         removes = status == MESHSYNC_OK && mirror->recalled[load->columns_count].is_own;
         status = removes ? mirror_check_reversal(load, subject) : status;
+        if (status == MESHSYNC_OK && !removes && mirror->recalled[load->columns_count].may_revert) {
+            status = mirror_refuse_revert(load, subject);
+        }
     }
     if (status == MESHSYNC_OK && removes && mirror->has_base) {
         status = mirror_row_is_edited(load, &now, was, &edited);

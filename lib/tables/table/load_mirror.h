@@ -22,6 +22,9 @@ struct msy_recalled {
     bool was_held;      /* True if the table has had the input's value. */
     bool is_own;        /* True if an earlier mirror of this input has written the table's value. */
     bool has_differed;  /* True if the table has had another value than now. */
+    bool is_given;      /* True if the input has the row. */
+    bool has_matched;   /* Like was_held, but also if both have lacked the row. */
+    bool may_revert;    /* True if the input may have received a value that replaced its own. */
 };
 
 struct msy_load_mirror {
@@ -63,7 +66,7 @@ void msy_mirror_free(struct msy_load *load);
 
 /* ---- load_recall.c ---- */
 
-meshsync_status msy_recall_open(struct msy_load *load, const char *table, const char *version);
+meshsync_status msy_recall_open(struct msy_load *load, const char *table, const char *since);
 /* Sets the flags in mirror->recalled, which must be clear. `was` is the base's row, or NULL. */
 meshsync_status msy_recall_row(struct msy_load *load, meshsync_bytes key, const uint8_t *was);
 void msy_recall_free(struct msy_load *load);

@@ -12,13 +12,14 @@ enum { RECALL_SNAPSHOTS = 8 };
 struct msy_recall {
     meshsync_table *table;
     uint64_t after_lsn;
+    uint64_t received_ms;
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_snapshot *snapshots[RECALL_SNAPSHOTS];
     uint64_t lsns[RECALL_SNAPSHOTS];
     uint32_t opened;
 };
 
-meshsync_status msy_recall_open(struct msy_load *load, const char *table, const char *version)
+meshsync_status msy_recall_open(struct msy_load *load, const char *table, const char *since)
 {
     meshsync_space *space = (meshsync_space *)load->space->handle;
     meshsync_version_position position = {.size = sizeof position};
@@ -27,6 +28,10 @@ meshsync_status msy_recall_open(struct msy_load *load, const char *table, const 
     if (recall == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    for (size_t i = 0; i < MSY_BASE_TIME_DIGITS; i++) {
+        recall->received_ms = recall->received_ms * 10 + (uint8_t)(since[i] - '0');
+    }
+    const char *version = since + MSY_BASE_TIME_DIGITS;
     meshsync_status status = meshsync_node_id(meshsync_space_node(space), recall->device);
     if (status == MESHSYNC_OK) {
         status = meshsync_version_locate(space, version, NULL, 0, &position, &load->error);
@@ -95,6 +100,10 @@ static meshsync_status recall_change(struct msy_load *load, const meshsync_histo
                                           &print);
         }
         cell->was_held |= exists && (i == load->columns_count || print == mirror->prints[i]);
+        /* The history runs backwards, so a match ends the changes that replaced the input. */
+        cell->has_matched |=
+            print == (i < load->columns_count ? mirror->prints[i] : cell->is_given);
+        cell->may_revert |= !cell->has_matched && change->hlc >> 16 <= mirror->recall->received_ms;
         cell->has_differed |= print != cell->now;
         cell->is_own = cell->has_differed ? cell->is_own : is_own;
     }

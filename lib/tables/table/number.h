@@ -47,6 +47,13 @@ void msy_number_from_cell(const meshsync_cell *cell, bool whole, struct msy_numb
  * fit. */
 const char *msy_number_to_cell(const struct msy_number *number, uint8_t decimal[MSY_DECIMAL_BYTES],
                                meshsync_cell *cell);
+/* How a double holds a number. */
+enum msy_fit {
+    MSY_FIT_NONE,    /* It would lose digits. */
+    MSY_FIT_PRINTED, /* The number is the double as %.17g or the like prints it. */
+    MSY_FIT_EXACT    /* The shortest text of the double denotes the same number. */
+};
+enum msy_fit msy_number_fit(const struct msy_number *number);
 /* Writes a number with at least `scale` fractional digits, and returns the length. With
  * `scientific`, very small and very large numbers have an exponent, as in Python. */
 size_t msy_number_format(const struct msy_number *number, int scale, bool scientific,

@@ -65,20 +65,69 @@ bool msy_number_parse(meshsync_bytes text, struct msy_number *number)
     return true;
 }
 
+static const double number_powers[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
+                                       1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
+                                       1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+
+/* The double that is nearest to a number's magnitude. The three distances are exact, and share a
+ * scale. */
+struct number_nearest {
+    double value;
+    int64_t excess; /* The double minus the number. */
+    int64_t step;   /* Between neighbouring doubles. */
+    int64_t unit;   /* Of the number's last digit. */
+};
+
+/* Corrects a floating division by its remainder, which is small enough to be computed modulo 2^64.
+ * Returns false unless the number is a fraction of 16 to 19 digits and of an ordinary size. */
+static bool number_find_nearest(const struct msy_number *number, struct number_nearest *nearest)
+{
+    enum { ERROR_STEPS_MAX = 4 }; /* The estimate is rounded twice. */
+    const uint64_t hidden = UINT64_C(1) << (DBL_MANT_DIG - 1);
+    const int32_t places = -number->exponent;
+    uint64_t digits = 0, bits = 0;
+    if (number->count <= DBL_DIG || number->count > 19 || places < 1 || places > 22) {
+        return false;
+    }
+    for (int32_t i = 0; i < number->count; i++) {
+        digits = digits * 10 + (uint64_t)(number->digits[i] - '0');
+    }
+    const double estimate = (double)digits / number_powers[places];
+    memcpy(&bits, &estimate, sizeof bits);
+    const uint64_t fraction = bits % hidden;
+    const int32_t shift = DBL_MAX_EXP + DBL_MANT_DIG - 2 - (int32_t)(bits / hidden) - places;
+    /* The step changes at a power of two. */
+    if (shift < 1 || fraction < ERROR_STEPS_MAX || fraction >= hidden - ERROR_STEPS_MAX) {
+        return false;
+    }
+    nearest->unit = INT64_C(1) << shift;
+    nearest->step = (int64_t)(number_powers[places] / (double)(INT64_C(1) << places));
+    nearest->excess = (int64_t)((hidden + fraction) * (uint64_t)nearest->step - (digits << shift));
+    /* The step is a power of five, so there is no tie. */
+    for (; 2 * nearest->excess > nearest->step; bits--) {
+        nearest->excess -= nearest->step;
+    }
+    for (; 2 * nearest->excess < -nearest->step; bits++) {
+        nearest->excess += nearest->step;
+    }
+    memcpy(&nearest->value, &bits, sizeof bits);
+    return true;
+}
+
 /* Returns the float of the given kind that is nearest to a number. */
 static double number_round(const struct msy_number *number, int32_t kind)
 {
-    static const double powers[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
-                                    1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
-                                    1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
+    struct number_nearest nearest;
     double value = 0;
     if (FLT_EVAL_METHOD == 0 && number->count <= 15 && abs(number->exponent) <= 22) {
         /* Both operands are exact, so one operation rounds correctly. */
         for (int32_t i = 0; i < number->count; i++) {
             value = value * 10 + (number->digits[i] - '0');
         }
-        value = number->exponent < 0 ? value / powers[-number->exponent]
-                                     : value * powers[number->exponent];
+        value = number->exponent < 0 ? value / number_powers[-number->exponent]
+                                     : value * number_powers[number->exponent];
+    } else if (number_find_nearest(number, &nearest)) {
+        value = nearest.value;
     } else {
         char text[MSY_NUMBER_TEXT_BYTES];
         (void)snprintf(text, sizeof text, "0%.*se%d", (int)number->count, number->digits,
@@ -97,6 +146,8 @@ static void number_from_float(int32_t kind, double value, bool whole, struct msy
         number_read(msy_bytes(text, (size_t)snprintf(text, sizeof text, "%.0f", value)), number);
         return;
     }
+    uint64_t bits = 0;
+    memcpy(&bits, &value, sizeof bits);
     /* For a normal float, fewer digits than the type always preserves show up as trailing zeros. */
     int digits = kind == MESHSYNC_KIND_F8 && size >= DBL_MIN   ? DBL_DIG
                  : kind == MESHSYNC_KIND_F4 && size >= FLT_MIN ? FLT_DIG
@@ -104,6 +155,13 @@ static void number_from_float(int32_t kind, double value, bool whole, struct msy
     do {
         size_t len = (size_t)snprintf(text, sizeof text, "%.*e", digits - 1, value);
         number_read(msy_bytes(text, len), number);
+        /* A power of two is also identified by a number that is twice as far above it. */
+        if (kind == MESHSYNC_KIND_F8 && digits == DBL_DIG + 1 && bits << 12 == 0 &&
+            number_round(number, kind) != value) {
+            char *last = strchr(text, 'e') - 1;
+            *last = *last < '9' ? (char)(*last + 1) : *last;
+            number_read(msy_bytes(text, len), number);
+        }
     } while (digits++ < DBL_DECIMAL_DIG && number_round(number, kind) != value);
 }
 
@@ -239,12 +297,70 @@ static const char *number_to_decimal(const struct msy_number *number, uint8_t *b
     return NULL;
 }
 
+static bool number_same_digits(const struct msy_number *a, const struct msy_number *b)
+{
+    return a->count == b->count && a->exponent == b->exponent &&
+           memcmp(a->digits, b->digits, (size_t)a->count) == 0;
+}
+
 static bool number_is_float(const struct msy_number *number, const meshsync_cell *cell, bool whole)
 {
     struct msy_number back;
     msy_number_from_cell(cell, whole, &back);
-    return back.count == number->count && back.exponent == number->exponent &&
-           memcmp(back.digits, number->digits, (size_t)back.count) == 0;
+    return number_same_digits(&back, number);
+}
+
+static bool number_is_print(const struct msy_number *number, int32_t digits, long double value)
+{
+    char text[MSY_NUMBER_TEXT_BYTES];
+    struct msy_number back;
+    const int len = snprintf(text, sizeof text, "%.*Le", (int)digits - 1, value);
+    number_read(msy_bytes(text, (size_t)len), &back);
+    return number_same_digits(&back, number);
+}
+
+static enum msy_fit number_fit_by_printing(const struct msy_number *number, bool is_large)
+{
+    const meshsync_cell cell = {.type.kind = MESHSYNC_KIND_F8,
+                                .real = number_round(number, MESHSYNC_KIND_F8)};
+    if (!isfinite(cell.real) || (!number->approximate && !number_is_float(number, &cell, true))) {
+        return MSY_FIT_NONE;
+    }
+    if (number->count <= DBL_DECIMAL_DIG && number_is_float(number, &cell, false)) {
+        return MSY_FIT_EXACT;
+    }
+    const bool pads = is_large && number->count < DBL_DECIMAL_DIG;
+    const int32_t digits = pads ? DBL_DECIMAL_DIG : number->count;
+    /* Programs round a half to the even digit, or away from zero. */
+    return number_is_print(number, digits, cell.real) ||
+                   (!is_large && number_is_print(number, digits, cell.real * (1 + LDBL_EPSILON)))
+               ? MSY_FIT_PRINTED
+               : MSY_FIT_NONE;
+}
+
+enum msy_fit msy_number_fit(const struct msy_number *number)
+{
+    const int32_t whole = number->count + number->exponent;
+    /* Here a double may lose the cents of an amount, so only the forms of C count as its print. */
+    const bool is_large = whole > DBL_DIG - 2;
+    struct number_nearest nearest;
+    if (number->count <= DBL_DIG && whole > DBL_MIN_10_EXP &&
+        whole <= (number->approximate ? DBL_MAX_10_EXP : DBL_DIG)) {
+        return MSY_FIT_EXACT;
+    }
+    if (is_large || !number_find_nearest(number, &nearest)) {
+        return number_fit_by_printing(number, is_large);
+    }
+    const int64_t last = number->digits[number->count - 1] - '0';
+    if (2 * llabs(nearest.excess) > nearest.unit) {
+        return MSY_FIT_NONE;
+    }
+    const int64_t above = last * nearest.unit + nearest.excess; /* From the last digit 0. */
+    const bool is_shortest =
+        2 * above > nearest.step && 2 * (10 * nearest.unit - above) > nearest.step;
+    return is_shortest && (2 * llabs(nearest.excess) < nearest.unit || last % 2 == 0)
+               ? MSY_FIT_EXACT
+               : MSY_FIT_PRINTED;
 }
 
 const char *msy_number_to_cell(const struct msy_number *number, uint8_t decimal[MSY_DECIMAL_BYTES],

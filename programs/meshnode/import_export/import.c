@@ -251,25 +251,21 @@ static int import_json(struct import *import)
     return code;
 }
 
-/* Prints notes about skipped lines, ignored columns and a totals row on standard error. */
+/* Prints notes about skipped lines and ignored members on standard error. */
 static void import_notes(struct import *import)
 {
     char line[CSV_COLUMNS_BYTES + 128];
     char number[32];
-    if (import->notes.titles > 0) {
+    if (import->titles > 0) {
         (void)snprintf(line, sizeof line,
                        "meshnode: import: titles and repeated names of columns passed over: %s\n",
-                       group_digits(import->notes.titles, number));
+                       group_digits(import->titles, number));
         io_err(&import->ctx->io, line);
     }
     if (import->unread[0] != '\0') {
         (void)snprintf(line, sizeof line, "meshnode: import: columns that were not read: %s\n",
                        import->unread);
         io_err(&import->ctx->io, line);
-    }
-    if (import->notes.sums) {
-        io_err(&import->ctx->io, "meshnode: import: the last row looks like a total, but was "
-                                 "imported as an ordinary row\n");
     }
 }
 
@@ -321,10 +317,8 @@ static int import_print_result(struct import *import)
         (import->unchanged == 0 || json_put(line, "unchanged", json_of_u64(import->unchanged))) &&
         (import->skipped == 0 || json_put(line, "skipped", json_of_u64(import->skipped))) &&
         (import->replaced == 0 || json_put(line, "replaced", json_of_u64(import->replaced))) &&
-        (import->notes.titles == 0 ||
-         json_put(line, "titles", json_of_u64(import->notes.titles))) &&
-        (import->unread[0] == '\0' || json_put(line, "not_read", json_string(import->unread))) &&
-        (!import->notes.sums || json_put(line, "sums", json_true()));
+        (import->titles == 0 || json_put(line, "titles", json_of_u64(import->titles))) &&
+        (import->unread[0] == '\0' || json_put(line, "not_read", json_string(import->unread)));
     if (!good) {
         json_decref(line);
         return no_memory(ctx);
@@ -397,6 +391,9 @@ static int import_check(struct cli_context *ctx, const char *format)
         return cli_usage(ctx, "--quote and --short-rows only go with csv, but the format is %s",
                          format);
     }
+    if (cli_given(args, CLI_OPT_ALL_ROWS) && strcmp(format, "csv") != 0) {
+        return cli_usage(ctx, "--all-rows only goes with csv, but the format is %s", format);
+    }
     if (cli_given(args, CLI_OPT_LIST) && strcmp(format, "json") != 0) {
         return cli_usage(ctx, "--list goes with json only, but the format is %s", format);
     }
@@ -417,6 +414,7 @@ static int import_csv_options(struct import *import, const char *file)
                                 .tabs = import_has_extension(file, ".tsv") ||
                                         import_has_extension(file, ".tab"),
                                 .short_rows = cli_given(&ctx->args, CLI_OPT_SHORT_ROWS),
+                                .all_rows = cli_given(&ctx->args, CLI_OPT_ALL_ROWS),
                                 .quote_given = quote != NULL,
                                 .literal = quote != NULL && strcmp(quote, "none") == 0,
                                 .spreadsheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
@@ -442,14 +440,7 @@ static int import_csv_options(struct import *import, const char *file)
     return code;
 }
 
-static void import_warning(void *ctx, const char *message)
-{
-    char spelled[CLI_MESSAGE_BYTES_MAX];
-    cli_warn(ctx, "%s", spell_options(message, SPELLING_FLAGS, spelled, sizeof spelled));
-}
-
-/* Warns about options that had no effect, and about imported rows that look like comments or
- * headers. */
+/* Warns about options that had no effect. */
 static void import_warn(const struct import *import)
 {
     struct cli_context *ctx = import->ctx;
@@ -471,7 +462,6 @@ static void import_warn(const struct import *import)
     if (import->list_unused) {
         cli_warn(ctx, "--list has no effect: the file is one array, not an object with lists");
     }
-    csv_notes_warn(&import->notes, import_warning, ctx);
 }
 
 int import_values(struct import *import)

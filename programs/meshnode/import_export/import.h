@@ -20,8 +20,8 @@ struct import {
     struct unpack *unpack; /* Owned. */
     struct reader_input input;
     struct csv_options csv;
-    struct csv_notes notes;
-    char decimal; /* --decimal, or 0. */
+    uint64_t titles; /* As in struct csv_table. */
+    char decimal;    /* --decimal, or 0. */
     meshsync_space *space;
     bool is_new; /* True while the collection does not exist. */
     struct row_target target;

@@ -19,9 +19,10 @@ struct table {
     char message[2 * CELL_MESSAGE_BYTES]; /* Buffer for error messages. */
 };
 
-/* Saves the names of the columns that are ignored. */
-static void table_unread(struct table *table)
+/* Returns an error message if the file has a column that would be lost, or else NULL. */
+static const char *table_check_columns(struct table *table)
 {
+    char shown[CELL_SHOWN_BYTES];
     for (size_t i = 0; i < table->file.count; i++) {
         const char *name = table->file.names[i];
         bool read = name[0] == '\0';
@@ -29,9 +30,14 @@ static void table_unread(struct table *table)
             read = read || table->roles[role] == (int)i;
         }
         if (!read) {
-            cell_list(table->import->unread, CSV_COLUMNS_BYTES, name, strlen(name));
+            (void)snprintf(table->message, sizeof table->message,
+                           "keys and values have no place for the column '%s': remove it, or add "
+                           "--key key to import rows",
+                           cell_show(name, strlen(name), shown));
+            return table->message;
         }
     }
+    return NULL;
 }
 
 static json_t *table_text(const struct text *field)
@@ -192,7 +198,6 @@ static void table_begin(struct table *table)
     for (int role = 0; role < TABLE_ROLES; role++) {
         table->roles[role] = csv_column(csv->fields, csv->fields_count, table_roles[role]);
     }
-    table_unread(table);
     table->style = (struct cell_style){.decimal = import->decimal, .separator = csv->separator};
     import->untyped = table->roles[TABLE_TYPE] < 0;
 }
@@ -222,7 +227,9 @@ int import_csv(struct import *import)
     const char *problem = csv_table_begin(&table.file, &bytes, &import->csv);
     if (problem == NULL) {
         table_begin(&table);
-        while (code == CLI_EXIT_DONE && csv_table_next(&table.file, &problem) > 0) {
+        problem = table_check_columns(&table);
+        while (problem == NULL && code == CLI_EXIT_DONE &&
+               csv_table_next(&table.file, &problem) > 0) {
             code = table_record(&table);
         }
     }
@@ -231,7 +238,7 @@ int import_csv(struct import *import)
         code = import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, problem);
     }
     import->marked = bytes.source.marked;
-    import->notes = table.file.notes;
+    import->titles = table.file.titles;
     csv_table_fini(&table.file);
     byte_reader_fini(&bytes);
     return code;

@@ -257,7 +257,7 @@ static void typed_take_result(struct table_file *file)
     import->unchanged = report->unchanged;
     import->token = report->version;
     import->bytes = file->load.bytes;
-    import->notes = file->load.notes;
+    import->titles = file->load.titles;
     import->marked = file->load.marked;
     import->list_unused = file->load.list_unused;
     memcpy(import->load, report->id, sizeof import->load);

@@ -131,6 +131,11 @@ static int saving_export(struct sharing *sharing, const char *version, int fd,
                                                         : code;
 }
 
+static uint64_t saving_modified_ms(const struct stat *file)
+{
+    return (uint64_t)file->st_mtim.tv_sec * 1000 + (uint64_t)file->st_mtim.tv_nsec / 1000000;
+}
+
 /* Looks for the version from which another node has written the file: first among the last changes
  * before the file's mtime, and then among the versions that 'share' has completed. It ignores the
  * changes up to `after_lsn`. */
@@ -139,8 +144,7 @@ static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHAR
                                 char version[SAVING_VERSION_BYTES])
 {
     const meshsync_bytes key = meshsync_bytes_of("manifest");
-    const uint64_t written_ms =
-        (uint64_t)file->st_mtim.tv_sec * 1000 + (uint64_t)file->st_mtim.tv_nsec / 1000000;
+    const uint64_t written_ms = saving_modified_ms(file);
     bool found = false;
     for (int shared = 0; shared < 2 && !found; shared++) {
         meshsync_history_change change = {.size = sizeof change};
@@ -189,39 +193,87 @@ static bool saving_may_write(struct sharing *sharing)
            (info.rights & MESHSYNC_ACTION_WRITE) != 0;
 }
 
-/* Returns true if another node has updated the copy since this one wrote `base`. A file that equals
- * an older version has an edit that undoes an earlier one. */
-static bool saving_is_newer_copy(struct sharing *sharing, int fd, const uint8_t *hash,
-                                 const char *base)
+/* Replaces `base` and returns true if another node has updated the copy since this one wrote that
+ * version. A file that equals an older version has an edit that undoes an earlier one. */
+static bool saving_is_newer_copy(struct sharing *sharing, const struct stat *about,
+                                 const uint8_t *hash, char base[SAVING_VERSION_BYTES])
 {
     meshsync_version_position position = {.size = sizeof position};
     char version[SAVING_VERSION_BYTES];
-    struct stat about;
-    return fstat(fd, &about) == 0 &&
-           meshsync_version_locate(sharing->ctx->space, base, NULL, 0, &position, NULL) ==
-               MESHSYNC_OK &&
-           saving_find_version(sharing, hash, &about, position.last, version);
+    const bool is_newer = meshsync_version_locate(sharing->ctx->space, base, NULL, 0, &position,
+                                                  NULL) == MESHSYNC_OK &&
+                          saving_find_version(sharing, hash, about, position.last, version);
+    if (is_newer) {
+        memcpy(base, version, sizeof version);
+    }
+    return is_newer;
+}
+
+/* A copy that equals a version but was saved after the table's next change may have received that
+ * change from a forgotten clone, and have been edited back. */
+static int saving_check_unedited(struct sharing *sharing, const char *version, uint64_t saved_ms)
+{
+    meshsync_space *space = sharing->ctx->space;
+    meshsync_version_position position = {.size = sizeof position};
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    bool is_later = false;
+    meshsync_status status =
+        meshsync_version_locate(space, version, NULL, 0, &position, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_history_open(space, NULL, NULL, &history, &sharing->error);
+    }
+    while (status == MESHSYNC_OK && !is_later &&
+           (status = meshsync_history_next(history, &change, &sharing->error)) == MESHSYNC_OK &&
+           change.lsn > position.last) {
+        const bool is_early = change.excluded == 0 && change.hlc >> 16 <= saved_ms;
+        for (size_t i = 0; is_early && i < change.collections_count; i++) {
+            is_later |= strcmp(change.collections[i], sharing->manifest.collection) == 0;
+        }
+    }
+    meshsync_history_close(history);
+    return is_later || status == MESHSYNC_E_FORGOTTEN
+               ? cli_fail(
+                     sharing->ctx, MESHSYNC_E_CONFLICT,
+                     "this node was restored, and cannot tell whether %s has missed changes "
+                     "of the table or reverts them; add --anyway to update it, and then repeat "
+                     "any revert",
+                     sharing->path)
+               : sharing_check(sharing, status == MESHSYNC_E_END ? MESHSYNC_OK : status);
 }
 
 /* Writes the edits of a writer's copy to the table, after which the copy counts as unedited. */
 static int saving_send_edits(struct sharing *sharing)
 {
-    struct file_record last;
+    struct file_record last = {.gap_ms = 0};
     struct file_record now = {.space = {0}};
+    meshsync_catch_up gap = {.size = sizeof gap};
+    struct stat about = {.st_size = 0};
     char version[SAVING_VERSION_BYTES] = "";
     const int fd = open(sharing->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd < 0) {
         return CLI_EXIT_DONE;
     }
-    meshsync_status status = file_record_read(sharing, &last);
-    if (status == MESHSYNC_OK &&
-        sharing_space(sharing->ctx->node, last.space) == sharing->ctx->space &&
-        sharing_hash(fd, now.file) && memcmp(now.file, last.file, sizeof now.file) != 0 &&
-        memcmp(now.file, last.other, sizeof now.file) != 0) {
-        status = saving_recall_version(sharing, last.file, version);
+    meshsync_status status =
+        meshsync_space_catch_up_get(sharing->ctx->space, &gap, &sharing->error);
+    status = status == MESHSYNC_OK ? file_record_read(sharing, &last) : status;
+    const bool is_copy = status == MESHSYNC_OK &&
+                         sharing_space(sharing->ctx->node, last.space) == sharing->ctx->space &&
+                         sharing_hash(fd, now.file) && fstat(fd, &about) == 0;
+    const bool is_known = memcmp(now.file, last.file, sizeof now.file) == 0 ||
+                          memcmp(now.file, last.other, sizeof now.file) == 0;
+    const bool doubts =
+        share_may_have_lost(&gap, &last) && !cli_given(&sharing->ctx->args, CLI_OPT_CLONE_ANYWAY);
+    const uint64_t received_ms = doubts ? saving_modified_ms(&about) : 0;
+    if (is_copy && (!is_known || doubts)) {
+        status = saving_recall_version(sharing, is_known ? now.file : last.file, version);
     }
-    const bool sends = version[0] != '\0' && !saving_is_newer_copy(sharing, fd, now.file, version);
-    const int code = sends ? share_table_send(sharing, fd, version, &last) : CLI_EXIT_DONE;
+    const bool sends = version[0] != '\0' && !is_known &&
+                       !saving_is_newer_copy(sharing, &about, now.file, version);
+    const int code = sends ? share_table_send(sharing, fd, version, received_ms, &last)
+                     : doubts && version[0] != '\0'
+                         ? saving_check_unedited(sharing, version, received_ms)
+                         : CLI_EXIT_DONE;
     (void)close(fd);
     if (code == CLI_EXIT_DONE && sends) {
         status = saving_remember_version(sharing, now.file, version);
@@ -437,8 +489,13 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
     if (exists ? !saving_is_untouched(sharing->path, &about) : lstat(sharing->path, &about) == 0) {
         return saving_refuse(sharing);
     }
-    const bool is_in_place = output_file_finish(file, fd);
-    return is_in_place ? CLI_EXIT_DONE : saving_fail(sharing, errno);
+    if (!output_file_finish(file, fd)) {
+        return saving_fail(sharing, errno);
+    }
+    /* From now on, a writer's return to the replaced version is an edit. */
+    memcpy(now->other, now->file, sizeof now->other);
+    return saving_may_write(sharing) ? sharing_check(sharing, file_record_write(sharing, now))
+                                     : CLI_EXIT_DONE;
 }
 
 /* Creates the file's directories, and names a file if the path is a directory. */

@@ -115,6 +115,11 @@ static meshsync_status edits_find_last_load(struct table_share *share, const cha
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+bool share_may_have_lost(const meshsync_catch_up *gap, const struct file_record *last)
+{
+    return gap->cause >= MESHSYNC_GAP_RESTORED && gap->since_ms != last->gap_ms;
+}
+
 /* Edits that the node has sent and lost would be written again, beside later edits of others. */
 static int edits_check_gap(struct table_share *share, const struct file_record *last)
 {
@@ -122,23 +127,29 @@ static int edits_check_gap(struct table_share *share, const struct file_record *
     struct cli_context *ctx = sharing->ctx;
     meshsync_catch_up gap = {.size = sizeof gap};
     meshsync_status status = meshsync_space_catch_up_get(ctx->space, &gap, &sharing->error);
-    share->may_have_lost = gap.cause >= MESHSYNC_GAP_RESTORED && gap.since_ms != last->gap_ms &&
-                           gap.route != MESHSYNC_ROUTE_ALONE;
-    if (status != MESHSYNC_OK || gap.caught_up != 0 || cli_given(&ctx->args, CLI_OPT_OVERWRITE)) {
+    share->may_have_lost = share_may_have_lost(&gap, last);
+    /* The members and tickets of a backup do not show that nobody has joined since. */
+    const bool is_alone = share->may_have_lost && gap.route == MESHSYNC_ROUTE_ALONE;
+    if (status != MESHSYNC_OK || (gap.caught_up != 0 && !is_alone) ||
+        cli_given(&ctx->args, CLI_OPT_OVERWRITE)) {
         return sharing_check(sharing, status);
     }
-    status = edits_find_writer(ctx, &sharing->error);
+    if (!is_alone && !cli_given(&ctx->args, CLI_OPT_WRITE)) {
+        status = edits_find_writer(ctx, &sharing->error);
+    }
     return status != MESHSYNC_OK
                ? sharing_check(sharing, status == MESHSYNC_E_END ? MESHSYNC_OK : status)
-               : cli_fail(ctx, MESHSYNC_E_STATE,
-                          "this node may have lost edits of the file that others already have; "
-                          "let it sync with another member first, as under 'meshnode run "
-                          "--shares', or run 'meshnode space caught-up %s --assume'",
-                          meshsync_space_name(ctx->space));
+               : cli_fail(
+                     ctx, MESHSYNC_E_STATE,
+                     "this node may have lost edits of the file that others already have; "
+                     "let it sync with another member first, as under 'meshnode run "
+                     "--shares', or if there is none, run 'meshnode space caught-up %s --assume'",
+                     meshsync_space_name(ctx->space));
 }
 
-/* Tells the loader that the file may have been applied again after the version `since`. */
-static int edits_mark_outdated(struct table_share *share, const char *since)
+/* Tells the loader that the file may have been applied again after the version `since`, and that it
+ * may have received the changes up to `received_ms`. */
+static int edits_mark_outdated(struct table_share *share, const char *since, uint64_t received_ms)
 {
     struct sharing *sharing = share->sharing;
     meshsync_bytes *base = &share->file.options.base;
@@ -156,11 +167,12 @@ static int edits_mark_outdated(struct table_share *share, const char *since)
                               meshsync_space_name(share->import.space),
                               sharing->manifest.collection);
     }
-    const size_t len = sizeof MSY_BASE_OUTDATED + strlen(since);
+    const size_t len = sizeof MSY_BASE_OUTDATED + MSY_BASE_TIME_DIGITS + strlen(since);
     if ((share->outdated = malloc(len + base->len)) == NULL) {
         return no_memory(sharing->ctx);
     }
-    (void)snprintf((char *)share->outdated, len, "%s%s", MSY_BASE_OUTDATED, since);
+    (void)snprintf((char *)share->outdated, len, "%s%0*" PRIu64 "%s", MSY_BASE_OUTDATED,
+                   MSY_BASE_TIME_DIGITS, received_ms, since);
     if (base->len > 0) {
         memcpy(share->outdated + len, base->data, base->len);
     }
@@ -211,7 +223,7 @@ static int edits_prepare_base(struct table_share *share, bool is_edited)
         return CLI_EXIT_DONE;
     }
     return share->may_have_lost || sharing->manifest.ready
-               ? edits_mark_outdated(share, base->version)
+               ? edits_mark_outdated(share, base->version, 0)
                : sharing_check(sharing, edits_undo_interrupted(share));
 }
 
@@ -547,7 +559,7 @@ static ssize_t edits_read(void *fd, void *data, size_t len)
     return io_read_fd(*(const int *)fd, data, len);
 }
 
-int share_table_send(struct sharing *sharing, int fd, const char *version,
+int share_table_send(struct sharing *sharing, int fd, const char *version, uint64_t received_ms,
                      const struct file_record *last)
 {
     uint8_t hash[crypto_generichash_BYTES_MIN];
@@ -568,7 +580,7 @@ int share_table_send(struct sharing *sharing, int fd, const char *version,
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, edits_find_last_load(&share, version))
                                  : code;
     if (code == CLI_EXIT_DONE && (share.may_have_lost || share.load[0] != '\0')) {
-        code = edits_mark_outdated(&share, version);
+        code = edits_mark_outdated(&share, version, received_ms);
     }
     code = code == CLI_EXIT_DONE ? edits_describe(&share) : code;
     const meshsync_status status =

@@ -57,6 +57,7 @@
 
 #include <jansson.h>
 #include <limits.h>
+#include <meshsync/catch_up.h>
 
 #include "base/error.h"
 #include "base/internal_collections.h"
@@ -173,8 +174,11 @@ void share_print_server(struct sharing *sharing);
 /* ---- share_table.c ---- */
 /* Applies the edits that sharing->fd has had since it was last shared. */
 int share_table(struct sharing *sharing);
-/* Applies the edits of a copy that was written from a data version. */
-int share_table_send(struct sharing *sharing, int fd, const char *version,
+/* Returns true if the node was restored or repaired since it wrote the record. */
+bool share_may_have_lost(const meshsync_catch_up *gap, const struct file_record *last);
+/* Applies the edits of a copy that was written from a data version. `received_ms` is 0, or the time
+ * up to which a clone that the node has forgotten may have brought later changes into the copy. */
+int share_table_send(struct sharing *sharing, int fd, const char *version, uint64_t received_ms,
                      const struct file_record *last);
 
 /* ---- clone_table.c ---- */
