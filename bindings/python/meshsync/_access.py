@@ -482,7 +482,7 @@ class AccessMixin(SpaceBase):
         return found
 
     def _warn_of_keys(self, key: str, kept: str | None = None) -> None:
-        """Name the other valid keys of a device, because a decision applies to one key."""
+        """Name the valid keys of a device that a decision did not cover."""
         earlier = self._earlier_ids(key)
         other = None
         while (other := _core.next_key(self, key, other)) is not None:

@@ -97,7 +97,7 @@ def test_a_rotation_does_not_change_the_share_of_a_rollout(team):
         assert (team.nodes[1].id in targets(team[0])) == chosen
 
 
-def test_the_successor_of_a_stolen_key_inherits_nothing(team, caplog):
+def test_the_successor_of_a_stolen_key_inherits_nothing(team):
     team[0].grant(team.ids[1], "admin")  # So the thief can sign grants for its own keys.
     team[0].rollout("prod", "v2", devices="b")
     team.sync()
@@ -105,9 +105,17 @@ def test_the_successor_of_a_stolen_key_inherits_nothing(team, caplog):
     for site in (1, 3, 3):
         team.rotate(site)
     team.replace(1)
-    assert f"later key {team.nodes[3].id[:16]} keeps its rights" in caplog.text
     assert (team.contest("owner", 1), team.contest("thief", 3)) == (1, 0)
     assert list(targets(team[0])) == [team.nodes[1].id]
+
+
+@pytest.mark.parametrize("named", range(3))
+def test_a_device_loses_its_rights_with_all_its_keys(team, named):
+    keys = [team.rotate(1), team.rotate(1), team.nodes[1].id]
+    with pytest.raises(ms.Refused, match="has rotated its key"):
+        team[0].grant(keys[named], "reader", offline=True)
+    team[0].revoke(keys[named], offline=True)
+    assert not any(one.rights for one in team[0].access() if one.device in keys)
 
 
 def test_an_earlier_id_selects_the_device(team):

@@ -205,3 +205,30 @@ meshsync_status msy_keys_next_other(const struct msy_key_source *at, const uint8
     }
     return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
 }
+
+static meshsync_status keys_are_spared(const struct msy_key_source *at, const uint8_t device[32],
+                                       const uint8_t *heir, const uint8_t other[32], bool *spared)
+{
+    uint8_t key[32];
+    bool is_later = false;
+    meshsync_status status = keys_precedes(at, device, other, &is_later);
+    memcpy(key, other, sizeof key);
+    *spared = heir != NULL && memcmp(key, heir, sizeof key) == 0;
+    while (status == MESHSYNC_OK && is_later && !*spared && memcmp(key, device, sizeof key) != 0) {
+        *spared = heir != NULL && memcmp(key, heir, sizeof key) == 0;
+        status = keys_granted(at, key, spared);
+        status = status == MESHSYNC_OK ? msy_access_previous(at->txn, at->space, key) : status;
+    }
+    return status;
+}
+
+meshsync_status msy_keys_next_shared(const struct msy_key_source *at, const uint8_t device[32],
+                                     const uint8_t *heir, uint8_t other[32])
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (bool spared = true; status == MESHSYNC_OK && spared;) {
+        status = msy_keys_next_other(at, device, other);
+        status = status == MESHSYNC_OK ? keys_are_spared(at, device, heir, other, &spared) : status;
+    }
+    return status;
+}

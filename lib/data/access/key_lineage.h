@@ -32,5 +32,9 @@ meshsync_status msy_keys_current(const struct msy_key_source *at, uint8_t device
  * `device`, inheriting or not. Needs at->perms. Returns E_END after the last. */
 meshsync_status msy_keys_next_other(const struct msy_key_source *at, const uint8_t device[32],
                                     uint8_t other[32]);
+/* The same, for the keys that share the fate of `device`. That spares `heir`, which may be NULL,
+ * each later key that an administrator has confirmed, and the successors of both. */
+meshsync_status msy_keys_next_shared(const struct msy_key_source *at, const uint8_t device[32],
+                                     const uint8_t *heir, uint8_t other[32]);
 
 #endif

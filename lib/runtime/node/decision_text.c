@@ -34,3 +34,26 @@ void msy_decision_describe(struct msy_store_txn *txn, meshsync_space *space,
                        decision_day(at_ms, day));
     }
 }
+
+const char *msy_decision_remedy(uint32_t level)
+{
+    return level > MSY_DECISION_LEVEL_FOUNDER    ? "ask an administrator who outranks it"
+           : level == MSY_DECISION_LEVEL_FOUNDER ? "only the recovery key outranks it"
+                                                 : "nobody outranks the recovery key";
+}
+
+meshsync_status msy_decision_refuse_version(const meshsync_space *space, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_REFUSED,
+                    "\"%s\" has space version 1, where nobody can be removed or restricted: its "
+                    "founder must first do a space upgrade",
+                    space->name);
+}
+
+meshsync_status msy_decision_refuse_rotated(const char *other, meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_REFUSED,
+                    "the device has rotated its key, and would keep its rights as %s: first "
+                    "replace its old key with the new one",
+                    other);
+}

@@ -11,4 +11,11 @@ void msy_decision_describe(struct msy_store_txn *txn, meshsync_space *space,
                            struct msy_perms *perms, const uint8_t device[32], char *text,
                            size_t size);
 
+enum { MSY_DECISION_LEVEL_FOUNDER = 1 };
+/* Says who can change the access of an administrator with the given level. */
+const char *msy_decision_remedy(uint32_t level);
+meshsync_status msy_decision_refuse_version(const meshsync_space *space, meshsync_error *error);
+/* Refuses to take rights that the device would keep with its key `other`. */
+meshsync_status msy_decision_refuse_rotated(const char *other, meshsync_error *error);
+
 #endif

@@ -15,11 +15,7 @@
 #include "node/wait_replication.h"
 #include "secure/recovery_key.h"
 
-enum {
-    DECIDE_LEVEL_FOUNDER = 1,
-    DECIDE_TRIES_MAX = 100,
-    DECIDE_LABEL_BYTES = MSY_DEVICE_LABEL_BYTES
-};
+enum { DECIDE_TRIES_MAX = 100, DECIDE_LABEL_BYTES = MSY_DEVICE_LABEL_BYTES };
 
 /* A device that appears in the space's control records. */
 struct decide_device {
@@ -85,23 +81,6 @@ static const char *decide_name(const struct decide *decide, const uint8_t device
                             name);
 }
 
-static meshsync_status decide_refuse_version(struct decide *decide)
-{
-    return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                    "\"%s\" has space version 1, where nobody can be removed or restricted: its "
-                    "founder must first do a space upgrade",
-                    decide->space->name);
-}
-
-/* Returns the part of an error message that says who can change the access of an administrator with
- * the given level. */
-static const char *decide_remedy(uint32_t level)
-{
-    return level > DECIDE_LEVEL_FOUNDER    ? "ask an administrator who outranks it"
-           : level == DECIDE_LEVEL_FOUNDER ? "only the recovery key outranks it"
-                                           : "nobody outranks the recovery key";
-}
-
 /* Checks that a grant names the required label, unless the device already has it. */
 static meshsync_status decide_check_label(struct decide *decide, const uint8_t device[32],
                                           const struct decide_spec *spec)
@@ -149,14 +128,15 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
     }
     if (memcmp(device, decide->author, sizeof decide->author) == 0) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
-                        "a device cannot change its own access: %s", decide_remedy(decide->level));
+                        "a device cannot change its own access: %s",
+                        msy_decision_remedy(decide->level));
     }
     if (now.level <= decide->level) {
         msy_decision_describe(decide->txn, decide->space, decide->perms, device, why, sizeof why);
         return msy_fail(
             decide->error, MESHSYNC_E_REFUSED, "%s is an administrator of level %u%s%s; %s",
             decide_name(decide, device, name), (unsigned)now.level,
-            now.level == decide->level ? ", like you" : "", why, decide_remedy(now.level));
+            now.level == decide->level ? ", like you" : "", why, msy_decision_remedy(now.level));
     }
     if (spec->level <= decide->level) {
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
@@ -253,7 +233,8 @@ static meshsync_status decide_open(struct decide *decide, meshsync_space *space,
     status = msy_access_row(decide->txn, msy_space_in(decide->txn, space->number), &row);
     decide->version = row.version;
     msy_wipe(&row, sizeof row);
-    return status == MESHSYNC_OK && decide->version < 2 ? decide_refuse_version(decide) : status;
+    return status == MESHSYNC_OK && decide->version < 2 ? msy_decision_refuse_version(space, error)
+                                                        : status;
 }
 
 /* Calls decide_open(), then loads the permissions and the list of devices. `author` is the signer's
@@ -340,6 +321,28 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
         status = msy_buf_append(&decide->revoked, device, 32);
     }
     return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
+}
+
+/* Decides about a device with all its keys, or it would continue with another one after a rotation.
+ * A grant would confirm a key that may be a thief's, so it refuses instead. */
+static meshsync_status decide_for_keys(struct decide *decide, const uint8_t device[32],
+                                       const uint8_t *heir, const struct decide_spec *spec)
+{
+    const struct msy_key_source keys = {
+        decide->txn, msy_space_in(decide->txn, decide->space->number), decide->perms};
+    char name[DECIDE_LABEL_BYTES];
+    uint8_t other[32] = {0};
+    meshsync_status status = decide_check_and_put(decide, device, spec);
+    while (status == MESHSYNC_OK && (spec->out || decide->takes) &&
+           (status = msy_keys_next_shared(&keys, device, heir, other)) == MESHSYNC_OK) {
+        const struct msy_rules_answer now = msy_perms_now(decide->perms, other);
+        if (spec->out && !decide_find(decide, other)->decided) {
+            status = decide_check_and_put(decide, other, spec);
+        } else if (!spec->out && ((now.actions & ~spec->actions) != 0 || now.level < spec->level)) {
+            status = msy_decision_refuse_rotated(decide_name(decide, other, name), decide->error);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 /* Keeps devices in the space when their inviter loses the right to invite. A device that joined
@@ -560,7 +563,7 @@ static meshsync_status decide_grant(struct decide *decide, const struct decide_c
     decide->restricts = decide_find(decide, call->granted) == NULL && spec.key_name == NULL &&
                         spec.actions != MSY_ACTIONS_ALL;
     decide->takes = decide_repeats(decide, call->granted, &spec);
-    return status == MESHSYNC_OK ? decide_check_and_put(decide, call->granted, &spec) : status;
+    return status == MESHSYNC_OK ? decide_for_keys(decide, call->granted, NULL, &spec) : status;
 }
 
 static meshsync_status decide_revoke(struct decide *decide, const struct decide_call *call)
@@ -599,8 +602,8 @@ static meshsync_status decide_revoke(struct decide *decide, const struct decide_
     }
     found->loses_invite = true;
     for (uint32_t i = 0; i < decide->devices_count && status == MESHSYNC_OK; i++) {
-        if (decide->devices[i].loses_invite) {
-            status = decide_check_and_put(decide, decide->devices[i].id, &out);
+        if (decide->devices[i].loses_invite && !decide->devices[i].decided) {
+            status = decide_for_keys(decide, decide->devices[i].id, decide->author, &out);
         }
     }
     return status;
@@ -639,7 +642,7 @@ static meshsync_status decide_replace(struct decide *decide, const struct decide
         return decide_refuse_key(decide, from);
     }
     const meshsync_status status = decide_check_and_put(decide, call->granted, &spec);
-    return status == MESHSYNC_OK ? decide_check_and_put(decide, from, &out) : status;
+    return status == MESHSYNC_OK ? decide_for_keys(decide, from, call->granted, &out) : status;
 }
 
 meshsync_status msy_decide_grant(meshsync_space *space, const meshsync_grant *grant, bool *takes,
@@ -720,7 +723,7 @@ static meshsync_status decide_recover(struct decide *decide, const struct decide
     }
     const meshsync_status status = decide_check_and_put(decide, call->granted, &call->spec);
     return status == MESHSYNC_OK && call->revoked != NULL
-               ? decide_check_and_put(decide, call->revoked, &out)
+               ? decide_for_keys(decide, call->revoked, call->granted, &out)
                : status;
 }
 
@@ -740,7 +743,7 @@ meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const
         .flags = flags,
         .granted = space->node->id,
         .revoked = instead,
-        .spec = {.actions = MSY_ACTIONS_ALL, .level = DECIDE_LEVEL_FOUNDER, .label = label},
+        .spec = {.actions = MSY_ACTIONS_ALL, .level = MSY_DECISION_LEVEL_FOUNDER, .label = label},
         .seed = seed,
         .author = author};
     status = decide_run(&call, error);

@@ -127,8 +127,8 @@ static bool grant_succeeds(meshsync_space *space, const uint8_t *key, const uint
     return false;
 }
 
-/* A decision applies to one key, because another key of the device may be a thief's. This names the
- * valid keys that it did not cover, apart from `kept`, which may be NULL. */
+/* A decision spares a later key that an administrator has confirmed, and gives rights only to one
+ * key. This names the valid keys that it did not cover, apart from `kept`, which may be NULL. */
 static void grant_warn_of_keys(struct cli_context *ctx, meshsync_space *space, const uint8_t *key,
                                const uint8_t *kept)
 {
@@ -401,7 +401,7 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
             code = open_tickets_preview(ctx, space, given.items[i].device, &tickets);
         }
     }
-    for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
+    for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE && !dry; i++) {
         grant_warn_of_keys(ctx, space, given.items[i].device, NULL);
     }
     if (code == CLI_EXIT_DONE) {
