@@ -243,12 +243,8 @@ class Contents:
     def fetch(self, contents: Iterable[Content], *, timeout: float | None = None,
               progress: Reporter = False) -> None:
         """Fetch contents ahead of all background transfers, and wait for them."""
-        contents = list(contents)
         with Meter(timeout, progress) as meter:
             _core.content_fetch(self._space, _references(contents), meter.options())
-        if not all(self.info(one).complete for one in contents):
-            warn("some of the fetched files have already left the cache: raise content_bytes_max, "
-                 "or use pin() to keep them")
 
     def prefetch(self, contents: Iterable[Content]) -> None:
         """Fetch contents into the cache in the background, in the given order."""

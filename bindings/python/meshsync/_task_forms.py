@@ -17,7 +17,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from ._arguments import warn
 from ._errors import Invalid
 
 _BATCH_VALUES = 1 << 20  # Bounds the memory of a conversion to float64, and the delay of Ctrl-C.
@@ -269,7 +268,7 @@ def batches(rows: Any, task: dict[str, Any]) -> Iterator[tuple[str | None, Any]]
             yield text, np.require(part.toarray() if is_sparse else part, np.float64, ["C", "A"])
 
 
-def _leaf(form: list[Any], name: str, array: Any, typed: bool) -> Any:
+def _leaf(form: list[Any], array: Any, typed: bool) -> Any:
     import numpy as np
 
     if not form:
@@ -280,9 +279,9 @@ def _leaf(form: list[Any], name: str, array: Any, typed: bool) -> Any:
         whole = np.asarray(np.clip(np.rint(array), float(low), float(high)))
         # A scalar is a model's step counter, which is meant to be rounded.
         if array.ndim and np.linalg.norm(whole - array) > 0.1 * np.linalg.norm(array):
-            warn(f"rounding the mean of {name!r} to integers changes it by over 10%: give the "
-                 "field a float dtype, or divide result.sum by result.count")
-        array = whole.astype(dtype)
+            dtype = "float64"
+        else:
+            array = whole.astype(dtype)
     if form[0] == "torch":
         with suppress(ImportError):
             import torch
@@ -334,11 +333,11 @@ def rebuild(layout: dict[str, Any], vector: Any, *, typed: bool) -> Any:
     ends = itertools.accumulate(math.prod(shape) for _, shape in fields)
     arrays = {".".join(path): vector[end - math.prod(shape):end].reshape(shape).copy()
               for (path, shape), end in zip(fields, ends, strict=True)}
-    left = iter(arrays.items())
+    left = iter(arrays.values())
 
     def build(form: list[Any]) -> Any:
         if len(form) < 3:
-            return _leaf(form, *next(left), typed)
+            return _leaf(form, next(left), typed)
         keys = list(arrays) if form[1] is None else form[1]
         return _container(form[0], {_label(key): build(child) for key, child
                                     in zip(keys, form[2] or [[]] * len(keys), strict=True)})

@@ -112,12 +112,11 @@ def test_database_rows_are_matched_by_name_and_lost_names_are_refused(sites):
         sites.task(0).submit(2, namedtuple("Row", ["a x", "b x"], rename=True)(1, 2))
 
 
-def test_boolean_keys_return_and_coarse_rounding_warns(sites):
+def test_boolean_keys_return_and_a_mean_is_not_rounded_coarsely(sites):
     sites.create()
-    with pytest.warns(Warning, match="rounding the mean of 'True'"):
-        result = sites.run(1, {site: {np.True_: np.array([site]), np.False_: np.ones(1)}
-                               for site in (0, 1)})
-    assert result.sum[True] / result.count == 0.5
+    result = sites.run(1, {site: {np.True_: np.array([site]), np.False_: np.ones(1)}
+                           for site in (0, 1)})
+    assert result.sum[True] / result.count == result.mean[True] == 0.5
 
 
 def test_declared_names_are_checked_offline_and_inputs_publish_none(sites):

@@ -513,7 +513,7 @@ def test_pins_leave_a_small_cache(tmp_path):
         tree = {"pinned": noise(7 * MIB), "read": noise(3 * MIB, 1),
                 **{f"d/{name}": noise(3 * MIB, name) for name in "abc"}}
         there.wait(one.space("lab").files("t").add(make(tmp_path / "source", tree)))
-        with pytest.warns(ms.ArgumentWarning, match="left the cache"):
+        with pytest.raises(ms.Error, match="do not fit in the cache"):
             there.files("t").fetch("d")
         there.files("t").checkout("pinned")
         assert there.files("t").read("read") == tree["read"]
