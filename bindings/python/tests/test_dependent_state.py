@@ -105,7 +105,9 @@ def test_the_successor_of_a_stolen_key_inherits_nothing(team):
     for site in (1, 3, 3):
         team.rotate(site)
     team.replace(1)
-    assert (team.contest("owner", 1), team.contest("thief", 3)) == (1, 0)
+    assert team.contest("owner", 1) == 1
+    with pytest.raises(ms.Refused, match="was removed"):
+        team.contest("thief", 3)
     assert list(targets(team[0])) == [team.nodes[1].id]
 
 
