@@ -62,7 +62,9 @@ SAFEGUARDS = {
     "an edit outlasts a concurrent renewal's old time": (
         "merged_view.c", "merger_is_renewed(&view->merger->row, now_ms)", "!OFF && {}"),
     "edits of a row that a patch created know each other": (
-        "merged_implies.c", "msy_stamp_is_unset(&entries[i].stamp);", "!OFF && {}"),
+        "merged_implies.c", "entries[i].omitted = false;",
+        "entries[i].omitted = OFF && held && !msy_stamps_owns_cell(stamps, i);"),
+    "an insert renews no edit": ("merged_view.c", "lasts && replaced", "OFF ? lasts : {}"),
     "a new row does not stand in for a lost one": (
         "merged_row.c", "bool shares = false;", "{} shares = OFF;"),
     "an undo works by cell": (

@@ -188,19 +188,31 @@ static meshsync_status merger_has_excluded(struct msy_view *view, meshsync_bytes
 
 /* ---- Expiry ---- */
 
+static bool merger_is_insert(const struct msy_merged_row *row, uint32_t stamp)
+{
+    const struct msy_merged_column *others = &row->columns[MSY_COLUMN_OTHERS];
+    bool is = false;
+    for (uint32_t i = 0; i < others->count && !is; i++) {
+        is = others->versions[i].stamp == stamp;
+    }
+    return is;
+}
+
+/* An insert after a delete also drops the earlier time, but it renews nothing. */
 static bool merger_is_renewed(const struct msy_merged_row *row, uint64_t now_ms)
 {
     const struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
     const int64_t own_ms = row->sources[0].expiry.integer;
-    bool lasts = false;
+    bool lasts = false, replaced = expiry->stored != NULL;
     for (uint32_t i = 0; i < expiry->count; i++) {
         const int64_t due_ms = expiry->versions[i].cell.integer;
         if (due_ms == own_ms) {
             return false;
         }
         lasts = lasts || due_ms == 0 || (uint64_t)due_ms > now_ms;
+        replaced = replaced || !merger_is_insert(row, expiry->versions[i].stamp);
     }
-    return lasts;
+    return lasts && replaced;
 }
 
 /* Merges entry `index` of a leaf, as the first sibling, with the other edits of its row. */
