@@ -5,7 +5,7 @@
     python train_resumable.py DIRECTORY STEPS
 
 It trains a network to imitate a random one, and writes TensorBoard events, a SQLite log and
-rotating checkpoints. It does not use meshsync: docs/guides/training-jobs.md syncs its directory.
+rotating checkpoints. It does not use meshsync: docs/guides/training.md syncs its directory.
 """
 
 import contextlib

@@ -23,12 +23,10 @@ static int put(meshsync_space *space, int64_t price, meshsync_error *error)
 
 static int release(meshsync_space *space, const char *tag, meshsync_error *error)
 {
-    /* [tag] */
     if (meshsync_tag_create(space, tag, NULL, "for the forecast", NULL, error) != MESHSYNC_OK ||
         meshsync_tag_alias(space, "prod", tag, NULL, error) != MESHSYNC_OK) {
         return failed("tag", error);
     }
-    /* [tag end] */
     return 0;
 }
 

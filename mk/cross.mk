@@ -44,7 +44,7 @@ override CLIENT_s3 := libcurl expat nettle
 endif
 UNSUPPORTED := $(filter $(UNSUPPORTED) deb demo check campaign soak packaging,$(MAKECMDGOALS))
 ifneq ($(UNSUPPORTED),)
-$(error CROSS=$(CROSS) cannot make $(UNSUPPORTED); see docs/guides/cross-compiling.md)
+$(error CROSS=$(CROSS) cannot make $(UNSUPPORTED); see docs/guides/deploying.md)
 endif
 
 # The name changes with the packages and the scripts, and then the libraries are prepared again.

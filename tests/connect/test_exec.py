@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The exec sink runs programs without a shell, isolates a poison event, and leaves no process
-behind. The example in docs/guides/triggers.md works as printed."""
+behind. The example in docs/guides/connectors.md works as printed."""
 
 import json
 import os
@@ -41,7 +41,7 @@ def has_ended(pid):
 
 
 def guide(checks, place):
-    text = Path(ROOT, "docs/guides/triggers.md").read_text()
+    text = Path(ROOT, "docs/guides/connectors.md").read_text()
     text = text.split("## Run a program\n")[1].split("\n##")[0]
     for name, content in re.findall(r"<!-- file: (\S+) -->\n```\w+\n(.*?)```", text, re.DOTALL):
         place.write(name, content)

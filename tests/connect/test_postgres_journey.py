@@ -48,7 +48,7 @@ CELLS = ("select id, path, embedding from images order by id;"
 
 def test(checks):
     chance = random.Random(SEED)
-    guide = Path(ROOT, "docs/guides/postgresql-sink.md").read_text()
+    guide = Path(ROOT, "docs/guides/postgresql.md").read_text().split("## Write to PostgreSQL")[1]
     with Place("journey") as place, concurrent.futures.ThreadPoolExecutor() as pool:
         source, target = VectorPostgres(place).start(), VectorPostgres(place).start()
         pooler = PgBouncer(target).start()

@@ -15,7 +15,7 @@ from scrape import samples
 from support import ENCRYPTED, ROOT, main, until
 from test_relayed_spaces import admit, begin, sync, value
 
-GUIDE = Path(ROOT, "docs/guides/forecasts.md").read_text()
+GUIDE = Path(ROOT, "docs/guides/monitoring.md").read_text()
 SECRET = os.urandom(32).hex()
 TIMED = ["--metered", "notes", "--syncs-per-day", "24", "--sync-budget", "2MB"]
 

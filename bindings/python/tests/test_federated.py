@@ -652,6 +652,7 @@ def test_meshnode_reads_and_writes_what_numpy_does(sites):
 
 def test_the_guide(tmp_path):
     guide = (ROOT / "docs" / "guides" / "federated.md").read_text()
+    guide = guide.split("## Models and named inputs")[0]
     create, aggregate, learn, private, count = re.findall(r"```python\n(.*?)```", guide, re.S)
     with ThreadPoolExecutor(5) as pool, Sites(tmp_path) as sites:
         for site, name in enumerate(["paris", "oslo", "rome"]):

@@ -78,7 +78,8 @@ def test_the_recipe_trains_a_batch_norm_model(tmp_path, seed):
         states = [(train(copy.deepcopy(plain), data), len(data)) for data in shares]
         plain.load_state_dict({name: sum(state[name] * n for state, n in states)
                                / sum(map(len, shares)) for name in plain.state_dict()})
-    guide = (ROOT / "docs" / "guides" / "federated-models.md").read_text()
+    guide = (ROOT / "docs" / "guides" / "federated.md").read_text()
+    guide = guide.split("## Models and named inputs")[1]
     create, learn = re.findall(r"```python\n(.*?)```", guide, re.S)
     with ThreadPoolExecutor(5) as pool, Sites(tmp_path) as sites:
         for site, name in enumerate(["paris", "oslo", "rome"]):

@@ -11,7 +11,7 @@ import sys
 import pytest
 from test_docs import read_page
 
-PAGE = read_page("guides/datasets-and-models.md")
+PAGE = read_page("guides/files.md")
 STEP = re.compile(r"<!-- step: (\w+) -->\n```python\n(.*?)```", re.DOTALL)
 BLOCKS = STEP.findall(PAGE)
 MODEL = "sentence-transformers/all-MiniLM-L6-v2"

@@ -198,7 +198,8 @@ def test_exit_with_unfinished_queries(tmp_path):
 
 def test_the_guide(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
-    program = "".join(re.findall(r"```python\n(.*?)```", read_page("guides/queries.md"), re.DOTALL))
+    page = read_page("guides/queries.md").split("## Semantic search")[0]
+    program = "".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
     assert run(program).splitlines() == re.findall(r"print\(.*\)  # (.*)", program)
 
 

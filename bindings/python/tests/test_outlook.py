@@ -33,7 +33,7 @@ def prepare(data):
 
 def test_the_guide(capsys):
     prepare(FILE["busy_week"]())
-    guide = (ROOT / "docs/guides/forecasts.md").read_text()
+    guide = (ROOT / "docs/guides/monitoring.md").read_text()
     names = {"ms": ms}
     exec(re.search(r"```python\n(.*?)```", guide, re.S)[1], names)
     outlook = names["outlook"]

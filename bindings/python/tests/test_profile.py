@@ -279,7 +279,7 @@ def test_meshnode_agrees_and_publishes_to_a_peer(pair):
 
 @needs_meshnode
 def test_the_guide(tmp_path):
-    page = (ROOT / "docs/guides/profiles.md").read_text()
+    page = (ROOT / "docs/guides/rules.md").read_text().split("## Profiles and drift")[1]
     blocks = {kind: "".join(re.findall(rf"```{kind}\n(.*?)```", page, re.DOTALL))
               for kind in ("python", "sh", "text")}
     for command in ([sys.executable, "-c", blocks["python"]], ["/bin/sh", "-ec", blocks["sh"]]):

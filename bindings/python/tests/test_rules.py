@@ -45,7 +45,8 @@ def later():
 
 def test_the_guide(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    [block] = re.findall(r"```python\n(.*?)```", (ROOT / "docs/guides/rules.md").read_text(), re.S)
+    page = (ROOT / "docs/guides/rules.md").read_text().split("## Profiles and drift")[0]
+    [block] = re.findall(r"```python\n(.*?)```", page, re.S)
     exec(block, {})
     assert capsys.readouterr().out.splitlines() == re.findall("  # (.*)", block)
 

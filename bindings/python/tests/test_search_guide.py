@@ -20,7 +20,7 @@ for key, distance in remaining:
 
 @pytest.mark.optional
 def test_search_offline_and_erase(tmp_path):
-    page = read_page("guides/semantic-search.md")
+    page = read_page("guides/queries.md").split("## Semantic search")[1]
     steps = STEP.findall(page)
     assert len(steps) == page.count("```python")
     publish, search = ("\n".join(text for part, text in steps if part in ("both", name))

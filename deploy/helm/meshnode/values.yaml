@@ -11,7 +11,7 @@ replicas: 3
 # Make it with "meshnode space invite SPACE --expires never", because later pods join with it too.
 #   - name: lab
 #     ticketSecret: lab-ticket
-#     requireLabel: eu # Optional. See docs/guides/residency.md.
+#     requireLabel: eu # Optional. See docs/guides/access.md.
 #     relayTicketSecret: lab-mailbox # Optional: a mailbox to add, if the pod is an administrator.
 #     relayLabel: eu # With relayTicketSecret, if the space requires a label.
 spaces: []

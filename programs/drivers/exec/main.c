@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The exec sink, which runs a program for each batch of events (docs/guides/triggers.md). */
+/* The exec sink, which runs a program for each batch of events (docs/guides/connectors.md). */
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The source that puts the time at a key at regular intervals. Its position is the time of the last
- * tick, in Unix milliseconds. See docs/guides/triggers.md. */
+ * tick, in Unix milliseconds. See docs/guides/connectors.md. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
