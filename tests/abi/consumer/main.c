@@ -5,11 +5,9 @@
 
 #include <meshsync/meshsync.h>
 
-/* [version] */
 #if MESHSYNC_VERSION_NUMBER < 100 /* 10203 is 1.2.3. */
 #error "this program needs meshsync 0.1"
 #endif
-/* [version end] */
 
 static int show(meshsync_status status, const meshsync_error *error)
 {
