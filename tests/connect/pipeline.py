@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of docs/guides/pipeline.md as printed, apart from ports and the installation.
+"""Runs the example of docs/guides/postgresql.md as printed, apart from ports and the installation.
 At the guide's marker it kills each process once more under load. It then compares the nodes with
 PostgreSQL's own tables, and the topic and the webhook with the edge nodes' histories."""
 
@@ -91,7 +91,7 @@ def check_payments(checks, edges, receivers):
 
 
 def run(checks, kafka, meanwhile):
-    guide = Path(ROOT, "docs/guides/pipeline.md").read_text()
+    guide = Path(ROOT, "docs/guides/postgresql.md").read_text().split("## From PostgreSQL to")[1]
     with Place("pipeline") as place:
         postgres = Postgres(place).start()
         ports = {**{port: free_port() for port in set(PORT.findall(guide))},

@@ -48,7 +48,6 @@ size = lab.files("tables").info("events.parquet").size
 assert column.equals(frame[["c"]]) and cluster.contents.status().received_bytes < size / 4
 """),
     "rules": ("", "assert lab.contents.info(lab.table('clips')['monday.mp4']).complete"),
-    "folder": ("", "assert cluster.files('results').read('report.txt') == b'done'"),
 }
 
 
