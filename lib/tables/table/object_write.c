@@ -9,6 +9,7 @@
 #include "state/rules_filter.h"
 #include "table/object.h"
 #include "table/row_edit.h"
+#include "wire/msgpack_check.h"
 
 static meshsync_status objects_fail(const struct msy_row_write *write, meshsync_status status,
                                     meshsync_error *error)
@@ -61,6 +62,12 @@ meshsync_status msy_object_write(const struct msy_row_write *write, const meshsy
     meshsync_status status = msy_row_write_find_base(write, &base, error);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (!base.exists && write->complete) { /* An insert has no stamps. Its encoding checks it. */
+        return objects_add(write, &base, given, error);
+    }
+    if (msy_msgpack_check(given->bytes) != given->bytes.len) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "row: object must be a canonical msgpack map");
     }
     if (!base.exists) {
         status = msy_row_edit_create_object(write, &base, &value);

@@ -500,8 +500,7 @@ static meshsync_status put_object(struct msy_row_write *write, const meshsync_ta
     meshsync_txn *txn = write->txn;
     const meshsync_value value = {.type = MESHSYNC_VALUE_MSGPACK, .bytes = row->object};
     int32_t type = 0;
-    if (row->cells_count > 0 || row->object.data == NULL || !msy_value_is_object(&value) ||
-        msy_msgpack_check(row->object) != row->object.len) {
+    if (row->cells_count > 0 || row->object.data == NULL || !msy_value_is_object(&value)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "row: object must be a canonical msgpack map, in place of cells");
     }

@@ -126,6 +126,31 @@ static void test_a_check_finds_a_new_row_without_a_required_column(void **state)
             MESHSYNC_E_TYPE, "row 2, key \"2\", column \"x\"");
 }
 
+static meshsync_status put_object(const char *map, int32_t mode)
+{
+    const meshsync_table_write row = {
+        .size = sizeof row, .key = key_of("k"), .object = meshsync_bytes_of(map), .mode = mode};
+    meshsync_txn *txn = NULL;
+    API_OK(meshsync_txn_begin(space, &txn, &error));
+    const meshsync_status status = meshsync_table_put(table, txn, &row, &error);
+    API_OK(meshsync_txn_commit(txn, NULL, NULL, NULL));
+    return status;
+}
+
+static void test_a_malformed_object_is_refused(void **state)
+{
+    static const char *const maps[] = {"\x82\xa1y\x01\xa1x\x01", "\x82\xa1x\x01",
+                                       "\x81\xa1x\x01\x01"};
+    (void)state;
+    for (int stored = 0; stored < 2; stored++) {
+        for (size_t i = 0; i < sizeof maps / sizeof *maps; i++) {
+            refused(put_object(maps[i], MESHSYNC_ROW_REPLACE), MESHSYNC_E_INVALID, "canonical");
+            refused(put_object(maps[i], MESHSYNC_ROW_UPDATE), MESHSYNC_E_INVALID, "canonical");
+        }
+        API_OK(put_object("\x81\xa1x\x01", MESHSYNC_ROW_REPLACE));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -135,6 +160,7 @@ int main(void)
         TEST(test_text_keys_have_one_spelling),
         TEST(test_stored_values_survive_damaged_copies),
         TEST(test_a_check_finds_a_new_row_without_a_required_column),
+        TEST(test_a_malformed_object_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
