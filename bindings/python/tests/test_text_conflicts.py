@@ -5,6 +5,7 @@ MESHSYNC_TEXT_PAIRS sets the number of random pairs."""
 import itertools
 import os
 import random
+import re
 import shutil
 import subprocess
 
@@ -327,6 +328,27 @@ def test_a_read_fails_if_the_history_lacks_its_words(space, other, exchange, los
     else:
         conflict.resolve("pay 20 yen now")
     assert (texts["k"], [one.key for one in texts.conflicts()]) == ("pay 20 yen now", ["whole"])
+
+
+def test_compaction_changes_no_reading(space, other, exchange, cases, tmp_path):
+    """A read can fail only if each side has a word that the other removed."""
+    diverge(space, other, exchange, cases)
+    read = dict(space.texts("t"))
+    space.tag("v1")
+    exchange(space, other)
+    space.compact(keep=0)
+    space.create_bundle(tmp_path / "bundle", encrypt=False)
+    with ms.open(tmp_path / "late", network=False) as node:
+        late = node.join(space.invite())
+        node.apply_bundle(tmp_path / "bundle", trust=True)
+        for source, key in itertools.product((space, late, space.at("v1"), late.at("v1")), cases):
+            try:
+                assert source.texts("t")[key] == read[key]
+            except ms.Error as error:
+                base, ours, theirs = (set(re.findall(r"[!-~]+|\S", one)) for one in cases[key][:3])
+                assert "history lacks" in str(error)
+                assert base & ours - theirs and base & theirs - ours
+        assert listed(late).keys() == conflicting(cases).keys()
 
 
 def test_a_resolution_decides_only_what_it_has_seen(space):
