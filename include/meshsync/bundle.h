@@ -18,6 +18,10 @@
  * counted in `files_missing`. Files that no storage has are also read from pushed paths. A backup
  * lists the storage and the cold tier, and fails in the same way for a file that they do not show.
  *
+ * Writing first commits the saved files of synced folders, as a tag does. If that misses the latest
+ * version of a file, for example because a program is writing it, the call writes all the rest, and
+ * returns MESHSYNC_E_STATE with MESHSYNC_REASON_FOLDER_INCOMPLETE. The output is then usable.
+ *
  * Any path argument may also name a stream: a FIFO, a device, "/dev/stdin", "/dev/stdout" or
  * "/dev/fd/N". A terminal is refused with MESHSYNC_E_INVALID. A directory is refused with
  * MESHSYNC_E_EXISTS when writing and with MESHSYNC_E_IO when reading.
@@ -60,6 +64,8 @@ typedef struct meshsync_bundle_info {
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /**< Creating: the meshsync_digest.digest of the state
                                                 that the bundle was taken from. Since 0.3. */
     uint64_t recipients; /**< Number of devices for which it is encrypted, or 0. Since 0.3. */
+    uint64_t excluded;   /**< Number of changes that have no effect, because their authors lack the
+                              right. They are not in `accepted` or `duplicate`. Since 0.6. */
 } meshsync_bundle_info;
 
 /** The contents (see content.h) in a backup. */
@@ -84,8 +90,8 @@ typedef enum meshsync_archive_flag {
     MESHSYNC_ARCHIVE_COMPRESS = 2097152, /**< create: compress the changes and snapshots. Since 0.5;
                                            earlier releases cannot read the bundle. */
     MESHSYNC_ARCHIVE_NO_CONTENT = 4194304, /**< create, backup: leave out contents. Since 0.6. */
-    MESHSYNC_ARCHIVE_ANYWAY = 8388608 /**< create, backup: count unreadable contents as missing,
-                                         instead of failing. Since 0.6. */
+    MESHSYNC_ARCHIVE_ANYWAY = 8388608 /**< create, backup: succeed without the unreadable files and
+                                         the uncommitted versions. Since 0.6. */
 } meshsync_archive_flag;
 
 /**
@@ -153,6 +159,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_bundle_request(meshsync
  *                                   With MESHSYNC_REASON_CHANGES_PENDING: info->pending changes
  *                                   were not applied. Apply the earlier bundles, then this again.
  * @retval MESHSYNC_E_STATE          This node has left the space.
+ * @retval MESHSYNC_E_PERMISSION     Writes of the bundle's creator are excluded, because it was
+ *                                   revoked or lacked the right. The other changes were applied.
  * @retval MESHSYNC_E_REFUSED        The bundle contains redacted changes; see
  *                                   meshsync_bundle_apply_trusted(). No change was accepted.
  * @retval MESHSYNC_E_PROTOCOL       Some changes were rejected, and the others were accepted. Or a

@@ -462,6 +462,8 @@ typedef struct meshsync_content_report {
 
 /**
  * Check all stored contents against their hashes. Damage is counted in @p report, and is no error.
+ * Without damage, fails with MESHSYNC_E_STORE_CORRUPT if a wanted content is absent, and the space
+ * has no other member, storage or cold tier that could supply it.
  *
  * @threads Any. Reads all contents.
  * @since 0.3

@@ -16,7 +16,8 @@ enum cli_exit {
     CLI_EXIT_USAGE = 2,
     CLI_EXIT_UNREACHABLE = 3, /* No node is running, or a peer does not respond. */
     CLI_EXIT_STORE = 4,
-    CLI_EXIT_REFUSED = 5
+    CLI_EXIT_REFUSED = 5,
+    CLI_EXIT_INCOMPLETE = 6 /* A backup or bundle is usable, but lacks something. */
 };
 
 enum cli_option {

@@ -87,7 +87,7 @@ static const struct {
     {CLI_OPT_CONTENT, ",backup,", NULL, "also download and include the files of a cold tier"},
     {CLI_OPT_CONTENT, ",bundle create,", NULL, "include the bytes of files, which is the default"},
     {CLI_OPT_ANYWAY, ",backup,bundle create,audit export,", NULL,
-     "leave out the files that this node cannot read"},
+     "accept that unreadable files, and changes to open ones, are left out"},
     {CLI_OPT_CONTENT, ",wait,", NULL,
      "also wait for files; without --timeout, for as long as they make progress"},
     {CLI_OPT_UNTIL, ",content want,", "K", "free this node's copy once K peers retain one"},

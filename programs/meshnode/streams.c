@@ -161,5 +161,9 @@ int streams_end(struct cli_context *ctx, struct streams *streams, meshsync_statu
         return cause != NULL ? cli_fail(ctx, cause->status, "%s", cause->message)
                              : cli_fail(ctx, MESHSYNC_E_IO, "the input could not be read");
     }
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, error);
+    const int code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, error);
+    return code != CLI_EXIT_DONE && streams->out != NULL &&
+                   meshsync_error_reason(error) == MESHSYNC_REASON_FOLDER_INCOMPLETE
+               ? CLI_EXIT_INCOMPLETE
+               : code;
 }

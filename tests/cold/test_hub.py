@@ -113,6 +113,19 @@ def hand_over(tier):
     checks.that(not os.path.exists(f"{hub.folder}/cold.url"), "an empty tier can be removed")
 
 
+def bundles(tier):
+    hub, path = tier.hub, tier.place.path
+    edge = tier.member(hub, "edge")
+    tier.put(hub, "cold", 5000)
+    do(hub, "init", "--cold-tier", tier.url)
+    tier.evict()
+    tier.checks.equal(do(hub, "bundle", "create", "s", path("all"))["files"], 1, "the tier's file")
+    tier.put(edge, "late", 5000)
+    do(edge, "bundle", "create", "s", path("bare"), "--no-content")
+    do(hub, "bundle", "apply", path("bare"))
+    tier.fails(hub.run("bundle", "create", "s", path("next")), "s/c/late", "a file is on its way")
+
+
 def tags(tier):
     """A file that is only in the bucket is no reason for a warning."""
     hub = tier.hub
@@ -423,6 +436,7 @@ def python(tier):
 SCENARIOS = {
     "rehearsal": rehearsal,
     "disk_cache": disk_cache,
+    "bundles": bundles,
     "beyond_the_budget": beyond_the_budget,
     "outage": functools.partial(fault, Response(0), "127.0.0.1"),
     "throttling": functools.partial(fault, error(503, "SlowDown"), "SlowDown"),

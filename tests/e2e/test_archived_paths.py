@@ -3,6 +3,7 @@
 """Backups and bundles have the files that a node can read, also those of pushed paths, and fail
 without one that it should have. Arguments select cases."""
 
+import mmap
 import shutil
 import sys
 
@@ -143,9 +144,32 @@ def unfetched(ada, ben):
     refuses(ben, "d/d/k")
 
 
+def open_files(ada, ben):
+    ada.make({"mapped": noise(1), "log": b"first line\n" * 500})
+    ada.must("space", "create", "d")
+    ada.must("folder", "add", "d", "d", "--collection", "d")
+    ada.must("folder", "sync", "d")
+    with open(ada.d / "log", "ab", buffering=0) as log:
+        log.write(b"second line\n")
+        for words in ARCHIVES:
+            ada.must(*words, "-")
+        with open(ada.d / "mapped", "r+b") as file, mmap.mmap(file.fileno(), 0) as memory:
+            memory[:4] = b"edit"
+            log.write(b"third line\n")
+            for words in ARCHIVES:
+                answer = ada.run(*words, ben.home / words[0])
+                ada.checks.that(answer.code == 6 and "d/d/mapped" in answer.err
+                                and "d/log" not in answer.err, f"{words} is incomplete", answer)
+            ada.must("backup", "-", "--anyway")
+    ada.must("backup", "-")
+    ben.must("restore", "backup")
+    restored = ben.must("get", "d", "d", "log", "--file", "-").raw
+    ada.checks.that(restored == (ada.d / "log").read_bytes(), "the backup has the whole log")
+
+
 def test(checks):
     for case in (lost_storage, damaged_storage, bundle_from_storage, lost_sharer, partial_clone,
-                 held_deletions, unfetched, bundle_of_stored_folder):
+                 held_deletions, unfetched, bundle_of_stored_folder, open_files):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("archived-paths") as place:
                 try:

@@ -310,8 +310,16 @@ def reports_excluded_changes(scene, checks):
     do(hub, "access", "revoke", "s", do(job, "id")["id"], "--offline")
     do(job, "put", "s", "c", "late", "1")
     do(job, "bundle", "create", "s", bundle)
-    answer = hub.run("bundle", "apply", bundle)
-    checks.that("1 change excluded" in answer.err, "a revoked device's change", answer)
+    for attempt in "first", "repeated":
+        answer = hub.run("bundle", "apply", bundle)
+        checks.that(answer.code == 5 and "1 change excluded" in answer.err, attempt, answer)
+    late = scene.place.node("newcomer")
+    do(late, "space", "join", do(hub, "space", "invite", "s")["ticket"])
+    do(hub, "bundle", "create", "s", bundle + "-all")
+    first, again = (do(late, "bundle", "apply", bundle + "-all") for _ in range(2))
+    rest = first["changes"] - first["excluded"]
+    checks.equal((first["accepted"] + first["duplicate"], again["accepted"], again["duplicate"]),
+                 (rest, 0, rest), "a member passes them on, and they do not count as applied")
 
 
 def syncs_every_space(scene, checks):

@@ -16,6 +16,7 @@ from model import Fact
 from shell import Mismatch, Reply, Shell, expect
 
 SECRET = "msk_" + "lifecycle0" * 4 + "abc"  # The operator's API token, and the secret of stores.
+INCOMPLETE = 6  # The exit code for an archive that is usable, while a folder waits for its user.
 DISK_BYTES = 96 << 20
 LINK_IDLE_S = 3  # The node closes an idle connection much later than this.
 # A command that commits makes about this many of each system call.
@@ -72,6 +73,16 @@ class Device:
 
     def cli(self, line: str, stdin: str = "", check: bool = True) -> Reply:
         return self.shell.run(*self._argv(line), stdin=stdin, check=check)
+
+    def bundle(self, arguments: str) -> None:
+        """Creates a bundle. The features check later that folders settle and files arrive."""
+        line = f"bundle create lab {arguments}"
+        reply = self.cli(line, check=False)
+        # A change may have arrived without the bytes of its file.
+        if "FILE_UNREADABLE" in reply.text and self.cli("content info lab")["missing"]:
+            self.cli(f"{line} --anyway")
+        elif reply.code not in (0, INCOMPLETE):
+            raise Mismatch(f"the bundle of {self} failed: {reply.text}")
 
     def cli_killed(self, line: str, random: Random, stdin: str = "", check: bool = True) -> bool:
         """Kills a command at a random system call. Returns True if it has succeeded before."""

@@ -7,7 +7,7 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from device import DISK_BYTES, Device
+from device import DISK_BYTES, INCOMPLETE, Device
 from feature import Feature
 from model import Fact
 from routes import ROUTES, Bundles, Direct, Relay, Storage
@@ -40,7 +40,7 @@ def back_up(world: World, device: Device) -> None:
     world.shell.remove(f"{device}/backup")
     line = f"backup {device}/backup" + world.random.choice((" --no-content", ""))
     reply = device.cli(line, check=False)
-    if reply.code != 0:  # A change may have arrived before the bytes of its file.
+    if reply.code not in (0, INCOMPLETE):  # A change may have arrived before the bytes of its file.
         if "FILE_UNREADABLE" not in reply.text or not world.on_their_way(device):
             raise Mismatch(f"the backup of {device} failed: {reply.text}")
         device.cli(f"{line} --anyway")

@@ -143,7 +143,7 @@ class Bundles(Route):
             self.world.shell.remove(name)
         receiver.cli("bundle request lab request")
         content = "" if files else "--no-content"
-        sender.cli(f"bundle create lab bundle --since request {content} {plain}")
+        sender.bundle(f"bundle --since request {content} {plain}")
         if not receiver.process:
             self.world.try_killed(receiver, "bundle apply bundle --trust")
         receiver.cli("bundle apply bundle --trust")

@@ -83,7 +83,7 @@ def return_of_the_revoked(world: World) -> None:
     """Revoked devices come online, and also hand in their excluded changes as bundles."""
     world.say(f"the revoked devices return: {world.revoked}")
     for device in world.revoked:
-        device.cli(f"bundle create lab {device}/bundle {'--plaintext' if device.encrypted else ''}")
+        device.bundle(f"{device}/bundle {'--plaintext' if device.encrypted else ''}")
         world.start(device)
         world.pick().cli(f"bundle apply {device}/bundle --trust", check=False)
     world.founder.cli("put lab scratch news confidential")
@@ -148,7 +148,7 @@ def inspect_stores(world: World) -> None:
 
 def search_log(device: Device, words: list[str]) -> None:
     """A bundle shows the log in plain bytes, even that of an encrypted node."""
-    device.cli(f"bundle create lab {device}/all {'--plaintext' if device.encrypted else ''}")
+    device.bundle(f"{device}/all {'--plaintext' if device.encrypted else ''}")
     search([Path(device.name, "all")], words)
 
 

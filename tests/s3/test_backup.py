@@ -121,6 +121,18 @@ def encrypted(case):
     source.left_nothing("locked")
 
 
+def incomplete(case):
+    source, work = Source(case), case.folder / "work"
+    work.mkdir()
+    (work / "open").write_bytes(b"old" * 100)
+    source.run("folder", "add", "s", work)
+    case.equal(source.run("folder", "sync", "s").code, 0, "the first version")
+    with open(work / "open", "r+b", buffering=0) as file:
+        file.write(b"new")
+        case.equal(source.backup("x").code, 6, "a file is being rewritten")
+    source.restores("x")
+
+
 def kills(case):
     source = Source(case)
     process, gate, pids = source.held("parent")
@@ -152,7 +164,7 @@ def kills(case):
 
 
 def test(checks):
-    s3_kit.run(checks, [round_trips, encrypted], [kills])
+    s3_kit.run(checks, [round_trips, encrypted, incomplete], [kills])
 
 
 if __name__ == "__main__":

@@ -22,7 +22,9 @@ class BundlesMixin(SpaceBase):
             since: A request or bundle of the recipient, or the last bundle that was sent to it.
                 The new bundle omits what the creator of that file had.
             content: False leaves out the bytes of files.
-            anyway: Leave out files that are damaged or gone, instead of raising NotFound.
+            anyway: Leave out files that are damaged or gone, instead of raising NotFound. Also
+                accept that a file of a synced folder is being rewritten. Otherwise the output is
+                written and usable, but the call raises WrongState, which names the file.
             encrypt: Whether only the current members can open the file. The default is True on an
                 encrypted node, and in a space that requires a label, which refuses False.
             compress: Compress the changes. Releases before 0.5 cannot read the file.

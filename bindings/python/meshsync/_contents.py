@@ -367,7 +367,10 @@ class Contents:
         return [ContentPeer(*peer) for peer in self._all(_core.content_peer_at)]
 
     def verify(self, *, progress: Reporter = False) -> ContentReport:
-        """Check all stored contents against their hashes. Damaged ones are fetched again."""
+        """Check all stored contents against their hashes. Damaged ones are fetched again.
+
+        Raises Corrupt if a wanted file is absent, and no member, storage or tier could supply it.
+        """
         with Meter(None, progress) as meter:
             return ContentReport(*_core.content_check(self._space, False, meter.options()))
 

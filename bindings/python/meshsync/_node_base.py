@@ -248,7 +248,9 @@ class NodeBase(_core.Node):
         Args:
             content: False leaves out the bytes of files. True also downloads those of a storage
                 or a cold tier.
-            anyway: Leave out files that are damaged or gone, instead of raising NotFound.
+            anyway: Leave out files that are damaged or gone, instead of raising NotFound. Also
+                accept that a file of a synced folder is being rewritten. Otherwise the output is
+                written and usable, but the call raises WrongState, which names the file.
             progress: True to print the progress, or a function that receives it.
         """
         flags = _archives.content_flags(content, anyway)

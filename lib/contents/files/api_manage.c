@@ -11,6 +11,7 @@
 #include "files/rules.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "node/other_members.h"
 
 /* A fetch holds its window of contents in the cache, so the window is bounded in bytes too. */
 enum { MANAGE_WINDOW_BYTES = 64 << 20, MANAGE_WINDOW_COUNT_MIN = 4 };
@@ -471,6 +472,35 @@ static meshsync_status manage_maintain(struct msy_content_call *call, enum msy_f
                : status;
 }
 
+/* Fails if wanted contents are absent, and no member, storage or tier could supply them. */
+static meshsync_status manage_check_lost(struct msy_content_call *call)
+{
+    meshsync_space *handle = call->space->handle;
+    struct msy_alloc *alloc = &call->space->node->alloc;
+    struct {
+        meshsync_content_status files;
+        meshsync_cold_status cold;
+    } *state = msy_new(alloc, sizeof *state);
+    if (state == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    state->files.size = sizeof state->files;
+    state->cold.size = sizeof state->cold;
+    meshsync_status status = meshsync_content_get_status(handle, &state->files, &call->error);
+    const uint64_t missing = state->files.missing_count;
+    if (status == MESHSYNC_OK && missing > 0 && !msy_pack_hooks.has_storage(call->space) &&
+        !msy_other_members_exist(call->space) &&
+        (status = meshsync_cold_get_status(handle, &state->cold, &call->error)) == MESHSYNC_OK &&
+        state->cold.state == MESHSYNC_COLD_NONE) {
+        status = msy_fail(&call->error, MESHSYNC_E_STORE_CORRUPT,
+                          "found %llu missing content%s, and the space has no other member; put "
+                          "the files back, restore a backup, or delete their keys",
+                          (unsigned long long)missing, missing == 1 ? "" : "s");
+    }
+    msy_free(alloc, state, sizeof *state);
+    return status;
+}
+
 meshsync_status meshsync_content_verify(meshsync_space *space,
                                         const meshsync_content_options *options,
                                         meshsync_content_report *report, meshsync_error *error)
@@ -478,6 +508,7 @@ meshsync_status meshsync_content_verify(meshsync_space *space,
     struct msy_content_call call;
     meshsync_status status = msy_content_call_begin(&call, space, options, 0);
     status = status == MESHSYNC_OK ? manage_maintain(&call, MSY_FILES_VERIFY, report) : status;
+    status = status == MESHSYNC_OK && report->damaged == 0 ? manage_check_lost(&call) : status;
     return msy_content_call_end(&call, status, "verifying the files", error);
 }
 

@@ -404,8 +404,8 @@ static meshsync_status files_commit_begin(struct msy_work *work, uint32_t space,
 static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks *risks,
                                     meshsync_error *error)
 {
-    const struct msy_files_request request = {.op = MSY_FILES_FOLDER,
-                                              .number = risks != NULL ? 2 : 1};
+    const uint64_t number = risks == NULL ? 1 : risks->is_for_archive ? 4 : 2;
+    const struct msy_files_request request = {.op = MSY_FILES_FOLDER, .number = number};
     meshsync_node *node = space->node;
     if (node->simulation != NULL || (node->read_only && !msy_files_space_exists(space)) ||
         !msy_requests_have_owner(node) || msy_node_may_block(node, true, NULL) != MESHSYNC_OK ||
@@ -419,14 +419,20 @@ static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks 
     return msy_check_forward(status, &inner, "committing the folders", error);
 }
 
-static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
+static meshsync_status files_commit_saved(meshsync_space *space, struct msy_tag_risks *risks,
+                                          meshsync_error *error)
 {
     meshsync_node *node = space->node;
-    const meshsync_status status = files_commit(space, NULL, error);
+    const meshsync_status status = files_commit(space, risks, error);
     return status == MESHSYNC_OK && node->simulation == NULL && !space->local &&
                    msy_node_may_block(node, true, NULL) == MESHSYNC_OK
                ? msy_sharer_hooks.commit_file(space->handle, error)
                : status;
+}
+
+static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
+{
+    return files_commit_saved(space, NULL, error);
 }
 
 /* Waits until the worker has copied the tagged files out of this node's folders. */
@@ -456,6 +462,14 @@ static meshsync_status files_check_shared(meshsync_space *space, struct msy_tag_
                ? MESHSYNC_OK
                : msy_fail(error, status, "cannot check for a shared file: %s",
                           meshsync_strerror(status));
+}
+
+meshsync_status msy_files_capture(meshsync_space *space, struct msy_tag_risks *risks,
+                                  meshsync_error *error)
+{
+    const meshsync_status status = files_commit_saved(space, risks, error);
+    return status == MESHSYNC_OK && !space->local ? files_check_shared(space, risks, error)
+                                                  : status;
 }
 
 /* A space that shows no sign of files does not pay for reading all its data. */

@@ -98,6 +98,10 @@ void msy_files_marked(meshsync_space *space);
 /* Names a file in the warning of a tag, unless `risks` is NULL. */
 void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, const char *path,
                        const char *reason);
+/* Commits the space's folders and its shared file, and adds the files whose latest version that
+ * has missed. Overwrites `risks`, except for is_for_archive. */
+meshsync_status msy_files_capture(meshsync_space *space, struct msy_tag_risks *risks,
+                                  meshsync_error *error);
 /* Makes the worker look at the fetch queue, which the content store extends without telling it. */
 void msy_files_check_queue(meshsync_node *node);
 /* Returns the absolute path of "content" in the directory of the node. */

@@ -708,8 +708,8 @@ meshsync_status msy_requests_execute(meshsync_space *space, const struct msy_fil
         return status == MESHSYNC_OK ? msy_buf_append(reply, &report, sizeof report) : status;
     }
     if (request->op == MSY_FILES_FOLDER) {
-        struct msy_tag_risks risks = {.count = 0};
-        const bool is_tag = request->number == 2;
+        struct msy_tag_risks risks = {.is_for_archive = request->number == 4};
+        const bool is_tag = request->number == 2 || risks.is_for_archive;
         const meshsync_status status =
             request->number == 0 ? msy_folder_hooks.erase(space, error)
                                  : msy_folder_hooks.commit(space, is_tag ? &risks : NULL, error);

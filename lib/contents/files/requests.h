@@ -35,7 +35,7 @@ enum msy_files_op {
     MSY_FILES_SECURE,  /* wait_ms: state, which is done once tagged files of folders are copied. */
     MSY_FILES_ABANDON, /* Roots. */
     MSY_FILES_FOLDER,  /* number: 0 completes erasures, 1 commits, 2 also gives msy_tag_risks,
- and 3 removes old files and gives meshsync_content_report. */
+ 3 removes old files and gives meshsync_content_report, and 4 is 2 for an archive. */
     MSY_FILES_KEPT,    /* Roots, number (1 to ask peers too): struct msy_files_kept. */
     MSY_FILES_COLD_READ,   /* Root, range: the bytes. */
     MSY_FILES_COLD_STATUS, /* meshsync_cold_status. */

@@ -12,7 +12,8 @@ enum { MSY_TAG_RISKS_BATCH = 256 }; /* Contents in one question to the peers. */
 /* Starts zeroed. The owner sends it to client processes. */
 struct msy_tag_risks {
     uint64_t count, named;
-    char names[1792];
+    char names[1791];
+    bool is_for_archive; /* For a backup or bundle, which loses nothing by a held deletion. */
 };
 /* Before a version (NULL is the current one) is tagged, has its files copied out of folders, and
  * adds those that no reachable node has secured. Adds none if the version cannot be read. Gets the

@@ -2,6 +2,7 @@
 /* Scans and commits a folder until no file has slipped away, and lists what the tag will lack. */
 #include "folder/capture.h"
 
+#include "files/tag_risks.h"
 #include "folder/commands.h"
 #include "folder/database.h"
 #include "folder/step.h"
@@ -74,11 +75,13 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
     if (status == MESHSYNC_OK && folder->may_write && folder->progress.totals.problems > 0) {
         status = capture_list(folder, risks);
     }
-    if (folder->may_write && folder->saved.totals.held > 0) {
+    if (folder->may_write && folder->saved.totals.held > 0 && !risks->is_for_archive) {
         msy_tag_risks_add(risks, folder->collection, "",
                           "deletions are held: approve or restore them, and tag again");
     }
-    if (folder->may_write && (status != MESHSYNC_OK || folder->lacks_ignore)) {
+    /* A restored node has no directory until the folder is added again. */
+    if (folder->may_write && (status != MESHSYNC_OK || folder->lacks_ignore) &&
+        !(risks->is_for_archive && folder->is_restored)) {
         msy_tag_risks_add(risks, folder->collection, "",
                           "the folder commits no new files now: see its status");
     }

@@ -22,7 +22,6 @@
 #include "files/spaces.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
-#include "node/files_hooks.h"
 
 static meshsync_status backup_report(struct msy_files_archive *archive, meshsync_backup_info *info)
 {
@@ -220,14 +219,16 @@ static meshsync_status backup_tail(void *user, const struct msy_file *file, uint
     return status;
 }
 
-/* A failed folder must not prevent a backup. Files that it has lost are noticed later. */
-static void backup_commit_folders(meshsync_node *node)
+static meshsync_status backup_capture(struct msy_files_archive *archive)
 {
     meshsync_space *space = NULL;
-    meshsync_error ignored;
-    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
-        (void)msy_files_hooks.commit_folders(space, &ignored);
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK &&
+                         (status = msy_spaces_at(archive->node, i, &space, NULL)) == MESHSYNC_OK;
+         i++) {
+        status = msy_files_archive_capture(archive, space);
     }
+    return msy_files_ended(status);
 }
 
 static bool backup_has_mailboxes(const meshsync_node *node)
@@ -261,7 +262,7 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
         status = msy_backup_check_place(node, file, inner);
     }
     if (status == MESHSYNC_OK && archive.has_contents) {
-        backup_commit_folders(node);
+        status = backup_capture(&archive);
     }
     archive.is_backup = true;
     archive.was_relay = status == MESHSYNC_OK && backup_has_mailboxes(node);

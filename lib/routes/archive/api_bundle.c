@@ -207,8 +207,7 @@ static meshsync_status bundle_write(struct bundle_call *call, meshsync_space *sp
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = archive->has_contents ? msy_files_hooks.commit_folders(space, &archive->call.error)
-                                   : status;
+    status = archive->has_contents ? msy_files_archive_capture(archive, space) : status;
     status = status == MESHSYNC_OK ? bundle_prepare_store(archive, space) : status;
     status = status == MESHSYNC_OK ? msy_files_archive_acquire(archive, space, &own) : status;
     /* A space without files needs no search for them, and keeps the format without contents. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks a bundle file, and applies its signed snapshots and changes to a space. */
 #include "archive/bundle_catch_up.h"
+#include "archive/bundle_excluded.h"
 #include "archive/bundle_file.h"
 #include "archive/bundle_install.h"
 #include "archive/bundle_tags.h"
@@ -508,8 +509,12 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                                 "the bundle lacks the first change of its space: begin with a "
                                 "bundle that is not incremental");
     }
+    uint64_t mark = 0, refused = 0;
+    status = status == MESHSYNC_OK ? msy_bundle_mark_log(&bundle, space, &mark) : status;
     status = status == MESHSYNC_OK ? bundle_apply_all(&bundle, space) : status;
     status = status == MESHSYNC_OK ? msy_bundle_report(&bundle, space) : status;
+    status =
+        status == MESHSYNC_OK ? msy_bundle_count_excluded(&bundle, space, mark, &refused) : status;
     status = status == MESHSYNC_OK ? job->applied(job->user, &bundle, space) : status;
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
         status = msy_fail(error, MESHSYNC_E_PROTOCOL,
@@ -524,6 +529,15 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
             "the future: apply the earlier bundles, or correct the clock, then apply this one "
             "again",
             (unsigned long long)bundle.info.pending, (unsigned long long)bundle.info.changes);
+    }
+    /* An adopted space is only read, as history. */
+    if (status == MESHSYNC_OK && refused > 0 && job->adopt_as == NULL) {
+        status = msy_fail(error, MESHSYNC_E_PERMISSION,
+                          "%llu change%s excluded, and without effect: the bundle's creator "
+                          "%016llx was revoked or lacked the right to write; an administrator can "
+                          "reinstate it, or a member can repeat the writes",
+                          (unsigned long long)refused, refused == 1 ? "" : "s",
+                          (unsigned long long)msy_get_be64(bundle.info.maker));
     }
     *info = bundle.info;
     msy_bundle_fini(&bundle);

@@ -10,7 +10,6 @@
 #include "files/references.h"
 #include "files/rules.h"
 #include "files/series.h"
-#include "node/cold_record.h"
 #include "node/other_members.h"
 
 /* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
@@ -222,12 +221,7 @@ static meshsync_status selection_check(const struct msy_selection *selection, st
         return status;
     }
     const bool is_own = memcmp(sibling.device, archive->node->id, sizeof sibling.device) == 0;
-    bool has_tier = false;
-    if (!is_own && !archive->is_backup && !archive->has_storage && !info.has_extents) {
-        /* The tier has not recorded this file, which is still on its way from its author. */
-        status = msy_cold_record_find(view->txn, &has_tier);
-    }
-    if (status != MESHSYNC_OK || has_tier || (!is_own && duty == SELECTION_IF_OWN)) {
+    if (!is_own && duty == SELECTION_IF_OWN) {
         return status;
     }
     status = msy_working_files_find(archive, &store, &info);

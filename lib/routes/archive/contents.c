@@ -8,6 +8,7 @@
 #include "files/base_chunks.h"
 #include "files/files.h"
 #include "files/policy.h"
+#include "files/tag_risks.h"
 #include "files/worker.h"
 #include "wire/content_codec.h"
 
@@ -58,6 +59,57 @@ meshsync_status msy_files_archive_enter(struct msy_files_archive *archive, meshs
     return MESHSYNC_OK;
 }
 
+/* `text` is escaped. The message has room for only a few gaps. */
+static void archive_add_gap(struct msy_files_archive *archive, const meshsync_space *space,
+                            const char *text)
+{
+    char item[sizeof archive->gap];
+    const size_t len = strlen(archive->gap);
+    const int whole = snprintf(item, sizeof item, "%s/%s", space->name, text);
+    if (strstr(archive->gap, item) != NULL) {
+        return;
+    }
+    const bool fits = whole >= 0 && len + strlen(", ") + (size_t)whole < sizeof archive->gap;
+    archive->has_more_gaps |= !fits;
+    if (len == 0 || fits) {
+        const size_t at = len > 0 ? len + strlen(", ") : 0;
+        memcpy(archive->gap + len, ", ", at - len);
+        memcpy(archive->gap + at, item, strlen(item) + 1);
+    }
+}
+
+meshsync_status msy_files_archive_capture(struct msy_files_archive *archive, meshsync_space *space)
+{
+    struct msy_tag_risks *risks = msy_new(&archive->node->alloc, sizeof *risks);
+    meshsync_error failure = {.status = MESHSYNC_OK};
+    if (risks == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    risks->is_for_archive = true;
+    const meshsync_status status = msy_files_capture(space, risks, &failure);
+    if (status != MESHSYNC_OK) {
+        msy_tag_risks_add(risks, "*", "*", failure.message);
+    }
+    if (risks->count > 0) {
+        archive_add_gap(archive, space, risks->names);
+    }
+    msy_free(&archive->node->alloc, risks, sizeof *risks);
+    return status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_NO_MEMORY
+               ? msy_fail_from(&archive->call.error, status, &failure, "%s", failure.message)
+               : MESHSYNC_OK;
+}
+
+static meshsync_status archive_report_gaps(struct msy_files_archive *archive, const char *what)
+{
+    return archive->gap[0] == '\0' || (archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0
+               ? MESHSYNC_OK
+               : msy_fail_because(&archive->call.error, MESHSYNC_E_STATE,
+                                  MESHSYNC_REASON_FOLDER_INCOMPLETE,
+                                  "the %s is usable, but lacks the latest %s%s; close or settle "
+                                  "these and repeat, or accept that (--anyway)",
+                                  what, archive->gap, archive->has_more_gaps ? "..." : "");
+}
+
 meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsync_status status,
                                       const char *what, meshsync_error *error)
 {
@@ -73,6 +125,7 @@ meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsyn
     msy_thread_unguard(&archive->guard);
     if (status == MESHSYNC_OK) {
         msy_content_call_report_done(&archive->call, archive_now_ms(archive));
+        status = archive_report_gaps(archive, what);
     }
     if (archive->node != NULL) {
         msy_progress_leave(&archive->node->progress);
@@ -111,6 +164,9 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
         (void)msy_fail_from(&warning, status, error,
                             "the rules and pins for files are left out: %.200s", error->message);
         msy_files_notice(space->node, space->number, status, warning.message);
+    }
+    if (skips && archive->is_backup) {
+        archive_add_gap(archive, space, "* (its rules and pins for files are unreadable)");
     }
     if (skips || status == MESHSYNC_E_NOT_FOUND) {
         msy_error_clear(error);
@@ -306,32 +362,54 @@ static meshsync_status archive_prepare(struct msy_files_archive *archive)
     return msy_codec_new(alloc, &archive->exporter->codec);
 }
 
-bool msy_files_archive_spares(const struct msy_files_archive *archive,
-                              const struct msy_cstore_info *info,
-                              const struct msy_cstore_place *place)
-{
-    /* What the user has overwritten or deleted in a folder is not lost, unless the deletion is held
-     * as a likely accident. A bundle must still leave, since its answer may end the hold. */
-    return (archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0 ||
-           (info->has_copies && !info->is_stored &&
-            msy_folder_hooks.is_working(archive->space, place->collection, !archive->is_backup));
-}
+enum { ARCHIVE_NAME_BYTES = 96 };
 
-meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
-                                       const struct msy_cstore_place *place)
+/* Gets "COLLECTION/KEY" and a suffix, escaped. */
+static void archive_name(const struct msy_cstore_place *place, const char *suffix,
+                         char name[ARCHIVE_NAME_BYTES])
 {
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
-    char raw[96];
-    char name[sizeof raw];
+    char raw[ARCHIVE_NAME_BYTES];
     meshsync_bytes path = place->path;
     meshsync_bytes key = msy_key_name("");
     if (path.len <= sizeof scratch) {
         (void)msy_path_next(&path, scratch, &key);
     }
-    (void)snprintf(raw, sizeof raw, "%s/%.*s/%.*s", archive->space->name,
-                   (int)place->collection.len, (const char *)place->collection.data, (int)key.len,
-                   (const char *)key.data);
-    msy_text_escape(raw, name, sizeof name);
+    (void)snprintf(raw, sizeof raw, "%.*s/%.*s%s", (int)place->collection.len,
+                   (const char *)place->collection.data, (int)key.len, (const char *)key.data,
+                   suffix);
+    msy_text_escape(raw, name, ARCHIVE_NAME_BYTES);
+}
+
+bool msy_files_archive_spares(struct msy_files_archive *archive, const struct msy_cstore_info *info,
+                              const struct msy_cstore_place *place)
+{
+    if ((archive->call.options.flags & MESHSYNC_ARCHIVE_ANYWAY) != 0) {
+        return true;
+    }
+    if (!info->has_copies || info->is_stored) {
+        return false;
+    }
+    /* What the user has overwritten or deleted in a folder is not lost, but the archive has no
+     * version of it. */
+    if (msy_folder_hooks.is_working(archive->space, place->collection, false)) {
+        char name[ARCHIVE_NAME_BYTES];
+        archive_name(place, " (changed in its folder)", name);
+        archive_add_gap(archive, archive->space, name);
+        return true;
+    }
+    /* A held deletion is a likely accident. A bundle must leave, since its answer may end that. */
+    return !archive->is_backup &&
+           msy_folder_hooks.is_working(archive->space, place->collection, true);
+}
+
+meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
+                                       const struct msy_cstore_place *place)
+{
+    char file[ARCHIVE_NAME_BYTES];
+    char name[ARCHIVE_NAME_BYTES + MESHSYNC_NAME_BYTES_MAX + 1];
+    archive_name(place, "", file);
+    (void)snprintf(name, sizeof name, "%s/%s", archive->space->name, file);
     if (archive->fetch_failure.status != MESHSYNC_OK) {
         return msy_fail_because(&archive->call.error, MESHSYNC_E_NOT_FOUND,
                                 MESHSYNC_REASON_FILE_UNREADABLE,
@@ -347,7 +425,7 @@ meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,
     }
     return msy_fail_because(
         &archive->call.error, MESHSYNC_E_NOT_FOUND, MESHSYNC_REASON_FILE_UNREADABLE,
-        "the file '%s' is damaged or missing, and may have no other copy: fetch "
+        "the file '%.95s' is damaged or missing, and may have no other copy: fetch "
         "or restore it, delete it, or leave it out (--anyway)",
         name);
 }

@@ -32,6 +32,8 @@ struct msy_files_archive {
     struct msy_working_files *working;
     struct msy_elsewhere *elsewhere; /* While a backup with files handles a space, or NULL. */
     meshsync_error fetch_failure;    /* Why the last fetch for a bundle failed, or OK. */
+    char gap[120];                   /* Names the first things that the archive lacks, or is "". */
+    bool has_more_gaps;
     struct msy_thread_guard guard;
 };
 
@@ -40,10 +42,14 @@ meshsync_status msy_files_archive_begin(struct msy_files_archive *archive, const
                                         const meshsync_content_options *options, uint64_t allowed);
 /* Keeps the node open until the call ends. */
 meshsync_status msy_files_archive_enter(struct msy_files_archive *archive, meshsync_node *node);
+/* Turns success into MESHSYNC_REASON_FOLDER_INCOMPLETE if the written archive has gaps. */
 meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsync_status status,
                                       const char *what, meshsync_error *error);
 /* Reports the progress if that is due. Returns E_CANCELLED if the call must end. */
 meshsync_status msy_files_archive_tick(struct msy_files_archive *archive);
+/* Commits the saved files of a space, and notes those that it misses as gaps. So is a failure,
+ * which must not prevent the archive. Returns only E_CANCELLED and E_NO_MEMORY. */
+meshsync_status msy_files_archive_capture(struct msy_files_archive *archive, meshsync_space *space);
 /* Gets the files of a space, or NULL if it has no content store. Release them afterwards. */
 meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, meshsync_space *space,
                                           struct msy_files_space **own);
@@ -60,9 +66,8 @@ void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_
 meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct msy_cstore *store,
                                       const struct msy_cstore_info *info,
                                       const struct msy_content_root *base);
-/* True if the archive may lack a content that it should have. */
-bool msy_files_archive_spares(const struct msy_files_archive *archive,
-                              const struct msy_cstore_info *info,
+/* True if the archive may lack a content that it should have. May note that as a gap. */
+bool msy_files_archive_spares(struct msy_files_archive *archive, const struct msy_cstore_info *info,
                               const struct msy_cstore_place *place);
 /* Fails because the file at `place` cannot be read. */
 meshsync_status msy_files_archive_lost(struct msy_files_archive *archive,

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public function that counts the changes that access decisions exclude. */
+#include "api/access_excluded.h"
+
 #include <meshsync/access.h>
 
 #include "api/check_arguments.h"
 
-/* Nodes write control records by themselves, such as acknowledgements, which nobody would miss. */
-static meshsync_status excluded_has_data(struct msy_store_txn *txn, uint64_t lsn,
-                                         struct msy_change *change, bool *has_data)
+meshsync_status msy_excluded_has_data(struct msy_store_txn *txn, uint64_t lsn,
+                                      struct msy_change *change, bool *has_data)
 {
     struct msy_record record;
     meshsync_status status = msy_history_record(txn, lsn, &record);
@@ -39,7 +40,7 @@ static meshsync_status excluded_count(struct msy_store_txn *txn, uint32_t space,
         status = msy_access_author(txn, space, lsn, author, &at_ms);
         if (status == MESHSYNC_OK && memcmp(author, after, sizeof after) > 0 &&
             (*changes == 0 || memcmp(author, device, sizeof author) <= 0)) {
-            status = excluded_has_data(txn, lsn, change, &counts);
+            status = msy_excluded_has_data(txn, lsn, change, &counts);
         }
         if (status != MESHSYNC_OK) {
             return status;

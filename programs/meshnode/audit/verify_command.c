@@ -64,6 +64,9 @@ static int verify_load(struct verify_run *run, const char *file)
         (status == MESHSYNC_E_INVALID && info.bytes > 0)) {
         return verify_reject(run, file, run->error.message);
     }
+    if (status == MESHSYNC_E_PERMISSION && info.excluded > 0) {
+        status = MESHSYNC_OK; /* Excluded changes are part of the history. */
+    }
     if (status != MESHSYNC_OK &&
         meshsync_error_reason(&run->error) == MESHSYNC_REASON_CHANGES_PENDING) {
         status = MESHSYNC_OK; /* verify_compare() tells the causes apart. */

@@ -41,6 +41,9 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
             meshsync_node_backup_with(ctx->node, streams.out, &streams.options, &info, &error),
             &error);
     }
+    if (code == CLI_EXIT_INCOMPLETE) { /* It has the key of the tier too. */
+        cold_tier_after_backup(ctx);
+    }
     if (code != CLI_EXIT_DONE) {
         return code;
     }

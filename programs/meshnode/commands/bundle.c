@@ -178,27 +178,13 @@ static json_t *bundle_counts(const meshsync_bundle_info *info)
                                  !json_put(line, "installed", json_of_u64(info->installed)))) ||
         !json_put(line, "accepted", json_of_u64(info->accepted)) ||
         !json_put(line, "duplicate", json_of_u64(info->duplicate)) ||
+        (info->excluded > 0 && !json_put(line, "excluded", json_of_u64(info->excluded))) ||
         !json_put(line, "pending", json_of_u64(info->pending)) ||
         !json_put(line, "rejected", json_of_u64(info->rejected))) {
         json_decref(line);
         return NULL;
     }
     return line;
-}
-
-/* Counts in all spaces, because only applying a bundle reveals its space. */
-static uint64_t bundle_count_excluded(meshsync_node *node)
-{
-    meshsync_space *space = NULL;
-    uint64_t total = 0;
-    for (uint32_t i = 0; meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
-        uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
-        uint64_t changes = 0;
-        while (meshsync_access_next_excluded(space, device, &changes, NULL) == MESHSYNC_OK) {
-            total += changes;
-        }
-    }
-    return total;
 }
 
 int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
@@ -208,7 +194,6 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
     meshsync_bundle_info info = {.size = sizeof info};
     struct streams streams;
     meshsync_queue *alarms = NULL;
-    const uint64_t before = bundle_count_excluded(ctx->node);
     int code = alarms_begin(ctx, &alarms);
     if (code == CLI_EXIT_DONE) {
         code = streams_begin(ctx, &streams, argv[0], NULL);
@@ -223,13 +208,6 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     const meshsync_backup_info files = bundle_files(&info);
-    const uint64_t after = bundle_count_excluded(ctx->node);
-    if (after > before) {
-        cli_warn(ctx,
-                 "%" PRIu64 " change%s excluded, and without effect: the author was revoked, or "
-                 "lacked the right to write; see 'meshnode access'",
-                 after - before, plural_s(after - before));
-    }
     archive_warn(ctx, info.files_omitted, "skipped, which this node does not reference or want");
     archive_warn(ctx, info.files_missing,
                  "still missing; run 'bundle request' here, and answer it with 'bundle create "
@@ -241,7 +219,11 @@ int cmd_bundle_apply(struct cli_context *ctx, int argc, char **argv)
         io_printf(&ctx->io, "%" PRIu64 " signed snapshot%s: %" PRIu64 " installed; ",
                   info.snapshots, plural_s(info.snapshots), info.installed);
     }
-    io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present\n",
+    io_printf(&ctx->io, "%" PRIu64 " change%s: %" PRIu64 " new, %" PRIu64 " already present",
               info.changes, plural_s(info.changes), info.accepted, info.duplicate);
+    if (info.excluded > 0) {
+        io_printf(&ctx->io, ", %" PRIu64 " excluded for lack of rights", info.excluded);
+    }
+    io_text(&ctx->io, "\n");
     return archive_print(ctx, &files, "stored");
 }

@@ -111,7 +111,7 @@ int bucket_file_close(struct cli_context *ctx, int code)
     }
     io_flush(&ctx->io);
     ctx->io.ops = &io_process_ops;
-    if (code == CLI_EXIT_DONE && !file->reads &&
+    if ((code == CLI_EXIT_DONE || code == CLI_EXIT_INCOMPLETE) && !file->reads &&
         (file->error.status != MESHSYNC_OK ||
          bucket_stream_complete(file->stream, &file->error) != MESHSYNC_OK)) {
         code = cli_fail(ctx, file->error.status, "%s", file->error.message);

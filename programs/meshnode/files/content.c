@@ -5,7 +5,6 @@
 
 #include "commands.h"
 #include "commands/read_snapshot.h"
-#include "commands/space_storage.h"
 #include "files/bytes.h"
 #include "files/links.h"
 #include "files/progress.h"
@@ -131,21 +130,6 @@ int cmd_content_info(struct cli_context *ctx, int argc, char **argv)
     return code;
 }
 
-/* Counts the wanted contents that are absent, and that no member, storage or tier could supply. */
-static uint64_t content_count_lost(meshsync_space *space)
-{
-    meshsync_space_info info = {.size = sizeof info};
-    meshsync_content_status state = {.size = sizeof state};
-    meshsync_cold_status cold = {.size = sizeof cold};
-    return meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.joined != 0 &&
-                   info.members == 1 && !space_storage_exists(space) &&
-                   meshsync_cold_get_status(space, &cold, NULL) == MESHSYNC_OK &&
-                   cold.state == MESHSYNC_COLD_NONE &&
-                   meshsync_content_get_status(space, &state, NULL) == MESHSYNC_OK
-               ? state.missing_count
-               : 0;
-}
-
 /* Verifies or cleans a space's contents. */
 static int content_maintain(struct cli_context *ctx, const char *name, bool cleans)
 {
@@ -175,13 +159,6 @@ static int content_maintain(struct cli_context *ctx, const char *name, bool clea
                         "found %s damaged content%s; a running node fetches the wanted ones again, "
                         "and 'meshnode wait %s --content' waits for that",
                         group_digits(report.damaged, count), plural_s(report.damaged), name);
-    }
-    const uint64_t lost = cleans ? 0 : content_count_lost(space);
-    if (lost > 0) {
-        return cli_fail(ctx, MESHSYNC_E_STORE_CORRUPT,
-                        "found %s missing content%s, and the space has no other member; put the "
-                        "files back, restore a backup, or delete their keys",
-                        group_digits(lost, count), plural_s(lost));
     }
     return content_finish(
         ctx, content_totals(ctx, cleans ? "removed" : "verified", report.count, report.bytes),

@@ -1545,9 +1545,11 @@ pub struct meshsync_bundle_info {
     pub digest: [u8; 32],
     /// Number of devices for which it is encrypted, or 0. Since 0.3.
     pub recipients: u64,
+    /// Number of changes that have no effect, because their authors lack the right. They are not in `accepted` or `duplicate`. Since 0.6.
+    pub excluded: u64,
 }
 default!(meshsync_bundle_info, size);
-layout!(meshsync_bundle_info 200: size 0, changes 8, bytes 16, accepted 24, duplicate 32, pending 40, rejected 48, space 56, maker 72, snapshots 104, installed 112, files 120, file_bytes 128, files_omitted 136, files_missing 144, redacted 152, digest 160, recipients 192);
+layout!(meshsync_bundle_info 208: size 0, changes 8, bytes 16, accepted 24, duplicate 32, pending 40, rejected 48, space 56, maker 72, snapshots 104, installed 112, files 120, file_bytes 128, files_omitted 136, files_missing 144, redacted 152, digest 160, recipients 192, excluded 200);
 /// The contents (see content.h) in a backup.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4313,7 +4315,7 @@ unsafe extern "C" {
     pub fn meshsync_content_unpin(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the pins in order of name. Returns MESHSYNC_E_END after the last one.
     pub fn meshsync_content_pin_next(space: *mut meshsync_space, after: *const c_char, pin: *mut meshsync_content_pin_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Check all stored contents against their hashes. Damage is counted in and is no error.
+    /// Check all stored contents against their hashes. Damage is counted in and is no error. Without damage, fails with MESHSYNC_E_STORE_CORRUPT if a wanted content is absent, and the space has no other member, storage or cold tier that could supply it.
     pub fn meshsync_content_verify(space: *mut meshsync_space, options: *const meshsync_content_options, report: *mut meshsync_content_report, error: *mut meshsync_error) -> meshsync_status;
     /// Run garbage collection now. A node also runs it in the background.
     pub fn meshsync_content_clean(space: *mut meshsync_space, options: *const meshsync_content_options, report: *mut meshsync_content_report, error: *mut meshsync_error) -> meshsync_status;
