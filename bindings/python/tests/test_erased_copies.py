@@ -689,7 +689,8 @@ def doomed_device(tmp_path, exchange):
         def revoke():
             there.create_bundle(tmp_path / "late", encrypt=False)
             here.revoke(two.id)
-            one.apply_bundle(tmp_path / "late")
+            with pytest.raises(ms.Error, match="excluded, and without effect"):
+                one.apply_bundle(tmp_path / "late")
         yield here, there, revoke
 
 

@@ -125,7 +125,11 @@ class Mesh:
                         self.spaces[a].create_bundle(bundle, since=request)
                     continue
                 self.spaces[a].create_bundle(bundle, since=request)
-                self.nodes[b].apply_bundle(bundle, trust=True)
+                try:
+                    self.nodes[b].apply_bundle(bundle, trust=True)
+                except ms.Error as error:
+                    if not (a == 2 and self.was_revoked and "excluded, and" in str(error)):
+                        raise
                 self.known[b] |= self.known[a]
                 self.decisions[b] = max(self.decisions[a], self.decisions[b])
 
