@@ -313,7 +313,10 @@ typedef enum meshsync_revoke {
  * received are kept. All its other writes are ignored (excluded) on every node. Nodes that know of
  * the revocation send the device no new data, but the device keeps the data that it already has.
  *
- * The call therefore first fetches from the space's storage, relay and peers. If the device can
+ * After a key rotation, the device's other keys are revoked too, except a later key that an
+ * administrator has confirmed. A grant that takes rights away fails while such a key keeps them.
+ *
+ * The call first fetches from the space's storage, relay and peers. If the device can
  * write, the call fails unless the storage and the relay answer. In a space without either, a peer
  * must answer if this node has an address of another member. Peers need a started node.
  *

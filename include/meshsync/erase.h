@@ -170,7 +170,7 @@ meshsync_erasable_next(meshsync_space *space, meshsync_erasable *collection, mes
 typedef int32_t (*meshsync_survivor_fn)(void *user, const char *collection, meshsync_bytes key);
 
 /**
- * List the edits of erased rows, and the edits, copies and renames of erased files, that the
+ * List the writes to erased keys, and the edits, copies and renames of erased files, that the
  * erasing node had not received. A path may be listed more than once. First call meshsync_erase()
  * without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each
  * node can recognize.

@@ -95,8 +95,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_access_previous_at(
     uint8_t previous[MESHSYNC_NODE_ID_BYTES], meshsync_error *error);
 
 /**
- * Iterate over the earlier and later ids of @p device that still have rights, in order of id. A
- * grant or revocation does not apply to them. For the first call, set @p other to all zeros.
+ * Iterate over the earlier and later ids of @p device that still have rights, in order of id.
+ * For the first call, set @p other to all zeros.
  * Returns MESHSYNC_E_END after the last id, and MESHSYNC_E_REFUSED in a space of version 1.
  *
  * @threads Any. Reads the store.

@@ -30,8 +30,8 @@ MESHSYNC_BEGIN_DECLS
  * - A version token, as formatted by meshsync_token_format(). The snapshot shows this node's state
  *   just after it had received all the changes in the token.
  * - A time, in any format that meshsync_time_parse() accepts.
- * - The name of a tag. An existing tag takes precedence over a time with the same spelling, such as
- *   "20260701".
+ * - The name of a tag. An existing tag takes precedence over a time with the same spelling. A bare
+ *   date that is a valid name, such as "20260701", is never read as a time.
  * - MESHSYNC_PREVIOUS_COPY, unless a tag has that name. Only this function accepts it.
  *
  * @retval MESHSYNC_OK

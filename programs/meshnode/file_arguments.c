@@ -260,6 +260,10 @@ static int files_open_output(struct cli_context *ctx, const char *name, int desc
     if (descriptor < 0 && !files_may_stream(&about)) {
         return files_fail(ctx, name, EEXIST);
     }
+    /* The shell creates a redirection's file with the umask, but a backup has the secret key. */
+    if (ctx->command->handler == cmd_backup && S_ISREG(about.st_mode)) {
+        (void)fchmod(process->data_fd, about.st_mode & 0700); /* Not all file systems have modes. */
+    }
     int code = files_refuse_terminal(ctx, name, process->data_fd);
     (void)signal(SIGPIPE, SIG_IGN); /* Report a closed pipe as an error. */
     if (code == CLI_EXIT_DONE && files_same(STDOUT_FILENO, &about)) {

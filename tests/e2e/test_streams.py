@@ -229,6 +229,11 @@ def test(checks):
             pipelines(world)
             if not running:
                 interrupted(world)
+        with open(world.place.path("redirected"), "wb") as file:
+            os.fchmod(file.fileno(), 0o644)
+            subprocess.run([MESHNODE, "-d", world.node.folder, "backup", "-"], stdout=file,
+                           stderr=subprocess.DEVNULL, check=True)
+            checks.equal(os.fstat(file.fileno()).st_mode & 0o777, 0o600, "a redirection is private")
         with subprocess.Popen([MESHNODE, "-d", world.node.folder, "backup", "-"],
                               stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
             process.stdout.read(1)

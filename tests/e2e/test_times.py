@@ -134,7 +134,8 @@ def tags(checks, node):
         codes = [node.run("get", "s", "r", name, "--at", at).code for at in (name, f"of-{name}")]
         checks.equal(codes, [1, 1], f"{name} is the tag")
         node.run("tag", "s", name, "--delete")
-        checks.equal(node.run("get", "s", "r", name, "--at", name).out, "later\n", "now a time")
+        checks.equal(node.run("get", "s", "r", name, "--at", name).out,
+                     "later\n" if ":" in name else "", "a bare date stays the name of a tag")
 
 
 def test(checks):

@@ -304,6 +304,10 @@ def _text_folder(path: str, asked: str | None) -> Files | None:
     if not names or not (asked or all(_extension(name) in _EXTENSIONS for name in names)):
         return None
     check_finished(place, tree)
+    for name in sorted(set(tree) - set(names)):
+        if os.path.basename(name).startswith("_") and _extension(name) == _extension(names[0]):
+            raise Invalid(f"{name} may hold rows, or be a marker as its name suggests: pass a list "
+                          "or a glob of the files to load")
     return Files(place.url, [os.path.join(place.url, name) for name in names])
 
 

@@ -13,7 +13,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Self, cast
 
 from . import _arguments, _core
-from ._arguments import flag, warn
+from ._arguments import flag
 from ._batches import ColumnBatches
 from ._buffers import split_kind
 from ._columns import BOTH, EXACT, PLAIN, Columns
@@ -505,8 +505,8 @@ class TableBase(HistoryMixin, LoadMixin, ChangesMixin, MutableMapping[Any, Any])
         # These constructors prefer a mapping to its Arrow stream, and offer no hook to change that.
         if (library := _arguments.frame_library()) and (
                 self.columns_kinds or isinstance(next(iter(self.values(limit=1)), None), Mapping)):
-            warn(f"{library}.DataFrame() takes table {self.name} for a mapping, and does not "
-                 f"return its rows: use table.to_{library}()")
+            raise TypeError(f"{library}.DataFrame() takes table {self.name} for a mapping, and "
+                            f"does not return its rows: use table.to_{library}()")
         return _core.Table.__iter__(self)
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:

@@ -120,6 +120,18 @@ def test_a_device_loses_its_rights_with_all_its_keys(team, named):
     assert not any(one.rights for one in team[0].access() if one.device in keys)
 
 
+def test_an_erasure_is_unfinished_while_a_concurrent_write_remains(team):
+    team[0].table("u")["k"] = "Ann, 1 Old Street"
+    team.sync()
+    team[1].table("u")["k"] = "Ann, 1 Old Street, flat 2"
+    team[0].erase("u", "k")
+    team.sync()
+    with pytest.raises(ms.ErasurePending, match="cop"):
+        team[0].erase()
+    team[0].erase("u", "k")
+    assert team[0].erase().waits_for is None
+
+
 def test_an_earlier_id_selects_the_device(team):
     team[1].table("t")["before"] = 1
     old = team.rotate(1)

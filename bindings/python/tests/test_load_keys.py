@@ -283,6 +283,16 @@ def test_lists_and_durations_as_python_prints_them(space):
 
 
 @pytest.mark.optional
+def test_a_file_that_looks_like_a_marker_is_not_skipped(space, tmp_path):
+    (folder := tmp_path / "d").mkdir()
+    for name in ("_SUCCESS", "a.csv", "_b.csv"):
+        (folder / name).write_text(f"id,n\n{name},1\n")
+    with pytest.raises(ms.Invalid, match="_b.csv may hold rows"):
+        space.table("t").load(folder, key="id")
+    space.table("t").load(folder / "*.csv", key="id")
+    assert list(space.table("t")) == ["_b.csv", "a.csv"]
+
+
 def test_a_folder_of_parquet_files(space, tmp_path):
     pyarrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     parts = {"site": "007", "n": 5, "day": date(2024, 1, 31), "path": "a/b"}

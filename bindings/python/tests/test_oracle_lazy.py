@@ -157,7 +157,7 @@ def test_constructors_that_ignore_the_stream(space, schema):
     table["a"] = {"n": 1}
     for make, remedy in ((pl.DataFrame, "to_polars"), (pl.LazyFrame, "to_polars"),
                          (pd.DataFrame, "to_pandas")):
-        with pytest.warns(ms.ArgumentWarning, match=remedy):
+        with pytest.raises(TypeError, match=remedy):
             make(table)
     with pytest.raises(TypeError, match="to_pandas"):
         pd.DataFrame(table.batches())

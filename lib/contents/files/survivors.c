@@ -84,25 +84,6 @@ static meshsync_status survivors_load(const struct msy_survivors *at, struct msy
     return status;
 }
 
-/* Returns true if a change has edited a row, and has thereby copied the cells that it left. */
-static bool survivors_is_edit(const struct msy_pathlog_change *change,
-                              struct msy_cstore_place place)
-{
-    const struct msy_pathlog_op *ops = NULL;
-    struct msy_pathlog_decoded op = {.kind = 0};
-    meshsync_value value = {.type = 0};
-    uint32_t count = 0;
-    msy_pathlog_ops(change, place.collection, place.path, &ops, &count);
-    if (count == 0 || ops[count - 1].redacted) {
-        return false;
-    }
-    msy_pathlog_read(change, &ops[count - 1], &op);
-    if (op.kind == MSY_OP_VALUE) {
-        (void)msy_value_decode_timed(op.payload, &value);
-    }
-    return op.kind == MSY_OP_VALUE && msy_value_stamps(op.payload, &value).len > 0;
-}
-
 static meshsync_status survivors_visit(const struct msy_survivors *at, struct msy_keylog *keylog,
                                        struct msy_cstore_place place,
                                        const meshsync_history_change *change)
@@ -110,23 +91,15 @@ static meshsync_status survivors_visit(const struct msy_survivors *at, struct ms
     struct msy_pathlog_change *loaded = NULL;
     struct msy_reference reference;
     bool matches = false;
-    if (at->is_branch) {
-        for (size_t i = 0; i < change->ops_count; i++) {
-            matches |= change->ops[i].type == MESHSYNC_EVENT_PUT;
-        }
-        const meshsync_status status =
-            matches ? survivors_load(at, keylog, change, &loaded) : MESHSYNC_OK;
-        return loaded != NULL ? msy_survivors_add(at->found, place) : status;
+    /* Whatever was written to the key without knowing of the erasure is likely to have its data. */
+    bool writes = false;
+    for (size_t i = 0; i < change->ops_count; i++) {
+        writes |= change->ops[i].type == MESHSYNC_EVENT_PUT;
     }
-    /* An edit of the erased file or row is likely to contain its data. */
-    const int32_t put = change->ops_count > 0 && change->ops[0].type == MESHSYNC_EVENT_PUT
-                            ? change->ops[0].value.type
-                            : MESHSYNC_VALUE_NIL;
-    if (at->root == NULL && (put == MESHSYNC_VALUE_CONTENT || put == MESHSYNC_VALUE_MSGPACK)) {
-        const meshsync_status status = survivors_load(at, keylog, change, &loaded);
-        return loaded != NULL && (put == MESHSYNC_VALUE_CONTENT || survivors_is_edit(loaded, place))
-                   ? msy_survivors_add(at->found, place)
-                   : status;
+    if (at->is_branch || (at->root == NULL && writes)) {
+        const meshsync_status status =
+            writes ? survivors_load(at, keylog, change, &loaded) : MESHSYNC_OK;
+        return loaded != NULL ? msy_survivors_add(at->found, place) : status;
     }
     for (size_t i = 0; i < change->ops_count && !matches; i++) {
         matches = at->root == NULL

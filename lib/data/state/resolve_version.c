@@ -284,8 +284,10 @@ bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *v
 {
     struct msy_tag tag;
     uint64_t ms = 0;
+    /* Tags are named like 20260701. A node that lacks one must not read that day instead. */
+    const bool is_bare_date = version[strspn(version, "0123456789-W")] == '\0';
     return version[0] != '\0' && !msy_resolve_is_reserved(version) &&
-           (!msy_date_parse(version, &ms) ||
+           (is_bare_date || !msy_date_parse(version, &ms) ||
             msy_tag_find(txn, space, msy_key_name(version), &tag) != MESHSYNC_E_NOT_FOUND);
 }
 
