@@ -4297,7 +4297,7 @@ unsafe extern "C" {
     pub fn meshsync_content_get_info(space: *mut meshsync_space, value: *const meshsync_value, options: *const meshsync_content_options, info: *mut meshsync_content_info, error: *mut meshsync_error) -> meshsync_status;
     /// Get the newest version of a path whose content is completely here. A server can thus keep using the previous model while the next one arrives. Versions before a deletion are not considered.
     pub fn meshsync_content_ready(space: *mut meshsync_space, collection: *const c_char, path: *const meshsync_path, reference: *mut meshsync_reference, error: *mut meshsync_error) -> meshsync_status;
-    /// Fetch contents ahead of all background transfers, and wait until each has arrived. Contents that no rule or pin retains go into the cache.
+    /// Fetch contents ahead of all background transfers, and wait until each has arrived. Contents that no rule or pin retains go into the cache. Returns MESHSYNC_E_LIMIT if that has not kept them all.
     pub fn meshsync_content_fetch(space: *mut meshsync_space, values: *const meshsync_value, count: usize, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Fetch contents into the cache in the background, in the given order and after earlier prefetches. Prefetching pauses while unread contents fill a quarter of the cache. A of 0 cancels the prefetches that have not begun.
     pub fn meshsync_content_prefetch(space: *mut meshsync_space, values: *const meshsync_value, count: usize, error: *mut meshsync_error) -> meshsync_status;
@@ -4425,7 +4425,7 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_erased(snapshot: *mut meshsync_snapshot, version: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the registers and maps of a space in order of name, including dropped ones. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last one.
     pub fn meshsync_erasable_next(space: *mut meshsync_space, collection: *mut meshsync_erasable, error: *mut meshsync_error) -> meshsync_status;
-    /// List the edits of erased rows, and the edits, copies and renames of erased files, that the erasing node had not received. A path may be listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
+    /// List the writes to erased keys, and the edits, copies and renames of erased files, that the erasing node had not received. A path may be listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
     pub fn meshsync_erasure_survivors(space: *mut meshsync_space, callback: meshsync_survivor_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset.
     pub fn meshsync_folder_add(space: *mut meshsync_space, collection: *const c_char, directory: *const c_char, options: *const meshsync_folder_options, error: *mut meshsync_error) -> meshsync_status;
@@ -4619,7 +4619,7 @@ unsafe extern "C" {
     pub fn meshsync_rotation_step_at(space: *mut meshsync_space, index: u32, step: *mut meshsync_rotation_step, error: *mut meshsync_error) -> meshsync_status;
     /// Get an id that any device of a space had before it rotated its key. Index 0 is the most recent one. Returns MESHSYNC_E_END if is past the device's first id.
     pub fn meshsync_access_previous_at(space: *mut meshsync_space, device: *const u8, index: u32, previous: *mut u8, error: *mut meshsync_error) -> meshsync_status;
-    /// Iterate over the earlier and later ids of that still have rights, in order of id. A grant or revocation does not apply to them. For the first call, set to all zeros. Returns MESHSYNC_E_END after the last id, and MESHSYNC_E_REFUSED in a space of version 1.
+    /// Iterate over the earlier and later ids of that still have rights, in order of id. For the first call, set to all zeros. Returns MESHSYNC_E_END after the last id, and MESHSYNC_E_REFUSED in a space of version 1.
     pub fn meshsync_access_next_key(space: *mut meshsync_space, device: *const u8, other: *mut u8, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_access_previous_at(), but get only the ids whose references now apply to Use it to match a device against stored ids.
     pub fn meshsync_access_inherited_at(space: *mut meshsync_space, device: *const u8, index: u32, previous: *mut u8, error: *mut meshsync_error) -> meshsync_status;
