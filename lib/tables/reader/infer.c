@@ -25,7 +25,7 @@ enum trait {
     TRAIT_PRINTED = 4096     /* A float with more digits than an export would write. */
 };
 
-enum { DECIMAL_DIGITS_MAX = 38 };
+enum { DECIMAL_DIGITS_MAX = 38, AMOUNT_PLACES_MAX = 8 };
 enum { MINOR_DIGITS_MAX = 3 };
 
 void column_init(struct column *column, const char *name, const meshsync_type *declared)
@@ -65,7 +65,14 @@ enum msy_fit number_fit(const char *number)
     if (text.len <= NUMBER_EXACT_DIGITS && strpbrk(number, "eE") == NULL) {
         return MSY_FIT_EXACT;
     }
-    return msy_number_parse(text, &parsed) ? msy_number_fit(&parsed) : MSY_FIT_NONE;
+    const enum msy_fit fit =
+        msy_number_parse(text, &parsed) ? msy_number_fit(&parsed) : MSY_FIT_NONE;
+    /* No amount has an exponent or that many places, so this print is the float itself. */
+    const char *rest = number + strcspn(number, ".eE");
+    return fit == MSY_FIT_PRINTED &&
+                   (strpbrk(rest, "eE") != NULL || strlen(rest) > AMOUNT_PLACES_MAX + 1)
+               ? MSY_FIT_EXACT
+               : fit;
 }
 
 /* Returns true for the integers 555 123 456 and 192.168.100.200, and for the float 12E3. */
