@@ -74,7 +74,8 @@ def collections(sql):
     sql.fails("SELECT key FROM docs WHERE n > 5", "text with a number")
     sql.gives("SELECT key FROM docs WHERE CAST(n AS REAL) > 1", ["b"], ["c"])
     sql.checks.equal(sql.do("sql s 'SELECT rare FROM docs ORDER BY key DESC' --format jsonl"),
-                     '{"rare":null}\n{"rare":{"x":3}}\n{"rare":null}\n', "JSON stays JSON")
+                     '{"rare":null,"meshsync.types":{"rare":"json"}}\n'
+                     '{"rare":{"x":3}}\n{"rare":null}\n', "JSON stays JSON")
     sql.gives('SELECT key, "a:2", "A:3", "key:4" FROM Twin', ["k", 1, 2, 3])
     sql.gives("SELECT * FROM twin WHERE key > 'z'", [{"b64": "_w"}, "binary"])
     sql.gives('SELECT value FROM "a.b"', [1])
@@ -320,8 +321,9 @@ def formats(sql):
     query = "SELECT '東京' AS a, 1.5 AS n, NULL AS z UNION ALL SELECT '=1' || char(10), 10, x'ff'"
     for options, wanted in (
             ("", "a       n  z\n----  ---  -----\n東京  1.5  NULL\n=1\\n   10  x'ff'\n(2 rows)\n"),
-            ("--format csv", 'a,n,z\r\n東京,1.5,\r\n"=1\n",10,b64:_w\r\n'),
-            ("--format jsonl", '{"a":"東京","n":1.5,"z":null}\n'
+            ("--format csv", 'a,"n",z\r\n東京,1.5,\r\n"=1\n",10.0,b64:_w\r\n'),
+            ("--format jsonl", '{"a":"東京","n":1.5,"z":null,'
+                               '"meshsync.types":{"n":"decimal(38,1)"}}\n'
                                '{"a":"=1\\n","n":10,"z":{"b64":"_w"}}\n')):
         sql.checks.equal(sql.do(f"sql s - {options}", query), wanted, options)
     sql.checks.that("AS" in sql.node.run("sql", "s", "SELECT 1, 1", "--format", "jsonl").err,

@@ -32,15 +32,16 @@ VALUES = {
     CHAT: [[], [TURN, None, {}]]}
 
 
-def fill(site, table, values):
-    """Creates a table with these values, and an empty one for each format."""
-    columns = ",".join(f"c{at}:{kind}" for at, kind in enumerate(values))
-    for name in (table, *(table + form for form in FORMATS)):
+def fill(site, table, values, formats=FORMATS):
+    """Creates a table with these types and values, and an empty one for each format."""
+    columns = ",".join(f"c{at}:{kind}" for at, (kind, _) in enumerate(values))
+    values = [some for _, some in values]
+    for name in (table, *(table + form for form in formats)):
         site.run("collection", "s", name, "--key", "id:i8", "--columns", columns)
     site.run("txn", "s", data="".join(json.dumps({
         "op": "put", "collection": table, "key": str(row),
-        "value": {f"c{at}": some[row] for at, some in enumerate(values.values()) if row < len(some)}
-    }) + "\n" for row in range(1 + max(map(len, values.values())))))
+        "value": {f"c{at}": some[row] for at, some in enumerate(values) if row < len(some)}
+    }) + "\n" for row in range(1 + max(map(len, values)))))
 
 
 def cells(site, table):
@@ -54,7 +55,7 @@ def load(site, table, form, data, *options):
 
 def round_trips(site):
     equal = site.checks.equal
-    fill(site, "t", VALUES)
+    fill(site, "t", VALUES.items())
     for form in FORMATS:
         result = site.run("sql", "s", "SELECT * FROM t", "--format", form).raw
         said = load(site, "t" + form, form, result)
@@ -62,7 +63,7 @@ def round_trips(site):
     for form, data in (("json", result), ("jsonl", site.run("export", "s", "t").raw)):
         said = load(site, "new" + form, form, data, "--key", "id")
         equal((said, cells(site, "t") ^ cells(site, "new" + form)), ("", set()), "stated types")
-    fill(site, "docs", {"json": [1]})
+    fill(site, "docs", [("json", [1])])
     equal(load(site, "docs", "jsonl", '{"id":1,"c0":"1"}\n{"id":2,"c0":"one"}'), "",
           "strings that are meant")
     site.run("collection", "s", "loose", "--type", "register")
@@ -71,6 +72,57 @@ def round_trips(site):
     equal(site.run("sql", "s", "SELECT ok FROM loose", "--format", "csv").raw,
           b"ok\r\ntrue\r\nfalse\r\n", "booleans without a declared column")
     site.fails("booleans and numbers", "sql", "s", "SELECT any FROM loose", "--format", "jsonl")
+
+
+def texts(site, table):
+    return {row[0] for row in site.run("sql", "s", f"DESCRIBE {table}", "--json").one()["rows"]
+            if row[-1] == "str"}
+
+
+def new_tables(site):
+    """A new table gets the values of each column back, unless the load names a better format."""
+    same = {"str": [["1,234"], ["1,234.5", "NA"], ["[1,2]"], ['["a"] ', "[] "], ["7 \t", "x"],
+                    ["2026-07-01"], ["PT1S"], ["007"], ["true"], ["", None], ["NaN"], ["NA"]],
+            "f8": [["NaN"]], "decimal(9,2)": [["1.50", "0.05"]], "decimal(30,0)": [["9" * 30]],
+            "list[str]": [[["NaN"]]], "list[list[bool]]": [[[[True]], []]],
+            "struct[a:i8,b:list[str]]": [[{"a": 1, "b": ["2026-07-01"]}]]}
+    hidden = ("date", "time", "local_time", "list[bytes]", "list[json]", "list[duration]", "json",
+              "struct[b64:str]", "map[date,list[i1]]", CHAT)
+    columns = [(kind, some) for kind, all_ in same.items() for some in all_]
+    columns += [(kind, some) for kind, some in VALUES.items() if kind not in hidden]
+    tables = [columns, *([(kind, VALUES[kind])] for kind in hidden)]
+    for at, table in enumerate(tables):
+        fill(site, f"n{at}", table, formats=())
+        query = ("sql", "s", f"SELECT * FROM n{at}")
+        for way, (writer, form) in enumerate((
+                (query, "jsonl"), (query, "csv"), (("export", "s", f"n{at}"), "csv"))):
+            data = site.run(*writer, "--format", form).raw
+            said = load(site, f"n{at}_{way}", form, data, "--key", "id")
+            if at > 0 and form == "csv":
+                site.checks.that("--format jsonl" in said, f"{table[0][0]} in CSV", said)
+            else:
+                wanted = cells(site, f"n{at}")
+                if writer is query and form == "csv":  # A query shows all digits of a large f4.
+                    wanted = {(*place, text.replace("3e+38", "3.0000000054977558e+38"))
+                              for *place, text in wanted}
+                site.checks.equal(said or wanted ^ cells(site, f"n{at}_{way}"), set(),
+                                  f"table {at} from {writer[0]} as {form}")
+                site.checks.equal(texts(site, f"n{at}_{way}"), texts(site, f"n{at}"), "text")
+    for query, first in (("SELECT 1 AS id, 1.50 AS p, 'x' AS t", 'id,"p",t\r\n1,1.50,x\r\n'),
+                         ("SELECT 1.50 AS p", "p\r\n1.50\r\n")):
+        site.checks.equal(site.run("sql", "s", query, "--format", "csv").raw.decode(), first, query)
+    site.fails("--format jsonl", "sql", "s", "SELECT '1,234' AS a", "--format", "csv")
+    mixed = site.run("sql", "s", "SELECT 1 AS id, 7 AS c UNION ALL SELECT 2, 'x'", "--format", "csv")
+    site.checks.that("CSV cannot show" in load(site, "mixed", "csv", mixed.raw, "--key", "id"),
+                     "numbers among text", mixed.raw)
+    site.fails("compares text with a number", "sql", "s",
+               "SELECT key FROM loose WHERE any IN (7, '1')")
+    site.run("collection", "s", "untyped", "--columns", "n:i8")
+    site.run("put", "s", "untyped", "7", '{"n":1}')
+    load(site, "keyed", "csv", site.run("export", "s", "untyped", "--format", "csv").raw,
+         "--key", "key")
+    site.checks.equal(site.run("sql", "s", "SELECT * FROM keyed", "--json").one()["rows"],
+                      [["7", 1]], "a text key that resembles a number")
 
 
 def foreign(site):
@@ -86,6 +138,8 @@ def foreign(site):
             ("jsonl", '{"id":1,"c":{"b64":"YQ"}}\n{"id":2,"c":{"b64":"Y"}}', "struct[b64:str]"),
             ("csv", 'id,c\n1,"7"\n2,8\n', "str"), ("csv", '"id","c"\n1,"7"\n', "i8"),
             ("csv", 'id,c,city\n"1","7","Oslo"\n', "i8"), ("csv", 'id,c\n1,"1,234.5"\n', "f8"),
+            ("csv", 'id,"c d"\n1,"1,234.5"\n', "f8"), ("csv", '"id","c",2026\n1,0.5,2\n', "f8"),
+            ("csv", 'id,c\n1,"[""a""]"\n', "str"), ("csv", 'id,c\n1,"[""a""] "\n2,b\n', "str"),
             ("csv", "id,c\n1,12:30:00\n2,25:00:00\n", "str"), ("csv", "id,c\n1,12:30\n", "str"),
             ("csv", "id,c\n1,b64:YQ\n2, b64:YQ\n", "str"), ("csv", "id,c\n1,PT1H\n", "str"))):
         load(site, f"f{at}", form, data, "--key", "id")
@@ -135,6 +189,7 @@ def test(checks):
         api = Api(checks, place)
         site = Site(checks, api.node)
         round_trips(site)
+        new_tables(site)
         foreign(site)
         nested(site, api)
 

@@ -25,6 +25,7 @@ TEXT_FILES = ["csv", "tsv", "csv.gz", "jsonl"]
 FORMATS = [*TEXT_FILES, "parquet", "arrow", "dicts", "pandas", "polars", "duckdb"]
 PIECES = ["", "a", "É😀", "007", "1.50", "NA", "null", "true", '"', "'", ",", ";", "\t", "\n",
           "\r\n", " ", "\\", "#", "[1]", "2024-01-31"]
+LOOKALIKES = ["1,234", "1,234.5", "[1,2]", '["a"] ', "2024-01-31", "007", "true", "NaN", ""]
 
 
 def integer(rng):
@@ -267,6 +268,31 @@ def test_import(tmp_path, form):
             command(folder, "import", "lab", name, source(rows, form, tmp_path), *options)
             with ms.open(folder, network=False) as node:
                 model.check(node.space("lab").table(name), form, f"table {number}, step {step}")
+
+
+@pytest.mark.parametrize("number", range(TABLES))
+def test_results_into_new_tables(space, tmp_path, number):
+    """A small result may have only values that resemble another type."""
+    rng, key, steps = scenario(number)
+    folder, model = tmp_path / "writer", Model(key)
+    model.apply(*steps[0])
+    for row in model.cells.values():
+        row["note"] = rng.choice([row.get("note"), *LOOKALIKES])
+    with ms.open(folder, network=False) as node:
+        declare(node.space("lab"), "t", model).load(model.rows())
+    at = rng.randrange(len(model.cells))
+    part = Model(key)
+    part.apply("first", model.rows()[at:at + 1])
+    writers = [(model, ["export", "lab", "t"]), (model, ["sql", "lab", "SELECT * FROM t"]),
+               (part, ["sql", "lab", f"SELECT * FROM t ORDER BY {key} LIMIT 1 OFFSET {at}"])]
+    for way, (wanted, writer) in enumerate(writers):
+        for form in ("csv", "jsonl", "json"):
+            name, path = f"{form}{way}", tmp_path / f"result.{form}"
+            path.write_bytes(command(folder, *writer, "--format", form).stdout)
+            wanted.check(space.create_table(name, path, key=key), None, f"{writer} as {form}")
+            command(folder, "import", "lab", name, path, "--key", key)
+            with ms.open(folder, network=False) as node:
+                wanted.check(node.space("lab").table(name), None, f"import of {writer} as {form}")
 
 
 @contextlib.contextmanager

@@ -75,6 +75,8 @@ def test_aggregates(check, column):
     "hex(id * 77), hex(nullif('é', CASE WHEN id > 9 THEN 'é' END)) FROM t ORDER BY id",
     "SELECT concat('a', id, NULL, x > 0.5, 1.50, started), concat(NULL), concat_ws(NULL, id), "
     "concat_ws(', ', NULL, '', g, nullif(g, 3), id / 4.0) FROM t ORDER BY id",
+    "SELECT string_agg(id, '; '), string_agg(started), string_agg(x > 0.5, '') FROM t",
+    "SELECT string_agg(g, '-') OVER (ORDER BY id ROWS 2 PRECEDING) FROM t ORDER BY id",
     "SHOW TABLES",
     "SELECT table_schema, table_name, column_name, ordinal_position "
     "FROM information_schema.columns ORDER BY 4"])
@@ -88,6 +90,8 @@ def test_same_answer(check, query):
     ("'+1 day'", ("date(ended, '+1 day')", "(ended::DATE + 1)::TEXT", "ended + 1")),
     ("'+7 days'", ("date(ended, '+7 days')", "(ended::DATE + 7)::TEXT", "date(ended, '+1 week')")),
     ("comes first", ("strftime('%m-%d', ended)", *["strftime(ended, '%m-%d')"] * 2)),
+    ("without quotes", ("id < 2.4", "id < 2.4", "id < '2.4'")),
+    ("AS REAL", (*["CAST('0.' || id AS DOUBLE) = g"] * 2, "('0.' || id) = g")),
     ("trunc(x)", ("CAST(trunc(id / 4.0) AS INT)", "id // 4", "CAST(id / 4.0 AS INT)"))])
 def test_remedies(check, function, forms):
     assert function in check(*(f"SELECT {form} FROM t" for form in forms))

@@ -74,6 +74,7 @@ QUERY_FORMS = [
     "SELECT @t FROM t INTERSECT SELECT @d FROM t ORDER BY 1",
     "SELECT lag(@) OVER w, sum(@e) OVER w FROM t "
     "WINDOW w AS (ORDER BY coalesce(@, NULL), id) ORDER BY id",
+    "SELECT a.id, b.id, a.tags = b.tags FROM t a, t b WHERE a.id < 6 ORDER BY 1, 2",
     "WITH w AS (SELECT id, @ AS v FROM t) SELECT count(*) FROM w a JOIN w b USING (v)",
     "SELECT w.* FROM (SELECT @ AS v, @ AS u FROM t) w WHERE v < u ORDER BY 1, 2"]
 REFUSALS = re.compile(rb"is JSON here|x ->> 0|add parentheses|by zero|has no value|overflow|38 d|"
@@ -82,15 +83,40 @@ TIME_TEXT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z?")
 
 
 def expand(chance, form, kind, depth):
+    """Braces enclose each decimal, and each integer that meets one."""
     def part(found):
         own = found[1] or kind
         leaves, forms = (re.split(r"(?<!\|)\|(?!\|)", text) for text in FORMS[own])
         if depth == 0 or chance.random() < 0.3:
-            return chance.choice(leaves)
-        general = chance.random() < 0.25 or forms == [""]
-        inner = chance.choice(CHOICES.split("|") if general else forms)
-        return expand(chance, inner, own, depth - 1)
+            text = chance.choice(leaves)
+        else:
+            general = chance.random() < 0.25 or forms == [""]
+            inner = chance.choice(CHOICES.split("|") if general else forms)
+            text = expand(chance, inner, own, depth - 1)
+        return f"{{{text}}}" if own == "e" or (own == "i" and "@e" in form) else text
     return re.sub(r"@([a-z]?)", part, form.replace("~", chance.choice(["=", "<", ">=", "<>"])))
+
+
+def narrowed(db, marked):
+    """DuckDB drops places if two types together exceed 38 digits, even if their values do not.
+    This gives each operand the narrowest type that holds it exactly, so that none are dropped."""
+    def narrow(found):
+        values = [Decimal(value) for value, in db.execute(f"SELECT {found[1]} FROM t").fetchall()
+                  if value is not None]
+        scale = max((-value.as_tuple().exponent for value in values), default=0)
+        whole = max((len(str(abs(int(value)))) for value in values), default=1)
+        # A product keeps all places, but overflows in a narrow type.
+        factor = "*" in found.string[found.start() - 2] + found.string[found.end():][1:2]
+        return f"CAST({found[1]} AS DECIMAL({38 if factor else whole + scale},{scale}))"
+    while "{" in marked:
+        marked = re.sub(r"\{([^{}]*)\}", narrow, marked)
+    return marked
+
+
+def differences(ours, theirs):
+    return [(a, b) for mine, other in zip(ours, theirs, strict=False)
+            for a, b in zip(mine, other, strict=True) if not agrees(a, b)] + (
+        [f"{len(ours)} and {len(theirs)} rows"] if len(ours) != len(theirs) else [])
 
 
 def agrees(ours, theirs):
@@ -120,7 +146,8 @@ def test_random_queries(tmp_path):
         db.execute("SET TimeZone = 'UTC'")
         db.from_arrow(rows).create("t")
         for _ in range(QUERIES):
-            query = expand(chance, chance.choice(QUERY_FORMS), chance.choice(list(FORMS)), 3)
+            marked = expand(chance, chance.choice(QUERY_FORMS), chance.choice(list(FORMS)), 3)
+            query = re.sub("[{}]", "", marked)
             done = subprocess.run(
                 ["meshnode", "-d", tmp_path, "sql", "s", query.replace("//", "/"), "--json"],
                 capture_output=True, check=False, timeout=60)
@@ -135,10 +162,13 @@ def test_random_queries(tmp_path):
                 continue  # Its decimals and constants overflow sooner, and it lacks some forms.
             compared += 1
             ours = json.loads(done.stdout, parse_float=Decimal)["rows"]
-            differences = [(a, b) for mine, other in zip(ours, table, strict=False)
-                           for a, b in zip(mine, other, strict=True) if not agrees(a, b)]
-            if differences or len(ours) != len(table):
-                wrong.append(f"{query}: {len(ours)} and {len(table)} rows, {differences[:2]}")
+            found = differences(ours, table)
+            try:
+                found = found and differences(ours, db.execute(narrowed(db, marked)).fetchall())
+            except duckdb.Error as error:
+                found.insert(0, error)
+            if found:
+                wrong.append(f"{query}: {found[:2]}")
     print(f"seed {SEED}: {compared} of {QUERIES} compared", *sorted(wrong, key=len), sep="\n")
     assert not wrong
     assert compared > QUERIES / 2

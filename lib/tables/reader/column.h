@@ -31,6 +31,7 @@ struct field {
     bool quoted;  /* True if a CSV file has the field in quotes. */
     bool omitted; /* True if the row does not name the column, as opposed to a null. */
     bool folder;  /* True if the value comes from the name of a folder. */
+    bool stated;  /* True if a CSV header singles out the column's name with quotes. */
 };
 
 /* How a file writes its values. */
@@ -85,6 +86,8 @@ struct column {
     bool has_bare_marker;      /* True if the current file has a marker without quotes. */
     bool has_zoned, has_local; /* True if a time has an offset, or has none. */
     bool has_marked;           /* True if the current file has a value in quotes, as in "7". */
+    bool has_stated;           /* True if a CSV header says that the numbers are decimals. */
+    bool has_nested;           /* True if a field has FIELD_NESTED_MARK. */
     struct column_sample ambiguous, mixed;
     struct column_sample local;     /* A time without an offset. */
     struct column_sample comma;     /* A number that has a comma, in the current file. */
@@ -123,9 +126,24 @@ bool column_is_escaped_key(struct column *column, const struct field *field);
 /* Returns true if a new column with only this text might not be of the type str. `form` is
  * FIELD_TEXT or FIELD_STRING. The text need not be zero-terminated. */
 bool text_resembles_value(const char *text, size_t len, enum field_form form);
+/* JSON ignores these ends of a CSV field. With the first, meshnode tells a list or a struct from
+ * text. With the second, it says that the file does not show the type of the column. */
+#define FIELD_NESTED_MARK " "
+#define FIELD_HIDDEN_MARK " \t"
+/* These three take a field that need not be zero-terminated. */
+bool field_is_nested(const struct field *field);
+bool field_hides_type(const struct field *field);
+/* Returns true if a field has quotes although it is not blank and has no special character. */
+bool field_has_optional_quotes(const struct field *field, const struct notation *notation);
+/* Returns true for a column's name that no program quotes, unless it quotes them all. */
+bool name_is_plain(const char *name, size_t len, char separator);
+/* Returns true for a name that a program which quotes all text would quote. */
+bool name_shows_contrast(const char *name);
 /* Notes what the quotes of a CSV field mean. Call it before column_observe(). */
 void column_observe_quotes(struct column *column, struct notation *notation,
                            const struct field *field);
+/* The member of a JSON row that states the types of columns. */
+#define FIELD_TYPES_NAME "meshsync.types"
 /* Returns 1 for text in quotes that it does not need, -1 for a word without quotes, and else 0. */
 int field_quoting(const struct field *field, const struct notation *notation);
 /* Returns the meshsync_kind of the cells that column_convert() makes. */

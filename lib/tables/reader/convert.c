@@ -322,6 +322,10 @@ static bool convert_json(struct column *column, const struct field *field, meshs
     const char *text = field->text;
     const size_t len = cell_trim(&text, field->len);
     bool good = true;
+    if (field_is_nested(field) || field_hides_type(field)) {
+        cell->bytes = (meshsync_bytes){(const uint8_t *)text, len};
+        return true;
+    }
     if (column->nested && field->form != FIELD_TEXT) {
         if (!column->shape.nonfinite) {
             return true;

@@ -268,6 +268,17 @@ static bool load_take_types(struct load *load)
     return true;
 }
 
+static const char load_hidden_type[] =
+    "the space and tab after the value mark a type that CSV cannot show: write the file again with "
+    "'meshnode export --format jsonl' or 'meshnode sql --format json', or declare that type";
+
+/* Text and bytes would take the mark of a hidden type for a part of the value. */
+static bool load_knows_type(const struct column *column)
+{
+    const int32_t kind = column_cell_kind(column);
+    return column->declared && kind != MESHSYNC_KIND_STR && kind != MESHSYNC_KIND_BYTES;
+}
+
 static bool load_observe(struct load *load)
 {
     struct notation *notation = &load->file->notation;
@@ -292,6 +303,9 @@ static bool load_observe(struct load *load)
             if (quoting == 0 || (quoting > 0 && !field->quoted)) {
                 const int shown = field_quoting(field, notation);
                 quoting = shown != 0 ? shown : quoting;
+            }
+            if (field_hides_type(field) && !load_knows_type(column)) {
+                return file_fail(load, file_place(load), column->name, load_hidden_type);
             }
             column_observe_quotes(column, notation, field);
             column->tally.has_last = false;

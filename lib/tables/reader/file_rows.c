@@ -97,6 +97,25 @@ static const char *rows_find(struct file_rows *rows, const char *name, size_t *i
     return known != NULL ? NULL : rows_add(rows, name);
 }
 
+static void rows_note_quotes(struct file_rows *rows)
+{
+    const struct csv_table *table = &rows->table;
+    const struct notation notation = {.separator = table->csv.separator};
+    bool contrast = false;
+    bool idle = false;
+    for (size_t i = 0; i < table->count; i++) {
+        const struct text *name = &table->csv.fields[i];
+        const struct field field = {name->data, name->len, FIELD_TEXT, .quoted = name->quoted};
+        contrast |= !name->quoted && name_shows_contrast(table->names[i]);
+        idle |= name->quoted && (name->len == 0 || field_has_optional_quotes(&field, &notation));
+    }
+    rows->header_quoted = idle && !contrast;
+    for (size_t i = 0; contrast && !rows->cursor.input->sheet && i < table->count; i++) {
+        const struct text *name = &table->csv.fields[i];
+        rows->stated[i] = name->quoted && name_is_plain(name->data, name->len, notation.separator);
+    }
+}
+
 static const char *rows_header(struct file_rows *rows)
 {
     const struct csv_table *table = &rows->table;
@@ -112,7 +131,9 @@ static const char *rows_header(struct file_rows *rows)
     for (size_t i = 0; problem == NULL && i < table->count; i++) {
         problem = rows_add(rows, table->names[i]);
     }
-    rows->header_quoted = problem == NULL && table->csv.fields[0].quoted;
+    if (problem == NULL) {
+        rows_note_quotes(rows);
+    }
     return problem;
 }
 
@@ -190,7 +211,8 @@ static int rows_next_csv(struct file_rows *rows, const char **problem)
                            .len = text->len,
                            .form = text->len > 0 || text->quoted ? FIELD_TEXT : FIELD_ABSENT,
                            .point = rows->cursor.input->sheet && !text->quoted,
-                           .quoted = !rows->cursor.input->sheet && text->quoted};
+                           .quoted = !rows->cursor.input->sheet && text->quoted,
+                           .stated = rows->stated[i]};
     }
     return got;
 }
@@ -250,6 +272,12 @@ static int rows_next_json(struct file_rows *rows, const char **problem)
         return got;
     }
     rows->object = value;
+    json_t *types = json_object_get(value, FIELD_TYPES_NAME);
+    if (json_is_object(types)) {
+        json_decref(rows->items.types);
+        rows->items.types = json_incref(types);
+        (void)json_object_del(value, FIELD_TYPES_NAME);
+    }
     *problem = !json_is_object(value)  ? "the row is not a JSON object"
                : rows->prepare != NULL ? rows->prepare(rows->user, &rows->object)
                                        : NULL;

@@ -55,9 +55,10 @@ struct file_rows {
     struct text *texts;   /* Memory for the fields that hold JSON text. */
     size_t count;
     uint64_t line, inner_breaks;
-    bool header_quoted;
-    bool by_line;      /* The file has JSON lines. */
-    json_t *partition; /* The columns that the file's folders name. */
+    bool header_quoted;            /* True if all names that could show otherwise have quotes. */
+    bool stated[FILE_COLUMNS_MAX]; /* As in struct field. */
+    bool by_line;                  /* The file has JSON lines. */
+    json_t *partition;             /* The columns that the file's folders name. */
     struct csv_options csv;
     char message[CELL_MESSAGE_BYTES + CELL_SHOWN_BYTES];
     const char *const *key; /* The names of the key columns, by which a CSV header is found. */

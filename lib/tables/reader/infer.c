@@ -196,6 +196,13 @@ static unsigned infer_date(struct column *column, const struct notation *notatio
 static unsigned infer_list(struct column *column, const struct field *field)
 {
     struct list_shape list;
+    struct field whole = *field;
+    whole.len += strlen(field->text + field->len);
+    if (field_is_nested(&whole)) {
+        shape_add(&column->shape, (struct msy_json_span){field->text, field->len}, false);
+        column->has_nested = true;
+        return READ_LIST;
+    }
     if (field_is_shortened(field)) {
         return READ_LIST; /* column_decide() refuses it, unless other values are text. */
     }
@@ -442,7 +449,7 @@ static meshsync_type infer_type(struct column *column)
                                                    : 0;
     } else if (column->readings == READ_LIST && !column->key) {
         column->nested = shape_is_typed(&column->shape);
-        type.kind = column->nested ? MESHSYNC_KIND_JSON : 0;
+        type.kind = column->nested || column->has_nested ? MESHSYNC_KIND_JSON : 0;
     } else if (column->readings == READ_BOOL) {
         type.kind = MESHSYNC_KIND_BOOL;
     }
@@ -612,6 +619,11 @@ uint64_t column_decide(struct column *column, bool zones, char message[COLUMN_ME
     }
     if (!column->declared && column->has_text) {
         column->type = infer_type(column);
+        if (column->has_stated && (column->readings & READ_NUMBER) != 0 && column->values > 0 &&
+            column->type.kind != MESHSYNC_KIND_I8 &&
+            infer_long_numbers(column).kind == MESHSYNC_KIND_DECIMAL) {
+            column->type = infer_long_numbers(column);
+        }
     }
     if (tentative != NULL &&
         (tentative->lists > 0

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Recognizes how meshnode writes the values for which CSV and JSON have no form, and the quotes by
- * which it tells a text from the value that it resembles. */
+/* Recognizes how meshnode writes the values for which CSV and JSON have no form, and the quotes and
+ * blanks by which it tells a text from the value that it resembles. */
 #include <string.h>
 
+#include "base/json_scan.h"
 #include "reader/column.h"
 
 static bool own_is_base64(const char *text, size_t len)
@@ -47,11 +48,58 @@ unsigned field_own_reading(const struct field *field)
                : 0;
 }
 
+/* Returns the length of a CSV field before a mark at its end, or 0 if it has none. */
+static size_t own_before(const struct field *field, const char *mark)
+{
+    const size_t len = strlen(mark);
+    return field->form == FIELD_TEXT && !field->stated && field->len > len &&
+                   memcmp(field->text + field->len - len, mark, len) == 0 &&
+                   (uint8_t)field->text[field->len - len - 1] > ' '
+               ? field->len - len
+               : 0;
+}
+
+bool field_is_nested(const struct field *field)
+{
+    struct msy_json_span json = {field->text, own_before(field, FIELD_NESTED_MARK)};
+    return json.len > 0 && field->quoted && (json.at[0] == '[' || json.at[0] == '{') &&
+           msy_json_valid(&json, MSY_JSON_DEPTH_MAX);
+}
+
+bool field_hides_type(const struct field *field)
+{
+    struct msy_json_span json = {field->text, own_before(field, FIELD_HIDDEN_MARK)};
+    size_t len = 0;
+    while (len < json.len && strchr("0123456789+-.,:PTSZ", json.at[len]) != NULL) {
+        len++;
+    }
+    return json.len > 0 && (len == json.len || (json.len >= 4 && memcmp(json.at, "b64:", 4) == 0) ||
+                            msy_json_valid(&json, MSY_JSON_DEPTH_MAX));
+}
+
+bool name_is_plain(const char *name, size_t len, char separator)
+{
+    bool plain = len > 0;
+    for (size_t i = 0; plain && i < len; i++) {
+        plain = name[i] > ' ' && name[i] <= '~' && name[i] != separator &&
+                strchr("\"'\\,;|#", name[i]) == NULL;
+    }
+    return plain;
+}
+
+bool name_shows_contrast(const char *name)
+{
+    return (uint8_t)name[0] > '9';
+}
+
 bool text_resembles_value(const char *text, size_t len, enum field_form form)
 {
     const struct notation notation = {.separator = ','};
     char copy[2 * CELL_NUMBER_BYTES_MAX];
     struct column column;
+    if (field_is_nested(&(struct field){text, len, form, .quoted = true})) {
+        return true;
+    }
     /* Only bytes and lists can be longer than the copy. */
     if (len == 0 || len >= sizeof copy) {
         return len > 0 && form == FIELD_TEXT && (text[0] == '[' || strncmp(text, "b64:", 4) == 0);
@@ -67,12 +115,15 @@ bool text_resembles_value(const char *text, size_t len, enum field_form form)
     return resembles;
 }
 
-/* Returns true if a field has quotes although it is not blank and has no special character. */
-static bool field_has_optional_quotes(const struct field *field, const struct notation *notation)
+bool field_has_optional_quotes(const struct field *field, const struct notation *notation)
 {
-    const char special[] = {'"', '\r', '\n', notation->separator, '\0'};
-    return field->quoted && strcspn(field->text, special) >= field->len &&
-           !cell_is(field->text, field->len, "");
+    for (size_t i = 0; field->quoted && i < field->len; i++) {
+        const char byte = field->text[i];
+        if (byte == '"' || byte == '\r' || byte == '\n' || byte == notation->separator) {
+            return false;
+        }
+    }
+    return field->quoted && !cell_is(field->text, field->len, "") && !field_is_nested(field);
 }
 
 static bool field_is_padded(const struct field *field)
@@ -83,6 +134,11 @@ static bool field_is_padded(const struct field *field)
 void column_observe_quotes(struct column *column, struct notation *notation,
                            const struct field *field)
 {
+    if (field->stated && field->len > 0 && !column->declared) {
+        column->has_stated = true;
+        /* An export calls untyped keys "key", and does not quote them. */
+        column->readings = field->quoted || strcmp(column->name, "key") == 0 ? 0 : column->readings;
+    }
     if (notation->idle_quotes || !field_has_optional_quotes(field, notation)) {
         return;
     }

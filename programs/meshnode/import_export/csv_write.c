@@ -38,13 +38,18 @@ void csv_write_quoted(struct io *io, const char *data, size_t len)
     io_text(io, "\"");
 }
 
-void csv_write_field(struct io *io, const char *data, size_t len, char separator)
+bool csv_needs_quotes(const char *data, size_t len, char separator)
 {
     bool quoted = len == 0 || cell_is(data, len, "") || data[0] == ' ' || data[len - 1] == ' ';
     for (size_t i = 0; i < len && !quoted; i++) {
         quoted = data[i] == separator || data[i] == '"' || data[i] == '\n' || data[i] == '\r';
     }
-    if (quoted) {
+    return quoted;
+}
+
+void csv_write_field(struct io *io, const char *data, size_t len, char separator)
+{
+    if (csv_needs_quotes(data, len, separator)) {
         csv_write_quoted(io, data, len);
     } else {
         io_out(io, data, len);

@@ -10,6 +10,7 @@
 int csv_style_read(struct cli_context *ctx, struct cell_style *style);
 /* Writes one field in quotes. */
 void csv_write_quoted(struct io *io, const char *data, size_t len);
+bool csv_needs_quotes(const char *data, size_t len, char separator);
 /* Writes one field, and quotes it if necessary. */
 void csv_write_field(struct io *io, const char *data, size_t len, char separator);
 

@@ -5,17 +5,19 @@
 #include <string.h>
 
 #include "base/cell_kinds.h"
-#include "import_export/export.h"
+#include "import_export/csv_marks.h"
+#include "reader/column.h"
 #include "reader/type_name.h"
 
 struct table_export {
     struct export_run *run;
     struct tables *tables;
     struct open_table *table;
-    json_t *names;       /* The CSV header after the key, as the members of an object. */
+    json_t *names;           /* The CSV header after the key, with the place of each name in it. */
+    struct csv_marks *marks; /* For the key columns, and then for `names`. */
+    size_t key_width;
     json_t *unstated;    /* The declared columns whose types no line has stated, likewise. */
     json_t *key;         /* The names of the key columns. */
-    uint64_t revision;   /* Of the row whose names were last added. */
     uint64_t other_keys; /* Number of keys that lack the types of the table's key. */
     bool started;
 };
@@ -165,25 +167,84 @@ static int export_row_jsonl(struct table_export *export, const meshsync_table_ro
     return good ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* The first pass for CSV. It finds the undeclared columns, and fails before anything is written. */
+static enum csv_form export_form(const meshsync_type *type)
+{
+    switch (msy_type_is_scalar(type) ? type->kind : -1) {
+    case -1: return CSV_NESTED;
+    case MESHSYNC_KIND_STR: return CSV_TEXT;
+    case MESHSYNC_KIND_BOOL: return CSV_BOOL;
+    case MESHSYNC_KIND_BYTES: return CSV_BYTES;
+    case MESHSYNC_KIND_JSON: return CSV_JSON;
+    case MESHSYNC_KIND_DECIMAL: return CSV_DECIMAL;
+    case MESHSYNC_KIND_TIME_OF_DAY: return CSV_CLOCK;
+    case MESHSYNC_KIND_DURATION:
+    case MESHSYNC_KIND_DURATION_NS: return CSV_DURATION;
+    default: return type->kind <= MESHSYNC_KIND_F8 ? CSV_NUMBER : CSV_TIME;
+    }
+}
+
+static bool export_is_missing(const meshsync_cell *cell)
+{
+    return cell == NULL || (cell->type.kind == MESHSYNC_KIND_NULL && cell->type.lists == 0);
+}
+
+static void export_note_cell(struct table_export *export, size_t place, const meshsync_cell *cell)
+{
+    if (!export_is_missing(cell)) {
+        csv_marks_note(&export->marks[place], export->run, export_form(&cell->type),
+                       (const char *)cell->bytes.data, cell->bytes.len);
+    }
+}
+
+/* Gets the place of a column among the marks, and adds it if it is new. */
+static bool export_place(struct table_export *export, const char *name, size_t *place)
+{
+    const json_t *known = json_object_get(export->names, name);
+    const size_t count = json_object_size(export->names);
+    *place = export->key_width + (known != NULL ? (size_t)json_integer_value(known) : count);
+    if (known != NULL) {
+        return true;
+    }
+    struct csv_marks *marks = realloc(export->marks, (*place + 1) * sizeof *marks);
+    if (marks == NULL) {
+        return false;
+    }
+    export->marks = marks;
+    marks[*place] = (struct csv_marks){.name = NULL};
+    return json_put(export->names, name, json_integer((json_int_t)count));
+}
+
+/* The first pass for CSV. It finds the undeclared columns and the marks of types, and fails before
+ * anything is written. */
 static int export_row_names(struct table_export *export, const meshsync_table_row *row)
 {
+    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
     if (row->is_row == 0) {
         return export_refuse(export, row->key, "the value is not a row; use --format jsonl");
     }
-    for (size_t i = 0;
-         i < row->cells_count && !(export->started && row->revision == export->revision); i++) {
-        if (!json_put(export->names, row->cells[i].name, json_integer(0))) {
+    const size_t count = export_read_key(export, row->key, key);
+    for (size_t i = 0; i < count; i++) {
+        export_note_cell(export, i, &key[i]);
+    }
+    struct csv_marks *untyped = &export->marks[0];
+    if (export->table->key_count == 0 && !untyped->text_shown) {
+        untyped->text_hidden = true;
+        untyped->text_shown =
+            !text_resembles_value((const char *)row->key.data, row->key.len, FIELD_TEXT);
+    }
+    for (size_t i = 0, place = 0; i < row->cells_count; i++) {
+        if (!export_place(export, row->cells[i].name, &place)) {
             return no_memory(export->run->reading.ctx);
         }
+        export_note_cell(export, place, &row->cells[i]);
     }
     export->started = true;
-    export->revision = row->revision;
     return CLI_EXIT_DONE;
 }
 
 /* Writes a number, a time, a list or JSON. */
-static bool export_formatted(struct export_run *run, const meshsync_cell *cell)
+static bool export_formatted(struct export_run *run, struct csv_marks *marks,
+                             const meshsync_cell *cell)
 {
     const int32_t kind = cell->type.kind;
     const bool scalar = cell->type.lists == 0 && cell->type.dims_count == 0;
@@ -203,7 +264,10 @@ static bool export_formatted(struct export_run *run, const meshsync_cell *cell)
     /* A spreadsheet would round a long number, and reinterpret any other text. */
     const bool plain = number && !quoted && (kind >= MESHSYNC_KIND_F2 || len <= EXPORT_DIGITS_MAX);
     bool good = true;
-    if (run->sheet && !plain) {
+    if (!run->sheet) {
+        good = csv_marks_write(marks, run, export_form(&cell->type), &cell->type,
+                               (meshsync_bytes){(const uint8_t *)text, len});
+    } else if (!plain) {
         good = export_text(run, text, len);
     } else {
         export_field(run, text, len);
@@ -213,20 +277,21 @@ static bool export_formatted(struct export_run *run, const meshsync_cell *cell)
 }
 
 /* Writes a cell, which may be NULL. A missing value is an empty field without quotes. */
-static bool export_typed(struct export_run *run, const meshsync_cell *cell)
+static bool export_typed(struct export_run *run, struct csv_marks *marks, const meshsync_cell *cell)
 {
-    if (cell == NULL || (cell->type.kind == MESHSYNC_KIND_NULL && cell->type.lists == 0)) {
+    if (export_is_missing(cell)) {
         export_separate(run);
         return true;
     }
     if (cell->type.lists == 0 && cell->type.kind == MESHSYNC_KIND_BYTES) {
-        return export_base64(run, cell->bytes);
+        return run->sheet ? export_base64(run, cell->bytes)
+                          : csv_marks_write(marks, run, CSV_BYTES, NULL, cell->bytes);
     }
     if (cell->type.lists == 0 && cell->type.kind == MESHSYNC_KIND_STR) {
         return export_string(run, cell->bytes.len > 0 ? (const char *)cell->bytes.data : "",
                              cell->bytes.len);
     }
-    return export_formatted(run, cell);
+    return export_formatted(run, marks, cell);
 }
 
 static int export_row_csv(struct table_export *export, const meshsync_table_row *row)
@@ -242,14 +307,14 @@ static int export_row_csv(struct table_export *export, const meshsync_table_row 
     bool good =
         cells != NULL && (count > 0 || (escapes ? export_base64 : export_cell)(run, row->key));
     for (size_t i = count > 0 ? 0 : 1; good && i < export->table->key_count; i++) {
-        good = export_typed(run, i < count ? &key[i] : NULL);
+        good = export_typed(run, &export->marks[i], i < count ? &key[i] : NULL);
     }
     for (size_t i = 0; good && i < row->cells_count; i++) {
         const json_t *place = json_object_get(export->names, row->cells[i].name);
         cells[place != NULL ? (size_t)json_integer_value(place) : width] = &row->cells[i];
     }
     for (size_t i = 0; good && i < width; i++) {
-        good = export_typed(run, cells[i]);
+        good = export_typed(run, &export->marks[export->key_width + i], cells[i]);
     }
     free(cells);
     if (run->long_text || run->encoded > 0) {
@@ -263,7 +328,7 @@ static int export_row_csv(struct table_export *export, const meshsync_table_row 
     return good ? CLI_EXIT_DONE : no_memory(run->reading.ctx);
 }
 
-/* Writes the header, and numbers the columns. */
+/* Writes the header. */
 static int export_columns(struct table_export *export)
 {
     struct export_run *run = export->run;
@@ -273,21 +338,30 @@ static int export_columns(struct table_export *export)
         return cli_error(run->reading.ctx, status, &export->tables->error);
     }
     bool good = true;
+    size_t count = 0;
     for (size_t i = 0; good && !export->started && i < info.columns_count; i++) {
-        good = json_put(export->names, info.columns[i].name, json_integer(0));
+        good = export_place(export, info.columns[i].name, &count);
+    }
+    void *at = json_object_iter(export->names);
+    for (count = 0; good && (count < export->key_width || at != NULL); count++) {
+        struct csv_marks *marks = &export->marks[count];
+        if (count < export->key_width) {
+            marks->name = count < info.key_count ? info.key[count].name : "key";
+        } else {
+            marks->name = json_object_iter_key(at);
+            at = json_object_iter_next(export->names, at);
+        }
+        marks->name_len = strlen(marks->name);
+    }
+    const struct csv_marks *hidden = good ? csv_marks_choose(export->marks, count, run) : NULL;
+    if (hidden != NULL) {
+        return cli_fail(run->reading.ctx, MESHSYNC_E_TYPE, CSV_MARKS_REFUSAL, (int)hidden->name_len,
+                        hidden->name);
     }
     io_text(&run->reading.ctx->io, run->sheet ? "\ufeff" : "");
     export_start_line(run);
-    good = good && (info.key_count > 0 || export_text(run, "key", strlen("key")));
-    for (size_t i = 0; good && i < info.key_count; i++) {
-        good = export_text(run, info.key[i].name, strlen(info.key[i].name));
-    }
-    json_int_t place = 0;
-    for (void *at = json_object_iter(export->names); good && at != NULL;
-         at = json_object_iter_next(export->names, at)) {
-        const char *name = json_object_iter_key(at);
-        good = json_integer_set(json_object_iter_value(at), place++) == 0 &&
-               export_text(run, name, strlen(name));
+    for (size_t i = 0; good && i < count; i++) {
+        good = csv_marks_write_name(&export->marks[i], run);
     }
     io_text(&run->reading.ctx->io, "\r\n");
     return good ? CLI_EXIT_DONE : no_memory(run->reading.ctx);
@@ -318,10 +392,16 @@ int export_table(struct export_run *run, struct open_table *table, bool csv)
     export.names = json_object();
     export.unstated = json_object();
     export.key = json_array();
-    int code = csv ? export_each(&export, export_row_names) : export_find_declared(&export);
+    export.key_width = table->key_count > 0 ? table->key_count : 1;
+    export.marks = calloc(export.key_width, sizeof *export.marks);
+    int code = export.marks == NULL ? no_memory(run->reading.ctx)
+               : csv                ? export_each(&export, export_row_names)
+                                    : export_find_declared(&export);
+    export.other_keys = 0; /* The second pass counts them again. */
     code = code == CLI_EXIT_DONE && csv ? export_columns(&export) : code;
     code = code == CLI_EXIT_DONE ? export_each(&export, csv ? export_row_csv : export_row_jsonl)
                                  : code;
+    free(export.marks);
     json_decref(export.key);
     json_decref(export.unstated);
     json_decref(export.names);

@@ -239,6 +239,15 @@ bool sql_cast(struct sql_query *query, struct sql_form from, struct sql_form to,
               char room[SQL_SCALAR_BYTES], struct sql_value *value)
 {
     struct sql_value given = *value;
+    sql_units units = 0;
+    int lost = -1;
+    /* DuckDB rounds such a text, so that '0.1' equals 0. */
+    if ((to.flags & SQL_CAST_PLACES) != 0 && given.type == SQLITE_TEXT &&
+        sql_as_units(given, to.scale, &units, &lost) && lost >= 0) {
+        return sql_misfit(query, given, to.scale > 0 ? "a decimal of that scale" : "an integer",
+                          "databases disagree whether to round it, so CAST it AS REAL, or write it "
+                          "without quotes");
+    }
     if (casts_convert(query, from, to, room, value)) {
         return true;
     }

@@ -29,7 +29,7 @@ static const struct {
     {"count", "v", SQL_T_INT, true},
     {functions_statistics, "n", SQL_T_REAL, true},
     {functions_discrete, "n", SQL_T_NUMBER, true},
-    {"group_concat string_agg", "t", SQL_T_TEXT, true},
+    {"group_concat", "t", SQL_T_TEXT, true},
     {"json_group_array json_group_object", "j", SQL_T_JSON, true},
     {"length", "s", SQL_T_INT, false},
     {"substr substring", "si", SQL_T_TEXT, false},
@@ -216,14 +216,14 @@ static struct sql_expr functions_print(struct sql_parser *in, struct call *call,
     return sql_typed(functions_text(in, call, name), SQL_T_TEXT);
 }
 
-static struct sql_expr functions_concat(struct sql_parser *in, struct call *call)
+static struct sql_expr functions_concat(struct sql_parser *in, struct call *call, const char *name)
 {
     functions_take(in, call, "s");
     for (int i = 0; i < call->arguments.count; i++) {
         struct sql_expr *one = &call->arguments.at[i];
         *one = sql_convert(in, *one, (struct sql_form){.kind = SQL_T_TEXT});
     }
-    return sql_typed(functions_text(in, call, NULL), SQL_T_TEXT);
+    return sql_typed(functions_text(in, call, name), SQL_T_TEXT);
 }
 
 static struct sql_expr functions_translate(struct sql_parser *in, struct call *call)
@@ -250,7 +250,14 @@ static struct sql_expr functions_translate(struct sql_parser *in, struct call *c
         return functions_print(in, call, ":print", 1);
     }
     if (sql_token_is(name, "concat concat_ws")) {
-        return functions_concat(in, call);
+        return functions_concat(in, call, NULL);
+    }
+    if (sql_token_is(name, "string_agg")) {
+        call->aggregate = true;
+        if (all.count > 1 && all.at[1].literal.data == NULL) {
+            (void)sql_refuse(in, "the separator of string_agg() must be a constant text");
+        }
+        return functions_concat(in, call, "group_concat");
     }
     if (sql_token_is(name, "hex")) {
         return functions_print(in, call, ":hex", 0);

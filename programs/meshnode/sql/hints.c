@@ -16,7 +16,6 @@ static const char *hints_for(struct sql_token token)
         {"now today", "write datetime('now') or date('now')"},
         {"to_timestamp", "write datetime(x, 'unixepoch')"},
         {"ilike", "write lower(x) LIKE 'a%'"},
-        {"string_agg", "write group_concat(x, ',')"},
         {"greatest least", "write max(a, b) or min(a, b), which give NULL if either is NULL"},
         {":", "instead of ::, write CAST(x AS DATE)"}};
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {

@@ -7,7 +7,8 @@
 #include <wchar.h>
 
 #include "escape.h"
-#include "import_export/export.h"
+#include "import_export/csv_marks.h"
+#include "reader/column.h"
 #include "sql/scalars.h"
 
 enum { OUTPUT_PAD_MAX = 60 /* A longer value is printed whole, but does not widen its column. */ };
@@ -130,41 +131,101 @@ static bool output_json_cell(struct io *io, struct output_cell cell)
     return true;
 }
 
-static bool output_hides_type(const struct sql_shape *shape, const char *type,
-                              struct output_cell cell)
+/* Returns the type of a column's nested values, or json if they have none. */
+static meshsync_type output_nested_type(const struct sql_query *query, int column)
 {
-    if (cell.type == SQLITE_NULL || cell.number) {
-        return cell.number && sql_is_number(shape->kind) && strcmp(type, "f8") != 0;
-    }
-    return cell.type == OUTPUT_JSON || cell.type == SQLITE_BLOB
-               ? shape->kind != SQL_T_TEXT
-               : export_string_hides_type(cell.text, cell.bytes.len, shape->kind == SQL_T_TEXT);
+    const struct sql_shape *shape = sql_shape_at(query, column);
+    meshsync_type type;
+    return shape->kind == SQL_T_NESTED &&
+                   meshsync_type_parse(query->types.data + shape->type, &type, NULL) == MESHSYNC_OK
+               ? type
+               : (meshsync_type){.kind = MESHSYNC_KIND_JSON};
 }
 
-/* States the types that the values do not show, so that an import can give them to a new table. */
-static bool output_types(const struct sql_query *query, struct io *io, const char *at)
+static enum csv_form output_form(const struct sql_shape *shape, struct output_cell cell)
 {
-    bool hidden[SQL_COLUMNS_MAX] = {false};
-    bool good = true;
+    const int kind = shape->kind;
+    if (cell.type == SQLITE_TEXT || cell.type == SQLITE_BLOB) {
+        return cell.type == SQLITE_TEXT ? CSV_TEXT : CSV_BYTES;
+    }
+    if (cell.type == OUTPUT_JSON || kind == SQL_T_JSON) {
+        return kind == SQL_T_NESTED                                           ? CSV_NESTED
+               : kind == SQL_T_BOOL && *cell.text != '[' && *cell.text != '{' ? CSV_BOOL
+                                                                              : CSV_JSON;
+    }
+    return kind == SQL_T_DECIMAL    ? CSV_DECIMAL
+           : kind == SQL_T_DURATION ? CSV_DURATION
+           : kind == SQL_T_CLOCK    ? CSV_CLOCK
+           : sql_is_time(kind)      ? CSV_TIME
+                                    : CSV_NUMBER;
+}
+
+/* What a first pass learns about a column for JSON. */
+struct output_column {
+    meshsync_type nested;
+    unsigned forms; /* As in struct csv_marks. */
+    bool hidden;
+};
+
+/* With `widths`, a type also counts as hidden if a wider one would hold the same values. */
+static bool output_hides_type(const struct sql_shape *shape, const struct output_column *column,
+                              const char *type, struct output_cell cell, bool widths)
+{
+    if (cell.number) {
+        return sql_is_number(shape->kind) && strcmp(type, "f8") != 0 &&
+               (widths || shape->kind != SQL_T_REAL);
+    }
+    if (cell.type == OUTPUT_JSON || cell.type == SQLITE_BLOB) {
+        return shape->kind != SQL_T_TEXT && shape->kind != SQL_T_BOOL &&
+               (widths ||
+                (cell.type == OUTPUT_JSON && !json_shows_nested(&column->nested, cell.bytes)));
+    }
+    return export_string_hides_type(cell.text, cell.bytes.len, cell.type == SQLITE_TEXT);
+}
+
+/* Values of no fixed type have one if they are all text, or all JSON. */
+static const char *output_type_name(const struct sql_query *query, int i, unsigned forms)
+{
+    const char *type = query->types.data + sql_shape_at(query, i)->type;
+    return *type != '\0'             ? type
+           : forms == 1U << CSV_TEXT ? "str"
+           : forms == 1U << CSV_JSON ? "json"
+                                     : "";
+}
+
+/* States the types that the values do not show, so that an import can give them to a new table.
+ * A line of JSON lines has them among its columns, so it states no more than it must. */
+static bool output_types(const struct sql_query *query, struct io *io, const char *at, bool line)
+{
+    struct output_column *columns = calloc((size_t)query->width, sizeof *columns);
+    bool good = columns != NULL;
     bool any = false;
-    for (uint64_t row = 0; row < query->rows; row++) {
+    for (int i = 0; i < query->width && good; i++) {
+        columns[i].nested = output_nested_type(query, i);
+    }
+    for (uint64_t row = 0; row < query->rows && good; row++) {
         for (int i = 0; i < query->width; i++) {
             const struct sql_shape *shape = sql_shape_at(query, i);
             char room[OUTPUT_ROOM_BYTES];
             const char *type = query->types.data + shape->type;
-            if (hidden[i] || *type == '\0') {
+            if (*type == '\0' ? shape->kind != SQL_T_ANY : columns[i].hidden) {
                 (void)output_next(&at);
-            } else {
-                hidden[i] = output_hides_type(shape, type, output_loadable(shape, &at, room));
+                continue;
+            }
+            const struct output_cell cell = output_loadable(shape, &at, room);
+            if (cell.type != SQLITE_NULL) {
+                columns[i].forms |= 1U << output_form(shape, cell);
+                columns[i].hidden =
+                    columns[i].hidden || output_hides_type(shape, &columns[i], type, cell, !line);
             }
         }
     }
     at = query->result.data;
     for (int i = 0; i < query->width && good; i++) {
         const struct output_cell name = output_next(&at);
-        if (hidden[i]) {
-            const char *type = query->types.data + sql_shape_at(query, i)->type;
-            io_text(io, any ? "," : ",\"types\":{");
+        const char *type = output_type_name(query, i, columns[i].forms);
+        if (columns[i].hidden && *type != '\0') {
+            io_text(io, any ? "," : line ? ",\"" FIELD_TYPES_NAME "\":{" : ",\"types\":{");
             good = output_json_cell(io, name);
             io_text(io, ":");
             good = good && output_json_cell(io, output_spelled(SQLITE_TEXT, type));
@@ -172,6 +233,7 @@ static bool output_types(const struct sql_query *query, struct io *io, const cha
         }
     }
     io_text(io, any ? "}" : "");
+    free(columns);
     return good;
 }
 
@@ -184,7 +246,7 @@ static bool output_json(const struct sql_query *query, struct io *io)
         good = output_json_cell(io, output_next(&at));
     }
     io_text(io, "]");
-    good = good && output_types(query, io, at);
+    good = good && output_types(query, io, at, false);
     io_text(io, ",\"rows\":[");
     for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
         for (int i = 0; i < query->width && good; i++) {
@@ -202,7 +264,7 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
 {
     const char *at = query->result.data;
     json_t *seen = json_object();
-    bool good = true;
+    bool good = json_put(seen, FIELD_TYPES_NAME, json_null());
     for (int i = 0; i < query->width && good; i++) {
         const struct output_cell cell = output_next(&at);
         const char *mixture = sql_shape_at(query, i)->mixture;
@@ -219,6 +281,7 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
         free(name);
     }
     json_decref(seen);
+    const char *first = at;
     for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
         const char *names = query->result.data;
         for (int i = 0; i < query->width && good; i++) {
@@ -228,56 +291,120 @@ static bool output_jsonl(struct sql_query *query, struct io *io)
             io_text(io, ":");
             good = good && output_json_cell(io, output_loadable(sql_shape_at(query, i), &at, room));
         }
+        good = good && (row > 0 || output_types(query, io, first, true));
         io_text(io, good ? "}\n" : "");
     }
     return good;
 }
 
-static bool output_csv_cell(struct export_run *run, struct output_cell cell)
+/* Gives a number the separator of the file, and a decimal all the places of its type. */
+static meshsync_bytes output_csv_number(const struct export_run *run, const struct sql_shape *shape,
+                                        struct output_cell cell, char text[OUTPUT_ROOM_BYTES])
 {
+    char digits[SQL_SCALAR_BYTES];
+    sql_units units = 0;
+    int lost = 0;
+    (void)snprintf(text, OUTPUT_ROOM_BYTES, "%.*s", (int)cell.bytes.len, cell.text);
+    const struct sql_value value = {SQLITE_TEXT, .bytes = meshsync_bytes_of(text)};
+    if (shape->kind == SQL_T_DECIMAL && !run->sheet &&
+        sql_as_units(value, shape->scale, &units, &lost) && lost < 0) {
+        (void)snprintf(text, OUTPUT_ROOM_BYTES, "%s",
+                       (const char *)sql_units_text(units, shape->scale, digits).data);
+    }
+    char *point = run->style.decimal != '\0' ? strchr(text, '.') : NULL;
+    if (point != NULL) {
+        *point = run->style.decimal;
+    }
+    return meshsync_bytes_of(text);
+}
+
+static bool output_csv_cell(struct export_run *run, const struct sql_shape *shape,
+                            struct csv_marks *marks, const meshsync_type *nested,
+                            struct output_cell cell)
+{
+    char text[OUTPUT_ROOM_BYTES];
     if (cell.type == SQLITE_NULL) {
         export_separate(run);
-    } else if (cell.type == SQLITE_BLOB) {
-        return export_base64(run, cell.bytes);
-    } else if (cell.type == OUTPUT_JSON && (*cell.text == 't' || *cell.text == 'f')) {
-        export_field(run, cell.text, cell.bytes.len);
-    } else if (!cell.number ||
-               (run->sheet && cell.type != SQLITE_FLOAT && cell.bytes.len > EXPORT_DIGITS_MAX)) {
-        return (cell.type == SQLITE_TEXT ? export_string : export_text)(run, cell.text,
-                                                                        cell.bytes.len) &&
-               run->encoded == 0;
-    } else {
-        char text[REAL_TEXT_BYTES];
-        (void)snprintf(text, sizeof text, "%.*s", (int)cell.bytes.len, cell.text);
-        char *point = run->style.decimal != '\0' ? strchr(text, '.') : NULL;
-        if (point != NULL) {
-            *point = run->style.decimal;
-        }
-        export_field(run, text, strlen(text));
+        return true;
     }
-    return true;
+    const enum csv_form form = output_form(shape, cell);
+    const meshsync_bytes value =
+        cell.number ? output_csv_number(run, shape, cell, text) : cell.bytes;
+    if (form != CSV_TEXT && !run->sheet) {
+        return csv_marks_write(marks, run, form, nested, value);
+    }
+    if (form == CSV_BYTES) {
+        return export_base64(run, value);
+    }
+    if (cell.number ? cell.type == SQLITE_FLOAT || value.len <= EXPORT_DIGITS_MAX
+                    : cell.type == OUTPUT_JSON && (*cell.text == 't' || *cell.text == 'f')) {
+        export_field(run, (const char *)value.data, value.len);
+        return true;
+    }
+    return export_string(run, cell.text, cell.bytes.len) && run->encoded == 0;
+}
+
+/* Writes the header after a first pass over the rows, at which it leaves *rows. */
+static bool output_csv_header(struct sql_query *query, struct export_run *run,
+                              struct csv_marks *marks, const char **rows)
+{
+    struct io *io = &query->reading.ctx->io;
+    bool good = true;
+    for (int i = 0; i < query->width; i++) {
+        const struct output_cell name = output_next(rows);
+        marks[i] = (struct csv_marks){.name = name.text, .name_len = name.bytes.len};
+    }
+    const char *at = *rows;
+    for (uint64_t row = 0; row < query->rows; row++) {
+        for (int i = 0; i < query->width; i++) {
+            char room[OUTPUT_ROOM_BYTES];
+            const struct sql_shape *shape = sql_shape_at(query, i);
+            const struct output_cell cell = output_loadable(shape, &at, room);
+            if (cell.type != SQLITE_NULL) {
+                csv_marks_note(&marks[i], run, output_form(shape, cell), cell.text, cell.bytes.len);
+                marks[i].forms |= shape->mixture != NULL ? 1U << CSV_JSON : 0;
+            }
+        }
+    }
+    const struct csv_marks *hidden = csv_marks_choose(marks, (size_t)query->width, run);
+    if (hidden != NULL) {
+        return sql_fail(query, MESHSYNC_E_TYPE, CSV_MARKS_REFUSAL, (int)hidden->name_len,
+                        hidden->name);
+    }
+    io_text(io, run->sheet ? "\ufeff" : "");
+    export_start_line(run);
+    for (int i = 0; i < query->width && good; i++) {
+        good = csv_marks_write_name(&marks[i], run) && run->encoded == 0;
+    }
+    io_text(io, good ? "\r\n" : "");
+    return good;
 }
 
 static bool output_csv(struct sql_query *query, struct io *io, struct export_run *run)
 {
     const char *at = query->result.data;
-    bool good = true;
-    io_text(io, run->sheet ? "\ufeff" : "");
-    for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
+    struct csv_marks *marks = calloc((size_t)query->width, sizeof *marks);
+    meshsync_type *nested = calloc((size_t)query->width, sizeof *nested);
+    bool good = marks != NULL && nested != NULL && output_csv_header(query, run, marks, &at);
+    for (int i = 0; i < query->width && good; i++) {
+        nested[i] = output_nested_type(query, i);
+    }
+    for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
         export_start_line(run);
         for (int i = 0; i < query->width && good; i++) {
             char room[OUTPUT_ROOM_BYTES];
-            struct output_cell cell =
-                row == 0 ? output_next(&at) : output_loadable(sql_shape_at(query, i), &at, room);
-            cell.type = row == 0 && cell.type == SQLITE_TEXT ? OUTPUT_WORD : cell.type;
+            const struct sql_shape *shape = sql_shape_at(query, i);
+            const struct output_cell cell = output_loadable(shape, &at, room);
             if (query->width == 1 && cell.type != SQLITE_BLOB && cell.bytes.len == 0) {
                 io_text(io, "\"\""); /* Readers skip a blank line. */
             } else {
-                good = output_csv_cell(run, cell);
+                good = output_csv_cell(run, shape, &marks[i], &nested[i], cell);
             }
         }
         io_text(io, good ? "\r\n" : "");
     }
+    free(nested);
+    free(marks);
     if (run->long_text || run->encoded > 0) {
         return sql_fail(query, MESHSYNC_E_LIMIT,
                         "a value is too long for --spreadsheet (about 8,000 characters); shorten "

@@ -263,11 +263,29 @@ static void printing_concat_ws(sqlite3_context *context, int count, sqlite3_valu
     }
 }
 
+/* SQLite must accept string_agg() as it is written. The translation calls group_concat(). */
+static void printing_untranslated(sqlite3_context *context)
+{
+    sqlite3_result_error(context, "string_agg() cannot be used here; write group_concat()", -1);
+}
+
+static void printing_untranslated_step(sqlite3_context *context, int count, sqlite3_value **values)
+{
+    (void)count;
+    (void)values;
+    printing_untranslated(context);
+}
+
 int sql_add_concat(struct sql_query *query)
 {
     const int flags = SQLITE_UTF8 | SQLITE_DETERMINISTIC;
-    const int code =
+    int code =
         sqlite3_create_function(query->db, "concat", -1, flags, NULL, printing_concat, NULL, NULL);
+    for (int count = 1; count <= 2 && code == SQLITE_OK; count++) {
+        code = sqlite3_create_window_function(
+            query->db, "string_agg", count, flags, NULL, printing_untranslated_step,
+            printing_untranslated, printing_untranslated, printing_untranslated_step, NULL);
+    }
     return code == SQLITE_OK ? sqlite3_create_function(query->db, "concat_ws", -1, flags, NULL,
                                                        printing_concat_ws, NULL, NULL)
                              : code;

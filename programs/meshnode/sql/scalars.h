@@ -49,7 +49,8 @@ struct sql_form {
 };
 enum {
     SQL_CAST_LENIENT = 1, /* Keep a value that does not fit. */
-    SQL_CAST_EXACT = 2    /* Neither round, nor drop a time of day. */
+    SQL_CAST_EXACT = 2,   /* Neither round, nor drop a time of day. */
+    SQL_CAST_PLACES = 4   /* Fail, even if lenient, for a text with more places than `scale`. */
 };
 
 static inline int sql_form_pack(struct sql_form form)
@@ -150,7 +151,7 @@ bool sql_modify_time(struct sql_call *call);
 /* ---- printing.c ---- */
 bool sql_printf(struct sql_call *call);
 bool sql_hex(struct sql_call *call);
-/* Adds concat() and concat_ws(), which skip NULL. */
+/* Adds concat() and concat_ws(), which skip NULL, and string_agg(). */
 int sql_add_concat(struct sql_query *query);
 
 /* ---- sums.c ---- */

@@ -169,6 +169,14 @@ static struct sql_expr typing_fit(struct sql_parser *in, struct sql_expr expr, s
                : expr;
 }
 
+/* Reads a text as a number, if it is one. It may not have more places than the type that it meets. */
+static struct sql_form typing_number_for(struct sql_type type, int flags)
+{
+    const bool fixed = type.kind == SQL_T_INT || type.kind == SQL_T_DECIMAL;
+    return (struct sql_form){SQL_T_NUMBER, type.scale,
+                             .flags = (uint8_t)(flags | (fixed ? SQL_CAST_PLACES : 0))};
+}
+
 /* Gives a constant text the type that it meets. If it has no such value, it stays text, or with
  * `strict` the query fails. */
 static void typing_adapt(struct sql_parser *in, struct sql_expr *expr, struct sql_type type,
@@ -178,7 +186,7 @@ static void typing_adapt(struct sql_parser *in, struct sql_expr *expr, struct sq
     if (sql_is_number(type.kind)) {
         (void)((type.kind < SQL_T_NUMBER &&
                 typing_fold(in, expr, typing_form(type, SQL_CAST_EXACT | SQL_CAST_LENIENT))) ||
-               typing_fold(in, expr, (struct sql_form){.kind = SQL_T_NUMBER, .flags = flags}));
+               typing_fold(in, expr, typing_number_for(type, flags)));
     } else if (sql_is_time(type.kind) || type.kind == SQL_T_CLOCK) {
         (void)typing_fold(in, expr, typing_form(type, flags));
     } else if (!strict && (type.kind == SQL_T_JSON || type.kind == SQL_T_NESTED)) {
@@ -324,8 +332,8 @@ static bool typing_tighten(struct sql_parser *in, struct sql_expr *item, struct 
         return ordered || !(paired && number);
     } else if (ordered || !number) {
         typing_mismatch(in, item->type, firm);
-    } else if (!paired) {
-        *item = sql_convert(in, *item, (struct sql_form){SQL_T_NUMBER, .flags = SQL_CAST_LENIENT});
+    } else if (!paired || firm.kind < SQL_T_NUMBER) {
+        *item = sql_convert(in, *item, typing_number_for(firm, SQL_CAST_LENIENT));
     }
     return false;
 }
@@ -348,6 +356,33 @@ static struct sql_type typing_firm(struct sql_parser *in, struct sql_list items)
     return firm;
 }
 
+/* Returns true if equal values of a type always have the same JSON. Floats have two zeros. */
+static bool typing_has_one_spelling(const meshsync_type *type)
+{
+    const meshsync_column *members = NULL;
+    const size_t count = meshsync_type_members(type, &members);
+    bool one = type->kind != MESHSYNC_KIND_JSON && type->kind != MESHSYNC_KIND_MAP &&
+               (type->kind < MESHSYNC_KIND_F2 || type->kind > MESHSYNC_KIND_F8);
+    for (size_t i = 0; one && i < count; i++) {
+        one = typing_has_one_spelling(&members[i].type);
+    }
+    return one;
+}
+
+/* Returns true for columns of one nested type, whose values are equal if their JSON is. */
+static bool typing_equal_as_json(struct sql_list items)
+{
+    bool same = true;
+    for (int i = 0; same && i < items.count; i++) {
+        const struct sql_type type = items.at[i].type;
+        same =
+            type.kind == SQL_T_NESTED && type.plain && type.column != NULL &&
+            !type.column->varied && typing_has_one_spelling(&type.column->type) &&
+            memcmp(&type.column->type, &items.at[0].type.column->type, sizeof(meshsync_type)) == 0;
+    }
+    return same;
+}
+
 void sql_compare(struct sql_parser *in, struct sql_list items, bool ordered)
 {
     int values = 0;
@@ -365,7 +400,7 @@ void sql_compare(struct sql_parser *in, struct sql_list items, bool ordered)
     for (int i = 0; i < items.count && collated; i++) {
         items.at[i] = sql_for(in, 'v', items.at[i]);
     }
-    if (values < 2 || collated) {
+    if (values < 2 || collated || (!ordered && typing_equal_as_json(items))) {
         return;
     }
     /* In `x IN (7, 'a')`, the values do not meet each other. */
@@ -375,7 +410,10 @@ void sql_compare(struct sql_parser *in, struct sql_list items, bool ordered)
     struct sql_type firm = typing_firm(in, items);
     for (int i = 0; i < items.count; i++) {
         if (open && items.at[i].literal.data != NULL && sql_is_number(firm.kind)) {
-            typing_adapt(in, &items.at[i], firm, false);
+            /* A value of no fixed type could be the text or the number, so it is watched. */
+            if (items.at[0].type.kind != SQL_T_ANY) {
+                typing_adapt(in, &items.at[i], firm, false);
+            }
         } else if (typing_is_loose(items.at[i].type.kind)) {
             watched |= typing_tighten(in, &items.at[i], firm, ordered, paired);
         }
