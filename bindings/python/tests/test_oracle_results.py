@@ -1,20 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """Random tables leave through 'export' and 'sql' in each format, and are loaded back unchanged."""
 
-import base64
 import datetime as dt
 import json
 import random
+import subprocess
 from decimal import Decimal
 
 import meshsync as ms
 import pyarrow as pa
 import pytest
+from test_load_keys import meshnode
 from test_oracle_loading import COLUMNS, SEED, TABLES, command, exact, list_of, local, real, zoned
 
 LOOKALIKES = [["7", "-12"], ["1.50", "1e5", "NaN"], ["true", "FALSE"], ["2024-01-31", "1/2/2024"],
               ["2024-01-31T10:00:00Z"], ["12:30:00"], ["PT5S"], ["b64:YQ"], ["[1]"],
-              ["NA", "", " 5"]]
+              ["NA", "", " 5"], ["1,234", "[1,2]"], ['{"a":1} ']]
 
 
 def blob(rng):
@@ -51,23 +52,6 @@ PROJECTIONS = {
     "next": ("day + 1", "day", lambda day: day + dt.timedelta(days=1))}
 
 
-def as_json(value):
-    return base64.urlsafe_b64encode(value).decode().rstrip("=")
-
-
-def without_types(name, value, form):
-    """The value in a new column, where the format cannot tell its type from another."""
-    if value is None:
-        return None
-    if name in ("price", "more"):
-        return float(value)
-    if name in ("tags", "point", "parts", "stock"):
-        value = json.loads(json.dumps(dict(value) if name == "stock" else value, default=as_json))
-        if form == "csv":
-            return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
-    return value
-
-
 def plain(value):
     return exact(value.normalize() if isinstance(value, Decimal) else value)
 
@@ -77,11 +61,11 @@ def plain(value):
 @pytest.mark.parametrize("number", range(TABLES))
 def test_results_load_back(tmp_path, number, query, form):
     rng, folder, file = random.Random(f"{SEED}/{number}"), tmp_path / "node", tmp_path / f"t.{form}"
-    stated = form == ("json" if query else "jsonl")
     # The first row has every cell, since a column without values has no type.
     rows = [{"id": row, **{name: make(rng) if row == 0 or rng.random() < 0.8 else None
                            for name, (_, make) in KINDS.items()}} for row in range(20)]
-    rows[0] |= {name: COLUMNS[name][3] for name in ("total", "counts", "tags")} | {"parts": [b"a"]}
+    rows[0] |= {name: COLUMNS[name][3] for name in ("total", "counts", "tags")}
+    rows[0] |= {"parts": [b"a"], "stock": [("a", 1)]}
     schema = pa.schema({"id": pa.int64(), **{name: kind for name, (kind, _) in KINDS.items()}})
     with ms.open(folder, network=False) as node:
         node.space("lab").create_table("t", pa.Table.from_pylist(rows, schema), key="id")
@@ -94,21 +78,22 @@ def test_results_load_back(tmp_path, number, query, form):
         leave(columns)
         again = json.loads(command(folder, "--json", "import", "lab", "t", file).stdout)
         assert again["unchanged"] == len(rows), f"seed {SEED}: {columns}"
-    leave("*, " + ", ".join(f"{sql} AS {name}" for name, (sql, _, _) in PROJECTIONS.items()))
+    everything = "*, " + ", ".join(f"{sql} AS {name}" for name, (sql, _, _) in PROJECTIONS.items())
+    leave(everything)
+    lost = ["parts", "stock"] if form == "csv" else []
+    for name in lost:
+        with pytest.raises(subprocess.CalledProcessError) as refusal:
+            meshnode(folder, "import", "lab", "new", file, "--key", "id")
+        assert b"--format jsonl" in refusal.value.stderr
+        with ms.open(folder, network=False) as node:
+            node.space("lab").table("t").drop_column(name)
+        leave(everything)
     command(folder, "import", "lab", "new", file, "--key", "id")
     with ms.open(folder, network=False) as node:
         found = node.space("lab").table("new").to_arrow().to_pylist()
     for row, new in zip(rows, found, strict=True):
         for name, (_, source, compute) in PROJECTIONS.items() if query else ():
             row[name] = None if row[source] is None else compute(row[source])
-        assert new.keys() == row.keys()
-        for name, value in row.items():
-            got, wanted = new[name], value if stated else without_types(name, value, form)
-            if not stated and form == "jsonl" and got is not None:
-                # As in any JSON, objects are structs, and these strings are dates and times.
-                if name == "stock":
-                    wanted = dict.fromkeys(got) | wanted
-                elif name in ("like4", "like5", "like6"):
-                    wanted = {"like4": dt.datetime(2024, 1, 31, 10, tzinfo=dt.UTC),
-                              "like5": dt.time(12, 30), "like6": dt.timedelta(seconds=5)}[name]
-            assert plain(got) == plain(wanted), f"seed {SEED}: {name} of row {row['id']}"
+        assert new.keys() == row.keys() - set(lost)
+        for name, got in new.items():
+            assert plain(got) == plain(row[name]), f"seed {SEED}: {name} of row {row['id']}"
