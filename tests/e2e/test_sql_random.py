@@ -31,7 +31,8 @@ AFFINITY = {"i": "INTEGER", "u": "INTEGER", "f": "REAL", "d": "REAL", "s": "TEXT
 PAGE = " LIMIT 9 OFFSET 1"
 SCALARS = [value for values in VALUES.values() for value in values]
 NUMBERS = [value for value in SCALARS if not isinstance(value, str)]
-MIXED = re.compile("compares (text|bytes|an? )|as a number|numbers as text|only its case")
+MIXED = re.compile("compares (text|bytes|an? )|as a number|numbers as text|only its case|"
+                   "whether to round")
 # The types of the key, and further options. The first columns of a, b, c and d form the key.
 TABLES = {"t0": (["i8"], []), "t1": (["str", "i8"], []), "t2": (["u1", "str", "f8"], []),
           "t3": (["decimal(9,2)", "f4"], ["--type", "map"]), "t4": (["f4", "u1"], [])}

@@ -117,6 +117,8 @@ def new_tables(site):
                      "numbers among text", mixed.raw)
     site.fails("compares text with a number", "sql", "s",
                "SELECT key FROM loose WHERE any IN (7, '1')")
+    fill(site, "halves", [("str", ["0.50"])], formats=())
+    site.fails("whether to round", "sql", "s", "SELECT 1 FROM halves WHERE c0 = id")
     site.run("collection", "s", "untyped", "--columns", "n:i8")
     site.run("put", "s", "untyped", "7", '{"n":1}')
     load(site, "keyed", "csv", site.run("export", "s", "untyped", "--format", "csv").raw,

@@ -78,7 +78,7 @@ QUERY_FORMS = [
     "WITH w AS (SELECT id, @ AS v FROM t) SELECT count(*) FROM w a JOIN w b USING (v)",
     "SELECT w.* FROM (SELECT @ AS v, @ AS u FROM t) w WHERE v < u ORDER BY 1, 2"]
 REFUSALS = re.compile(rb"is JSON here|x ->> 0|add parentheses|by zero|has no value|overflow|38 d|"
-                      rb"as an? (number|integer|date|decimal)|only its case")
+                      rb"as an? (number|integer|date|decimal)|only its case|whether to round")
 TIME_TEXT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z?")
 
 

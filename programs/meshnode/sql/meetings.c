@@ -27,6 +27,18 @@ static unsigned meetings_form(const char *text)
     return end != text && end[strspn(end, " ")] == '\0' ? SQL_SAW_DIGITS : SQL_SAW_WORDS;
 }
 
+static size_t meetings_places(const char *number)
+{
+    const char *point = strchr(number, '.');
+    const char *exponent = strpbrk(number, "eE");
+    size_t places = point != NULL ? strspn(point + 1, "0123456789") : 0;
+    while (places > 0 && point[places] == '0') {
+        places--;
+    }
+    const long shift = exponent != NULL ? strtol(exponent + 1, NULL, 10) : 0;
+    return shift < (long)places ? places - (size_t)shift : 0;
+}
+
 void sql_see(struct sql_seen *seen, const struct sql_value *value)
 {
     const char *text = (const char *)value->bytes.data;
@@ -44,6 +56,8 @@ void sql_see(struct sql_seen *seen, const struct sql_value *value)
             seen->forms |= SQL_SAW_UNEVEN;
         }
         seen->digits = digits;
+        const size_t places = meetings_places(text);
+        seen->places = places > seen->places ? places : seen->places;
     }
     seen->forms |=
         value->json && (form & SQL_SAW_BRACKET) != 0 ? SQL_SAW_WORDS | SQL_SAW_JSON : form;
@@ -66,6 +80,12 @@ static const char *meetings_problem(const struct sql_meeting *meeting)
     const unsigned text = SQL_SAW_DIGITS | SQL_SAW_WORDS;
     const bool ordered = meeting->ordered;
     unsigned forms[2];
+    if (meeting->fixed) {
+        return meeting->columns[0]->seen.places > meeting->scale
+                   ? "compares text with a number that has fewer places, and databases disagree "
+                     "whether to round it; CAST it AS REAL"
+                   : NULL;
+    }
     for (int i = 0; i < 2; i++) {
         const struct sql_column *column = meeting->columns[i];
         forms[i] =

@@ -72,6 +72,7 @@ enum {
 struct sql_seen {
     unsigned forms;
     size_t digits; /* Those before the point, in the last text that was a number. */
+    size_t places; /* The most that a number in a text needs after its point. */
 };
 
 struct sql_column {
@@ -94,6 +95,8 @@ struct sql_meeting {
     struct sql_seen sides[2];
     const struct sql_column *columns[2]; /* Their values belong to the sides. */
     const struct sql_column *named;      /* For the message, or NULL. */
+    bool fixed; /* The first column has text, and only meets numbers with `scale` places. */
+    uint8_t scale;
 };
 
 /* What the values of a column of the result mean. */

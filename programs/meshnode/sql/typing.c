@@ -332,6 +332,14 @@ static bool typing_tighten(struct sql_parser *in, struct sql_expr *item, struct 
         return ordered || !(paired && number);
     } else if (ordered || !number) {
         typing_mismatch(in, item->type, firm);
+    } else if (paired && item->type.column != NULL && firm.kind < SQL_T_NUMBER) {
+        /* The column stays as it is, so that an index can serve it. */
+        struct sql_meeting meeting = {.named = item->type.column,
+                                      .columns = {item->type.column},
+                                      .fixed = true,
+                                      .scale = firm.scale};
+        item->type.column->watched = true;
+        (void)sql_append(&in->query->meetings, &meeting, sizeof meeting);
     } else if (!paired || firm.kind < SQL_T_NUMBER) {
         *item = sql_convert(in, *item, typing_number_for(firm, SQL_CAST_LENIENT));
     }
