@@ -112,7 +112,8 @@ def new_tables(site):
                          ("SELECT 1.50 AS p", "p\r\n1.50\r\n")):
         site.checks.equal(site.run("sql", "s", query, "--format", "csv").raw.decode(), first, query)
     site.fails("--format jsonl", "sql", "s", "SELECT '1,234' AS a", "--format", "csv")
-    mixed = site.run("sql", "s", "SELECT 1 AS id, 7 AS c UNION ALL SELECT 2, 'x'", "--format", "csv")
+    mixed = site.run("sql", "s", "SELECT 1 AS id, 7 AS c UNION ALL SELECT 2, 'x'",
+                     "--format", "csv")
     site.checks.that("CSV cannot show" in load(site, "mixed", "csv", mixed.raw, "--key", "id"),
                      "numbers among text", mixed.raw)
     site.fails("compares text with a number", "sql", "s",
