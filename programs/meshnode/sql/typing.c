@@ -169,7 +169,7 @@ static struct sql_expr typing_fit(struct sql_parser *in, struct sql_expr expr, s
                : expr;
 }
 
-/* Reads a text as a number, if it is one. It may not have more places than the type that it meets. */
+/* Reads a text as a number, if it is one. It may have no more places than the type it meets. */
 static struct sql_form typing_number_for(struct sql_type type, int flags)
 {
     const bool fixed = type.kind == SQL_T_INT || type.kind == SQL_T_DECIMAL;
