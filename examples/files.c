@@ -36,18 +36,15 @@ static int32_t show(void *user, const meshsync_content_progress *progress)
 
 static void choose(meshsync_space *space)
 {
-    /* [rules] */
     /* Keep the labels here, and fetch everything else when it is read. */
     const meshsync_content_rule rules[] = {
         {.size = sizeof *rules, .pattern = "labels/**", .want = MESHSYNC_WANT_ALL},
         {.size = sizeof *rules, .want = MESHSYNC_WANT_ASK}};
     check(meshsync_content_set_rules(space, rules, 2, &error));
-    /* [rules end] */
 }
 
 static void copy(meshsync_space *here, meshsync_space *there, const char *from, const char *to)
 {
-    /* [copy] */
     /* One node stores the file, and commits its reference. */
     const meshsync_bytes key = meshsync_bytes_of("prod");
     meshsync_reference model;
@@ -64,7 +61,6 @@ static void copy(meshsync_space *here, meshsync_space *there, const char *from, 
     check(meshsync_get(snapshot, "models", &(meshsync_path){&key, 1}, &entry, &error));
     check(meshsync_content_save(there, &entry.value, to, &options, &error));
     meshsync_snapshot_close(snapshot);
-    /* [copy end] */
 }
 
 int main(int argc, char **argv)
