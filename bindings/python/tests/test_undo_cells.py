@@ -363,6 +363,19 @@ def test_dropped_cells_return_only_with_their_edit(table, outlived):
 
 
 @WITH_STAMPS
+def test_a_sibling_that_an_undo_makes_bad_still_merges(table, sites, exchange):
+    forbidden = {"properties": {"price": {"const": 3}, "stock": {"const": 5}}}
+    table.space.set_rules("t", {"not": forbidden})
+    there = other(table, sites, exchange)
+    bad = patch(table, price=4)
+    patch(table, stock=5)
+    patch(there, price=6)
+    exchange(*sites)
+    table.space.undo(bad)
+    assert table["k"] == {"price": 6, "stock": 5, "note": 0} and not listed(table.space)
+
+
+@WITH_STAMPS
 def test_a_cell_that_was_confirmed_stays(table):
     bad = patch(table, price=300, note=1)
     patch(table, price=300)

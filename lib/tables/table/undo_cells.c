@@ -434,7 +434,12 @@ static meshsync_status trace_check_siblings(struct trace *trace, struct msy_undo
         status = msy_history_epoch(view->txn, view->space, &value->op.actor, &epoch);
         if (status == MESHSYNC_OK) {
             memcpy(sibling->device, epoch.device, sizeof sibling->device);
+            /* A sibling that is bad only without the undone cells may still merge into a good row.
+             * To leave it apart would hide its other cells. */
+            const bool was_good =
+                reverted && trace_check(trace, value->payload, sibling) == MESHSYNC_OK;
             status = trace_check(trace, reverted ? value->reverted : value->payload, sibling);
+            status = status == MESHSYNC_E_TYPE && was_good ? MESHSYNC_OK : status;
         }
         if (status == MESHSYNC_OK && i > 0) {
             status = view->rules->compare(view->checker, view, trace->row->path, pair, &order);
