@@ -773,6 +773,7 @@ static void test_sites_agree_with_the_oracle(void **state)
     run(2335); /* A row that only excluded writes have removed returns beside an undo. */
     run(3051); /* An insert after a delete kept an edit of the deleted row from expiring. */
     run(3322); /* An undo made one sibling break the rules, which hid its cells. */
+    run(3804); /* A revocation lost an insert that was concurrent with a creating patch. */
     run(1799426354009); /* An edit of a row that patches had created expired despite a renewal. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         run(base + i);

@@ -152,3 +152,15 @@ def test_a_new_row_does_not_stand_in_for_an_erased_one(story):
     story.founder.node.apply_bundle(story.folder / "edit", trust=True)
     assert story.founder.table("t")["k0"] == {"a": None, "b": 2}
     assert [one.cells for one in story.founder.conflicts()] == [{"a": [666, None]}]
+
+
+def test_an_insert_stays_in_conflict_with_a_creating_patch(story):
+    story.honest.table("t")["new"] = {"a": 1, "b": 1}
+    story.founder.table("t").patch("new", {"a": 2})
+    story.founder.create_bundle(story.folder / "patch", encrypt=False)
+    story.bad.node.apply_bundle(story.folder / "patch")
+    story.exchange(story.bad, story.honest)
+    story.bad.table("t").patch("new", {"a": 666})
+    story.edit("new")
+    story.revoke()
+    assert [sorted(one.cells["a"]) for one in story.founder.conflicts()] == [[1, 2]]

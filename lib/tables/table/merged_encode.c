@@ -246,6 +246,10 @@ meshsync_status msy_merged_stamps(struct msy_merged_row *row, const struct msy_l
                                            : &row->columns[i - count]);
     }
     status = status == MESHSYNC_OK ? msy_stamps_prune(row->at.view, &stamps) : status;
+    if (status == MESHSYNC_OK && msy_stamp_is_unset(&row->stamps[0]) &&
+        !msy_merged_began_as_patch(row)) {
+        stamps.entries[0].omitted = !msy_stamps_owns_cell(&stamps, 0);
+    }
     return status == MESHSYNC_OK ? msy_stamps_write(&stamps, out) : status;
 }
 

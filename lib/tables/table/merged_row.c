@@ -327,13 +327,23 @@ static bool merged_has_excluded(const struct msy_merged_row *row,
     return has;
 }
 
+bool msy_merged_began_as_patch(const struct msy_merged_row *row)
+{
+    bool began = false;
+    for (uint32_t i = 0; i < row->sources_count && !began; i++) {
+        began = msy_stamp_is_unset(&row->sources[i].stamps.entries[0].stamp);
+    }
+    return began;
+}
+
 /* Tells whether the write `later` is sure to have seen `earlier`, without the row that it wrote.
- * Every write has seen the row's only insert. */
+ * Every write has seen the row's only insert, unless a patch has created the row too. */
 static meshsync_status merged_follows(struct msy_merged_row *row, uint32_t later, uint32_t earlier,
                                       bool *follows)
 {
     const struct msy_merged_column *others = &row->columns[MSY_COLUMN_OTHERS];
-    *follows = later > earlier && others->count == 1 && others->versions[0].stamp == earlier;
+    *follows = later > earlier && others->count == 1 && others->versions[0].stamp == earlier &&
+               !msy_merged_began_as_patch(row);
     return *follows || later <= earlier ? MESHSYNC_OK
                                         : msy_stamp_implies(row->at.view, &row->stamps[later],
                                                             &row->stamps[earlier], follows);

@@ -174,6 +174,8 @@ meshsync_status msy_stamps_next_excluded(struct msy_view *view, const struct msy
 /* Fills row->earlier, which must be empty. */
 meshsync_status msy_merged_find_earlier(struct msy_merged_row *row, meshsync_bytes key,
                                         const struct msy_row_sibling *siblings, uint32_t count);
+/* Returns true if a source lists the unset stamp. A merge of excluded cells adds it in any case. */
+bool msy_merged_began_as_patch(const struct msy_merged_row *row);
 /* Returns false if no excluded write can have replaced the write with this stamp. */
 bool msy_merged_may_restore(const struct msy_merged_row *row, uint32_t stamp);
 /* Sets *has if an excluded change owns a cell of a payload. Empties `row`. */
