@@ -125,7 +125,7 @@ def test_an_erasure_is_unfinished_while_a_concurrent_write_remains(team):
     team.sync()
     team[1].table("u")["k"] = "Ann, 1 Old Street, flat 2"
     team[0].erase("u", "k")
-    team.sync()
+    team.send(1, 0)
     with pytest.raises(ms.ErasurePending, match="cop"):
         team[0].erase()
     team[0].erase("u", "k")
