@@ -378,13 +378,13 @@ def test_an_edit_with_erased_cells_is_a_copy(sites, tables, exchange, tmp_path, 
     exchange(*sites)
     tables[1].patch("k", {"a": 1})
     del tables[1]["new"]
-    tables[1]["new"] = FIRST  # An insert copies nothing.
+    tables[1]["new"] = FIRST  # An insert may repeat the erased data.
     sites[0].erase("t", "k", "new")
     sites[1].create_bundle(tmp_path / "late", encrypt=False)
     sites[0].node.apply_bundle(tmp_path / "late")
     with pytest.raises(ms.ErasurePending):
         sites[0].erase()
-    assert "erase lab t k" in caplog.text and "erase lab t new" not in caplog.text
-    sites[0].erase("t", "k")
+    assert "erase lab t k" in caplog.text and "erase lab t new" in caplog.text
+    sites[0].erase("t", "k", "new")
     sites[0].erase()
     assert "k" not in tables[0]

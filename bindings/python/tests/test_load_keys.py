@@ -282,7 +282,6 @@ def test_lists_and_durations_as_python_prints_them(space):
     assert space.table("u").load(io.StringIO(shortened + "2,words\n"), key="id") == 2
 
 
-@pytest.mark.optional
 def test_a_file_that_looks_like_a_marker_is_not_skipped(space, tmp_path):
     (folder := tmp_path / "d").mkdir()
     for name in ("_SUCCESS", "a.csv", "_b.csv"):
@@ -293,6 +292,7 @@ def test_a_file_that_looks_like_a_marker_is_not_skipped(space, tmp_path):
     assert list(space.table("t")) == ["_b.csv", "a.csv"]
 
 
+@pytest.mark.optional
 def test_a_folder_of_parquet_files(space, tmp_path):
     pyarrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     parts = {"site": "007", "n": 5, "day": date(2024, 1, 31), "path": "a/b"}

@@ -31,13 +31,18 @@ struct ticket {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
 };
 
-static void carry(int from, int to)
+static meshsync_status try_carry(int from, int to)
 {
     char file[API_PATH_BYTES_MAX];
     api_join(file, world.folders[from], "bundle");
     (void)remove(file);
     API_OK(test_bundle_create(world.spaces[from], file, NULL, NULL, &error));
-    API_OK(meshsync_bundle_apply(world.nodes[to], file, NULL, &error));
+    return meshsync_bundle_apply(world.nodes[to], file, NULL, &error);
+}
+
+static void carry(int from, int to)
+{
+    API_OK(try_carry(from, to));
 }
 
 static void invite(int by, uint64_t uses, uint64_t rights, struct ticket *ticket)
@@ -364,7 +369,7 @@ static void test_a_late_guest_brings_nobody_in(void **state)
     struct ticket ticket;
     (void)state;
     withdraw_unaware(F, &ticket);
-    carry(X, F);
+    assert_int_equal(try_carry(X, F), MESHSYNC_E_PERMISSION); /* Its write is excluded. */
     invite(X, 1, ALL, &ticket);
     join(Z, &ticket);
     carry(X, B);
