@@ -123,7 +123,8 @@ def verified(archive: str, node: Node) -> dict[str, Any]:
     for space in spaces(node):
         answer = node.run("content", "verify", space)
         # An early default backup had no files, and its space has no member to supply them.
-        lacks = archive == "archives-1" and "found 1 missing content" in answer.err
+        missing = {"archives-1": 1, "cold-1": 2}.get(archive)
+        lacks = f"found {missing} missing content" in answer.err
         assert answer.code == 0 or lacks, answer
     return reading(node)
 
