@@ -3,6 +3,7 @@
 
 import contextlib
 import itertools
+import math
 import random
 import time
 
@@ -373,6 +374,23 @@ def test_a_sibling_that_an_undo_makes_bad_still_merges(table, sites, exchange):
     exchange(*sites)
     table.space.undo(bad)
     assert table["k"] == {"price": 6, "stock": 5, "note": 0} and not listed(table.space)
+
+
+@WITH_STAMPS
+def test_a_conflict_with_no_expiry_returns(table, sites, exchange):
+    for site, ttl in ((other(table, sites, exchange), math.inf), (table, 3600)):
+        with site.space.txn(ttl=ttl):
+            site.patch("k", {"note": 1})
+    exchange(*sites)
+    with table.space.txn(ttl=60):
+        table.patch("k", {"price": 300})
+    bad = commit(table)
+    patch(table, stock=5)
+    table.space.undo(bad)
+    assert table["k"] == {"price": 3, "stock": 5, "note": 1} and not listed(table.space)
+    assert table.due("k") is None
+    with pytest.raises(ms.Error, match="with and without an expiry time"):
+        table.patch("k", {"stock": 6})
 
 
 @WITH_STAMPS

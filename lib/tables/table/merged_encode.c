@@ -189,14 +189,18 @@ static meshsync_status encode_hidden(struct msy_merged_row *row, struct msy_stam
     return copy != NULL ? status : MESHSYNC_E_NO_MEMORY;
 }
 
+/* An undo can bring back a conflict between a time and "never". The row then lasts. */
+static uint64_t encode_due(const struct msy_merged_row *row)
+{
+    uint64_t due_ms = 0;
+    return msy_merged_expiry(row, &due_ms) ? due_ms : 0;
+}
+
 static meshsync_status encode_versions(struct msy_merged_row *row, struct msy_stamps *stamps,
                                        uint32_t position, const struct msy_merged_column *column)
 {
     meshsync_status status = MESHSYNC_OK;
-    uint64_t due_ms = 0;
-    if (position == stamps->columns && !msy_merged_expiry(row, &due_ms)) {
-        return MESHSYNC_E_STATE;
-    }
+    const uint64_t due_ms = position == stamps->columns ? encode_due(row) : 0;
     for (uint32_t i = 0; i < column->count && status == MESHSYNC_OK; i++) {
         const struct msy_cell_version *version = &column->versions[i];
         if (position == stamps->columns
@@ -293,13 +297,12 @@ static meshsync_status encode_stamped_row(struct msy_merged_row *row, meshsync_v
 meshsync_status msy_merged_payload(struct msy_merged_row *row, struct msy_buf *out)
 {
     meshsync_value value;
-    uint64_t due_ms = 0;
+    const uint64_t due_ms = encode_due(row);
     meshsync_status status = row->is_object ? msy_merged_object(row, &value, &row->scratch)
                                             : encode_stamped_row(row, &value);
     msy_buf_reset(out);
     if (status == MESHSYNC_OK) {
         status = msy_value_encode_stamped(value.bytes, msy_buf_bytes(&row->scratch), out, NULL);
     }
-    (void)msy_merged_expiry(row, &due_ms); /* The stamps have checked it. */
     return status == MESHSYNC_OK && due_ms != 0 ? msy_timed_wrap(out, due_ms) : status;
 }

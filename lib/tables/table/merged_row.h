@@ -144,7 +144,7 @@ meshsync_status msy_merged_stamps(struct msy_merged_row *row, const struct msy_l
 meshsync_status msy_merged_object(struct msy_merged_row *row, meshsync_value *value,
                                   struct msy_buf *stamps);
 /* Replaces the content of `out` with the payload of an op that supersedes all siblings. It needs no
- * new layout record. Returns E_STATE if msy_merged_expiry() fails, or E_LIMIT. */
+ * new layout record. Returns E_LIMIT if the row is too large. */
 meshsync_status msy_merged_payload(struct msy_merged_row *row, struct msy_buf *out);
 /* Encodes the visible cells, but those that a stamp has set where `stamp` is not MSY_NAME_ABSENT.
  * The value has no stamps, and points into row->encoded. Returns E_LIMIT if it is too large. */

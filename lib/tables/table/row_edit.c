@@ -281,7 +281,9 @@ static meshsync_status edit_set_cells(const struct msy_row_write *write,
     return MESHSYNC_OK;
 }
 
-static void edit_set_expiry(const struct msy_row_write *write, struct msy_write_base *base)
+/* Returns E_STATE if the write would keep a conflict between a time and "never". */
+static meshsync_status edit_set_expiry(const struct msy_row_write *write,
+                                       struct msy_write_base *base)
 {
     struct msy_merged_row *row = &write->table->edited;
     struct msy_merged_column *expiry = &row->columns[MSY_COLUMN_EXPIRY];
@@ -290,7 +292,9 @@ static void edit_set_expiry(const struct msy_row_write *write, struct msy_write_
         (!write->keeps_expiry && (!certain || msy_merged_conflicts(row, expiry)))) {
         expiry->count = 0; /* The time itself is in the payload, not in the stamps. */
         msy_merged_write(row, expiry, &(meshsync_cell){.name = NULL});
+        return MESHSYNC_OK;
     }
+    return certain || !base->edits ? MESHSYNC_OK : MESHSYNC_E_STATE;
 }
 
 static meshsync_status edit_merged(const struct msy_row_write *write, struct msy_write_base *base,
@@ -299,8 +303,8 @@ static meshsync_status edit_merged(const struct msy_row_write *write, struct msy
     meshsync_table *table = write->table;
     struct msy_merged_row *row = &table->edited;
     const struct msy_write_result given = *result;
-    edit_set_expiry(write, base);
-    meshsync_status status = edit_set_cells(write, result);
+    meshsync_status status = edit_set_expiry(write, base);
+    status = status == MESHSYNC_OK ? edit_set_cells(write, result) : status;
     status = status == MESHSYNC_OK ? msy_merged_layout(row, given.layout, &result->layout) : status;
     if (status == MESHSYNC_OK) {
         status = msy_merged_stamps(row, result->layout, &result->cells, &table->stamps);
@@ -360,8 +364,8 @@ static meshsync_status edit_object_members(const struct msy_row_write *write,
     if (!msy_object_decode(value, msy_bytes(NULL, 0), &table->write_arena, &given)) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    edit_set_expiry(write, base);
-    meshsync_status status = edit_set_members(write, &given);
+    meshsync_status status = edit_set_expiry(write, base);
+    status = status == MESHSYNC_OK ? edit_set_members(write, &given) : status;
     if (status == MESHSYNC_OK) {
         status = msy_merged_object(&table->edited, value, base->edits ? &table->stamps : NULL);
     }

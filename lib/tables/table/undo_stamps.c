@@ -117,7 +117,7 @@ static meshsync_status replay_encode(struct msy_undo_stamps *work, meshsync_byte
 {
     const meshsync_status status = msy_merged_payload(&work->result, &work->payload);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_STATE || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_TYPE : status;
+        return status == MESHSYNC_E_LIMIT ? MESHSYNC_E_TYPE : status;
     }
     const char *copy = msy_arena_text(&work->row->arena, msy_buf_bytes(&work->payload));
     if (copy == NULL) {
