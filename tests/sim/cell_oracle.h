@@ -35,7 +35,8 @@ struct event {
 };
 
 static struct event events[EVENTS_MAX];
-static event_set excluded; /* The oracle acts as if these had never been made. */
+static event_set excluded;         /* The oracle acts as if these had never been made. */
+static event_set forgotten[CELLS]; /* Applies with `excluded`. See oracle_forgotten(). */
 
 struct oracle {
     event_set heads, basis, deleted;
@@ -94,6 +95,7 @@ static inline struct oracle oracle_of(event_set known)
     }
     for (int cell = 0; cell < CELLS; cell++) {
         oracle.may[cell] = oracle_register(cell, oracle.basis, true);
+        oracle.may[cell] &= ~(excluded != 0 ? forgotten[cell] : 0);
         oracle.must[cell] = oracle_register(cell, known, false) & ~oracle.deleted;
     }
     return oracle;
@@ -190,6 +192,49 @@ static inline event_set oracle_contested(const struct oracle *oracle, int cell)
         }
     }
     return contested;
+}
+
+/* Returns true if a row lacks a deleted value that a device among its authors had made before, and
+ * an excluded write has set that cell later. A merge with this row drops the value. */
+static inline bool oracle_hides(int cell, int row, int value)
+{
+    bool seen = false, later = false;
+    EACH (one, events[row].basis) {
+        const struct event *write = &events[one];
+        seen = seen || (write->site == events[value].site && (write->past & ONLY(value)) != 0);
+        later = later || ((excluded & ONLY(one)) != 0 && (write->wrote >> cell & 1) != 0 &&
+                          oracle_latest(ONLY(one) | ONLY(value)) == one);
+    }
+    return seen && later && (events[row].basis & ONLY(value)) == 0;
+}
+
+/* Returns the deleted values that authorized writes have stored such a merge over. Only authorized
+ * changes have superseded their rows, so an exclusion does not bring them back. */
+static inline event_set oracle_forgotten(const struct oracle *oracle, int cell)
+{
+    event_set gone = oracle->may[cell] & oracle->deleted;
+    EACH (value, oracle->may[cell] & oracle->deleted) {
+        event_set hiders = 0, mergers = 0;
+        EACH (one, oracle->basis) {
+            const event_set basis = events[one].basis;
+            hiders |= oracle_hides(cell, one, value) ? ONLY(one) : 0;
+            mergers |= (basis & ONLY(value)) != 0 && (basis & hiders) != 0 ? ONLY(one) : 0;
+        }
+        EACH (one, oracle->heads | (oracle->basis & excluded)) {
+            const event_set basis = events[one].basis;
+            gone &= ~((basis & mergers & ~excluded) == 0 ? basis & ONLY(value) : 0);
+        }
+    }
+    return gone;
+}
+
+static inline void oracle_forget(event_set known)
+{
+    memset(forgotten, 0, sizeof forgotten);
+    const struct oracle oracle = oracle_of(known);
+    for (int cell = 0; cell < CELLS; cell++) {
+        forgotten[cell] = oracle_forgotten(&oracle, cell);
+    }
 }
 
 /* Returns INT64_MAX if none of these writes of the expiry time has set one. */

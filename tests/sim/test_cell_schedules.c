@@ -623,6 +623,7 @@ static void finish_by_revoking(void)
     }
     const event_set vanished = excluded;
     gather(revoked);
+    oracle_forget(sites[0].known);
     API_OK(meshsync_sim_retire(sim, revoked));
     check_sites(revoked);
     struct oracle oracle = oracle_of(sites[0].known);
@@ -774,6 +775,8 @@ static void test_sites_agree_with_the_oracle(void **state)
     run(3051); /* An insert after a delete kept an edit of the deleted row from expiring. */
     run(3322); /* An undo made one sibling break the rules, which hid its cells. */
     run(3804); /* A revocation lost an insert that was concurrent with a creating patch. */
+    run(4084); /* A deleted value that an authorized write has dropped stays deleted. */
+    run(4264); /* An undo replayed an edit whose expiry time was in conflict with "never". */
     run(1799426354009); /* An edit of a row that patches had created expired despite a renewal. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
         run(base + i);

@@ -164,3 +164,27 @@ def test_an_insert_stays_in_conflict_with_a_creating_patch(story):
     story.edit("new")
     story.revoke()
     assert [sorted(one.cells["a"]) for one in story.founder.conflicts()] == [[1, 2]]
+
+
+@pytest.mark.parametrize("creator", ["founder", "bad"])
+def test_an_edit_keeps_its_whole_row_despite_a_delete(story, creator):
+    """The excluded write follows a delete, so it hid the cell without replacing its row."""
+    author = getattr(story, creator)
+    author.table("t")["new"] = {"a": 1, "b": 1}
+    story.exchange(story.founder, story.honest, story.bad)
+    story.honest.table("t").patch("new", {"b": 2})
+    del author.table("t")["new"]
+    if author is story.founder:
+        author.table("t").patch("new", {"b": 3})
+    other = story.spare.join(story.founder.invite())
+    story.exchange(story.founder, story.bad, other)
+    story.bad.table("t").patch("new", {"a": 666})
+    story.exchange(story.bad, other)
+    other.table("t").patch("new", {"b": 4})
+    table = story.revoke()
+    story.exchange(story.founder, other)
+    assert table["new"] == {"a": 1, "b": 4}
+    table.patch("new", {"b": 5})
+    assert table["new"] == {"a": 1, "b": 5}
+    story.reinstate()
+    assert table["new"] == {"a": 666, "b": 5}

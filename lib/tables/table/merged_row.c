@@ -361,7 +361,8 @@ static meshsync_status merged_drop_excluded(struct msy_merged_row *row,
         for (uint32_t k = 0; k < column->stored_count; k++) {
             stored = stored || column->stored[k].stamp == stamp;
         }
-        drops = drops || (!stored && !msy_merged_may_restore(row, stamp));
+        /* If no later version remains, only an excluded one can have dropped it. */
+        drops = drops || (!stored && i + 1 < column->count && !msy_merged_may_restore(row, stamp));
         for (uint32_t k = i + 1; k < column->count && !drops && !stored && status == MESHSYNC_OK;
              k++) {
             status = merged_follows(row, column->versions[k].stamp, stamp, &drops);
@@ -375,6 +376,37 @@ static meshsync_status merged_drop_excluded(struct msy_merged_row *row,
             (struct msy_cell_version){.stamp = merged_stamp_number(row, &MSY_STAMP_UNSET)};
     }
     return status;
+}
+
+/* An excluded write also hides the deleted values that a concurrent edit has kept. No replaced row
+ * holds those, so they join the versions that a write keeps. `replaced` is scratch memory. */
+static void merged_store_outlived(struct msy_merged_row *row, uint32_t at,
+                                  struct msy_cell_version *replaced)
+{
+    struct msy_merged_column *column = &row->columns[at];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < row->earlier.count; i++) {
+        if (row->earlier.writes[i].sibling.payload.len == 0) {
+            return; /* A sibling may stand in for it. */
+        }
+    }
+    for (uint32_t i = row->siblings_count; i < row->sources_count; i++) {
+        count = merged_gather(row, &row->sources[i], at, replaced, count);
+    }
+    for (uint32_t i = 0; i < column->count; i++) {
+        const uint32_t stamp = column->versions[i].stamp;
+        bool known = msy_stamp_is_unset(&row->stamps[stamp]);
+        uint32_t place = 0;
+        for (uint32_t k = 0; k < count && !known; k++) {
+            known = replaced[k].stamp == stamp;
+        }
+        if (!known && !msy_array_find(column->stored, column->stored_count, sizeof *column->stored,
+                                      &stamp, merged_version_order, &place)) {
+            msy_array_open_gap(column->stored, column->stored_count++, place,
+                               sizeof *column->stored);
+            column->stored[place] = column->versions[i];
+        }
+    }
 }
 
 /* Merges a cell again, with the replaced rows and without the versions of excluded changes. */
@@ -404,6 +436,7 @@ static meshsync_status merged_revert(struct msy_merged_row *row, uint32_t at,
     memset(work.holder, 0, row->stamps_count * sizeof *work.holder);
     status = merged_drop_excluded(row, column);
     merged_drop_unset(row, column);
+    merged_store_outlived(row, at, work.versions);
     for (uint32_t i = 0; i < column->stored_count && row->earlier.lost && at >= MSY_COLUMN_FIRST;
          i++) {
         if (msy_bitmap_has(row->excluded, column->stored[i].stamp)) {
