@@ -41,10 +41,11 @@ class Scene:
         do(node, "collection", "s", "c", "--type", "register")
         return node
 
-    def carry(self, source, target):
+    def carry(self, source, target, code=0):
         bundle = self.place.path("bundle")
         do(source, "bundle", "create", "s", bundle)
-        do(target, "bundle", "apply", bundle)
+        answer = target.json("bundle", "apply", bundle)
+        assert answer.code == code, answer
         os.unlink(bundle)
 
     def join(self, member, name, *options):

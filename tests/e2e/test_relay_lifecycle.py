@@ -360,7 +360,7 @@ def reinstated_erasure(scene: Scene, checks: Checks) -> None:
     sync(a, b)
     b.run("erase", "s", "c", "first")
     do(a, "access", "revoke", "s", id_of(b))
-    scene.carry(b, a)
+    scene.carry(b, a, code=5)  # The erasure is excluded.
     assert a.start()
     do(a, "erase", "s", "c", "second")
     checks.that(until(lambda: MB < stored(hub) < 2 * MB, SECONDS), "the excluded erasure waits")

@@ -9,9 +9,11 @@ import subprocess
 import sys
 
 import pytest
-from test_docs import read_page
+from test_docs import ROOT, read_page
 
-PAGE = read_page("guides/files.md")
+# The check of the last release's manual runs this file on that manual, whose page has another name.
+PAGE = read_page(next(name for name in ("guides/datasets-and-models.md", "guides/files.md")
+                      if os.path.exists(os.path.join(ROOT, "docs", name))))
 STEP = re.compile(r"<!-- step: (\w+) -->\n```python\n(.*?)```", re.DOTALL)
 BLOCKS = STEP.findall(PAGE)
 MODEL = "sentence-transformers/all-MiniLM-L6-v2"
@@ -49,6 +51,8 @@ assert column.equals(frame[["c"]]) and cluster.contents.status().received_bytes 
 """),
     "rules": ("", "assert lab.contents.info(lab.table('clips')['monday.mp4']).complete"),
 }
+if "folder" in dict(BLOCKS):
+    EXAMPLES["folder"] = ("", "assert cluster.files('results').read('report.txt') == b'done'")
 
 
 @functools.cache
