@@ -38,6 +38,19 @@ static const char *capture_reason(struct msy_folder *folder, const struct msy_fo
                : NULL;
 }
 
+static bool capture_is_for_archive(const struct msy_tag_risks *risks)
+{
+    return risks != NULL && risks->is_for_archive;
+}
+
+/* An archive misses nothing of an empty file that is open, such as a lock. */
+static bool capture_is_empty(struct msy_folder *folder, const struct msy_folder_record *record)
+{
+    struct msy_disk_stamp stamp;
+    return record->wait == MSY_WAIT_OPEN && msy_folder_record_has_path(record) &&
+           msy_folder_stat(folder, record->path, &stamp) == 0 && stamp.size == 0;
+}
+
 static meshsync_status capture_list(struct msy_folder *folder, struct msy_tag_risks *risks)
 {
     const int32_t state = folder->state;
@@ -46,7 +59,8 @@ static meshsync_status capture_list(struct msy_folder *folder, struct msy_tag_ri
             struct msy_folder_record record;
             msy_folder_record_get(&folder->rows, row.key, &record);
             const char *reason = capture_reason(folder, &record);
-            if (reason != NULL) {
+            if (reason != NULL &&
+                !(capture_is_for_archive(risks) && capture_is_empty(folder, &record))) {
                 msy_tag_risks_add(risks, folder->collection, record.path, reason);
             }
         }
@@ -75,13 +89,13 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
     if (status == MESHSYNC_OK && folder->may_write && folder->progress.totals.problems > 0) {
         status = capture_list(folder, risks);
     }
-    if (folder->may_write && folder->saved.totals.held > 0 && !risks->is_for_archive) {
+    if (folder->may_write && folder->saved.totals.held > 0 && !capture_is_for_archive(risks)) {
         msy_tag_risks_add(risks, folder->collection, "",
                           "deletions are held: approve or restore them, and tag again");
     }
     /* A restored node has no directory until the folder is added again. */
     if (folder->may_write && (status != MESHSYNC_OK || folder->lacks_ignore) &&
-        !(risks->is_for_archive && folder->is_restored)) {
+        !(capture_is_for_archive(risks) && folder->is_restored)) {
         msy_tag_risks_add(risks, folder->collection, "",
                           "the folder commits no new files now: see its status");
     }
