@@ -165,9 +165,6 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
                             "the rules and pins for files are left out: %.200s", error->message);
         msy_files_notice(space->node, space->number, status, warning.message);
     }
-    if (skips && archive->is_backup) {
-        archive_add_gap(archive, space, "* (its rules and pins for files are unreadable)");
-    }
     if (skips || status == MESHSYNC_E_NOT_FOUND) {
         msy_error_clear(error);
         return MESHSYNC_OK;
