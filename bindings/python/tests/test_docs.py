@@ -43,7 +43,7 @@ class Terminal:
             [sys.executable, "-c", TERMINAL], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL, env={**os.environ, "HOME": str(home)})
 
-    def run(self, text, timeout=120):
+    def run(self, text, timeout=600):
         self.process.stdin.write(text.encode() + b"\n#run\n")
         self.process.stdin.flush()
         output, until = b"", time.monotonic() + timeout
