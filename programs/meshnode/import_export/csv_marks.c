@@ -132,10 +132,10 @@ bool csv_marks_write(struct csv_marks *column, struct export_run *run, enum csv_
                      const meshsync_type *type, meshsync_bytes value)
 {
     const char *mark = "";
-    if (!run->bare && !column->warned && marks_is_hidden(column, form, type, value)) {
-        column->warned = true;
+    if (!run->bare && !column->marked && marks_is_hidden(column, form, type, value)) {
+        column->marked = true;
         mark = FIELD_HIDDEN_MARK;
-    } else if (!run->bare && !column->warned && form == CSV_NESTED &&
+    } else if (!run->bare && !column->marked && form == CSV_NESTED &&
                (value.data[0] != '[' ||
                 marks_has_any((meshsync_bytes){value.data + 1, value.len - 1}, "[{\"tf"))) {
         mark = FIELD_NESTED_MARK; /* A list of numbers needs none. */

@@ -27,7 +27,7 @@ struct csv_marks {
     bool text_hidden; /* True if some text needs its quotes, and resembles another value. */
     bool text_marked; /* True if some text ends as a value of a hidden type does. */
     bool quoted;      /* True if the name is written in quotes. */
-    bool warned;      /* True once a value has the mark of a hidden type. */
+    bool marked;      /* True once a value has the mark of a hidden type. */
 };
 
 /* Notes a value that is not missing, in a first pass. Only CSV_TEXT needs `text`. */
