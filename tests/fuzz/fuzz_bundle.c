@@ -227,7 +227,12 @@ static void check_value(meshsync_node *node, int64_t least)
     meshsync_snapshot_close(snapshot);
     meshsync_content_report report = {.size = sizeof report};
     status = meshsync_content_verify(space, NULL, &report, NULL);
-    kit_must((status == MESHSYNC_OK || least == 0) && report.damaged == 0);
+    /* A damaged bundle may bring a change without its file, which no other member can supply. */
+    meshsync_content_status files = {.size = sizeof files};
+    const bool lacks = status == MESHSYNC_E_STORE_CORRUPT &&
+                       meshsync_content_get_status(space, &files, NULL) == MESHSYNC_OK &&
+                       files.missing_count > 0;
+    kit_must((status == MESHSYNC_OK || lacks || least == 0) && report.damaged == 0);
 }
 
 static void apply(meshsync_node *node, const char *path)
