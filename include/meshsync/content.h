@@ -305,7 +305,7 @@ meshsync_content_ready(meshsync_space *space, const char *collection, const mesh
 
 /**
  * Fetch contents ahead of all background transfers, and wait until each has arrived. Contents that
- * no rule or pin retains go into the cache. There, the later ones can evict the earlier ones.
+ * no rule or pin retains go into the cache. Returns MESHSYNC_E_LIMIT if that has not kept them all.
  *
  * @threads Any. Blocks on peers.
  * @since 0.3

@@ -13,7 +13,7 @@ from typing import Any, BinaryIO, Literal, NamedTuple, cast
 
 from . import _core
 from ._arguments import U32_MAX, U64_MAX, flag, integer, size, text, warn
-from ._errors import Busy, Invalid, Limit, ReadOnly, Refused
+from ._errors import Busy, Invalid, ReadOnly, Refused
 from ._file_io import DROP_CACHE, DROP_OLD, DROP_REPLACED, HOLDERS, Reader
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
@@ -243,12 +243,8 @@ class Contents:
     def fetch(self, contents: Iterable[Content], *, timeout: float | None = None,
               progress: Reporter = False) -> None:
         """Fetch contents ahead of all background transfers, and wait for them."""
-        contents = list(contents)
         with Meter(timeout, progress) as meter:
             _core.content_fetch(self._space, _references(contents), meter.options())
-        if not all(self.info(one).complete for one in contents):
-            raise Limit("the files do not fit in the cache together: raise content_bytes_max, or "
-                        "fetch fewer at a time")
 
     def prefetch(self, contents: Iterable[Content]) -> None:
         """Fetch contents into the cache in the background, in the given order."""

@@ -108,6 +108,27 @@ static meshsync_status fetch_refill(struct msy_content_call *call, struct batch 
     return status;
 }
 
+/* The later contents may have pushed the earlier ones out of the cache. */
+static meshsync_status fetch_check_kept(struct msy_content_call *call, const struct batch *batch)
+{
+    struct msy_files_space *own = NULL;
+    struct msy_reference reference;
+    struct msy_cstore_info info = {.is_complete = true};
+    meshsync_status status = msy_files_acquire(call->space, false, &own, &call->error);
+    for (size_t i = 0; status == MESHSYNC_OK && info.is_complete && i < batch->count; i++) {
+        if (msy_references_decode(&batch->values[i], &reference) &&
+            !msy_reference_is_inline(&reference)) {
+            status = msy_cstore_info(own->store, &reference.root, &info);
+        }
+    }
+    msy_files_release(own);
+    return status != MESHSYNC_OK || info.is_complete
+               ? status
+               : msy_fail(&call->error, MESHSYNC_E_LIMIT,
+                          "the files do not fit in the cache together: raise content_bytes_max, "
+                          "or fetch fewer at a time");
+}
+
 static meshsync_status fetch_all(struct msy_content_call *call, struct batch *batch)
 {
     struct msy_files_request request = {.op = MSY_FILES_DEMAND};
@@ -133,7 +154,11 @@ static meshsync_status fetch_all(struct msy_content_call *call, struct batch *ba
         }
     }
     msy_buf_fini(&batch->roots);
-    return status == MESHSYNC_OK && request.data.len > 0 ? msy_content_call_flush(call) : status;
+    if (status != MESHSYNC_OK || request.data.len == 0) {
+        return status;
+    }
+    status = msy_content_call_flush(call);
+    return status == MESHSYNC_OK && batch->count > 1 ? fetch_check_kept(call, batch) : status;
 }
 
 meshsync_status meshsync_content_fetch(meshsync_space *space, const meshsync_value *values,

@@ -441,7 +441,9 @@ static void a_dataset_twice_the_cache_can_be_read(void **state)
         site_check(1, &references[i], i, BYTES);
     }
     assert_in_range(site_status(1)->stored_bytes, MIB, 2 * MIB);
-    API_OK(meshsync_content_fetch(sites[1].space, values, FILES, &patient, &error));
+    API_FAILS(MESHSYNC_E_LIMIT,
+              meshsync_content_fetch(sites[1].space, values, FILES, &patient, &error));
+    API_OK(meshsync_content_fetch(sites[1].space, values, FILES / 4, &patient, &error));
     site_join(2, 0, MESHSYNC_WANT_ALL);
     API_OK(meshsync_content_wait(sites[0].space, NULL, 1, &patient, &error));
     site_settle(0, 2);

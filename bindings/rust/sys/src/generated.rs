@@ -4297,7 +4297,7 @@ unsafe extern "C" {
     pub fn meshsync_content_get_info(space: *mut meshsync_space, value: *const meshsync_value, options: *const meshsync_content_options, info: *mut meshsync_content_info, error: *mut meshsync_error) -> meshsync_status;
     /// Get the newest version of a path whose content is completely here. A server can thus keep using the previous model while the next one arrives. Versions before a deletion are not considered.
     pub fn meshsync_content_ready(space: *mut meshsync_space, collection: *const c_char, path: *const meshsync_path, reference: *mut meshsync_reference, error: *mut meshsync_error) -> meshsync_status;
-    /// Fetch contents ahead of all background transfers, and wait until each has arrived. Contents that no rule or pin retains go into the cache. There, the later ones can evict the earlier ones.
+    /// Fetch contents ahead of all background transfers, and wait until each has arrived. Contents that no rule or pin retains go into the cache. Returns MESHSYNC_E_LIMIT if that has not kept them all.
     pub fn meshsync_content_fetch(space: *mut meshsync_space, values: *const meshsync_value, count: usize, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Fetch contents into the cache in the background, in the given order and after earlier prefetches. Prefetching pauses while unread contents fill a quarter of the cache. A of 0 cancels the prefetches that have not begun.
     pub fn meshsync_content_prefetch(space: *mut meshsync_space, values: *const meshsync_value, count: usize, error: *mut meshsync_error) -> meshsync_status;
