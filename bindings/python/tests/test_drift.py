@@ -148,7 +148,7 @@ def test_keys_are_not_features(space):
 
 
 @pytest.mark.parametrize("key", ["id", "order_id", "PassengerId"])
-def test_a_key_whose_name_is_not_recorded(space, key):
+def test_no_column_is_taken_for_the_key_by_its_name(space, key):
     def drifted(*sides, **options):
         return ms.drift(*sides, threshold=0.5, **options).drifted
 
@@ -156,9 +156,11 @@ def test_a_key_whose_name_is_not_recorded(space, key):
     space.table("loaded", {"paid": int, "shop_id": int}).load(old, key=key)  # Its keys are text.
     space.table("dicts").update({str(row[key]): row for row in old})
     frame = ms.Profile.from_rows(new)
-    for table in map(space.profile, ("loaded", "dicts")):
+    assert key in drifted(stored(ms.Profile.from_rows(old)), stored(frame))
+    for name in ("loaded", "dicts"):
+        table = space.profile(name)
         for sides in ((table, frame), (frame, stored(table)), (stored(table), stored(frame))):
-            assert drifted(*sides) == ["paid", "shop_id"]
+            assert [one for one in drifted(*sides) if one != key] == ["paid", "shop_id"]
             assert drifted(*sides, columns=key) == [key]
     assert key in drifted(stored(space.profile("loaded")), ms.Profile.from_rows(new * 2))
 

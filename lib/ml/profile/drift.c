@@ -3,22 +3,17 @@
  * equally (the Bonferroni correction). */
 #include "ml/profile/profile.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <strings.h>
 
 #include "ml/profile/numeral.h"
 #include "ml/profile/shares.h"
 
 #define DRIFT_FALSE_ALARM_RATE 0.01
-/* Four standard errors of the estimated number of distinct values. */
-#define DRIFT_DISTINCT_ERROR 0.065
 
 struct drift {
     const meshsync_profile *profiles[2];
     struct msy_tolerance tolerance;
-    const char *identifier; /* The column that stands for a key of unknown name, or NULL. */
 };
 
 /* A column in both profiles. */
@@ -84,73 +79,6 @@ static bool drift_is_key(const struct drift *drift, const struct drift_pair *pai
         }
     }
     return repeats[0] && repeats[1];
-}
-
-/* Matches names such as "id", "order_id", "PassengerId" and "row key". */
-static bool drift_names_identifier(const char *name)
-{
-    static const char *const words[] = {"id", "key", "uuid", "guid"};
-    const size_t len = strlen(name);
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        const size_t at = len > strlen(words[i]) ? len - strlen(words[i]) : 0;
-        if (strcasecmp(name + at, words[i]) == 0 &&
-            (at == 0 || strchr("_-. ", name[at - 1]) != NULL ||
-             (islower((unsigned char)name[at - 1]) && isupper((unsigned char)name[at])))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Returns true if each row has its own integer or string. */
-static bool drift_is_unique(const struct msy_profile_column *column, uint64_t rows)
-{
-    const int32_t type = msy_profile_commonest_type(column);
-    const struct msy_summary *summary = column->summaries[type];
-    return (type == MESHSYNC_PROFILE_NUMBER || type == MESHSYNC_PROFILE_STRING) &&
-           summary->count == rows && (summary->flags & MSY_SUMMARY_FRACTIONS) == 0 &&
-           (double)msy_summary_distinct(summary) >=
-               (double)rows * (msy_summary_is_exact(summary) ? 1 : 1 - DRIFT_DISTINCT_ERROR);
-}
-
-/* Neither a plain key nor a profile of release 0.3 records the name of the key. */
-static bool drift_may_be_key(const struct drift *drift, const struct drift_pair *pair)
-{
-    bool unknown = false;
-    for (size_t side = 0; side < 2; side++) {
-        const meshsync_profile *profile = drift->profiles[side];
-        const struct msy_profile_column *column = pair->columns[side];
-        if (profile->selected.count > 0 || profile->keys.count > 0 ||
-            (column != NULL &&
-             !(drift_names_identifier(column->name) && drift_is_unique(column, profile->rows)))) {
-            return false;
-        }
-        unknown = unknown || profile->unpacked ||
-                  (profile->keyed && !drift->profiles[1 - side]->keyed &&
-                   (column == NULL || column->key_cells == profile->rows));
-    }
-    return unknown;
-}
-
-/* A load removes the key from the columns, so a column that one side lacks comes first. */
-static const char *drift_find_identifier(const struct drift *drift, size_t count)
-{
-    const char *names[2] = {NULL, NULL};
-    struct drift_pair pair;
-    for (size_t i = 0; i < count; i++) {
-        if (!drift_pair(drift, i, &pair)) {
-            continue;
-        }
-        if (drift_is_key(drift, &pair)) {
-            return NULL;
-        }
-        const size_t shared = pair.columns[0] != NULL && pair.columns[1] != NULL;
-        const struct msy_profile_column *column = pair.columns[pair.columns[0] == NULL];
-        if (names[shared] == NULL && column != NULL && drift_may_be_key(drift, &pair)) {
-            names[shared] = column->name;
-        }
-    }
-    return names[names[0] == NULL];
 }
 
 static bool drift_share_changed(const struct drift *drift, const uint64_t counts[2],
@@ -457,7 +385,6 @@ static void drift_decide(const struct drift *drift, struct drift_pair *pair, mes
 static meshsync_status drift_column(const struct drift *drift, struct drift_pair *pair,
                                     meshsync_drift *result, meshsync_error *error)
 {
-    bool identifies = false;
     meshsync_status status = MESHSYNC_OK;
     *result = (meshsync_drift){.psi = (double)NAN};
     pair->distance = (struct msy_distance){.low = (double)NAN, .margin = (double)NAN};
@@ -465,12 +392,11 @@ static meshsync_status drift_column(const struct drift *drift, struct drift_pair
         const struct msy_profile_column *column = pair->columns[side];
         if (column != NULL) {
             result->name = column->name;
-            identifies = identifies || column->name == drift->identifier;
             result->types[side] = meshsync_profile_type_name(msy_profile_commonest_type(column));
         }
         result->counts[side] = msy_profile_count(column, pair->type);
     }
-    const bool is_key = identifies || drift_is_key(drift, pair);
+    const bool is_key = drift_is_key(drift, pair);
     if (!is_key && pair->columns[0] != NULL && pair->columns[1] != NULL &&
         pair->type != MESHSYNC_PROFILE_NULL) {
         if (drift_is_embedding(pair)) {
@@ -487,8 +413,7 @@ static meshsync_status drift_column(const struct drift *drift, struct drift_pair
     result->distance = pair->distance.low;
     result->margin = pair->distance.margin;
     if (is_key) {
-        drift_conclude(result, false, "key",
-                       identifies ? "identifier, not compared" : "key, not compared",
+        drift_conclude(result, false, "key", "key, not compared",
                        "the column identifies the rows; select it to compare it");
     } else {
         drift_decide(drift, pair, result);
@@ -532,7 +457,6 @@ meshsync_status meshsync_profile_drift(const meshsync_profile *before,
             tests += drift_count_tests(&pair);
         }
     }
-    drift.identifier = drift_find_identifier(&drift, count);
     drift.tolerance.rate = DRIFT_FALSE_ALARM_RATE / fmax(tests, 1);
     for (size_t i = 0; i < count; i++) {
         if (!drift_pair(&drift, i, &pair)) {

@@ -476,7 +476,6 @@ static meshsync_status unpack_profile(meshsync_bytes bytes, meshsync_profile *pr
             error, MESHSYNC_E_UNSUPPORTED,
             "the profile has the format of a later release; upgrade meshsync to read it");
     }
-    profile->unpacked = true;
     profile->rows = unpack_varint(&cursor, 0, MSY_PROFILE_ROWS_MAX);
     for (uint64_t i = unpack_varint(&cursor, 0, MESHSYNC_PROFILE_COLUMNS_MAX);
          i > 0 && !cursor.failed; i--) {

@@ -393,7 +393,6 @@ meshsync_status meshsync_profile_merge(meshsync_profile *profile, const meshsync
     }
     profile->keyed = profile->keyed || other->keyed;
     profile->declared = profile->declared || other->declared;
-    profile->unpacked = profile->unpacked || other->unpacked;
     profile->rows += other->rows;
     return MESHSYNC_OK;
 }

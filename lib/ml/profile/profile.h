@@ -43,7 +43,6 @@ struct meshsync_profile {
     double *vector;                /* Owned. Scratch memory for embeddings. */
     bool keyed;                    /* The rows had keys. */
     bool declared;                 /* Their table had declared columns. */
-    bool unpacked;                 /* Some came from bytes, which may not record the key. */
     struct msy_profile_place *places;
     size_t places_capacity;
     uint64_t placements;
