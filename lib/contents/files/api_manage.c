@@ -108,28 +108,26 @@ static meshsync_status fetch_refill(struct msy_content_call *call, struct batch 
     return status;
 }
 
-/* The later contents may have pushed the earlier ones out of the cache. */
-static meshsync_status fetch_check_kept(struct msy_content_call *call, const struct batch *batch)
+static meshsync_status fetch_count_absent(struct msy_content_call *call, const struct batch *batch,
+                                          size_t *absent)
 {
     struct msy_files_space *own = NULL;
     struct msy_reference reference;
-    struct msy_cstore_info info = {.is_complete = true};
+    struct msy_cstore_info info;
     meshsync_status status = msy_files_acquire(call->space, false, &own, &call->error);
-    for (size_t i = 0; status == MESHSYNC_OK && info.is_complete && i < batch->count; i++) {
+    for (size_t i = 0; status == MESHSYNC_OK && i < batch->count; i++) {
         if (msy_references_decode(&batch->values[i], &reference) &&
             !msy_reference_is_inline(&reference)) {
             status = msy_cstore_info(own->store, &reference.root, &info);
+            *absent += status == MESHSYNC_OK && !info.is_complete;
         }
     }
     msy_files_release(own);
-    return status != MESHSYNC_OK || info.is_complete
-               ? status
-               : msy_fail(&call->error, MESHSYNC_E_LIMIT,
-                          "the files do not fit in the cache together: raise content_bytes_max, "
-                          "or fetch fewer at a time");
+    return status;
 }
 
-static meshsync_status fetch_all(struct msy_content_call *call, struct batch *batch)
+/* Counts the contents that the later ones have pushed out of the cache in *absent. */
+static meshsync_status fetch_all(struct msy_content_call *call, struct batch *batch, size_t *absent)
 {
     struct msy_files_request request = {.op = MSY_FILES_DEMAND};
     struct msy_content_root root;
@@ -158,17 +156,29 @@ static meshsync_status fetch_all(struct msy_content_call *call, struct batch *ba
         return status;
     }
     status = msy_content_call_flush(call);
-    return status == MESHSYNC_OK && batch->count > 1 ? fetch_check_kept(call, batch) : status;
+    return status == MESHSYNC_OK && batch->count > 1 ? fetch_count_absent(call, batch, absent)
+                                                     : status;
 }
 
 meshsync_status meshsync_content_fetch(meshsync_space *space, const meshsync_value *values,
                                        size_t count, const meshsync_content_options *options,
                                        meshsync_error *error)
 {
-    struct batch batch = {.values = values, .count = count};
     struct msy_content_call call;
     meshsync_status status = msy_content_call_begin(&call, space, options, 0);
-    status = status == MESHSYNC_OK ? fetch_all(&call, &batch) : status;
+    /* Those that were cached already are the oldest, so they may go although all would fit. */
+    for (size_t before = SIZE_MAX; status == MESHSYNC_OK && before > 0;) {
+        struct batch batch = {.values = values, .count = count};
+        size_t absent = 0;
+        call.progress.done_count = call.progress.total_bytes = 0;
+        status = fetch_all(&call, &batch, &absent);
+        if (status == MESHSYNC_OK && absent > before / 2) {
+            status = msy_fail(&call.error, MESHSYNC_E_LIMIT,
+                              "the files do not fit in the cache together: raise "
+                              "content_bytes_max, or fetch fewer at a time");
+        }
+        before = absent;
+    }
     return msy_content_call_end(&call, status, "fetching", error);
 }
 
