@@ -42,6 +42,7 @@ struct oracle {
     event_set heads, basis, deleted;
     event_set must[CELLS]; /* The values that were neither overwritten nor deleted. */
     event_set may[CELLS];  /* Those, and the deleted values that a concurrent edit has kept. */
+    bool forgot[CELLS];    /* True if the latest of those is forgotten. */
 };
 
 static inline event_set oracle_writers(int cell, event_set among)
@@ -75,6 +76,19 @@ static inline event_set oracle_register(int cell, event_set among, bool by_basis
     return left;
 }
 
+static inline int oracle_latest(event_set among)
+{
+    int latest = NO_EVENT;
+    EACH (one, among) {
+        const struct event *a = &events[one], *b = &events[latest == NO_EVENT ? one : latest];
+        const int order = memcmp(a->actor, b->actor, sizeof a->actor);
+        if (a->time != b->time ? a->time > b->time : order >= 0) {
+            latest = one;
+        }
+    }
+    return latest;
+}
+
 static inline struct oracle oracle_of(event_set known)
 {
     known &= ~excluded;
@@ -95,23 +109,12 @@ static inline struct oracle oracle_of(event_set known)
     }
     for (int cell = 0; cell < CELLS; cell++) {
         oracle.may[cell] = oracle_register(cell, oracle.basis, true);
-        oracle.may[cell] &= ~(excluded != 0 ? forgotten[cell] : 0);
+        const event_set gone = excluded != 0 ? oracle.may[cell] & forgotten[cell] : 0;
+        oracle.forgot[cell] = gone != 0 && (gone & ONLY(oracle_latest(oracle.may[cell]))) != 0;
+        oracle.may[cell] &= ~gone;
         oracle.must[cell] = oracle_register(cell, known, false) & ~oracle.deleted;
     }
     return oracle;
-}
-
-static inline int oracle_latest(event_set among)
-{
-    int latest = NO_EVENT;
-    EACH (one, among) {
-        const struct event *a = &events[one], *b = &events[latest == NO_EVENT ? one : latest];
-        const int order = memcmp(a->actor, b->actor, sizeof a->actor);
-        if (a->time != b->time ? a->time > b->time : order >= 0) {
-            latest = one;
-        }
-    }
-    return latest;
 }
 
 static inline int64_t oracle_shown(const struct oracle *oracle, int cell)
@@ -235,6 +238,45 @@ static inline void oracle_forget(event_set known)
     for (int cell = 0; cell < CELLS; cell++) {
         forgotten[cell] = oracle_forgotten(&oracle, cell);
     }
+}
+
+/* Returns true if the cell must be listed as a conflict: its value is forgotten, and the excluded
+ * write has replaced none that could be read in its place. */
+static inline bool oracle_is_unknown(const struct oracle *oracle, int cell)
+{
+    bool first = false;
+    EACH (one, oracle_copied(oracle, cell)) {
+        first = first || oracle_writers(cell, events[one].basis) == 0;
+    }
+    return first && oracle->forgot[cell];
+}
+
+/* Returns true if a row cannot rule that out: an excluded write builds on a row without the cell,
+ * and a write has merged an excluded value of the cell with a concurrent row. */
+static inline bool oracle_may_be_unknown(const struct oracle *oracle, int cell)
+{
+    bool unset = false, merged = false;
+    EACH (one, oracle->basis) {
+        const event_set basis = events[one].basis;
+        EACH (before, (excluded & ONLY(one)) != 0 ? basis : 0) {
+            unset = unset || oracle_writers(cell, events[before].basis) == 0;
+        }
+        EACH (copied, oracle_copied(oracle, cell) & basis) {
+            EACH (other, basis & ~events[copied].basis) {
+                merged = merged || (events[other].basis & ONLY(copied)) == 0;
+            }
+        }
+    }
+    return unset && merged;
+}
+
+static inline bool oracle_created_by_patch(int event)
+{
+    bool patched = false;
+    EACH (one, events[event].basis) {
+        patched = patched || (events[one].basis == ONLY(one) && events[one].patches);
+    }
+    return patched;
 }
 
 /* Returns INT64_MAX if none of these writes of the expiry time has set one. */

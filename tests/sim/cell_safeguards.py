@@ -52,7 +52,9 @@ SAFEGUARDS = {
     "a lasting row expires only on request": (
         "merged_row.c", "!never || *due_ms == 0", "OFF || {}"),
     "an edit does not keep the cell of an excluded write": (
-        "merged_row.c", "? merged_revert(row, at, *work)", "&& !OFF {}"),
+        "merged_row.c", "merged_revert(row, at, *work)", "OFF ? MESHSYNC_OK : {}"),
+    "such a cell is in conflict if a merge has dropped its value": (
+        "merged_row.c", "column->count < found", "(!OFF && {})"),
     "such a cell has the value that the excluded write replaced": (
         "merged_excluded.c", "earlier_add(row, stamp, write);", "OFF ? MESHSYNC_OK : {}"),
     "a write keeps such a cell for a reinstatement": (

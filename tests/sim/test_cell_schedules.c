@@ -182,10 +182,14 @@ static void check_reading(const struct reading *read, const struct oracle *oracl
         const unsigned listed = read->listed[cell];
         const bool doubt =
             oracle_is_in_doubt(oracle) || (erased && (oracle->basis & excluded) != 0);
-        const bool lost = erased && oracle_copied(oracle, cell) != 0;
+        const event_set copied = oracle_copied(oracle, cell);
+        const bool lost = erased && copied != 0;
         const event_set may =
             oracle_with_revived(cell, oracle->may[cell] | oracle_contested(oracle, cell)) |
-            (doubt ? oracle_copied(oracle, cell) : 0);
+            (doubt || oracle_may_be_unknown(oracle, cell) ? copied : 0);
+        EXPECT(!oracle_is_unknown(oracle, cell) ||
+                   (read->siblings > 1 && (listed & oracle_values(cell, copied)) != 0),
+               "an unknown cell is not listed");
         /* An erasure may have destroyed the value that an excluded write replaced. */
         EXPECT(read->shown[cell] == oracle_shown(oracle, cell) || (lost && read->siblings > 1),
                "a wrong value is read");
@@ -195,7 +199,7 @@ static void check_reading(const struct reading *read, const struct oracle *oracl
         EXPECT((listed & ~oracle_values(cell, may) &
                 (oracle->may[cell] == 0 || lost ? ~1u : ~0u)) == 0,
                "a false conflict is listed");
-        counts.reverted += oracle_copied(oracle, cell) != 0;
+        counts.reverted += copied != 0;
         counts.conflicts += (listed & (listed - 1)) != 0;
     }
 }
@@ -666,15 +670,6 @@ static bool expire_one(struct event *expiry)
     return false;
 }
 
-static bool created_by_patch(int event)
-{
-    bool patched = false;
-    EACH (one, events[event].basis) {
-        patched = patched || (events[one].basis == ONLY(one) && events[one].patches);
-    }
-    return patched;
-}
-
 /* The merge needs no history, and each sibling expires at its own time. */
 static void finish_by_ageing(void)
 {
@@ -694,8 +689,8 @@ static void finish_by_ageing(void)
     /* A patch that creates the row again with a new time may or may not renew a deleted one. */
     bool specified = true;
     EACH (one, oracle.may[EXPIRY] & ~oracle.deleted) {
-        specified =
-            specified && ((oracle.may[EXPIRY] & oracle.deleted) == 0 || !created_by_patch(one));
+        specified = specified &&
+                    ((oracle.may[EXPIRY] & oracle.deleted) == 0 || !oracle_created_by_patch(one));
     }
     if (specified) {
         (void)check_site(0);
@@ -775,7 +770,7 @@ static void test_sites_agree_with_the_oracle(void **state)
     run(3051); /* An insert after a delete kept an edit of the deleted row from expiring. */
     run(3322); /* An undo made one sibling break the rules, which hid its cells. */
     run(3804); /* A revocation lost an insert that was concurrent with a creating patch. */
-    run(4084); /* A deleted value that an authorized write has dropped stays deleted. */
+    run(4084); /* A deleted value that an authorized write has dropped leaves a conflict. */
     run(4264); /* An undo replayed an edit whose expiry time was in conflict with "never". */
     run(1799426354009); /* An edit of a row that patches had created expired despite a renewal. */
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {

@@ -188,3 +188,25 @@ def test_an_edit_keeps_its_whole_row_despite_a_delete(story, creator):
     assert table["new"] == {"a": 1, "b": 5}
     story.reinstate()
     assert table["new"] == {"a": 666, "b": 5}
+
+
+@pytest.mark.parametrize("schema", [SCHEMA, None])
+def test_a_cell_that_an_excluded_write_made_a_merge_drop_is_a_conflict(story, schema):
+    """No row that the excluded write replaced has the value, and the one that had it is gone."""
+    story.founder.table("u", schema)["new"] = {"a": 1, "b": 1}
+    story.exchange(story.founder, story.honest, story.bad)
+    table, honest = story.founder.table("u"), story.honest.table("u")
+    honest.patch("new", {"b": 2})
+    del table["new"]
+    table.patch("new", {"b": 3})
+    story.exchange(story.founder, story.bad)
+    story.bad.table("u").patch("new", {"a": 666})
+    story.exchange(story.bad, story.honest)
+    honest.patch("new", {"b": 4})
+    story.revoke()
+    for value in (5, 6):
+        assert [set(one.cells["a"]) for one in story.founder.conflicts()] == [{None, 666}]
+        table.patch("new", {"b": value})
+    assert table["new"].get("a") is None
+    table.patch("new", {"a": 7})
+    assert table["new"] == {"a": 7, "b": 6} and not list(story.founder.conflicts())

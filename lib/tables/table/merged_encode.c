@@ -102,7 +102,8 @@ static void encode_keep_stored(struct msy_merged_row *row)
             *column = (struct msy_merged_column){.name = column->name,
                                                  .type = column->type,
                                                  .versions = column->stored,
-                                                 .count = column->stored_count};
+                                                 .count = column->stored_count,
+                                                 .dropped = column->dropped};
         }
     }
 }
@@ -211,6 +212,10 @@ static meshsync_status encode_versions(struct msy_merged_row *row, struct msy_st
         } else {
             status = encode_hidden(row, stamps, position, version);
         }
+    }
+    if (column->dropped && position < stamps->columns && msy_stamp_is_unset(&row->stamps[0]) &&
+        msy_merged_began_as_patch(row)) {
+        msy_bitmap_set(stamps->entries[0].cells, position);
     }
     return status;
 }

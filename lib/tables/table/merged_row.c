@@ -176,8 +176,14 @@ static uint32_t merged_gather(const struct msy_merged_row *row, struct msy_row_s
                     : position;
         position = place != MSY_NAME_ABSENT ? place : position;
     }
-    for (uint32_t k = 0; k < stamps->count; k++) {
+    source->dropped = false;
+    for (uint32_t k = 0, first = count; k < stamps->count; k++) {
         if (msy_bitmap_has(stamps->entries[k].cells, position)) {
+            /* Beside another stamp, the unset one is only the mark of a dropped version. */
+            if (count > first && msy_stamp_is_unset(&row->stamps[versions[first].stamp])) {
+                source->dropped = true;
+                count = first;
+            }
             versions[count++] = (struct msy_cell_version){source->numbers[k], cell};
         }
     }
@@ -232,6 +238,7 @@ static meshsync_status merged_collect(struct msy_merged_row *row, uint32_t at,
     for (uint32_t i = 0; i < work->sources; i++) {
         count = merged_gather(row, &row->sources[i], at, work->versions, count);
         row->sources[i].versions_end = count;
+        column->dropped = column->dropped || row->sources[i].dropped;
     }
     column->count = 0;
     const size_t most = count < row->stamps_count ? count : row->stamps_count;
@@ -409,6 +416,20 @@ static void merged_store_outlived(struct msy_merged_row *row, uint32_t at,
     }
 }
 
+/* Returns true if an excluded write may have been the first to set a cell of its row. What it made
+ * a merge drop is then in no replaced row. `replaced` is scratch memory. */
+static bool merged_was_unset(const struct msy_merged_row *row, uint32_t at,
+                             struct msy_cell_version *replaced)
+{
+    bool set = false, unset = false;
+    for (uint32_t i = row->siblings_count; i < row->sources_count; i++) {
+        const uint32_t count = merged_gather(row, &row->sources[i], at, replaced, 0);
+        set = set || !merged_has_excluded(row, replaced, count);
+        unset = unset || (count > 0 && msy_stamp_is_unset(&row->stamps[replaced[0].stamp]));
+    }
+    return unset || !set;
+}
+
 /* Merges a cell again, with the replaced rows and without the versions of excluded changes. */
 static meshsync_status merged_revert(struct msy_merged_row *row, uint32_t at,
                                      struct merged_work work)
@@ -421,12 +442,15 @@ static meshsync_status merged_revert(struct msy_merged_row *row, uint32_t at,
     if (status != MESHSYNC_OK) {
         return status;
     }
+    column->dropped = false;
     /* A source that holds an excluded version does not show which write has dropped another. */
     for (uint32_t i = 0, start = 0, kept = 0; i < work.sources; i++) {
         const uint32_t count = row->sources[i].versions_end - start;
         if (!merged_has_excluded(row, work.versions + start, count)) {
             memmove(work.versions + kept, work.versions + start, count * sizeof *work.versions);
             kept += count;
+        } else {
+            column->dropped = column->dropped || row->sources[i].dropped;
         }
         start += count;
         row->sources[i].versions_end = kept;
@@ -437,8 +461,9 @@ static meshsync_status merged_revert(struct msy_merged_row *row, uint32_t at,
     status = merged_drop_excluded(row, column);
     merged_drop_unset(row, column);
     merged_store_outlived(row, at, work.versions);
-    for (uint32_t i = 0; i < column->stored_count && row->earlier.lost && at >= MSY_COLUMN_FIRST;
-         i++) {
+    const bool lost =
+        row->earlier.lost || (column->dropped && merged_was_unset(row, at, work.versions));
+    for (uint32_t i = 0; i < column->stored_count && lost && at >= MSY_COLUMN_FIRST; i++) {
         if (msy_bitmap_has(row->excluded, column->stored[i].stamp)) {
             msy_array_open_gap(column->versions, column->count++, column->doubts,
                                sizeof *column->versions);
@@ -455,14 +480,17 @@ static meshsync_status merged_cell(struct msy_merged_row *row, uint32_t at,
 {
     struct msy_merged_column *column = &row->columns[at];
     const meshsync_status status = merged_collect(row, at, work);
-    if (status == MESHSYNC_OK) {
-        merged_drop_overwritten(row, column, work);
-        merged_drop_unset(row, column);
+    if (status != MESHSYNC_OK) {
+        return status;
     }
-    return status == MESHSYNC_OK && row->earlier.count > 0 &&
-                   merged_has_excluded(row, column->versions, column->count)
-               ? merged_revert(row, at, *work)
-               : status;
+    merged_drop_unset(row, column);
+    const uint32_t found = column->count;
+    merged_drop_overwritten(row, column, work);
+    if (row->earlier.count > 0 && merged_has_excluded(row, column->versions, column->count)) {
+        return merged_revert(row, at, *work);
+    }
+    column->dropped = column->dropped || column->count < found;
+    return MESHSYNC_OK;
 }
 
 /* Adds a column without versions, unless the row has it. */
@@ -747,6 +775,7 @@ void msy_merged_write(const struct msy_merged_row *row, struct msy_merged_column
     const struct msy_cell_version own = {row->stamps_count - 1, *cell};
     column->stored = NULL;
     column->doubts = 0;
+    column->dropped = false;
     column->count -= column->count > 0 && msy_merged_visible(column)->stamp == own.stamp;
     column->versions[column->count++] = own;
     merged_drop_unset(row, column);

@@ -26,6 +26,9 @@ struct msy_merged_column {
     uint32_t stored_count;
     /* This many excluded versions come first, because those that they replaced are not known. */
     uint32_t doubts;
+    /* True if a merge has dropped a version since the cell was written. A row that a patch created
+     * stores this fact, because that version may be of a deleted row that no write has replaced. */
+    bool dropped;
 };
 
 enum {
@@ -193,6 +196,7 @@ struct msy_row_source {
     uint64_t lsn;
     bool returns;
     uint32_t versions_end; /* Scratch. */
+    bool dropped;          /* Scratch: its msy_merged_column.dropped. */
 };
 
 /* Sets row->is_object. Returns E_TYPE if the siblings cannot have the wanted form. */
