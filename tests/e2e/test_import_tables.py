@@ -120,9 +120,19 @@ def unusual_json(checks, files):
 
 def plain_values(checks, files):
     node, name = files.node, files.fresh()
-    lines = "".join(f'{{"key":"k{i}","value":1,"note":2}}\n' for i in range(1500))
+    lines = "".join(f'{{"key":"k{i}","value":1,"error":2}}\n' for i in range(1500))
+    answer = node.run("import", "s", name, "-", data=lines)
+    checks.that(answer.code == 2 and "line 1: the member 'error'" in answer.err, "unknown", answer)
+    lines = lines.replace(',"error":2', "")
     result = node.json("import", "s", name, "-", data=lines).one()
-    checks.equal((result["transactions"], result.get("not_read")), (2, "'note'"), "unused members")
+    checks.equal(result["transactions"], 2, "the transactions")
+    fields = files.fresh()
+    node.run("import", "s", fields, "-",
+             data='{"key":"k","value":{"a":"x"}}\n{"key":"l","value":{}}')
+    node.run("collection", "s", fields, "--fields", "a:i8")
+    for reader in (("get", "s", name, "k1"), ("scan", "s", name), ("export", "s", fields)):
+        answer = node.run("import", "s", files.fresh(), "-", data=node.json(*reader).out)
+        checks.equal((answer.code, answer.err), (0, ""), f"the members of {reader[0]}")
     node.run("undo", "s", "--load", result["load"])
     checks.equal(files.held(name), {}, "undo reverts every transaction")
     answer = node.run("import", "s", name, "-", "--update", data=lines)

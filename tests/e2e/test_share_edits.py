@@ -176,11 +176,13 @@ def restored_sharer(checks, a, b):
     checks.equal(table(a)[1], "1,1,20,1", "the base is current again")
 
 
-def restored_before_a_join(checks, a, b):
+def restored_before_a_join(checks, a, b, reader=None):
     a.write("t.csv", "id,x,y\n1,1,1\n")
-    node, ticket = a.serve(*SHARE)
+    node, ticket = a.serve(*(SHARE[:-1] if reader else SHARE))
+    if reader:
+        reader.must("clone", ticket, "t.csv")
     a.must("backup", a.home / "saved")
-    reshare(a, "id,x,y", "1,10,1")
+    ticket = reshare(a, "id,x,y", "1,10,1").out.split()[2]
     b.must("clone", ticket, "t.csv")
     node.stop()
     patch(b, "1", '{"x":20}')
@@ -192,6 +194,10 @@ def restored_before_a_join(checks, a, b):
     b.run("clone", ticket, "t.csv", "--peer", address)
     checks.that(until(lambda: reshare(a, "id,x,y", "1,10,2").code == 0, 30), "it catches up")
     checks.equal(table(a), ["id,x,y", "1,20,2"], "the later edit stays")
+
+
+def restored_with_a_reader(checks, a, b):
+    restored_before_a_join(checks, a, b, Machine(a.place, "reader"))
 
 
 def restored_reverts(checks, a, b):
@@ -311,8 +317,8 @@ def damaged_file(checks, a, b):
 
 def test(checks):
     for case in (both_edit, edited_copy, lasting_base, restored_sharer, restored_writer,
-                 restored_before_a_join, restored_reverts, stale_columns, times_become_text,
-                 erased_rows, damaged_file):
+                 restored_before_a_join, restored_with_a_reader, restored_reverts, stale_columns,
+                 times_become_text, erased_rows, damaged_file):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share-edits") as place:
                 case(checks, Machine(place, "a"), Machine(place, "b"))

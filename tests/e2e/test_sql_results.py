@@ -3,6 +3,7 @@
 """SQL and HTTP read nested values and local times, and every result loads back unchanged."""
 
 import json
+from decimal import Decimal
 
 from http_support import JSON, Api, C, S, quote
 from support import Place, main
@@ -83,8 +84,10 @@ def new_tables(site):
     """A new table gets the values of each column back, unless the load names a better format."""
     same = {"str": [["1,234"], ["1,234.5", "NA"], ["[1,2]"], ['["a"] ', "[] "], ["7 \t", "x"],
                     ["2026-07-01"], ["PT1S"], ["007"], ["true"], ["", None], ["NaN"], ["NA"]],
-            "f8": [["NaN"]], "decimal(9,2)": [["1.50", "0.05"]], "decimal(30,0)": [["9" * 30]],
+            "f8": [["NaN"], [1e22]],
+            "decimal(9,2)": [["1.50", "0.05"]], "decimal(30,0)": [["9" * 30]],
             "list[str]": [[["NaN"]]], "list[list[bool]]": [[[[True]], []]],
+            "struct[a:i8,never:i8]": [[{"a": 1, "never": None}]],
             "struct[a:i8,b:list[str]]": [[{"a": 1, "b": ["2026-07-01"]}]]}
     hidden = ("date", "time", "local_time", "list[bytes]", "list[json]", "list[duration]", "json",
               "struct[b64:str]", "map[date,list[i1]]", CHAT)
@@ -128,6 +131,33 @@ def new_tables(site):
                       [["7", 1]], "a text key that resembles a number")
 
 
+def unmarked_numbers(site):
+    """Numbers in a key, and decimals under a name that has no mark, are kept or refused."""
+    for at, (key, rows, is_refused) in enumerate((
+            ("f8", [("-Infinity", "1"), (2.5, "1"), (10.25, "1")], False),
+            ("f8", [(1e22, "1")], False), ("decimal(4,2)", [("1.10", "1")], False),
+            ("i8", [(1, "0.5"), (2, "0.10000000000000001")], True),
+            ("i8", [(1, "0.10000000000000001"), (2, "0.10000000000000002001")], False),
+            ("i8", [(1, "0.1"), (2, "1234.56")], False))):
+        name = f"u{at}"
+        site.run("collection", "s", name, "--key", f"id:{key}", "--columns", "é:decimal(30,20)")
+        load(site, name, "jsonl", "".join(json.dumps({"id": id_, "é": number}) + "\n"
+                                          for id_, number in rows))
+        before = site.rows(name)
+        for way, writer in enumerate((("export", "s", name),
+                                      ("sql", "s", f"SELECT * FROM {name}"))):
+            data = site.run(*writer, "--format", "csv").raw
+            said = load(site, f"{name}_{way}", "csv", data, "--key", "id")
+            if is_refused:
+                site.checks.that("CSV cannot show" in said, f"{rows} from {writer[0]}", said)
+            else:
+                site.checks.equal(said or [(id_, Decimal(str(row["é"])))
+                                           for id_, row in site.rows(f"{name}_{way}")],
+                                  [(id_, Decimal(row["é"])) for id_, row in before], data)
+            site.checks.equal((load(site, name, "csv", data), site.rows(name), len(before)),
+                              ("", before, len(rows)), "the table itself takes the file")
+
+
 def foreign(site):
     """Files of other programs, and the types that their column c gets."""
     for at, (form, data, wanted) in enumerate((
@@ -148,6 +178,9 @@ def foreign(site):
         load(site, f"f{at}", form, data, "--key", "id")
         site.checks.equal(site.run("sql", "s", f"DESCRIBE f{at}", "--json").one()["rows"][1][-1],
                           wanted, data)
+    for at, keys in enumerate((["1.10", "2.5"], ["1.23457E+11", "7"])):
+        load(site, f"ids{at}", "csv", "\n".join(["id", *keys]), "--key", "id")
+        site.checks.equal([key for key, _ in site.rows(f"ids{at}")], keys, "ids stay text")
     for says, data in (
             ("one value for each", '{"columns":["id","c"],"rows":[[1,2],[2]]}'),
             ("name twice", '{"columns":["id","c","c"],"rows":[[1,2,3]]}'),
@@ -193,6 +226,7 @@ def test(checks):
         site = Site(checks, api.node)
         round_trips(site)
         new_tables(site)
+        unmarked_numbers(site)
         foreign(site)
         nested(site, api)
 

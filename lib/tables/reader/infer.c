@@ -22,7 +22,8 @@ enum trait {
     TRAIT_NOT_VERSION = 512, /* A number that is not of the form 3.10. */
     TRAIT_ZERO_MINOR = 1024, /* A number such as 3.05, which few versions resemble. */
     TRAIT_RESPELLED = 2048,  /* A number that is not written as its type would write it. */
-    TRAIT_PRINTED = 4096     /* A float with more digits than an export would write. */
+    TRAIT_PRINTED = 4096,    /* A float with more digits than an export would write. */
+    TRAIT_EXPONENT = 8192    /* A number such as 1.5e+0, which no id resembles. */
 };
 
 enum { DECIMAL_DIGITS_MAX = 38, AMOUNT_PLACES_MAX = 8 };
@@ -108,6 +109,9 @@ static unsigned infer_traits(const char *text, size_t len, const char *number)
         traits |= scalar_parse(number, MESHSYNC_KIND_I8, &cell) ? 0 : TRAIT_NOT_I8;
         traits |= scalar_parse(number, MESHSYNC_KIND_U8, &cell) ? 0 : TRAIT_NOT_U8;
     }
+    /* With a capital, it may be an id that a spreadsheet has rounded. */
+    const char *exponent = memchr(text, 'e', len);
+    traits |= exponent != NULL && exponent[1] < '0' ? TRAIT_EXPONENT : 0;
     const enum msy_fit fit = number_fit(number);
     return traits | (fit == MSY_FIT_NONE      ? TRAIT_NOT_F8
                      : fit == MSY_FIT_PRINTED ? TRAIT_PRINTED
@@ -372,7 +376,8 @@ static int32_t infer_number_kind(const struct column *column, unsigned reading)
 {
     const unsigned traits = column->traits[reading == READ_COMMA ? 1 : 0];
     /* Ids such as 2301.10000 must keep their spelling. */
-    const bool alters_key = column->key && (traits & (TRAIT_FLOAT | TRAIT_RESPELLED)) != 0;
+    const bool alters_key = column->key && (traits & (TRAIT_FLOAT | TRAIT_RESPELLED)) != 0 &&
+                            (traits & (TRAIT_EXPONENT | TRAIT_PRINTED)) != TRAIT_EXPONENT;
     if (((traits & TRAIT_PLAIN) == 0 || alters_key) && column->forms != 1U << FIELD_NUMBER) {
         return 0;
     }

@@ -7,10 +7,31 @@
 
 #include "reader/column.h"
 
+/* Returns true if a new column would not take this decimal for a float. `is_altered` is set if it
+ * would, although that float is exported as another number. */
+static bool marks_read_decimal(const char *text, size_t len, bool *is_altered)
+{
+    char number[CELL_NUMBER_BYTES_MAX + 1];
+    struct msy_number parsed;
+    *is_altered = false;
+    if (len <= NUMBER_EXACT_DIGITS ||
+        !number_to_json(text, len, memchr(text, ',', len) != NULL ? ',' : '.', number)) {
+        return false;
+    }
+    const bool is_float = number_fit(number) == MSY_FIT_EXACT;
+    *is_altered = is_float && msy_number_parse(meshsync_bytes_of(number), &parsed) &&
+                  msy_number_fit(&parsed) != MSY_FIT_EXACT;
+    return !is_float;
+}
+
 void csv_marks_note(struct csv_marks *column, const struct export_run *run, enum csv_form form,
                     const char *text, size_t len)
 {
+    bool is_altered = false;
     column->forms |= 1U << form;
+    if (form == CSV_DECIMAL && !column->digits_shown) {
+        column->digits_shown = marks_read_decimal(text, len, &is_altered);
+    }
     if (form != CSV_TEXT || len == 0) {
         return;
     }
@@ -111,10 +132,23 @@ bool json_shows_nested(const meshsync_type *type, meshsync_bytes json)
                                words && (marks_has_any(json, "{") || !marks_has_any(json, ".")));
 }
 
+/* A new table takes long whole numbers, and fractions in a key, for ids, which are text. */
+static bool marks_hides_decimal(const struct csv_marks *column, meshsync_bytes value)
+{
+    const size_t i8_digits = 18;
+    bool is_altered = false;
+    if (!marks_has_any(value, ".,")) {
+        return value.len > i8_digits;
+    }
+    if (!column->digits_shown) {
+        (void)marks_read_decimal((const char *)value.data, value.len, &is_altered);
+    }
+    return column->key || is_altered;
+}
+
 static bool marks_is_hidden(const struct csv_marks *column, enum csv_form form,
                             const meshsync_type *type, meshsync_bytes value)
 {
-    const size_t i8_digits = 18;
     if (marks_are_mixed(column)) {
         return true;
     }
@@ -122,8 +156,7 @@ static bool marks_is_hidden(const struct csv_marks *column, enum csv_form form,
     case CSV_JSON: return true;
     case CSV_NESTED: return !json_shows_nested(type, value);
     case CSV_TIME: return value.data[0] < '0' || (value.len > 4 && !memcmp(value.data, "0000", 4));
-    case CSV_DECIMAL:
-        return !column->quoted && value.len > i8_digits && !marks_has_any(value, ".,");
+    case CSV_DECIMAL: return !column->quoted && marks_hides_decimal(column, value);
     default: return false;
     }
 }
@@ -139,6 +172,11 @@ bool csv_marks_write(struct csv_marks *column, struct export_run *run, enum csv_
                (value.data[0] != '[' ||
                 marks_has_any((meshsync_bytes){value.data + 1, value.len - 1}, "[{\"tf"))) {
         mark = FIELD_NESTED_MARK; /* A list of numbers needs none. */
+    } else if (!run->bare && !column->marked && form == CSV_NUMBER && column->key &&
+               marks_has_any(value, ".,e")) {
+        /* An exponent tells floats from ids. Blanks would make other readers take them for text. */
+        column->marked = true;
+        mark = marks_has_any(value, "e") ? "" : "e+0";
     }
     if (*mark == '\0' && form != CSV_BYTES) {
         export_field(run, (const char *)value.data, value.len);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides how a CSV file shows the types that a new table would not infer from its values. It uses
- * only quotes and blanks, which other readers ignore. reader/own_forms.c reads these marks. */
+ * only quotes, blanks and exponents. reader/own_forms.c and reader/infer.c read these marks. */
 #ifndef MESHNODE_IMPORT_EXPORT_CSV_MARKS_H
 #define MESHNODE_IMPORT_EXPORT_CSV_MARKS_H
 
@@ -22,15 +22,17 @@ enum csv_form {
 struct csv_marks {
     const char *name;
     size_t name_len;
-    unsigned forms;   /* Bit f is set if a value has the csv_form f. */
-    bool text_shown;  /* True if some text keeps the whole column from getting another type. */
-    bool text_hidden; /* True if some text needs its quotes, and resembles another value. */
-    bool text_marked; /* True if some text ends as a value of a hidden type does. */
-    bool quoted;      /* True if the name is written in quotes. */
-    bool marked;      /* True once a value has the mark of a hidden type. */
+    unsigned forms;    /* Bit f is set if a value has the csv_form f. */
+    bool text_shown;   /* True if some text keeps the whole column from getting another type. */
+    bool text_hidden;  /* True if some text needs its quotes, and resembles another value. */
+    bool text_marked;  /* True if some text ends as a value of a hidden type does. */
+    bool digits_shown; /* True if some decimal keeps the whole column from becoming floats. */
+    bool key;          /* True for a column of a table's key. The caller sets it. */
+    bool quoted;       /* True if the name is written in quotes. */
+    bool marked;       /* True once a value has the mark that a column needs only once. */
 };
 
-/* Notes a value that is not missing, in a first pass. Only CSV_TEXT needs `text`. */
+/* Notes a value that is not missing, in a first pass. Only text and decimals need `text`. */
 void csv_marks_note(struct csv_marks *column, const struct export_run *run, enum csv_form form,
                     const char *text, size_t len);
 /* Chooses the names that get quotes. Returns NULL, or a column of text that the file cannot show as

@@ -188,12 +188,25 @@ static bool export_is_missing(const meshsync_cell *cell)
     return cell == NULL || (cell->type.kind == MESHSYNC_KIND_NULL && cell->type.lists == 0);
 }
 
-static void export_note_cell(struct table_export *export, size_t place, const meshsync_cell *cell)
+static bool export_note_cell(struct table_export *export, size_t place, const meshsync_cell *cell)
 {
-    if (!export_is_missing(cell)) {
-        csv_marks_note(&export->marks[place], export->run, export_form(&cell->type),
-                       (const char *)cell->bytes.data, cell->bytes.len);
+    if (export_is_missing(cell)) {
+        return true;
     }
+    const enum csv_form form = export_form(&cell->type);
+    if (form != CSV_DECIMAL) {
+        csv_marks_note(&export->marks[place], export->run, form, (const char *)cell->bytes.data,
+                       cell->bytes.len);
+        return true;
+    }
+    size_t len = 0;
+    char *json = cell_json_text(cell, &len);
+    if (json == NULL) {
+        return false;
+    }
+    csv_marks_note(&export->marks[place], export->run, form, json + 1, len - 2); /* A string. */
+    free(json);
+    return true;
 }
 
 /* Gets the place of a column among the marks, and adds it if it is new. */
@@ -224,7 +237,10 @@ static int export_row_names(struct table_export *export, const meshsync_table_ro
     }
     const size_t count = export_read_key(export, row->key, key);
     for (size_t i = 0; i < count; i++) {
-        export_note_cell(export, i, &key[i]);
+        export->marks[i].key = true;
+        if (!export_note_cell(export, i, &key[i])) {
+            return no_memory(export->run->reading.ctx);
+        }
     }
     struct csv_marks *untyped = &export->marks[0];
     if (export->table->key_count == 0 && !untyped->text_shown) {
@@ -233,10 +249,10 @@ static int export_row_names(struct table_export *export, const meshsync_table_ro
             !text_resembles_value((const char *)row->key.data, row->key.len, FIELD_TEXT);
     }
     for (size_t i = 0, place = 0; i < row->cells_count; i++) {
-        if (!export_place(export, row->cells[i].name, &place)) {
+        if (!export_place(export, row->cells[i].name, &place) ||
+            !export_note_cell(export, place, &row->cells[i])) {
             return no_memory(export->run->reading.ctx);
         }
-        export_note_cell(export, place, &row->cells[i]);
     }
     export->started = true;
     return CLI_EXIT_DONE;

@@ -135,26 +135,43 @@ static int import_commit_batch(struct import *import)
     return code;
 }
 
-/* Saves the names of the members that a JSON row does not use. */
-static void import_unread(struct import *import, json_t *row)
+/* Returns the name of a member that would be lost, or NULL. 'export', 'scan' and 'get' describe a
+ * value with further members, but only beside an object, "type" or "conflict". */
+static const char *import_find_unknown(json_t *row)
 {
-    static const char *const used[] = {"key", "value", "type", "field", "due_ms"};
+    static const char *const own[] = {"key",      "value",    "type",      "field", "due_ms",
+                                      "types",    "conflict", "conflicts", "row",   "error",
+                                      "unpacked", "siblings", "context"};
+    const size_t descriptions = 5; /* The last names. */
+    const json_t *value = json_object_get(row, "value");
+    const bool describes = json_is_object(value) || json_is_deferred(value, '{') ||
+                           json_object_get(row, "type") != NULL ||
+                           json_object_get(row, "conflict") != NULL;
+    const size_t count = sizeof own / sizeof own[0] - (describes ? 0 : descriptions);
     const char *name = NULL;
     json_t *member = NULL;
     json_object_foreach(row, name, member)
     {
-        char quoted[CSV_COLUMNS_BYTES] = "";
         bool known = false;
-        for (size_t i = 0; i < sizeof used / sizeof used[0]; i++) {
-            known = known || strcmp(name, used[i]) == 0;
+        for (size_t i = 0; i < count; i++) {
+            known = known || strcmp(name, own[i]) == 0;
         }
         if (!known) {
-            cell_list(quoted, sizeof quoted, name, strlen(name));
-        }
-        if (!known && strstr(import->unread, quoted) == NULL) {
-            cell_list(import->unread, sizeof import->unread, name, strlen(name));
+            return name;
         }
     }
+    return NULL;
+}
+
+static int import_refuse_member(struct import *import, const char *name)
+{
+    char shown[CELL_SHOWN_BYTES];
+    char message[CELL_SHOWN_BYTES + 160];
+    (void)snprintf(message, sizeof message,
+                   "the member '%s' is neither the key nor the value: remove it, or import the "
+                   "rows as a table with --key FIELD",
+                   cell_show(name, strlen(name), shown));
+    return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE, message);
 }
 
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
@@ -167,6 +184,10 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         json_is_object(json_object_get(row, "value"))) {
         return import_fail(import, MESHSYNC_E_INVALID, MESHSYNC_REASON_NONE,
                            "the row has a typed key: name its columns with --key");
+    }
+    const char *unknown = key != NULL ? import_find_unknown(row) : NULL;
+    if (unknown != NULL) {
+        return import_refuse_member(import, unknown);
     }
     if (import->target.txn == NULL) {
         meshsync_error failure = {.status = MESHSYNC_OK};
@@ -188,7 +209,6 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
         import->bytes_pending_at = input_bytes;
     }
     import->target.repeated = false;
-    import_unread(import, row);
     if (!row_apply_exported(&import->target, row, &error)) {
         return import_fail(import, error.status, error.reason, error.message);
     }
@@ -251,20 +271,15 @@ static int import_json(struct import *import)
     return code;
 }
 
-/* Prints notes about skipped lines and ignored members on standard error. */
+/* Prints a note about skipped lines on standard error. */
 static void import_notes(struct import *import)
 {
-    char line[CSV_COLUMNS_BYTES + 128];
+    char line[128];
     char number[32];
     if (import->titles > 0) {
         (void)snprintf(line, sizeof line,
                        "meshnode: import: titles and repeated names of columns passed over: %s\n",
                        group_digits(import->titles, number));
-        io_err(&import->ctx->io, line);
-    }
-    if (import->unread[0] != '\0') {
-        (void)snprintf(line, sizeof line, "meshnode: import: columns that were not read: %s\n",
-                       import->unread);
         io_err(&import->ctx->io, line);
     }
 }
@@ -317,8 +332,7 @@ static int import_print_result(struct import *import)
         (import->unchanged == 0 || json_put(line, "unchanged", json_of_u64(import->unchanged))) &&
         (import->skipped == 0 || json_put(line, "skipped", json_of_u64(import->skipped))) &&
         (import->replaced == 0 || json_put(line, "replaced", json_of_u64(import->replaced))) &&
-        (import->titles == 0 || json_put(line, "titles", json_of_u64(import->titles))) &&
-        (import->unread[0] == '\0' || json_put(line, "not_read", json_string(import->unread)));
+        (import->titles == 0 || json_put(line, "titles", json_of_u64(import->titles)));
     if (!good) {
         json_decref(line);
         return no_memory(ctx);

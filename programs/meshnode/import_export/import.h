@@ -33,15 +33,14 @@ struct import {
     uint64_t line_committed;   /* Last line that has been committed. */
     uint64_t line;             /* Line of the current row. */
     uint64_t rows, txns, bytes;
-    uint64_t replaced;              /* Number of rows that replaced earlier ones under --replace. */
-    bool list_unused;               /* True if --list had no effect, because the JSON input is a
+    uint64_t replaced;  /* Number of rows that replaced earlier ones under --replace. */
+    bool list_unused;   /* True if --list had no effect, because the JSON input is a
                                        top-level array. */
-    bool marked;                    /* True if the input has a byte order mark. */
-    bool untyped;                   /* True if the CSV file has no type column, so every field is
+    bool marked;        /* True if the input has a byte order mark. */
+    bool untyped;       /* True if the CSV file has no type column, so every field is
                                        text. */
-    bool progress_open;             /* True if the terminal shows a progress line that still needs a
+    bool progress_open; /* True if the terminal shows a progress line that still needs a
                                        newline. */
-    char unread[CSV_COLUMNS_BYTES]; /* Names of the ignored columns, for a message. */
     char load[MESHSYNC_LOAD_ID_BYTES]; /* The id for 'undo --load', or "". */
     uint64_t skipped;                  /* Number of rows skipped for a missing or repeated key. */
     uint64_t unchanged;                /* Number of rows that needed no write. */

@@ -126,25 +126,19 @@ static int edits_check_gap(struct table_share *share, const struct file_record *
     struct sharing *sharing = share->sharing;
     struct cli_context *ctx = sharing->ctx;
     meshsync_catch_up gap = {.size = sizeof gap};
-    meshsync_status status = meshsync_space_catch_up_get(ctx->space, &gap, &sharing->error);
+    const meshsync_status status = meshsync_space_catch_up_get(ctx->space, &gap, &sharing->error);
     share->may_have_lost = share_may_have_lost(&gap, last);
-    /* The members and tickets of a backup do not show that nobody has joined since. */
+    /* The members and tickets of a backup do not show that no writer has joined since. */
     const bool is_alone = share->may_have_lost && gap.route == MESHSYNC_ROUTE_ALONE;
     if (status != MESHSYNC_OK || (gap.caught_up != 0 && !is_alone) ||
         cli_given(&ctx->args, CLI_OPT_OVERWRITE)) {
         return sharing_check(sharing, status);
     }
-    if (!is_alone && !cli_given(&ctx->args, CLI_OPT_WRITE)) {
-        status = edits_find_writer(ctx, &sharing->error);
-    }
-    return status != MESHSYNC_OK
-               ? sharing_check(sharing, status == MESHSYNC_E_END ? MESHSYNC_OK : status)
-               : cli_fail(
-                     ctx, MESHSYNC_E_STATE,
-                     "this node may have lost edits of the file that others already have; "
-                     "let it sync with another member first, as under 'meshnode run "
-                     "--shares', or if there is none, run 'meshnode space caught-up %s --assume'",
-                     meshsync_space_name(ctx->space));
+    return cli_fail(ctx, MESHSYNC_E_STATE,
+                    "this node may have lost edits of the file that others already have; "
+                    "let it sync with another member first, as under 'meshnode run "
+                    "--shares', or if there is none, run 'meshnode space caught-up %s --assume'",
+                    meshsync_space_name(ctx->space));
 }
 
 /* Tells the loader that the file may have been applied again after the version `since`, and that it

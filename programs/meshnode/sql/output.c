@@ -311,6 +311,12 @@ static meshsync_bytes output_csv_number(const struct export_run *run, const stru
         (void)snprintf(text, OUTPUT_ROOM_BYTES, "%s",
                        (const char *)sql_units_text(units, shape->scale, digits).data);
     }
+    /* Without a sign, 1e22 resembles a code. */
+    char *exponent = cell.type == SQLITE_FLOAT ? strchr(text, 'e') : NULL;
+    if (exponent != NULL && exponent[1] >= '0') {
+        memmove(exponent + 2, exponent + 1, strlen(exponent));
+        exponent[1] = '+';
+    }
     char *point = run->style.decimal != '\0' ? strchr(text, '.') : NULL;
     if (point != NULL) {
         *point = run->style.decimal;
@@ -352,7 +358,8 @@ static bool output_csv_header(struct sql_query *query, struct export_run *run,
     bool good = true;
     for (int i = 0; i < query->width; i++) {
         const struct output_cell name = output_next(rows);
-        marks[i] = (struct csv_marks){.name = name.text, .name_len = name.bytes.len};
+        marks[i] = (struct csv_marks){
+            .name = name.text, .name_len = name.bytes.len, .key = sql_shape_at(query, i)->key};
     }
     const char *at = *rows;
     for (uint64_t row = 0; row < query->rows; row++) {

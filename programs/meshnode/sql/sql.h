@@ -105,6 +105,7 @@ struct sql_shape {
     bool wide;           /* They are wide decimals. */
     size_t type;         /* Where query->types has the name of a column type that holds them. */
     bool nested;         /* Only those that start with a bracket are JSON. */
+    bool key;            /* They are those of a table's key column. */
     const char *mixture; /* Names values that look alike but differ, or is NULL. */
     const struct sql_column *source; /* Has values of no fixed type. Valid while the query runs. */
 };

@@ -259,6 +259,7 @@ static struct sql_shape translate_shape(struct sql_parser *in, struct sql_type t
 {
     struct sql_buffer *types = &in->query->types;
     struct sql_shape shape = {type.kind, type.scale, type.wide, .type = types->len};
+    shape.key = type.never_null;
     const char *name = translate_type_name(in, type);
     (void)(sql_append(types, name, strlen(name) + 1) || sql_no_memory(in->query));
     if (type.kind == SQL_T_ANY && type.column != NULL) {
