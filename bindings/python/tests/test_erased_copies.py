@@ -709,6 +709,25 @@ def test_the_copies_of_a_revoked_device_are_listed(tmp_path, exchange):
         assert copies[2].command.endswith("'s3://lake/docs'/")
 
 
+@pytest.mark.parametrize("key", ["ann", "renamed"])
+def test_a_concurrent_write_of_a_revoked_device_is_listed(tmp_path, exchange, key):
+    with doomed_device(tmp_path, exchange) as (here, there, revoke):
+        docs = there.table("docs")
+        with there.txn():
+            file = docs["ann"]
+            del docs["ann"]
+            docs[key] = file
+        here.erase("docs", "ann")
+        revoke()
+        with pytest.raises(ms.ErasurePending) as pending:
+            here.erase()
+        copy, = pending.value.erased.copies
+        assert copy.command.endswith(f" erase lab docs {key}")
+        here.erase("docs", key)
+        here.erase()
+        assert_clean(tmp_path / "one")
+
+
 def test_a_reinstated_erasure_empties_a_folder(tmp_path, exchange):
     with doomed_device(tmp_path, exchange) as (here, there, revoke):
         folder = here.add_folder(tmp_path / "folder", "docs")

@@ -50,7 +50,8 @@ struct msy_cstore_place msy_survivors_next(const struct msy_buf *found, size_t *
     return (struct msy_cstore_place){name, msy_bytes(path, len)};
 }
 
-/* Loads a change if it is concurrent with the erasure. */
+/* Loads a change if it is concurrent with the erasure. An excluded one counts too: the log has its
+ * values, and they return if its author is reinstated. */
 static meshsync_status survivors_load(const struct msy_survivors *at, struct msy_keylog *keylog,
                                       const meshsync_history_change *change,
                                       struct msy_pathlog_change **loaded)
@@ -59,7 +60,7 @@ static meshsync_status survivors_load(const struct msy_survivors *at, struct msy
     struct msy_vector seen;
     bool was_seen = true;
     bool follows = false;
-    if (change->excluded != 0 || stamp.len < SURVIVORS_HEAD_BYTES) {
+    if (stamp.len < SURVIVORS_HEAD_BYTES) {
         return MESHSYNC_OK;
     }
     meshsync_status status = MESHSYNC_OK;
