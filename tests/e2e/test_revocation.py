@@ -153,6 +153,29 @@ def revoked_device_syncs(scene, checks):
     write_through(hub, b, "reinstated")
 
 
+def unseen_rotation(scene, checks):
+    """The administrator revokes the old key before it hears of the new one."""
+    a = scene.founder()
+    b = scene.member(a, "b")
+    old = id_of(b)
+    do(b, "key", "rotate")
+    do(b, "put", "s", "c", "k", "late")
+    do(a, "access", "revoke", "s", old)
+    base, reply = scene.place.path("base"), scene.place.path("reply")
+    do(b, "bundle", "create", "s", base)
+    for what in "its bundle is refused", "also the second time":
+        refused = a.run("bundle", "apply", base)
+        checks.that(refused.code == 5 and old[:16] in refused.err, what, refused)
+    refused = a.run("bundle", "create", "s", reply, "--since", base)
+    checks.that(refused.code == 5 and not os.path.exists(reply), "it gets no reply", refused)
+    assert a.start()
+    refused = b.run("sync", "--peer", a.address(), seconds=SECONDS)
+    checks.that(refused.code != 0 and "was removed" in refused.err, "it learns the cause", refused)
+    do(a, "access", "grant", "s", old, "writer")
+    do(b, "sync", "--peer", a.address(), seconds=SECONDS)
+    checks.equal(value(a, "k"), "late", "reinstating the named key restores the write")
+
+
 def storage_is_missing(scene, checks):
     a, storage = scene.founder(), scene.place.path("storage")
     do(a, "storage", "add", "s", storage)
@@ -225,7 +248,7 @@ def ticket_options(scene, checks):
 def test(checks):
     run_scenes(checks, every_decision_syncs, withdrawal_syncs, metered, nobody_answers,
                delivery_is_repeated, restriction_is_repeated, relay_is_away, revoked_device_syncs,
-               storage_is_missing, ticket_of_another_issuer, ticket_options)
+               unseen_rotation, storage_is_missing, ticket_of_another_issuer, ticket_options)
 
 
 if __name__ == "__main__":

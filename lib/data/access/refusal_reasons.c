@@ -7,6 +7,7 @@
 
 #include "access/device_name.h"
 #include "access/recent_changes.h"
+#include "access/revoked_key.h"
 #include "access/suspended_ticket.h"
 #include "base/date.h"
 #include "base/error.h"
@@ -106,10 +107,18 @@ meshsync_status msy_refusal_of(struct msy_perms_cache *cache, struct msy_store_t
     *reason =
         claim->invite != NULL ? MESHSYNC_REFUSAL_TICKET_UNKNOWN : MESHSYNC_REFUSAL_UNKNOWN_DEVICE;
     meshsync_status status = msy_perms_cache_may(cache, txn, space, claim->device, &access);
+    bool is_revoked = status == MESHSYNC_OK && access.why == MSY_ACCESS_REMOVED;
+    if (status == MESHSYNC_OK && !is_revoked && claim->invite == NULL) {
+        struct msy_key_source keys = {txn, space, NULL};
+        uint8_t key[32];
+        memcpy(key, claim->device, sizeof key);
+        status = msy_perms_cache_get(cache, txn, space, &keys.perms);
+        status = status == MESHSYNC_OK ? msy_revoked_key_find(&keys, key, &is_revoked) : status;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (access.why == MSY_ACCESS_REMOVED) {
+    if (is_revoked) {
         *reason = MESHSYNC_REFUSAL_REMOVED;
         return MESHSYNC_OK;
     }

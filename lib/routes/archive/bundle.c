@@ -5,6 +5,7 @@
 #include "archive/bundle_catch_up.h"
 #include "archive/bundle_compress.h"
 #include "archive/bundle_crypt.h"
+#include "archive/bundle_excluded.h"
 #include "archive/bundle_tags.h"
 #include "secure/crypto.h"
 #include "state/state.h"
@@ -509,23 +510,24 @@ static meshsync_status bundle_check_maker(const struct msy_bundle *base,
                                           const meshsync_space *space)
 {
     struct msy_store_txn *txn = NULL;
-    struct msy_access access;
+    uint8_t key[MESHSYNC_NODE_ID_BYTES];
+    bool is_revoked = false;
     meshsync_status status = msy_node_begin_read(space->node, &txn, base->error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_spaces_may(space->node, txn, msy_space_in(txn, space->number), base->info.maker,
-                            &access);
+    status = msy_bundle_maker_is_revoked(base, space->node, txn, msy_space_in(txn, space->number),
+                                         key, &is_revoked);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return bundle_unreadable(base, status);
     }
-    return access.why != MSY_ACCESS_REMOVED
+    return !is_revoked
                ? MESHSYNC_OK
                : msy_fail(base->error, MESHSYNC_E_REFUSED,
                           "the base was made by %016llx, which was removed from \"%s\": use a "
                           "member's request, or have an administrator grant that device a role",
-                          (unsigned long long)msy_get_be64(base->info.maker), space->name);
+                          (unsigned long long)msy_get_be64(key), space->name);
 }
 
 meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const char *base,

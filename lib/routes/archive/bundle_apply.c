@@ -510,11 +510,12 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                                 "bundle that is not incremental");
     }
     uint64_t mark = 0, refused = 0;
+    uint8_t key[MESHSYNC_NODE_ID_BYTES] = {0};
     status = status == MESHSYNC_OK ? msy_bundle_mark_log(&bundle, space, &mark) : status;
     status = status == MESHSYNC_OK ? bundle_apply_all(&bundle, space) : status;
     status = status == MESHSYNC_OK ? msy_bundle_report(&bundle, space) : status;
-    status =
-        status == MESHSYNC_OK ? msy_bundle_count_excluded(&bundle, space, mark, &refused) : status;
+    status = status == MESHSYNC_OK ? msy_bundle_count_excluded(&bundle, space, mark, &refused, key)
+                                   : status;
     status = status == MESHSYNC_OK ? job->applied(job->user, &bundle, space) : status;
     if (status == MESHSYNC_OK && bundle.info.rejected > 0) {
         status = msy_fail(error, MESHSYNC_E_PROTOCOL,
@@ -537,7 +538,7 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                           "%016llx was revoked or lacked the right to write; an administrator can "
                           "reinstate it, or a member can repeat the writes",
                           (unsigned long long)refused, refused == 1 ? "" : "s",
-                          (unsigned long long)msy_get_be64(bundle.info.maker));
+                          (unsigned long long)msy_get_be64(key));
     }
     *info = bundle.info;
     msy_bundle_fini(&bundle);

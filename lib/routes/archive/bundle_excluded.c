@@ -2,6 +2,7 @@
 /* Looks up each change of a bundle in the log, if that has any excluded changes. */
 #include "archive/bundle_excluded.h"
 
+#include "access/revoked_key.h"
 #include "api/access_excluded.h"
 #include "wire/message.h"
 
@@ -13,6 +14,20 @@ struct excluded_search {
     bool is_maker_revoked;
     struct msy_change change;
 };
+
+meshsync_status msy_bundle_maker_is_revoked(const struct msy_bundle *bundle, meshsync_node *node,
+                                            struct msy_store_txn *txn, uint32_t space,
+                                            uint8_t key[32], bool *is_revoked)
+{
+    struct msy_key_source keys = {txn, space, NULL};
+    memcpy(key, bundle->info.maker, sizeof bundle->info.maker);
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &keys.perms);
+    if (status == MESHSYNC_OK) {
+        status = msy_revoked_key_find(&keys, key, is_revoked);
+    }
+    msy_spaces_return_perms(node);
+    return status;
+}
 
 meshsync_status msy_bundle_mark_log(const struct msy_bundle *bundle, const meshsync_space *space,
                                     uint64_t *mark)
@@ -85,16 +100,15 @@ static meshsync_status excluded_count_list(struct excluded_search *search, meshs
     return status;
 }
 
-static meshsync_status excluded_count_all(struct excluded_search *search, meshsync_node *node)
+static meshsync_status excluded_count_all(struct excluded_search *search, meshsync_node *node,
+                                          uint8_t key[32])
 {
     struct msy_bundle *bundle = search->bundle;
-    struct msy_access access;
     meshsync_bytes content = {NULL, 0}, list;
     uint32_t channel = 0, flags = 0;
     uint8_t type = 0;
-    meshsync_status status =
-        msy_spaces_may(node, search->txn, search->space, bundle->info.maker, &access);
-    search->is_maker_revoked = status == MESHSYNC_OK && access.why == MSY_ACCESS_REMOVED;
+    meshsync_status status = msy_bundle_maker_is_revoked(bundle, node, search->txn, search->space,
+                                                         key, &search->is_maker_revoked);
     bundle->at = BUNDLE_HEADER_BYTES;
     while (status == MESHSYNC_OK &&
            (status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK) {
@@ -107,7 +121,7 @@ static meshsync_status excluded_count_all(struct excluded_search *search, meshsy
 }
 
 meshsync_status msy_bundle_count_excluded(struct msy_bundle *bundle, const meshsync_space *space,
-                                          uint64_t mark, uint64_t *refused)
+                                          uint64_t mark, uint64_t *refused, uint8_t key[32])
 {
     struct excluded_search *search = msy_new(bundle->alloc, sizeof *search);
     if (search == NULL) {
@@ -119,7 +133,7 @@ meshsync_status msy_bundle_count_excluded(struct msy_bundle *bundle, const meshs
     meshsync_status status = msy_node_begin_read(space->node, &search->txn, NULL);
     if (status == MESHSYNC_OK) {
         search->space = msy_space_in(search->txn, space->number);
-        status = msy_store_has_excluded(search->txn) ? excluded_count_all(search, space->node)
+        status = msy_store_has_excluded(search->txn) ? excluded_count_all(search, space->node, key)
                                                      : MESHSYNC_OK;
         msy_node_end_read(search->txn);
     }
