@@ -4,6 +4,7 @@
 without one that it should have. Arguments select cases."""
 
 import mmap
+import os
 import shutil
 import sys
 
@@ -167,9 +168,25 @@ def open_files(ada, ben):
     ada.checks.that(restored == (ada.d / "log").read_bytes(), "the backup has the whole log")
 
 
+def silent_log(ada, ben):
+    ada.make({"log": b"started\n"})
+    ada.must("space", "create", "d")
+    ada.must("folder", "add", "d", "d", "--collection", "d")
+    with open(ada.d / "log", "ab", buffering=0) as log:
+        os.utime(ada.d / "log", (0, 0))
+        for words in ARCHIVES:
+            ada.must(*words, "-")
+        ada.checks.equal(ada.run("tag", "d", "t").code, 1, "it may be a stalled download")
+        log.write(b"resumed\n")
+        ada.must("backup", ben.home / "backup")
+    ben.must("restore", "backup")
+    restored = ben.must("get", "d", "d", "log", "--file", "-").raw
+    ada.checks.equal(restored, b"started\nresumed\n", "the backup has the whole log")
+
+
 def test(checks):
     for case in (lost_storage, damaged_storage, bundle_from_storage, lost_sharer, partial_clone,
-                 held_deletions, unfetched, bundle_of_stored_folder, open_files):
+                 held_deletions, unfetched, bundle_of_stored_folder, open_files, silent_log):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("archived-paths") as place:
                 try:

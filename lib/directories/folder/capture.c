@@ -5,6 +5,7 @@
 #include "files/tag_risks.h"
 #include "folder/commands.h"
 #include "folder/database.h"
+#include "folder/live.h"
 #include "folder/step.h"
 
 enum {
@@ -43,12 +44,16 @@ static bool capture_is_for_archive(const struct msy_tag_risks *risks)
     return risks != NULL && risks->is_for_archive;
 }
 
-/* An archive misses nothing of an empty file that is open, such as a lock. */
-static bool capture_is_empty(struct msy_folder *folder, const struct msy_folder_record *record)
+/* An archive misses nothing of an open file that is empty, such as a lock, or that was committed
+ * while idle and has not changed since, such as a silent log. */
+static bool capture_has_all(struct msy_folder *folder, const struct msy_folder_record *record)
 {
+    const struct msy_folder_copy *copy = msy_folder_copy_find(record, record->path);
     struct msy_disk_stamp stamp;
     return record->wait == MSY_WAIT_OPEN && msy_folder_record_has_path(record) &&
-           msy_folder_stat(folder, record->path, &stamp) == 0 && stamp.size == 0;
+           msy_folder_stat(folder, record->path, &stamp) == 0 &&
+           (stamp.size == 0 ||
+            (msy_live_was_idle(record) && copy != NULL && msy_disk_same(&copy->stamp, &stamp)));
 }
 
 static meshsync_status capture_list(struct msy_folder *folder, struct msy_tag_risks *risks)
@@ -60,7 +65,7 @@ static meshsync_status capture_list(struct msy_folder *folder, struct msy_tag_ri
             msy_folder_record_get(&folder->rows, row.key, &record);
             const char *reason = capture_reason(folder, &record);
             if (reason != NULL &&
-                !(capture_is_for_archive(risks) && capture_is_empty(folder, &record))) {
+                !(capture_is_for_archive(risks) && capture_has_all(folder, &record))) {
                 msy_tag_risks_add(risks, folder->collection, record.path, reason);
             }
         }
@@ -74,8 +79,10 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
 {
     struct msy_folder_capture *capture = &folder->capture;
     meshsync_status status = MESHSYNC_OK;
-    *capture = (struct msy_folder_capture){
-        .began_ms = msy_clock_unix_ms(), .patience_ms = CAPTURE_PATIENCE_MS, .has_missed = true};
+    *capture = (struct msy_folder_capture){.began_ms = msy_clock_unix_ms(),
+                                           .patience_ms = CAPTURE_PATIENCE_MS,
+                                           .is_for_archive = capture_is_for_archive(risks),
+                                           .has_missed = true};
     /* The successor of a rotated file may be newer than the scan. */
     for (int i = 1; i <= CAPTURE_ROUNDS && capture->has_missed && status == MESHSYNC_OK; i++) {
         capture->has_missed = false;

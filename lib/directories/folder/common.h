@@ -55,7 +55,7 @@ struct msy_folder_capture {
     uint64_t patience_ms;        /* How much longer it may wait for writers. */
     uint64_t rest_ms;            /* Afterwards, events wait until this monotonic time. */
     struct msy_tag_risks *risks; /* Set in the last round. */
-    bool is_first_round, has_read_events, has_missed;
+    bool is_for_archive, is_first_round, has_read_events, has_missed;
 };
 
 struct msy_folder {

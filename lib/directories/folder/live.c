@@ -234,7 +234,9 @@ static enum msy_observed live_capture(struct msy_folder *folder, struct msy_obse
                                       uint64_t until_ms)
 {
     struct msy_folder_copy *found = &seen->found;
-    const bool is_log = !seen->is_idle && live_is_log(folder, seen);
+    /* A tag must not have a part of a stalled download, but an archive saves what there is. */
+    const bool is_log =
+        (!seen->is_idle || folder->capture.is_for_archive) && live_is_log(folder, seen);
     for (int i = 0;; i++) {
         const struct msy_disk_stamp last = found->stamp;
         if (!live_is_open(folder, seen) && !(is_log && live_age_ms(&last) < LIVE_QUIET_MS)) {
@@ -311,15 +313,15 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
     seen->is_database =
         seen->is_database && (is_open || live_age_ms(&seen->found.stamp) < LIVE_QUIET_MS ||
                               msy_database_has_journal(folder, seen->found.local));
-    if (folder->capture.began_ms != 0) {
-        *result = live_observe_for_tag(folder, seen);
-        return true;
-    }
     /* Half of an overwritten file must not replace the whole one. */
     const bool has_shrunk =
         seen->known != NULL && seen->found.stamp.size < seen->known->content.root.size;
     const bool is_idle =
         is_open && !seen->is_database && !has_shrunk && !live_is_recent(&seen->found.stamp);
+    if (folder->capture.began_ms != 0 && !(is_idle && folder->capture.is_for_archive)) {
+        *result = live_observe_for_tag(folder, seen);
+        return true;
+    }
     seen->is_idle |= is_idle && !live_is_log(folder, seen);
     if (is_idle || (!is_open && !live_is_busy(folder, seen))) {
         if (!seen->is_database || (!msy_disk_is_racy(&seen->found.stamp, msy_clock_unix_ms()) &&
