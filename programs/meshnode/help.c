@@ -15,7 +15,8 @@ const char help_introduction[] =
 
 const char help_exit_codes[] =
     "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
-    "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n";
+    "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused;\n"
+    "6 a backup or bundle is usable, but incomplete.\n";
 
 /* With the rest of help_screen(), these must fit 24 lines of 80 columns. */
 static const char *const help_everyday[] = {"push",   "pull", "share", "clone",  "import",
