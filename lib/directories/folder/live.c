@@ -65,7 +65,7 @@ static bool live_is_open(struct msy_folder *folder, const struct msy_observation
 /* True if the last synced bytes were in this very file. */
 static bool live_has_base(const struct msy_observation *seen)
 {
-    return seen->known != NULL && seen->known->stamp.inode == seen->found.stamp.inode &&
+    return seen->known->stamp.inode == seen->found.stamp.inode &&
            seen->known->content.root.size > 0;
 }
 
@@ -96,7 +96,8 @@ static bool live_has_chunk(struct msy_folder *folder, int fd, const struct msy_c
 static bool live_was_appended(struct msy_folder *folder, const struct msy_observation *seen)
 {
     int fd = -1;
-    if (!live_has_base(seen) || seen->found.stamp.size <= seen->known->content.root.size ||
+    if (seen->known == NULL || !live_has_base(seen) ||
+        seen->found.stamp.size <= seen->known->content.root.size ||
         msy_disk_open(&folder->disk, seen->found.local, O_RDONLY, &fd) != 0) {
         return false;
     }
