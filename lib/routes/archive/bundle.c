@@ -5,8 +5,8 @@
 #include "archive/bundle_catch_up.h"
 #include "archive/bundle_compress.h"
 #include "archive/bundle_crypt.h"
-#include "archive/bundle_excluded.h"
 #include "archive/bundle_tags.h"
+#include "node/revoked_device.h"
 #include "secure/crypto.h"
 #include "state/state.h"
 #include "wire/change_trim.h"
@@ -516,8 +516,8 @@ static meshsync_status bundle_check_maker(const struct msy_bundle *base,
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_bundle_maker_is_revoked(base, space->node, txn, msy_space_in(txn, space->number),
-                                         key, &is_revoked);
+    status = msy_device_is_revoked(space->node, txn, msy_space_in(txn, space->number),
+                                   base->info.maker, key, &is_revoked);
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         return bundle_unreadable(base, status);

@@ -2,8 +2,8 @@
 /* Looks up each change of a bundle in the log, if that has any excluded changes. */
 #include "archive/bundle_excluded.h"
 
-#include "access/revoked_key.h"
 #include "api/access_excluded.h"
+#include "node/revoked_device.h"
 #include "wire/message.h"
 
 struct excluded_search {
@@ -14,20 +14,6 @@ struct excluded_search {
     bool is_maker_revoked;
     struct msy_change change;
 };
-
-meshsync_status msy_bundle_maker_is_revoked(const struct msy_bundle *bundle, meshsync_node *node,
-                                            struct msy_store_txn *txn, uint32_t space,
-                                            uint8_t key[32], bool *is_revoked)
-{
-    struct msy_key_source keys = {txn, space, NULL};
-    memcpy(key, bundle->info.maker, sizeof bundle->info.maker);
-    meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &keys.perms);
-    if (status == MESHSYNC_OK) {
-        status = msy_revoked_key_find(&keys, key, is_revoked);
-    }
-    msy_spaces_return_perms(node);
-    return status;
-}
 
 meshsync_status msy_bundle_mark_log(const struct msy_bundle *bundle, const meshsync_space *space,
                                     uint64_t *mark)
@@ -107,8 +93,8 @@ static meshsync_status excluded_count_all(struct excluded_search *search, meshsy
     meshsync_bytes content = {NULL, 0}, list;
     uint32_t channel = 0, flags = 0;
     uint8_t type = 0;
-    meshsync_status status = msy_bundle_maker_is_revoked(bundle, node, search->txn, search->space,
-                                                         key, &search->is_maker_revoked);
+    meshsync_status status = msy_device_is_revoked(
+        node, search->txn, search->space, bundle->info.maker, key, &search->is_maker_revoked);
     bundle->at = BUNDLE_HEADER_BYTES;
     while (status == MESHSYNC_OK &&
            (status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK) {

@@ -5,11 +5,6 @@
 
 #include "archive/bundle_file.h"
 
-/* Sets *is_revoked if the bundle's creator was revoked, under this key or an earlier one. `key` gets
- * the revoked key, or else that of the creator. */
-meshsync_status msy_bundle_maker_is_revoked(const struct msy_bundle *bundle, meshsync_node *node,
-                                            struct msy_store_txn *txn, uint32_t space,
-                                            uint8_t key[32], bool *is_revoked);
 /* Gets the last LSN. Call this before applying the bundle. */
 meshsync_status msy_bundle_mark_log(const struct msy_bundle *bundle, const meshsync_space *space,
                                     uint64_t *mark);
