@@ -68,6 +68,7 @@ MAY_INCLUDE = {
              "store/journal_wipe.h", "store/journal_damage.h", "state/version_name.h",
              "store/replayed_rows.h", "store/health.h", "store/reader_watch.h",
              "state/kept_lineage.h", "access/relay_record.h", "store/scrub.h",
+             "access/revoked_key.h",
              "outlook/outlook.h", "fs", "ipc/client.h", "ipc/protocol.h", "ipc/server.h"),
     "ipc": (*STATE, "replica/replica.h", "access/relay_record.h", "system", "fs", "node"),
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
