@@ -34,6 +34,21 @@ def write_conflict(node: Node, key: str) -> None:
         do(node, *write, "--base", base, data=f"pay {amount} euros")
 
 
+def send(place: Place, sender: Node, receiver: Node) -> None:
+    do(sender, "bundle", "create", "s", place.path("bundle"))
+    do(receiver, "bundle", "apply", place.path("bundle"))
+    os.unlink(place.path("bundle"))
+
+
+def edit_adjacent_words(place: Place, node: Node, other: Node, key: str) -> None:
+    write = ("text", "s", "c", key, "--file", "-")
+    do(node, *write, data="one two three four")
+    send(place, node, other)
+    do(node, *write, data="one TWO three four")
+    do(other, *write, data="one two THREE four")
+    send(place, other, node)
+
+
 def keep() -> None:
     import meshsync
 
@@ -51,6 +66,9 @@ def keep() -> None:
             items.sort()
             items.move(-1, 1)
             items.remove("c")
+        other = place.node("other")
+        do(other, "space", "join", node.json("space", "invite", "s").one()["ticket"])
+        edit_adjacent_words(place, node, other, "adjacent")
         do(node, "tag", "s", "new")
         with tarfile.open(KEPT, "w:xz") as archive:
             archive.add(node.folder, "node")
@@ -70,13 +88,24 @@ def test(checks: Checks) -> None:
         old = place.node("old")
         old.program = released
         do(old, "space", "join", node.json("space", "invite", "s").one()["ticket"])
-        do(node, "bundle", "create", "s", place.path("bundle"))
-        do(old, "bundle", "apply", place.path("bundle"))
+        edit_adjacent_words(place, node, old, "mixed")
+        send(place, node, old)
         for edit in "", "--remove 0", "--remove -1", "--insert end x":
             answer = old.run("list", "s", "c", "list", *edit.split())
             checks.that(answer.code != 0 and "needs-0.6" in answer.err, f"0.5 refuses '{edit}'")
         read = old.json("text", "s", "c", "new").one()
         checks.equal(read["conflicts"], ["20 100"], "0.5 reads the new notes")
+        checks.equal(do(node, "export", "s", "c").count('"adjacent"'), 7,
+                     "an export has four words and three notes, but no removed words")
+        counted = node.json("sql", "s", "SELECT count(*) FROM c WHERE key = 'adjacent'").one()
+        checks.equal(counted["rows"], [[7]], "so has SQL")
+        do(node, "branch", "s", "c", "draft")  # A branch has no history.
+        for key in "adjacent", "mixed":
+            checks.equal(old.json("text", "s", "c", key).one()["conflicts"], ["TWO THREE"],
+                         f"0.5 skips the removed words of '{key}'")
+            read = node.json("text", "s", "draft", key).one()
+            checks.that(read["text"] in ("one TWO three four", "one two THREE four"),
+                        f"'{key}' reads as one side")
 
 
 if __name__ == "__main__":

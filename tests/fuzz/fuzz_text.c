@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes positions, the word diff, and edits of fields that a peer wrote. The input is two strings
- * with '|' between them, which serve as positions, texts, notes and records of moves. */
+ * with '|' between them, which serve as positions, texts, notes and other records. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -112,6 +112,41 @@ static void check_notes(meshsync_txn *txn, const meshsync_bytes halves[2])
     check_write(txn, key, meshsync_bytes_of("a c\nnew\n\nb"));
 }
 
+/* Reads and edits a conflict of adjacent words, whose edits have these records of removed words. */
+static void check_removed_words(meshsync_txn *txn, const meshsync_bytes halves[2])
+{
+#define LITERAL(text)                                                                              \
+    {                                                                                              \
+        (const uint8_t *)(text), sizeof(text) - 1                                                  \
+    }
+    const meshsync_bytes fields[][2] = {
+        {LITERAL("\377edit:\0\0\0\0\0AAAAAxyz01"), halves[0]},
+        {LITERAL("\377edit:\0\0\0\0\0BBBBBxyz01"), halves[1]},
+        {LITERAL("\377edit:00001AAAAAxyz"), LITERAL("\0\2\0\0\10,9AAAAA9\10\10\0079AAAAA9\1")},
+        {LITERAL("\377edit:00001BBBBBxyz"), LITERAL("\0\2\0\0\10,9AAAAAA\10\10\0079BBBBB9\1")},
+        {LITERAL(",9AAAAA99AAAAA9"), LITERAL(" A")},
+        {LITERAL(",9AAAAAA9BBBBB9"), LITERAL(" B")}};
+#undef LITERAL
+    const meshsync_bytes key = meshsync_bytes_of("recorded");
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_text *text = NULL;
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+        const meshsync_bytes parts[] = {key, fields[i][0]};
+        const meshsync_value value = {.type = fields[i][0].data[0] == ',' ? MESHSYNC_VALUE_STRING
+                                                                          : MESHSYNC_VALUE_BYTES,
+                                      .bytes = fields[i][1]};
+        must(meshsync_txn_put(txn, "texts", &(meshsync_path){parts, 2}, &value, NULL, NULL) ==
+             MESHSYNC_OK);
+    }
+    must(meshsync_txn_snapshot(txn, &snapshot, NULL) == MESHSYNC_OK);
+    const meshsync_status status = meshsync_text_read(snapshot, "texts", key, &text, NULL);
+    must(status == MESHSYNC_OK
+             ? text->conflicts_count == 1 && msy_utf8_valid(msy_bytes(text->text, text->len))
+             : status == MESHSYNC_E_TYPE || status == MESHSYNC_E_FORGOTTEN);
+    meshsync_text_free(text);
+    check_write(txn, key, meshsync_bytes_of("new\na B"));
+}
+
 /* Each part of a well-formed list is that part of the whole. */
 static void check_windows(meshsync_txn *txn, meshsync_bytes key)
 {
@@ -188,6 +223,7 @@ static void check_edits(const meshsync_bytes halves[2])
     check_write(txn, meshsync_bytes_of("new"), halves[0]);
     check_write(txn, meshsync_bytes_of("new"), halves[1]);
     check_notes(txn, halves);
+    check_removed_words(txn, halves);
     check_order(txn, halves);
     meshsync_txn_abort(txn);
 }

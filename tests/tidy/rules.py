@@ -16,7 +16,8 @@ UTILITIES = ("base/all_values.h",
              "base/duration.h", "base/json_scan.h", "base/utf8.h", "base/cell_kinds.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h",
              "base/internal_collections.h", "base/dead_letter.h", "base/same_data.h",
-             "base/erase_pending.h", "base/share_copy.h", "base/list_order.h")
+             "base/erase_pending.h", "base/share_copy.h", "base/list_order.h",
+             "base/removed_words.h")
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "base/moved_path.h", "secure/ticket_flags.h", "workcopy/lookup.h",

@@ -5,9 +5,9 @@ MESHSYNC_TEXT_PAIRS sets the number of random pairs."""
 import itertools
 import os
 import random
-import re
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -96,6 +96,15 @@ def conflicting(cases):
 
 def listed(space):
     return {one.key: set(one.values) for one in space.text_conflicts()}
+
+
+def records(space, key):
+    """The fields with removed words, which only their history names."""
+    maps = space.maps("t")
+    names = {op.key[-1] for change in maps.history(key) for op in change.ops}
+    found = {name: maps[key].get(name) for name in names
+             if name.startswith("\udcffedit:\0\0\0\0\0")}
+    return {name: value for name, value in found.items() if value is not None}
 
 
 def diverge(space, other, exchange, cases):
@@ -298,10 +307,14 @@ def test_a_tag_recalls_the_words_of_its_own_time(space, other, exchange):
 
 @pytest.mark.parametrize("loss", ["erasure", "compaction", "branch"])
 def test_a_read_fails_if_the_history_lacks_its_words(space, other, exchange, loss):
+    """Without their records, the edits are like those of release 0.5."""
     name, lacking = "t", {"pay 20 [...] now", "pay [...] yen now"}
     space.texts(name)["k"] = ADJACENT[0]
     fields = list(space.maps(name)["k"])
     diverge(space, other, exchange, {"k": ADJACENT, "whole": OVERLAPS[1]})
+    for key in ("k", "whole") if loss != "erasure" else ():
+        for record in records(space, key):
+            del space.maps(name)[key][record]
     space.tag("v1")
     if loss == "erasure":
         for field in fields[1:3]:
@@ -331,9 +344,10 @@ def test_a_read_fails_if_the_history_lacks_its_words(space, other, exchange, los
 
 
 def test_compaction_changes_no_reading(space, other, exchange, cases, tmp_path):
-    """A read can fail only if each side has a word that the other removed."""
+    long = " ".join(f"{n}{'é' * 600}" for n in range(3))
+    cases = {**cases, "adjacent": ADJACENT, "long": (f"a {long} b c", "a x b c", f"a {long} y c")}
     diverge(space, other, exchange, cases)
-    read = dict(space.texts("t"))
+    read, sides = dict(space.texts("t")), listed(space)
     space.tag("v1")
     exchange(space, other)
     space.compact(keep=0)
@@ -341,14 +355,109 @@ def test_compaction_changes_no_reading(space, other, exchange, cases, tmp_path):
     with ms.open(tmp_path / "late", network=False) as node:
         late = node.join(space.invite())
         node.apply_bundle(tmp_path / "bundle", trust=True)
-        for source, key in itertools.product((space, late, space.at("v1"), late.at("v1")), cases):
-            try:
-                assert source.texts("t")[key] == read[key]
-            except ms.Error as error:
-                base, ours, theirs = (set(re.findall(r"[!-~]+|\S", one)) for one in cases[key][:3])
-                assert "history lacks" in str(error)
-                assert base & ours - theirs and base & theirs - ours
-        assert listed(late).keys() == conflicting(cases).keys()
+        for source in (space, late, space.at("v1"), late.at("v1")):
+            assert dict(source.texts("t")) == read
+            assert {one.key: set(one.values) for one in source.texts("t").conflicts()} == sides
+    assert sides["long"] == set(cases["long"][1:])
+    space.branch("t", "draft")
+    assert dict(space.texts("draft")) == read
+    del space.texts("t")["adjacent"]
+    exchange(space, other)
+    space.compact(keep=0)
+    assert space.at("v1").texts("t")["adjacent"] == read["adjacent"] in ADJACENT[1:]
+
+
+def test_a_rival_arrives_after_compaction(space, other, exchange):
+    space.texts("t")["k"] = ADJACENT[0]
+    exchange(space, other)
+    space.texts("t")["k"] = ADJACENT[1]
+    exchange(space, other)
+    space.texts("t")["k"] = "pay 30 euros now"
+    space.compact(keep=0)
+    other.texts("t")["k"] = "pay 20 yen now"
+    exchange(space, other)
+    assert listed(space) == listed(other) == {"k": {"pay 30 euros now", "pay 20 yen now"}}
+    assert space.texts("t")["k"] == other.texts("t")["k"] in listed(space)["k"]
+
+
+def test_the_side_whose_words_are_recorded_is_read(space, other, exchange):
+    """Without its record, an edit is like one of release 0.5."""
+    space.texts("t").update(dict.fromkeys("ab", ADJACENT[0]))
+    exchange(space, other)
+    for site, key, side in zip((space, other), "ab", ADJACENT[1:], strict=True):
+        site.texts("t").update(dict.fromkeys("ab", side))
+        (record,) = records(site, key)
+        del site.maps("t")[key][record]
+    exchange(space, other)
+    space.branch("t", "draft")  # Has no history.
+    assert dict(space.texts("draft")) == {"a": ADJACENT[1], "b": ADJACENT[2]}
+
+
+def test_removed_words_go_with_their_note_or_text(space):
+    texts = space.texts("t")
+    texts["k"] = "run first"
+    texts["k"] += " now"
+    assert records(space, "k") == {}
+    with space.txn():
+        for n in range(128):
+            texts["k"] = f"run {n} now"
+    assert b" first" in b"".join(records(space, "k").values())
+    texts["k"] = "run last now"
+    kept = records(space, "k")
+    assert len(kept) == 128 and b" first" not in b"".join(kept.values())
+    del texts["k"]
+    assert records(space, "k") == {}
+
+
+@pytest.mark.parametrize("erased", ["key", "word"])
+def test_an_erasure_destroys_removed_words(space, other, tmp_path, erased):
+    """Only the history has one record, and another is concurrent with the erasure."""
+    def exchange(*sites):
+        for sender, receiver in (sites, sites[::-1], sites):
+            sender.create_bundle(bundle := tmp_path / "bundle", encrypt=False)
+            receiver.node.apply_bundle(bundle, trust=True)
+            bundle.unlink()
+
+    def stores():
+        return [site.node.path for site in (space, other)
+                if b"hunter2" in Path(site.node.path, "data.mdb").read_bytes()]
+
+    space.texts("t")["k"] = "the hunter2 key"
+    path = "k" if erased == "key" else ("k", list(space.maps("t")["k"])[1])
+    exchange(space, other)
+    space.undo(space.texts("t").write("k", "the key"))
+    space.texts("t")["k"] = other.texts("t")["k"] = "the secret key"
+    space.erase("t", path, allow_pending=True)
+    exchange(space, other)
+    (copy,) = space.erase(allow_pending=True).copies
+    assert copy.command.endswith(" lab t k") and stores()
+    space.erase("t", path, allow_pending=True)
+    exchange(space, other)
+    assert [site.erase().copies for site in (space, other)] == [(), ()] and stores() == []
+    assert other.texts("t").get("k") == (None if erased == "key" else "the secret key")
+
+
+def test_erasing_a_word_destroys_its_copy_at_a_tag(space):
+    space.texts("t")["k"] = "the hunter2 key"
+    field = list(space.maps("t")["k"])[1]
+    removal = space.texts("t").write("k", "the key")
+    space.tag("v1")
+    space.undo(removal)
+    space.compact(keep=0)
+    space.erase("t", ("k", field))
+    assert b"hunter2" not in Path(space.node.path, "data.mdb").read_bytes()
+    assert space.at("v1").texts("t")["k"] == "the key"
+
+
+def test_a_word_without_history_cannot_be_erased_alone(space):
+    space.texts("t")["k"] = "the hunter2 key"
+    fields = list(space.maps("t")["k"])
+    space.texts("t")["k"] = "the key"
+    space.compact(keep=0)
+    with pytest.raises(ms.Error, match="erase the whole text"):
+        space.erase("t", ("k", fields[1]), if_present=True)
+    space.erase("t", ("k", fields[2]))
+    assert (space.texts("t")["k"], records(space, "k")) == ("the", {})
 
 
 def test_a_resolution_decides_only_what_it_has_seen(space):

@@ -401,6 +401,21 @@ def test_stored_notes(space):
         space.texts("t").read("k")
 
 
+def test_stored_removed_words(space):
+    """A sample of the format: two devices replaced the adjacent words of "a b"."""
+    record = "\udcffedit:\0\0\0\0\0AAAAAxyz\0\1"
+    space.maps("t")["k"] = {
+        ",9AAAAA99AAAAA9": " A", ",9AAAAAA9BBBBB9": " B",
+        "\udcffedit:\0\0\0\0\1AAAAAxyz\1": b"\0\2\0\0\10,9AAAAA9\10\10\0079AAAAA9\1",
+        "\udcffedit:\0\0\0\0\1BBBBBxyz\1": b"\0\2\0\0\10,9AAAAAA\10\10\0079BBBBB9\1",
+        record: b"\0\0\0\0\5\0\10,9A@\0\10AAAA9\2 a@"}
+    assert space.texts("t")["k"] == "a B"
+    for chunk in (b"\0\0\0", b"\0\0\1\xff", b"\0\0\1\n", b"\0\0\2a", b"\1\0\1a"):
+        space.maps("t")["k"][record] = b"\0\0\0\0%c%b@" % (len(chunk), chunk)
+        with pytest.raises(ms.WrongType, match="malformed"):
+            space.texts("t").read("k")
+
+
 @pytest.mark.parametrize(("prefer", "wanted"),
                          [("target", "a\ne f"), ("branch", "a\nb c new d\ne f")])
 def test_words_added_to_a_removed_line_need_a_preference(space, prefer, wanted):

@@ -72,6 +72,15 @@ def listed(site):
     return {one.key: sorted(one.values) for one in site.conflicts()}
 
 
+def check_without_history(site):
+    """A branch has the same fields, but none of their history."""
+    site.branch("t", "copy")
+    original, copy = ((dict(texts), [(one.values, one.partial) for one in texts.conflicts()])
+                      for texts in map(site.texts, ("t", "copy")))
+    assert copy == original and "[...]" not in repr(copy)
+    site.delete_branch("copy")
+
+
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("writers", [2, 3])
 def test_offline_edits_read_as_one_side(sites, exchange, seed, writers):
@@ -100,6 +109,7 @@ def test_offline_edits_read_as_one_side(sites, exchange, seed, writers):
             assert texts[key] == f"{top}\n{merged[key]}"
         assert listed(texts.space) == {key: [f"{top}\n{one}" for one in values]
                                        for key, values in found.items()}
+        check_without_history(texts.space)
         for one in texts.conflicts():
             one.resolve(chosen := rng.choice([one.text, *one.values]))
             assert (texts[one.key], texts.review(one.key)) == (chosen, [])
@@ -121,6 +131,8 @@ def test_stale_writes_read_as_one_side(space, seed):
         except ms.Conflict:  # A third write cannot change words that are in conflict.
             assert before and sides.pop()
         merged = texts.read(key)
+        if key == KEYS[-1]:
+            check_without_history(space)
         if check_merge(base.text, sides, merged.text):
             assert texts.review(key), (base.text, sides, merged.text)
         texts.write(key, merged.text, base=merged.version)
@@ -144,6 +156,7 @@ def test_edits_among_open_conflicts_read_back(sites, exchange, seed):
                     assert texts[key] == " ".join(words), old
         exchange(*(pair := rng.sample(sites, 2)))
         assert dict(pair[0].texts("t")) == dict(pair[1].texts("t"))
+    check_without_history(pair[0])
 
 
 def edit_list(rng, names, stored, model):

@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "base/removed_words.h"
 #include "files/references.h"
 #include "files/survivor_moves.h"
 
@@ -118,11 +119,13 @@ static meshsync_status survivors_visit(const struct msy_survivors *at, struct ms
     return msy_moves_search(at->moves, change->lsn, place, at->found);
 }
 
-meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cstore_place place)
+/* Searches the history of `path` for data of the place. */
+static meshsync_status survivors_walk_path(const struct msy_survivors *at,
+                                           struct msy_cstore_place place, meshsync_bytes path)
 {
     struct msy_alloc *alloc = &at->space->node->alloc;
     const struct msy_keylog_query query = {at->txn, msy_space_in(at->txn, at->space->number),
-                                           place.collection, place.path};
+                                           place.collection, path};
     meshsync_history_change change;
     struct msy_keylog *keylog = msy_new(alloc, sizeof *keylog);
     if (keylog == NULL) {
@@ -142,6 +145,38 @@ meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cs
     msy_keylog_fini(keylog);
     msy_free(alloc, keylog, sizeof *keylog);
     return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : msy_files_ended(status);
+}
+
+/* An edit that removes a word of a text copies it to a record under the same key. */
+static meshsync_status survivors_walk_removed_words(struct msy_survivors at,
+                                                    struct msy_cstore_place place)
+{
+    const uint32_t space = msy_space_in(at.txn, at.space->number);
+    struct msy_schema schema = {.collection = 0};
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX], key[MSY_KEY_BYTES_MAX];
+    const meshsync_bytes prefix = msy_removed_words_prefix(place.path, bytes);
+    const meshsync_status status =
+        prefix.len > 0 ? msy_schema_find(at.txn, space, place.collection, &schema) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || schema.collection == 0) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    struct msy_store_each row = {.txn = at.txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = msy_key_state(key, space, schema.collection, prefix)};
+    const size_t head = row.prefix.len - prefix.len;
+    at.is_branch = true; /* Any concurrent value counts. */
+    while (msy_store_each(&row)) {
+        row.status =
+            survivors_walk_path(&at, place, msy_bytes(row.key.data + head, row.key.len - head));
+    }
+    return msy_files_ended(row.status);
+}
+
+meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cstore_place place)
+{
+    const meshsync_status status = survivors_walk_path(at, place, place.path);
+    return status == MESHSYNC_OK && at->root == NULL ? survivors_walk_removed_words(*at, place)
+                                                     : status;
 }
 
 meshsync_status msy_survivors_search(meshsync_space *space, struct msy_store_txn *txn,

@@ -19,6 +19,10 @@ enum {
     NOTES_NONCE_BYTES = 3,
     NOTES_NAME_BYTES = MSY_TEXT_NOTE_NAME_BYTES + 1, /* Release 0.6 added a last byte. */
     NOTES_TICK_BYTES = 2 * NOTES_ID_BYTES,
+    /* The name of a record of removed words has the time 0, and ends with a part of the note's. */
+    NOTES_WORDS_TIME_BYTES = 2,
+    NOTES_WORDS_NAME_BYTES = MSY_TEXT_NOTE_NAME_BYTES + NOTES_WORDS_TIME_BYTES,
+    NOTES_WORDS_HEADER_BYTES = 3, /* That of an empty note, which is all zeros. */
     NOTES_STATE_BITS = 3,
     NOTES_STATE = 7,
     NOTES_SPAN_START = 64, /* These two take the place of states. The end adds the flags. */
@@ -133,8 +137,10 @@ static meshsync_status notes_add(struct msy_notes *notes, const meshsync_entry *
 
 meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequence *sequence)
 {
+    static const char first[] = MSY_TEXT_NOTE_PREFIX "\0\0\0\0\1"; /* After the removed words. */
     const meshsync_scan_options options = {.size = sizeof options,
                                            .below = {&sequence->key, 1},
+                                           .from = msy_bytes(first, sizeof first - 1),
                                            .prefix = meshsync_bytes_of(MSY_TEXT_NOTE_PREFIX)};
     meshsync_scan *scan = NULL;
     meshsync_status status = meshsync_scan_open(sequence->snapshot, sequence->collection, &options,
@@ -226,11 +232,92 @@ meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error)
     return MESHSYNC_OK;
 }
 
+/* ---- Removed words ---- */
+
+static meshsync_bytes notes_words_name(meshsync_bytes note, uint8_t name[NOTES_WORDS_NAME_BYTES])
+{
+    const uint8_t *time_end = note.data + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_ID_BYTES;
+    memcpy(name, note.data, MSY_TEXT_NOTE_NAME_BYTES);
+    memset(name + MSY_TEXT_NOTE_PREFIX_BYTES, 0, NOTES_ID_BYTES);
+    memcpy(name + MSY_TEXT_NOTE_NAME_BYTES, time_end - NOTES_WORDS_TIME_BYTES,
+           NOTES_WORDS_TIME_BYTES);
+    return msy_bytes(name, NOTES_WORDS_NAME_BYTES);
+}
+
+static struct msy_token *notes_find_token(const struct msy_stored_text *text,
+                                          meshsync_bytes position)
+{
+    const size_t above = msy_text_above(text, position);
+    return above > 0 && msy_bytes_equal(text->tokens[above - 1].position, position)
+               ? &text->tokens[above - 1]
+               : NULL;
+}
+
+/* Joins the chunks of a record in `out`, which has room for all of it. */
+static bool notes_join_chunks(meshsync_bytes in, uint8_t *out, meshsync_bytes *joined)
+{
+    *joined = msy_bytes(out, 0);
+    if (in.len < NOTES_WORDS_HEADER_BYTES) {
+        return false;
+    }
+    in = msy_bytes(in.data + NOTES_WORDS_HEADER_BYTES, in.len - NOTES_WORDS_HEADER_BYTES);
+    while (in.len > 0) {
+        struct msy_position chunk;
+        size_t states = 0;
+        chunk.len = 0;
+        if (!notes_take_entry(&in, &chunk, &states) || states != NOTES_SPAN_START) {
+            return false;
+        }
+        memcpy(out + joined->len, chunk.bytes, chunk.len);
+        joined->len += chunk.len;
+    }
+    return true;
+}
+
+meshsync_status msy_note_recall(const struct msy_note *note, const struct msy_sequence *sequence,
+                                struct msy_stored_text *text)
+{
+    uint8_t name[NOTES_WORDS_NAME_BYTES];
+    const meshsync_bytes parts[] = {sequence->key, notes_words_name(note->name, name)};
+    struct msy_position position = {0};
+    meshsync_entry entry;
+    meshsync_bytes in;
+    const meshsync_status status =
+        meshsync_get(sequence->snapshot, sequence->collection, &(meshsync_path){parts, 2}, &entry,
+                     sequence->error);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (entry.kind != 0 || entry.value.type != MESHSYNC_VALUE_BYTES) {
+        return notes_refuse(sequence->error);
+    }
+    uint8_t *copy = msy_ml_arena_alloc(&text->fields.arena, entry.value.bytes.len);
+    if (copy == NULL) {
+        return msy_ml_no_memory(sequence->error);
+    }
+    if (!notes_join_chunks(entry.value.bytes, copy, &in)) {
+        return notes_refuse(sequence->error);
+    }
+    while (in.len > 0) {
+        meshsync_bytes body;
+        if (!msy_notes_take_position(&in, &position) || !notes_take(&in, &body) || body.len == 0 ||
+            !msy_utf8_valid(body) || memchr(body.data, '\n', body.len) != NULL) {
+            return notes_refuse(sequence->error);
+        }
+        struct msy_token *token = notes_find_token(text, msy_position_bytes(&position));
+        if (token != NULL && token->body.len == 0) {
+            token->body = body;
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 /* ---- Writing ---- */
 
 struct notes_writer {
     struct msy_edit *edit;
     struct msy_note own;
+    uint8_t name[NOTES_NAME_BYTES];
     uint64_t writes, writes_bytes; /* Of the transaction. */
     meshsync_bytes previous;
     uint8_t *bytes;
@@ -279,15 +366,24 @@ static void notes_put_position(struct notes_writer *out, meshsync_bytes position
 
 static bool notes_fits(const struct notes_writer *out)
 {
-    return out->len <= NOTES_NOTE_BYTES_MAX && out->writes + 1 < MESHSYNC_TXN_OPS_MAX &&
-           out->writes_bytes + out->len + NOTES_WRITE_BYTES <= MESHSYNC_TXN_BYTES_MAX;
+    return out->len <= NOTES_NOTE_BYTES_MAX && out->writes + 2 < MESHSYNC_TXN_OPS_MAX &&
+           out->writes_bytes + out->len + 2 * (size_t)NOTES_WRITE_BYTES <= MESHSYNC_TXN_BYTES_MAX;
 }
 
-static meshsync_status notes_store(struct notes_writer *out)
+static meshsync_bytes notes_name(struct notes_writer *out)
+{
+    uint8_t *id = out->name + MSY_TEXT_NOTE_PREFIX_BYTES;
+    notes_set(id, out->own.time, NOTES_ID_BYTES);
+    notes_set(id + NOTES_ID_BYTES, out->own.device, NOTES_ID_BYTES);
+    notes_set(id + NOTES_TICK_BYTES, randombytes_random(), NOTES_NONCE_BYTES);
+    out->name[MSY_TEXT_NOTE_NAME_BYTES] = 1;
+    return msy_bytes(out->name, sizeof out->name);
+}
+
+static meshsync_status notes_store(struct notes_writer *out, meshsync_bytes name)
 {
     const struct msy_sequence *sequence = &out->edit->sequence;
-    uint8_t name[NOTES_NAME_BYTES] = MSY_TEXT_NOTE_PREFIX;
-    const meshsync_bytes parts[] = {sequence->key, {name, sizeof name}};
+    const meshsync_bytes parts[] = {sequence->key, name};
     const meshsync_value value = {.type = MESHSYNC_VALUE_BYTES, .bytes = {out->bytes, out->len}};
     const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
     const bool stores = notes_fits(out);
@@ -295,11 +391,6 @@ static meshsync_status notes_store(struct notes_writer *out)
     if (!stores) {
         return MESHSYNC_OK;
     }
-    notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES, out->own.time, NOTES_ID_BYTES);
-    notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_ID_BYTES, out->own.device, NOTES_ID_BYTES);
-    notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_TICK_BYTES, randombytes_random(),
-              NOTES_NONCE_BYTES);
-    name[MSY_TEXT_NOTE_NAME_BYTES] = 1;
     out->writes++;
     out->writes_bytes += value.bytes.len + NOTES_WRITE_BYTES;
     return meshsync_txn_put(out->edit->txn, sequence->collection, &(meshsync_path){parts, 2},
@@ -311,7 +402,7 @@ static void notes_put_clock(struct notes_writer *out, const struct msy_notes *no
 {
     uint8_t clock[NOTES_WRITES_MAX * NOTES_TICK_BYTES];
     struct msy_note own = out->own;
-    own.clock.data = clock;
+    own.clock = (meshsync_bytes){clock, 0};
     for (size_t i = notes->count; i-- > 0 && own.clock.len < sizeof clock;) {
         const struct msy_note *note = &notes->at[i];
         if (!msy_note_includes(&own, note)) {
@@ -354,7 +445,55 @@ static void notes_put_spans(struct notes_writer *out)
     }
 }
 
-static meshsync_status notes_record(struct notes_writer *out, const struct msy_notes *notes)
+static bool notes_moves(const struct msy_item *item)
+{
+    return (item->change & MSY_ITEM_ADD) != 0 && item->target.data != item->position.data;
+}
+
+/* Wraps the bytes in entries that releases 0.4 and 0.5 skip, because they read a record of removed
+ * words as a note. */
+static meshsync_status notes_split_chunks(struct notes_writer *out)
+{
+    meshsync_bytes rest = msy_bytes(out->bytes, out->len);
+    const meshsync_status status =
+        msy_items_copy(&out->edit->items, &rest, out->edit->sequence.error);
+    out->len = 0;
+    notes_put_number(out, 0, NOTES_WORDS_HEADER_BYTES);
+    while (status == MESHSYNC_OK && rest.len > 0) {
+        const size_t len = rest.len < MESHSYNC_PATH_BYTES_MAX ? rest.len : MESHSYNC_PATH_BYTES_MAX;
+        notes_put_length(out, 0);
+        notes_put(out, msy_bytes(rest.data, len));
+        notes_put_length(out, NOTES_SPAN_START);
+        rest = msy_bytes(rest.data + len, rest.len - len);
+    }
+    return status;
+}
+
+/* A concurrent edit can arrive at any time, and its side of a conflict then needs these words. */
+static meshsync_status notes_record_words(struct notes_writer *out,
+                                          const struct msy_stored_text *text)
+{
+    const struct msy_items *items = &out->edit->items;
+    uint8_t name[NOTES_WORDS_NAME_BYTES];
+    out->previous.len = 0;
+    for (size_t i = 0; i < items->count; i++) {
+        const struct msy_item *item = &items->at[i];
+        const bool removed = item->position.len > 0 && (!item->now || notes_moves(item));
+        const struct msy_token *token = removed ? notes_find_token(text, item->position) : NULL;
+        if (token != NULL && token->field != NULL) {
+            notes_put_position(out, item->position);
+            notes_put(out, token->body);
+        }
+    }
+    if (out->len == 0 || !notes_fits(out)) {
+        out->len = 0;
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = notes_split_chunks(out);
+    return status == MESHSYNC_OK ? notes_store(out, notes_words_name(out->own.name, name)) : status;
+}
+
+static meshsync_status notes_record(struct notes_writer *out, const struct msy_stored_text *text)
 {
     const struct msy_items *items = &out->edit->items;
     size_t fields = 0;
@@ -367,12 +506,11 @@ static meshsync_status notes_record(struct notes_writer *out, const struct msy_n
     }
     notes_put_length(out, 0);
     notes_put_length(out, fields % MSY_NOTE_NUMBERS);
-    notes_put_clock(out, notes);
+    notes_put_clock(out, &text->notes);
     const size_t header = out->len;
     for (size_t i = 0; i < items->count; i++) {
         const struct msy_item *item = &items->at[i];
-        const bool moves =
-            (item->change & MSY_ITEM_ADD) != 0 && item->target.data != item->position.data;
+        const bool moves = notes_moves(item);
         const bool conflict = (item->now & MSY_TOKEN_CONFLICT) != 0;
         out->bytes[0] |= conflict;
         if (item->position.len > 0 &&
@@ -386,8 +524,28 @@ static meshsync_status notes_record(struct notes_writer *out, const struct msy_n
         }
     }
     notes_put_spans(out);
-    out->len = notes_fits(out) && !grouped ? out->len : header;
-    return notes_store(out);
+    const bool whole = notes_fits(out) && !grouped;
+    out->len = whole ? out->len : header;
+    const meshsync_status status = notes_store(out, out->own.name);
+    return status == MESHSYNC_OK && whole ? notes_record_words(out, text) : status;
+}
+
+/* Deletes a note with its removed words. */
+static meshsync_status notes_delete(struct notes_writer *out, const struct msy_note *note)
+{
+    const struct msy_sequence *sequence = &out->edit->sequence;
+    uint8_t name[NOTES_WORDS_NAME_BYTES];
+    const meshsync_bytes parts[] = {sequence->key, notes_words_name(note->name, name)};
+    meshsync_entry entry;
+    meshsync_status status = meshsync_get(sequence->snapshot, sequence->collection,
+                                          &(meshsync_path){parts, 2}, &entry, sequence->error);
+    const size_t writes = status == MESHSYNC_OK ? 2 : 1;
+    out->writes += writes;
+    out->writes_bytes += writes * NOTES_WRITE_BYTES;
+    status = status == MESHSYNC_OK ? msy_edit_delete(out->edit, parts[1], false) : status;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? msy_edit_delete(out->edit, note->name, false)
+               : status;
 }
 
 static meshsync_status notes_prune(struct notes_writer *out, const struct msy_notes *notes)
@@ -404,9 +562,7 @@ static meshsync_status notes_prune(struct notes_writer *out, const struct msy_no
         if ((notes->at[i].device == out->own.device && ++own >= MSY_NOTES_OWN_MAX) ||
             notes->count - i >= NOTES_WRITES_MAX ||
             (i == oldest && notes->entries_count > NOTES_ENTRIES_MAX)) {
-            out->writes++;
-            out->writes_bytes += NOTES_WRITE_BYTES;
-            status = msy_edit_delete(out->edit, notes->at[i].name, false);
+            status = notes_delete(out, &notes->at[i]);
         }
     }
     return status;
@@ -421,21 +577,24 @@ static uint64_t notes_writer_id(const struct msy_edit *edit)
     return notes_id(edit->author.tag) ^ notes_id(digest);
 }
 
-meshsync_status msy_notes_write(struct msy_notes *notes, struct msy_edit *edit)
+meshsync_status msy_notes_write(const struct msy_stored_text *text, struct msy_edit *edit)
 {
+    const struct msy_notes *notes = &text->notes;
     struct msy_sequence after = edit->sequence;
     meshsync_status status = msy_sequence_open(&after);
     struct notes_writer out = {
         .edit = edit,
         .own = {.device = notes_writer_id(edit),
                 .time = notes->count > 0 ? notes->at[notes->count - 1].time + 1 : 1},
+        .name = MSY_TEXT_NOTE_PREFIX,
         .writes = after.basis.writes,
         .writes_bytes = after.basis.writes_bytes,
         .bytes = malloc(NOTES_NOTE_BYTES_MAX)};
     if (out.bytes == NULL) {
         return msy_ml_no_memory(after.error);
     }
-    status = status == MESHSYNC_OK ? notes_record(&out, notes) : status;
+    out.own.name = notes_name(&out);
+    status = status == MESHSYNC_OK ? notes_record(&out, text) : status;
     status = status == MESHSYNC_OK ? notes_prune(&out, notes) : status;
     free(out.bytes);
     return status;

@@ -14,12 +14,16 @@ enum { MSY_NOTES_OWN_MAX = 128 };    /* A writer keeps this many notes. */
 enum { MSY_NOTE_LONG = 0x80 };       /* Marks a number of two bytes. */
 enum { MSY_NOTE_NUMBERS = 1 << 15 }; /* The numbers in a note are below this. */
 
-/* The record of one write. It holds no words, so none outlives its deletion or erasure. */
+struct msy_stored_text;
+
+/* The record of one write. The words that it removed are in a field of their own, which an erasure
+ * can destroy without changing the merge. */
 struct msy_note {
     meshsync_bytes name, clock, entries;
     uint64_t device, time;
     bool head;     /* True if no other write had seen this one. */
     bool needed;   /* True if it tells the sides of an open conflict apart. */
+    bool recalled; /* True once its removed words have been looked for. */
     uint8_t sides; /* For the use of the merge. */
 };
 
@@ -61,8 +65,11 @@ bool msy_notes_are_old(const struct msy_notes *notes);
 meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error);
 /* Returns true if the writer of `later` had seen `earlier`, or they are the same. */
 bool msy_note_includes(const struct msy_note *later, const struct msy_note *earlier);
-/* Records an edit that has been written, as far as the transaction has room. */
-meshsync_status msy_notes_write(struct msy_notes *notes, struct msy_edit *edit);
+/* Sets the `body` of the tokens that a note's edit removed, if it has a record of them. */
+meshsync_status msy_note_recall(const struct msy_note *note, const struct msy_sequence *sequence,
+                                struct msy_stored_text *text);
+/* Records an edit of `text` that has been written, as far as the transaction has room. */
+meshsync_status msy_notes_write(const struct msy_stored_text *text, struct msy_edit *edit);
 void msy_notes_fini(struct msy_notes *notes);
 
 #endif

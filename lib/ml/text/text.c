@@ -210,7 +210,7 @@ static meshsync_status text_store(struct msy_edit *edit, struct msy_stored_text 
         status = msy_patch_plan(edit, current, wanted);
     }
     status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
-    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(&current->notes, edit) : status;
+    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(current, edit) : status;
 }
 
 static bool text_raises(const struct msy_stored_text *wanted)

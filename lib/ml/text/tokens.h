@@ -9,7 +9,8 @@
 
 struct msy_token {
     meshsync_bytes position;      /* Empty if its field has no room for another position. */
-    meshsync_bytes body;          /* Has a space in place of a line ending. Empty if removed. */
+    meshsync_bytes body;          /* Has a space in place of a line ending. Empty if removed,
+                                     until a conflict recalls it. */
     const struct msy_item *field; /* NULL if only the notes have the token. */
     const struct msy_note_entry *entries;
     uint32_t edits;

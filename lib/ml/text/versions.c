@@ -396,6 +396,26 @@ static void versions_list_writers(struct versions_search *search)
     }
 }
 
+/* Gives the removed tokens of all passages the words that their edits recorded. */
+static meshsync_status versions_read_records(struct msy_stored_text *text,
+                                             const struct msy_sequence *sequence)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (struct msy_passage passage = {0}; msy_passage_next(text, &passage);) {
+        for (size_t i = passage.start; i < passage.end; i++) {
+            const struct msy_token *token = &text->tokens[i];
+            for (size_t k = token->edits; k-- > 0 && token->body.len == 0;) {
+                struct msy_note *note = token->entries[k].note;
+                if (status == MESHSYNC_OK && !token->entries[k].now && !note->recalled) {
+                    note->recalled = true;
+                    status = msy_note_recall(note, sequence, text);
+                }
+            }
+        }
+    }
+    return status;
+}
+
 /* Gets the time of the last note about a token. A later text can use its position again. */
 static meshsync_status versions_time(const struct msy_sequence *sequence,
                                      const struct msy_token *token, uint64_t *hlc)
@@ -412,7 +432,8 @@ static meshsync_status versions_time(const struct msy_sequence *sequence,
     return status;
 }
 
-/* Gets a removed word from the history, unless it has been compacted or erased. */
+/* Gets a word that has no record from the history, unless it has been compacted or erased. Release
+ * 0.5 wrote no records, and neither does a very large edit. */
 static meshsync_status versions_recall(struct versions_search *search, struct msy_token *token)
 {
     const struct msy_sequence *sequence = search->sequence;
@@ -507,10 +528,10 @@ meshsync_status msy_versions_find(struct msy_stored_text *text, const struct msy
                                   struct msy_versions *versions)
 {
     struct versions_search search = {.text = text, .sequence = sequence, .versions = versions};
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = versions_read_records(text, sequence);
     *versions = (struct msy_versions){.count = 0};
-    if (!msy_passage_next(text, &(struct msy_passage){0})) {
-        return MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !msy_passage_next(text, &(struct msy_passage){0})) {
+        return status;
     }
     search.copy.count = text->count;
     search.copy.tokens = calloc(text->count + 1, sizeof *text->tokens);
@@ -530,13 +551,13 @@ meshsync_status msy_versions_find(struct msy_stored_text *text, const struct msy
 
 /* ---- The reading ---- */
 
-/* Gives a passage of the copy the words of a side. Returns true if they are all stored, and
- * none is left out as a repetition of another side's. */
-static bool versions_try(struct versions_search *search, struct msy_passage passage,
-                         const struct versions_sides *sides, const struct msy_note *side)
+/* Gives a passage of the copy the words of a side. Returns 2 if they are all in their fields, and
+ * none is left out as a repetition of another side's, else 1 if none needs the history, else 0. */
+static int versions_try(struct versions_search *search, struct msy_passage passage,
+                        const struct versions_sides *sides, const struct msy_note *side)
 {
     struct msy_token *tokens = search->copy.tokens;
-    bool stored = true;
+    bool stored = true, known = true;
     for (size_t i = passage.start; i <= passage.end && i < search->text->count; i++) {
         tokens[i].state = search->text->tokens[i].state;
     }
@@ -544,8 +565,9 @@ static bool versions_try(struct versions_search *search, struct msy_passage pass
     msy_passage_choose(&search->copy, passage);
     for (size_t i = passage.start; i < passage.end; i++) {
         stored &= tokens[i].field != NULL ? tokens[i].state || !tokens[i].side : !tokens[i].state;
+        known &= !tokens[i].state || tokens[i].body.len > 0;
     }
-    return stored;
+    return stored + known;
 }
 
 /* The history differs between nodes, so it has no part in the choice. A side that needs none goes
@@ -554,13 +576,13 @@ static void versions_pick(struct versions_search *search, struct msy_passage pas
                           const struct versions_sides *sides)
 {
     const struct msy_note *best = NULL;
-    bool best_stored = false;
+    int best_rank = 0;
     for (size_t i = 0; i < sides->count; i++) {
-        const bool stored = versions_try(search, passage, sides, sides->at[i]);
+        const int rank = versions_try(search, passage, sides, sides->at[i]);
         if (best == NULL ||
-            (stored != best_stored ? stored : sides->at[i]->device > best->device)) {
+            (rank != best_rank ? rank > best_rank : sides->at[i]->device > best->device)) {
             best = sides->at[i];
-            best_stored = stored;
+            best_rank = rank;
         }
     }
     (void)versions_try(search, passage, sides, best);
@@ -589,9 +611,10 @@ meshsync_status msy_reading_find(struct msy_stored_text *text, const struct msy_
 {
     struct versions_search search = {.text = text, .sequence = sequence};
     struct msy_stored_text *copy = &search.copy;
+    meshsync_status status = versions_read_records(text, sequence);
     reading->text.bytes = text->bytes;
-    if (!msy_passage_next(text, &(struct msy_passage){0})) {
-        return MESHSYNC_OK;
+    if (status != MESHSYNC_OK || !msy_passage_next(text, &(struct msy_passage){0})) {
+        return status;
     }
     copy->count = text->count;
     copy->tokens = calloc(text->count + 1, sizeof *text->tokens);
@@ -615,7 +638,7 @@ meshsync_status msy_reading_find(struct msy_stored_text *text, const struct msy_
         }
         msy_passage_choose(copy, passage);
     }
-    const meshsync_status status = versions_join(&search, &(meshsync_bytes){NULL, 0});
+    status = versions_join(&search, &(meshsync_bytes){NULL, 0});
     reading->text = *copy;
     return status;
 }

@@ -36,7 +36,7 @@ meshsync_status msy_reading_find(struct msy_stored_text *text, const struct msy_
                                  struct msy_reading *reading);
 /* Sets `needed` for the notes that describe a passage. */
 void msy_passage_keep_notes(struct msy_stored_text *text, struct msy_passage passage);
-/* Derives the versions from the notes. Removed words come from the history. */
+/* Derives the versions from the notes. A removed word without a record comes from the history. */
 meshsync_status msy_versions_find(struct msy_stored_text *text, const struct msy_sequence *sequence,
                                   struct msy_versions *versions);
 

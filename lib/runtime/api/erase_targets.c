@@ -15,6 +15,7 @@
 #include "base/dynamic_array.h"
 #include "base/interrupt.h"
 #include "base/path_encoding.h"
+#include "base/removed_words.h"
 #include "node/table_hooks.h"
 #include "wire/value_content.h"
 
@@ -31,7 +32,8 @@ struct targets {
     struct msy_erase_targets *found;
     struct msy_buf below; /* The keys that the last search by prefix has found. */
     struct msy_erase_path next;
-    bool is_upward; /* True while the sources are being followed. */
+    bool has_fields; /* True to put whole paths in `below`. */
+    bool is_upward;  /* True while the sources are being followed. */
 };
 
 /* What the history of a path shows. */
@@ -282,8 +284,9 @@ static meshsync_status targets_trace(const struct targets *at, const meshsync_er
 static meshsync_status targets_note_below(struct targets *at, meshsync_bytes prefix,
                                           meshsync_bytes path)
 {
+    const size_t len = at->has_fields ? path.len : msy_path_first_bytes(path);
     return path.len >= prefix.len && memcmp(path.data, prefix.data, prefix.len) == 0
-               ? msy_erase_keys_add(&at->below, msy_bytes(path.data, msy_path_first_bytes(path)))
+               ? msy_erase_keys_add(&at->below, msy_bytes(path.data, len))
                : MESHSYNC_OK;
 }
 
@@ -473,6 +476,21 @@ static meshsync_status targets_search_directory(struct targets *at, meshsync_byt
                : MESHSYNC_OK;
 }
 
+/* Takes the records of removed words of the text that has this field. Any of them may repeat it. */
+static meshsync_status targets_take_removed_words(struct targets *at,
+                                                  const struct msy_erase_path *word)
+{
+    uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
+    const meshsync_bytes prefix = msy_removed_words_prefix(word->encoded, bytes);
+    if (prefix.len == 0) {
+        return MESHSYNC_OK;
+    }
+    at->has_fields = true;
+    const meshsync_status status = targets_search(at, word->parts[0], prefix, true);
+    at->has_fields = false;
+    return status == MESHSYNC_OK ? targets_take_below(at) : status;
+}
+
 static meshsync_status targets_refuse(const struct targets *at, size_t index, bool is_directory)
 {
     const meshsync_erasable *collection = &at->found->items[0].collection;
@@ -500,6 +518,7 @@ static meshsync_status targets_match(struct targets *at, size_t index,
     const meshsync_bytes key = path->parts[0];
     const bool has_slash = key.len > 0 && key.data[key.len - 1] == '/';
     bool is_known = (at->erasure->flags & MESHSYNC_ERASE_IF_PRESENT) != 0;
+    bool is_erased = false;
     meshsync_status status = msy_interrupt_poll(at->error);
     for (uint32_t i = 0; i < at->found->count && status == MESHSYNC_OK; i++) {
         struct targets_trace trace;
@@ -508,6 +527,15 @@ static meshsync_status targets_match(struct targets *at, size_t index,
             return targets_take(at, path);
         }
         is_known = is_known || trace.is_written || trace.is_erased;
+        is_erased = is_erased || trace.is_erased;
+    }
+    /* The histories of other nodes may have records of the word whose names this node lacks. */
+    if (status == MESHSYNC_OK && !is_erased && at->found->items[0].collection.compacted &&
+        msy_is_text_word_path(path->encoded)) {
+        return msy_fail(at->error, MESHSYNC_E_FORGOTTEN,
+                        "the field of key %zu is a word whose history is compacted, and nothing "
+                        "was erased: erase the whole text, or use a node with a longer history",
+                        index + 1);
     }
     if (status == MESHSYNC_OK && has_slash && key.len > TARGETS_DIRECTORY_BYTES_MAX) {
         return msy_fail(at->error, MESHSYNC_E_LIMIT,
@@ -537,6 +565,7 @@ static meshsync_status targets_run(struct targets *at)
     const meshsync_erasure *erasure = at->erasure;
     uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
     struct msy_erase_path path;
+    const meshsync_bytes *text = NULL; /* The last key whose removed words were taken. */
     int32_t type = 0;
     meshsync_status status = msy_check_name(erasure->collection, "collection name", at->error);
     if (status == MESHSYNC_OK && erasure->paths_count > 0) {
@@ -562,6 +591,11 @@ static meshsync_status targets_run(struct targets *at)
         if (status == MESHSYNC_OK) {
             targets_decode(path.encoded, &path);
             status = targets_match(at, i, &path);
+        }
+        if (status == MESHSYNC_OK && msy_is_text_word_path(path.encoded) &&
+            (text == NULL || !msy_bytes_equal(*text, path.parts[0]))) {
+            text = erasure->paths[i].parts;
+            status = targets_take_removed_words(at, &path);
         }
     }
     return status;

@@ -5,6 +5,8 @@
 #include <math.h>
 #include <string.h>
 
+#include "base/removed_words.h"
+
 struct copy_side {
     meshsync_snapshot *snapshot;
     meshsync_scan *scan; /* NULL after the last entry. */
@@ -17,8 +19,11 @@ static meshsync_status copy_advance(struct copy_side *side, meshsync_error *erro
     owned_value_fini(&side->key);
     owned_value_fini(&side->value);
     side->key = side->value = (struct owned_value){.memory = NULL};
-    meshsync_snapshot_release(side->snapshot);
-    const meshsync_status status = meshsync_scan_next(side->scan, &side->entry, error);
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        meshsync_snapshot_release(side->snapshot);
+        status = meshsync_scan_next(side->scan, &side->entry, error);
+    } while (status == MESHSYNC_OK && msy_is_removed_words_path(side->entry.key));
     if (status != MESHSYNC_OK) {
         meshsync_scan_close(side->scan);
         side->scan = NULL;

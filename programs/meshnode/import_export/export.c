@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/removed_words.h"
 #include "commands.h"
 #include "lookup.h"
 #include "reader/column.h"
@@ -301,6 +302,9 @@ static int export_values(struct export_run *run, bool csv)
         meshsync_entry entry;
         meshsync_snapshot_release(run->reading.snapshot);
         status = meshsync_scan_next(scan, &entry, &run->reading.error);
+        if (status == MESHSYNC_OK && msy_is_removed_words_path(entry.key)) {
+            continue;
+        }
         if (status == MESHSYNC_OK) {
             status = entry_check_single(&run->reading.tables, run->collection, &entry,
                                         &run->reading.error);

@@ -2,6 +2,7 @@
 /* Reads the rows of tables, and the entries of other collections as rows. */
 #include <string.h>
 
+#include "base/removed_words.h"
 #include "sql/sql.h"
 
 enum { ROWS_PER_CHECK = 64 /* Makes reading the clock negligible. */ };
@@ -104,7 +105,7 @@ bool sql_row_next(struct sql_table *table, meshsync_scan *scan)
         if (status == MESHSYNC_E_END || !(samples || sql_check(query, status))) {
             return false;
         }
-        if (entry.kind != ENTRY_CONTAINER) {
+        if (entry.kind != ENTRY_CONTAINER && !msy_is_removed_words_path(entry.key)) {
             return table->handle != NULL ? sql_row_finish(table, stored->key)
                                          : rows_of_entry(table, &entry);
         }
