@@ -28,13 +28,16 @@ def members(case):
     incr = {"op": "incr", "collection": "c", "key": "k"}
     delete = {"op": "del", "collection": "m", "key": "k"}
     for op, names in ((put, "if_absent ifAbsent if-context context ttl TTL expires_at due why Key"),
+                      (put, "only_if_new expected source"),
                       (delete, "fields feild path element prefix"), (incr, "by amount detla")):
         for name in names.split():
             case.refused("txn s", f'line 2: "{name}"',
                          data=f"{json.dumps(put)}\n{json.dumps({**op, name: 5})}")
-    for extra in ({"by": "ann", "source": 1}, {"ttl": None}, {"mass": False}):
-        answer = case.node.json("txn", "s", data=f"{json.dumps({**put, **extra})}\n" * 2)
-        case.checks.that(answer.code == 0 and len(warnings(answer)) == 1, f"{extra} warns", answer)
+    for name, value in ("ttl", None), ("mass", False):
+        case.refused("txn s", f'line 1: "{name}"', data=json.dumps({**put, name: value}))
+    case.do("txn s", data=json.dumps(put))
+    for read in "export s r", "scan s r":
+        case.do("txn s", data=json.dumps({**case.do(read), **put}))
     case.do("txn s", data=json.dumps({**case.do("get s r k"), **put}))
     case.do("txn s", data=json.dumps(case.do("watch s --collection r --from start --limit 1")))
 

@@ -7,7 +7,6 @@
 
 #include "commands.h"
 #include "commands/policy.h"
-#include "commands/txn_members.h"
 #include "commit.h"
 #include "http/server.h"
 #include "import_export/rows.h"
@@ -25,7 +24,6 @@ struct txn_tally {
     bool expires;   /* True if any line wrote a value that can expire. */
     bool permanent; /* True if any line wrote to a counter or set, which cannot expire. */
     bool warned;
-    bool warned_of_unknown;
 };
 
 static bool txn_has(const json_t *line, const char *member)
@@ -96,31 +94,44 @@ static int txn_check_line(struct cli_context *ctx, const json_t *line, struct tx
     return CLI_EXIT_DONE;
 }
 
-/* Checks a line for unknown JSON members. A member that looks like a misspelling of a supported
- * member is an error. Any other unknown member causes one warning. */
-static int txn_check_members(struct cli_context *ctx, json_t *line, struct txn_tally *tally)
+/* Returns true for a member that 'txn' reads, or that meshnode prints beside a key or a value. */
+static bool txn_is_member(const json_t *line, const char *name)
 {
-    const char *op = json_string_value(json_object_get(line, "op"));
+    static const char *const members[] = {
+        "op",       "collection", "key",       "field",        "value",        "type",   "delta",
+        "due_ms",   "update",     "if_absent", "if_context",   "with_context", "space",  "actor",
+        "hlc",      "version",    "cursor",    "row",          "error",        "types",  "unpacked",
+        "conflict", "conflicts",  "siblings",  "alternatives", "partial",      "change", "before",
+        "after",    "reason",     "device"};
+    if (strcmp(name, "context") == 0) { /* A read prints it only together with the siblings. */
+        return txn_has(line, "siblings");
+    }
+    if (strcmp(name, "element") == 0 || strcmp(name, "member") == 0) {
+        /* 'members' prints these. A del that ignored them would delete the whole set. */
+        const char *op = json_string_value(json_object_get(line, "op"));
+        return op == NULL || strcmp(op, "del") != 0;
+    }
+    for (size_t i = 0; i < sizeof members / sizeof *members; i++) {
+        if (strcmp(name, members[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Any other member may be a misspelt condition, without which the write would be wrong. */
+static int txn_check_members(struct cli_context *ctx, json_t *line, const struct txn_tally *tally)
+{
     const char *name = NULL;
     json_t *value = NULL;
     json_object_foreach(line, name, value)
     {
-        if (txn_member_is_known(line, op, name)) {
-            continue;
-        }
-        /* A JSON member that is null has no effect, and neither does "mass":false. */
-        const bool unset =
-            json_is_null(value) || (json_is_false(value) && strcmp(name, "mass") == 0);
-        const char *remedy = unset ? NULL : txn_member_remedy(op, name);
-        if (remedy != NULL) {
+        if (!txn_is_member(line, name)) {
             return cli_fail(ctx, MESHSYNC_E_INVALID,
-                            "%s: \"%.64s\" is not a member of %s: %s; nothing was written",
-                            tally->place, name, op, remedy);
-        }
-        if (!tally->warned_of_unknown) {
-            tally->warned_of_unknown = true;
-            cli_warn(ctx, "%s: \"%.64s\" and any other unknown members are ignored", tally->place,
-                     name);
+                            "%s: \"%.64s\" is not a member of this operation: remove it, or use "
+                            "op, collection, key, field, value, type, delta, due_ms, update, "
+                            "if_absent, if_context or with_context; nothing was written",
+                            tally->place, name);
         }
     }
     return CLI_EXIT_DONE;
@@ -145,12 +156,15 @@ static int txn_add(struct cli_context *ctx, struct txn_tally *tally, json_t *op,
     struct row_error error = {.status = MESHSYNC_OK};
     (void)snprintf(tally->place, sizeof tally->place, "%s %" PRIu64, unit, number);
     tally->ops_count++;
+    const int code = txn_check_members(ctx, op, tally);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     if (!row_apply_op(&tally->tables, tally->txn, tally->ttl_ms, op, &error)) {
         return cli_fail_because(ctx, error.status, error.reason, "%s: %s; nothing was written",
                                 tally->place, error.message);
     }
-    const int code = txn_check_members(ctx, op, tally);
-    return code == CLI_EXIT_DONE ? txn_check_line(ctx, op, tally) : code;
+    return txn_check_line(ctx, op, tally);
 }
 
 /* Counts the line endings before offset `at`, except one that ends the text. */
