@@ -215,22 +215,34 @@ def exclusions_and_maintenance(checks, server):
     db.halt()
 
 
-def lossy_values(checks, server):
-    db = Database(server, "lossy", """
-        create table t (day date primary key, until timestamp, a int[], j json, exact jsonb);
-        insert into t values ('infinity', now(), '{1}', null, '[null]');""" + ALL)
-    node = db.capture()
-    db.warns(checks, "exactly: 1; in t.day, infinite")
-    db.sql("update t set until = '-infinity', a = '[0:0]={1}', j = ' null'")
-    db.warns(checks, "exactly: 4")
-    checks.that("t.j, JSON null" in node.json("doctor").out, "doctor names the column")
-    db.expect(checks, lambda: "0001-01-01" in str(node.values("t")), True, "the update")
-    node.must("connector", "discard", "pg")
+def unfit_values(checks, server):
+    db = Database(server, "unfit", """
+        create table t (id int primary key, until timestamp, a int[], j json, js jsonb[],
+                        days date[], deep date[], exact jsonb);
+        create table k (day date primary key); create table d (day date primary key deferrable);
+        alter table d replica identity full;
+        insert into t (id, deep, exact) values (0, '{infinity}', '[null]');
+        insert into t (id, until) values (1, 'infinity'), (2, '2026-07-01');
+        insert into k values ('infinity'), ('9999-12-31');""" + ALL)
+    node = db.capture(json_columns="t.deep")
+    db.expect(checks, lambda: len(node.dead_letters("pg")), 2, "the snapshot")
+    db.sql("""update t set until = '-infinity' where id = 2;
+        insert into t (id, a) values (3, '[0:0]={1}'); insert into t (id, j) values (4, ' null');
+        insert into t (id, js) values (5, '{"null"}');
+        insert into t (id, days) values (6, '{infinity}');
+        update k set day = '-infinity' where day = 'infinity'; insert into d values ('infinity')""")
+    db.sql("delete from d; insert into t (id) values (7)")
+    db.expect(checks, lambda: sorted(node.values("t")), ["0", "7"], "no value is altered")
+    checks.equal([node.values("t")["0"][name] for name in ("deep", "exact")],
+                 [["infinity"], [None]], "JSON holds these")
+    checks.equal(list(node.values("k")), ["9999-12-31"], "an infinite key replaces no other")
+    checks.equal(["text_columns" in str(letter) for letter in node.dead_letters("pg")], [True] * 9,
+                 "each dead letter names the remedy")
     db.halt()
-    db.sql("insert into t values ('-infinity')")
-    db.capture()
-    db.expect(checks, lambda: len(node.values("t")), 2, "a further value")
-    db.warns(checks, "exactly", False)
+    db.capture(json_columns="t.deep", text_columns="t.until, t.a, t.j, t.js, t.days, k.day")
+    db.mirrors(checks, "the remedy", "t", "select id, until::text, a::text, j::text, js::text, "
+                                          "days::text, deep, exact from t")
+    db.holds(checks, "k", {"-infinity": {}, "9999-12-31": {}}, "the remedy for a key")
     db.halt()
 
 
@@ -405,7 +417,7 @@ def reads_under_load(checks, server):
 def run(checks, server):
     concurrently(checks, [exclusions, partitions, arrays, long_read, inspection, pooler,
                           reads_under_load, exclusions_of_unseen_partitions,
-                          exclusions_and_maintenance, lossy_values,
+                          exclusions_and_maintenance, unfit_values,
                           *([exclusions_after_takeover] if SOAK else [])], server)
     # These hold up the whole server.
     concurrently(checks, [independence, synchronous_standby], server, workers=1)

@@ -617,7 +617,6 @@ static void catalog_load(struct pg_source *source, PGresult *catalog)
     struct pg_column *old_columns = source->columns;
     const size_t old_count = source->count;
     bool disturbed = false;
-    pg_source_warn_losses(source);
     PQclear(source->catalog);
     source->count = 0;
     source->catalog = catalog;

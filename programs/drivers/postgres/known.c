@@ -68,7 +68,6 @@ void pg_known_load(struct pg_source *source)
 {
     source->known = pg_json_parse(scan_member(source->driver->kept, "tables"));
     source->followed = pg_json_parse(scan_member(source->driver->kept, "excluded"));
-    source->losses = pg_json_parse(scan_member(source->driver->kept, "losses"));
     source->types = pg_json_parse(source->driver->tables);
     source->excluded = pg_json(json_object());
     source->doubted = pg_json(json_object());
@@ -212,8 +211,6 @@ static void known_keep(struct pg_source *source)
     const size_t essential = out->len;
     text_add_str(out, ",\"tables\":");
     known_dump(out, source->known);
-    text_add_str(out, ",\"losses\":");
-    known_dump(out, source->losses);
     text_add_str(out, ",\"filled\":");
     known_dump(out, source->filled);
     text_add_str(out, ",\"instance\":");
@@ -225,49 +222,11 @@ static void known_keep(struct pg_source *source)
     source->kept_hash = hash;
 }
 
-void pg_source_warn_losses(struct pg_source *source)
-{
-    struct text name = {0};
-    struct text text = {0};
-    const size_t before = json_object_size(source->losses);
-    for (size_t i = 0; source->rows.has_losses && i < source->count; i++) {
-        const struct pg_table *table = &source->tables[i].table;
-        for (const struct pg_column *at = table->columns; at < table->columns + table->count;
-             at++) {
-            if (at->loss != NULL) {
-                name.len = 0;
-                text_printf(&name, "%s.%s", source->tables[i].plain_name, at->name);
-                (void)pg_json_set(source->losses, text_str(&name), json_string(at->loss));
-            }
-        }
-    }
-    source->rows.has_losses = false;
-    if (json_object_size(source->losses) > before) {
-        text_printf(&text, "columns that are not copied exactly: %zu",
-                    json_object_size(source->losses));
-        for (void *at = json_object_iter(source->losses);
-             at != NULL && text.len < WARNING_BYTES_MAX;
-             at = json_object_iter_next(source->losses, at)) {
-            const char *loss = json_string_value(json_object_iter_value(at));
-            text_printf(&text, "; in %s, %s", json_object_iter_key(at), loss != NULL ? loss : "?");
-        }
-        /* driver_warn() would block under back-pressure. */
-        text_add_str(&source->driver->out, "{\"warning\":\"lossy\",\"text\":");
-        text_add_quoted(&source->driver->out, text_span(&text));
-        text_add_str(&source->driver->out, ",\"remedy\":\"list them in text_columns if that "
-                                           "matters, and discard this warning\"}\n");
-        source->changed = true;
-    }
-    text_fini(&name);
-    text_fini(&text);
-}
-
 void pg_source_commit(struct pg_source *source)
 {
     const struct pg_position *at = &source->position;
     struct text *out = &source->driver->out;
     const bool more = source->refresh.in_piece;
-    pg_source_warn_losses(source);
     if (source->changed) {
         known_summarize(source);
     }

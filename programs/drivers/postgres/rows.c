@@ -17,6 +17,7 @@ enum {
 #define AS_TEXT "; list the column in text_columns"
 static const char too_large[] = "makes the row too large; omit the column from the publication";
 static const char malformed[] = "has a malformed value" AS_TEXT;
+static const char infinite[] = "is infinite, which a date or time cannot be" AS_TEXT;
 
 /* ---- Values ---- */
 
@@ -33,15 +34,15 @@ static struct span plain_bytes(struct text *out, struct span hex)
     return text_span(out);
 }
 
-/* ISO 8601 has no infinity, and needs a sign on years outside 0 to 9999. */
-static struct span plain_time(struct text *out, enum pg_form form, struct span value)
+static bool is_infinite(enum pg_form form, struct span value)
 {
-    if (span_is(value, "infinity")) {
-        return span_of(form == PG_DATE ? "9999-12-31" : "9999-12-31 23:59:59.999999");
-    }
-    if (span_is(value, "-infinity")) {
-        return span_of("0001-01-01");
-    }
+    return (form == PG_DATE || form == PG_TIMESTAMP) &&
+           (span_is(value, "infinity") || span_is(value, "-infinity"));
+}
+
+/* ISO 8601 needs a sign on years outside 0 to 9999. */
+static struct span plain_time(struct text *out, struct span value)
+{
     const bool bc = value.len > 3 && memcmp(value.data + value.len - 3, " BC", 3) == 0;
     size_t at = 0;
     int year = 0;
@@ -63,11 +64,8 @@ static struct span plain(struct pg_rows *rows, enum pg_form form, struct span va
     if (form == PG_BOOL) {
         return span_of(span_is(value, "t") ? "true" : "false");
     }
-    if (form == PG_DATE || form == PG_TIMESTAMP) {
-        if (span_is(value, "infinity") || span_is(value, "-infinity")) {
-            rows->loss = "infinite times become the years 1 and 9999";
-        }
-        return plain_time(&rows->scalar, form, value);
+    if ((form == PG_DATE || form == PG_TIMESTAMP) && !is_infinite(form, value)) {
+        return plain_time(&rows->scalar, value);
     }
     return form == PG_BYTES ? plain_bytes(&rows->scalar, value) : value;
 }
@@ -110,13 +108,12 @@ static const char *add_scalar(struct pg_rows *rows, enum pg_form form, struct sp
         return "is not UTF-8; correct the value";
     } else if (form != PG_JSON) {
         text_add_quoted(rows->out, text);
-    } else if (scan_valid(text)) {
-        if (is_json_null(text)) {
-            rows->loss = "JSON null becomes NULL";
-        }
-        text_add_json(rows->out, text);
-    } else {
+    } else if (!scan_valid(text)) {
         return "has JSON that is nested too deeply or is not Unicode" AS_TEXT;
+    } else if (is_json_null(text)) {
+        return "has the JSON value null, which a table does not tell from NULL" AS_TEXT;
+    } else {
+        text_add_json(rows->out, text);
     }
     return NULL;
 }
@@ -168,6 +165,9 @@ static const char *add_element(struct pg_rows *rows, const struct pg_column *col
                                struct span value)
 {
     const enum pg_form form = column->form;
+    if (!column->any_depth && is_infinite(form, value)) { /* In JSON, any time is a string. */
+        return infinite;
+    }
     /* In JSON, no column type turns quoted digits into a number. */
     if (column->any_depth && (form == PG_FLOAT || form == PG_VECTOR) && scan_valid(value)) {
         return add_scalar(rows, PG_JSON, value);
@@ -201,8 +201,8 @@ static const char *add_array(struct pg_rows *rows, const struct pg_column *colum
     const char *const end = value.data + value.len;
     const char *at = memchr(value.data, '{', value.len); /* Bounds may precede it. */
     int depth = 0;
-    if (at != value.data) {
-        rows->loss = "arrays lose their lower bounds";
+    if (at != NULL && at != value.data) {
+        return "has a lower bound other than 1, which a list cannot have" AS_TEXT;
     }
     while (at != NULL && at < end) {
         for (; at < end && *at == '{' && depth <= column->dimensions; at++, depth++) {
@@ -245,15 +245,6 @@ static const char *add_value(struct pg_rows *rows, const struct pg_column *colum
 
 /* ---- Rows ---- */
 
-static void note_loss(struct pg_rows *rows, struct pg_column *column)
-{
-    if (rows->loss != NULL && column->loss == NULL) {
-        column->loss = rows->loss;
-        rows->has_losses = true;
-    }
-    rows->loss = NULL;
-}
-
 static bool make_key(struct pg_rows *rows, const struct pg_table *table, const struct pg_tuple *row,
                      struct text *key)
 {
@@ -264,7 +255,6 @@ static bool make_key(struct pg_rows *rows, const struct pg_table *table, const s
     for (size_t i = 0; i < table->key_count; i++) {
         struct span part = row->values[table->key[i]].text;
         part = part.data != NULL ? plain(rows, table->columns[table->key[i]].form, part) : part;
-        note_loss(rows, &table->columns[table->key[i]]);
         if (part.data == NULL) {
             return false;
         }
@@ -274,6 +264,17 @@ static bool make_key(struct pg_rows *rows, const struct pg_table *table, const s
                 text_add(key, "\\", 1);
             }
             text_add(key, part.data + at, 1);
+        }
+    }
+    return true;
+}
+
+/* A collection has no row under a key that its columns cannot hold, and refuses to delete one. */
+static bool can_exist(const struct pg_table *table, const struct pg_tuple *row)
+{
+    for (size_t i = 0; i < row->count; i++) {
+        if (table->columns[i].in_key && is_infinite(table->columns[i].form, row->values[i].text)) {
+            return false;
         }
     }
     return true;
@@ -329,6 +330,11 @@ static bool add_row(struct pg_rows *rows, const char *op, const struct pg_table 
     text_add_str(out, ",\"type\":\"json\",\"if_refused\":\"del\",\"value\":{");
     for (size_t i = 0, written = 0; i < table->count; i++) {
         const struct pg_column *column = &table->columns[i];
+        if (column->in_key && is_infinite(column->form, row->values[i].text)) {
+            out->len = start;
+            add_reject(rows, table, column, infinite);
+            return false;
+        }
         if (column->in_key || row->values[i].unchanged) {
             continue;
         }
@@ -336,7 +342,6 @@ static bool add_row(struct pg_rows *rows, const char *op, const struct pg_table 
         text_add(out, column->member.data, column->member.len);
         text_add(out, ":", 1);
         const char *problem = add_value(rows, column, row->values[i].text);
-        note_loss(rows, &table->columns[i]);
         if (problem != NULL || out->len - start > ROW_BYTES_MAX) {
             out->len = start;
             add_reject(rows, table, column, problem != NULL ? problem : too_large);
@@ -371,7 +376,10 @@ static void hold(struct pg_rows *rows, const struct pg_table *table, const struc
 {
     struct text *out = rows->out;
     struct held_row held = {.start = rows->held.len, .count = count};
-    if (make_key(rows, table, row, &rows->key)) {
+    if (!make_key(rows, table, row, &rows->key)) {
+        return;
+    }
+    if (can_exist(table, row)) {
         rows->out = &rows->held;
         add_del(rows, table, &rows->key);
         held.del_len = rows->held.len - held.start;
@@ -379,6 +387,8 @@ static void hold(struct pg_rows *rows, const struct pg_table *table, const struc
         held.len = rows->held.len - held.start;
         text_add(&rows->held_index, &held, sizeof held);
         rows->out = out;
+    } else if (count > 0) {
+        (void)add_row(rows, "put", table, row, NULL);
     }
 }
 
@@ -468,10 +478,11 @@ const char *pg_rows_change(struct pg_rows *rows, const struct pg_table *table,
         before->count > 0 &&
         (after->count == 0 || !span_is(text_span(&rows->key), text_str(&rows->old_key)));
     struct text *from = left && patch ? &rows->old_key : NULL;
-    if (left && !patch) {
+    if (left && !patch && can_exist(table, before)) {
         add_del(rows, table, &rows->old_key);
     }
-    if (after->count > 0 && !add_row(rows, patch ? "patch" : "put", table, after, from)) {
+    if (after->count > 0 && !add_row(rows, patch ? "patch" : "put", table, after, from) &&
+        can_exist(table, from != NULL ? before : after)) {
         add_del(rows, table, from != NULL ? from : &rows->key);
     }
     return NULL;

@@ -35,9 +35,8 @@ struct pg_column {
     uint32_t type_oid;
     enum pg_form form;
     int dimensions;
-    bool any_depth;   /* An array that becomes JSON. It may have fewer dimensions. */
-    bool in_key;      /* Part of a typed key, and so not of the row. */
-    const char *loss; /* How the conversion has changed one of its values, or NULL. */
+    bool any_depth; /* An array that becomes JSON. It may have fewer dimensions. */
+    bool in_key;    /* Part of a typed key, and so not of the row. */
 };
 
 struct pg_table {
@@ -56,9 +55,7 @@ struct pg_rows {
     struct text key, old_key, scalar, item;
     struct text held, held_index;   /* Changes to tables with a deferrable key. */
     const struct pg_column *misfit; /* The last array that had other dimensions. */
-    const char *loss;               /* That of the current value. */
-    bool updating;   /* The change is an UPDATE. A row enters a row filter as an INSERT. */
-    bool has_losses; /* A column's `loss` has been set. */
+    bool updating; /* The change is an UPDATE. A row enters a row filter as an INSERT. */
 };
 
 /* Appends the lines for one change. Either tuple may be empty, and `after` is completed from

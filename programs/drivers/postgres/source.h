@@ -115,7 +115,6 @@ struct pg_source {
     json_t *excluded;      /* By oid: the pattern, or false for a table above such a partition. */
     json_t *doubted;       /* By oid: the name of the table of unknown origin that holds it back. */
     json_t *types;         /* By collection and column: the captured types. */
-    json_t *losses;        /* By TABLE.COLUMN: the lossy conversions that were reported. */
     json_t *settled;       /* The array columns that are known to have fitting values. */
     json_t *filled;        /* By name: the collections that the source has filled. */
     struct text unmatched, renamed, orphans;
@@ -180,8 +179,6 @@ bool pg_known_has_part(const struct pg_source *source, const struct pg_capture *
                        const char *oid);
 /* Decides about rewritten tables, once the stream has reached loaded_lsn. */
 void pg_known_settle(struct pg_source *source);
-/* Warns of columns with their first lossy conversion. */
-void pg_source_warn_losses(struct pg_source *source);
 /* Appends the commit line for source->position. */
 void pg_source_commit(struct pg_source *source);
 void pg_source_warn(struct pg_source *source);
