@@ -291,13 +291,13 @@ void msy_digest_session_end(struct msy_mesh *mesh, const struct msy_mesh_link *l
         const struct msy_channel *channel = link->channels[i];
         const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
         if (space == NULL || !msy_channel_is(channel, MSY_DIR_BOTH) || !channel->vector_known ||
-            channel->compare->digest_out_ms > space->compare->changed_ms || /* Already recorded. */
             !digest_equal(&channel->durable, &space->vector)) {
             continue;
         }
         /* Record the current vector as a common base. If the peer advertised its vector after our
          * last change, then the peer has this base too. The peer also has the base if we are
-         * stopping, because we have then announced all our changes. */
+         * stopping, because we have then announced all our changes. A digest that we have sent has
+         * recorded the base only as unconfirmed, which does not prove that the peer has it. */
         struct msy_base base = {.confirmed = mesh->stopping || channel->compare->advertised_ms >=
                                                                    space->compare->changed_ms};
         if ((txn != NULL || msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK) &&
