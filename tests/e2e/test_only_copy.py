@@ -5,13 +5,16 @@ only once nothing remains."""
 
 import os
 import shutil
+import signal
+import subprocess
+import time
 from pathlib import Path
 
 import test_relayed_spaces as relayed
 import test_stored_spaces as stored
 from diagnosis import SECONDS, do, run_scenes
 from sharers import Machine
-from support import main
+from support import MESHNODE, main
 
 KEEP = ("space", "leave", "s")
 LEAVE = (*KEEP, "--erase")
@@ -86,6 +89,47 @@ def leaves_offline(scene, checks):
     checks.equal(unsent.run("get", "s", "c", "unsent").code, 0, "a forced leave keeps the data")
     refuses(checks, unsent, LEAVE, "join the space again")
     do(unsent, *LEAVE, "--force")
+
+
+def leaves_before_digests_are_compared(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    job = job_of(scene, hub, "job")
+    assert job.start()
+    do(job, "put", "s", "c", "k", "1", "--ack", 1, seconds=SECONDS)
+    hub.process.send_signal(signal.SIGSTOP)
+    time.sleep(2.5)  # The job sends its digest, which the hub does not answer.
+    job.stop()
+    hub.kill()
+    checks.equal(job.run(*KEEP).code, 0, "an acknowledged change needs no second delivery")
+
+
+def leaves_a_folder_offline(scene, checks):
+    hub = scene.founder()
+    assert hub.start()
+    jobs = {name: job_of(scene, hub, name) for name in ("synced", "waited", "unsent")}
+    for name, job in jobs.items():
+        folder = Path(scene.place.path(f"{name}.folder"))
+        folder.mkdir()
+        (folder / "file").write_bytes(os.urandom(300_000))
+        do(job, "folder", "add", "s", str(folder), "--collection", name)
+        do(job, "folder", "sync", "s")
+    assert jobs["waited"].start()
+    do(jobs["waited"], "folder", "sync", "s", "--peers", 1, seconds=SECONDS)
+    jobs["waited"].stop()
+    do(jobs["synced"], "sync", seconds=SECONDS)
+    hub.stop()
+    bundle = scene.place.path("unsent.bundle")
+    do(jobs["unsent"], "bundle", "create", "s", bundle, "--no-content")
+    do(hub, "bundle", "apply", bundle)
+    assert hub.start(extra=("--rate", "16384"))
+    assert jobs["unsent"].start()
+    do(jobs["unsent"], "wait", "s", "--peers", 1, "--no-content", seconds=SECONDS)
+    jobs["unsent"].stop()
+    hub.stop()
+    do(jobs["synced"], *KEEP)
+    do(jobs["waited"], *KEEP)
+    refuses(checks, jobs["unsent"], KEEP, "only copy of files")
 
 
 def leaves_and_keeps(scene, checks):
@@ -245,6 +289,28 @@ def archives_a_shared_file(scene, checks):
     checks.that(stale.code != 0 and "has changed" in stale.err, "no bundle is stale", stale)
 
 
+def replaces_during_a_backup(scene, checks):
+    node = scene.founder()
+    filler = scene.place.write("filler", os.urandom(3_000_000))
+    do(node, "put", "s", "c", "filler", "--file", filler)
+    folder = Path(scene.place.path("folder"))
+    folder.mkdir()
+    (folder / "file").write_bytes(os.urandom(2_000_000))
+    os.utime(folder / "file", (1, 1))  # A backup first copies the recent files out of the folder.
+    do(node, "folder", "add", "s", str(folder))
+    assert node.start()
+    do(node, "folder", "sync", "s")
+    with subprocess.Popen([MESHNODE, "-d", node.folder, "backup", "-"], stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as backup:
+        backup.stdout.read(1)  # The store is copied, and the full pipe holds back the files.
+        (folder / "file").write_bytes(os.urandom(2_000_000))
+        do(node, "folder", "sync", "s")
+        said = backup.communicate(timeout=SECONDS)[1].decode()
+    checks.that(backup.returncode == 6 and "file (changed in its folder)" in said,
+                "a backup that lacks a replaced file is incomplete", said)
+    do(node, "backup", scene.place.path("whole.backup"))
+
+
 def leaves_after_an_offline_push(scene, checks):
     ada, ben = Machine(scene.place, "owner"), Machine(scene.place, "clone")
     disk = Path(scene.place.path("offline-disk"))
@@ -375,4 +441,5 @@ if __name__ == "__main__":
                                    waits_after_leaving, backs_up_a_storage, misses_the_only_copy,
                                    reports_excluded_changes,
                                    syncs_every_space, syncs_every_file,
-                                   waits_for_bytes, leaves_and_keeps))
+                                   waits_for_bytes, leaves_and_keeps, leaves_a_folder_offline,
+                                   replaces_during_a_backup, leaves_before_digests_are_compared))

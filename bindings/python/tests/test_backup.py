@@ -116,6 +116,25 @@ def test_bundles_carry_files_between_offline_nodes(tmp_path, caplog):
         assert theirs.files("f").read("model") == data
 
 
+def test_a_read_only_node_cannot_vouch_for_its_folder(tmp_path):
+    with ms.open(tmp_path / "node", network=False) as node:
+        for name in "edited", "mirror":
+            (tmp_path / name).mkdir()
+            node.space(name).add_folder(tmp_path / name, receive_only=name == "mirror")
+    (tmp_path / "edited/new").write_bytes(os.urandom(5000))
+    with ms.open(tmp_path / "node", read_only=True) as node:
+        with pytest.raises(ms.WrongState, match="usable.*edited.*open the node for writing"):
+            node.space("edited").create_bundle(tmp_path / "stale")
+        with pytest.raises(ms.ReadOnly):
+            node.backup(tmp_path / "backup")
+        with pytest.raises(ms.ReadOnly):
+            node.space("edited").tag("v1")
+        node.space("edited").create_bundle(tmp_path / "changes", content=False)
+        node.space("mirror").create_bundle(tmp_path / "nothing-to-commit")
+    with ms.open(tmp_path / "node", network=False) as node:
+        assert node.space("edited").create_bundle(tmp_path / "whole").files == 1
+
+
 @pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")
 def test_a_restore_names_what_does_not_work_yet(tmp_path, caplog):
     def restored(name):

@@ -10,6 +10,7 @@
 #include "files/follower.h"
 #include "files/holders.h"
 #include "files/policy.h"
+#include "files/receipts.h"
 #include "files/spaces.h"
 #include "files/tag_scan.h"
 
@@ -292,6 +293,9 @@ static void delivery_finish(struct msy_files_space *own, struct msy_delivery *de
         msy_buf_reset(&delivery->roots); /* The replacements are among the version's files. */
         delivery->position = (struct msy_content_root){.size = 0};
         return;
+    }
+    if (!delivery->is_commit) {
+        msy_receipts_add(own, &delivery->scope);
     }
     (void)pthread_mutex_lock(&own->files->lock);
     for (struct msy_delivery *other = own->deliveries; other != NULL; other = other->next) {

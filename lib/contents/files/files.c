@@ -407,8 +407,16 @@ static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks 
     const uint64_t number = risks == NULL ? 1 : risks->is_for_archive ? 4 : 2;
     const struct msy_files_request request = {.op = MSY_FILES_FOLDER, .number = number};
     meshsync_node *node = space->node;
-    if (node->simulation != NULL || (node->read_only && !msy_files_space_exists(space)) ||
-        !msy_requests_have_owner(node) || msy_node_may_block(node, true, NULL) != MESHSYNC_OK ||
+    if (node->simulation != NULL || (node->read_only && !msy_files_space_exists(space))) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_requests_have_owner(node)) {
+        /* The hook only names the folders as risks. A read-only node refuses a tag anyway. */
+        return risks != NULL && (risks->is_for_archive || node->client != NULL)
+                   ? msy_folder_hooks.commit(space, risks, error)
+                   : MESHSYNC_OK;
+    }
+    if (msy_node_may_block(node, true, NULL) != MESHSYNC_OK ||
         msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         return MESHSYNC_OK;
     }

@@ -11,6 +11,7 @@
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
+#include "files/receipts.h"
 #include "files/tag_scan.h"
 #include "node/node_stats.h"
 
@@ -342,6 +343,10 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
         state->is_done = asked == MESHSYNC_E_END;
     } else {
         state->stall = MESHSYNC_STALL_COPIES;
+    }
+    if (status == MESHSYNC_OK && state->is_done && request->number > 0 &&
+        (request->flags & MSY_FILES_RETAINED) == 0) {
+        msy_receipts_add(own, &request->scope);
     }
     survey_free(own, survey);
     return status;

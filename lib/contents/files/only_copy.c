@@ -6,6 +6,7 @@
 #include "files/api_call.h"
 #include "files/delivery.h"
 #include "files/files.h"
+#include "files/receipts.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "node/node_status.h"
@@ -69,6 +70,10 @@ static meshsync_status sole_await_files(meshsync_space *space, struct msy_kept_f
     meshsync_status status = msy_content_call_begin(&call, space->handle, NULL, 0);
     status = status == MESHSYNC_OK ? msy_wait_scope_find(space, NULL, &request.scope) : status;
     status = status == MESHSYNC_OK ? sole_await_copies(&call, request, query.has_peers) : status;
+    if (status == MESHSYNC_OK && query.needs_receipts) {
+        status = msy_receipts_check(space, &call.error);
+        status = status == MESHSYNC_E_EXISTS ? MESHSYNC_E_TIMEOUT : status;
+    }
     return msy_content_call_end(&call, status, "delivering the files", error);
 }
 
@@ -125,6 +130,28 @@ static meshsync_status sole_await_delivery(meshsync_space *space, uint64_t timeo
     return msy_content_call_end(&call, status, "waiting for files", error);
 }
 
+/* Records the receipt for a round after which the connected peers report no missing file. */
+static void sole_add_receipt(meshsync_space *space)
+{
+    struct msy_files *files = space->node->files;
+    struct msy_wait wait = {.k = 1};
+    struct msy_wait_position position;
+    struct msy_transfer_peer peer;
+    struct msy_vector heads;
+    msy_vector_init(&heads, &space->node->alloc);
+    if (msy_wait_default_to_heads(space, &wait, &heads, NULL) == MESHSYNC_OK &&
+        msy_wait_for(space, &wait, NULL) == MESHSYNC_OK &&
+        msy_wait_locate(space->node, space->number, &wait, &position) == MESHSYNC_OK) {
+        msy_files_take_turn(files);
+        struct msy_files_space *own = msy_files_find(files, space->number);
+        if (own != NULL && msy_transfer_peer(files->transfer, space->number, 0, &peer)) {
+            msy_receipts_add(own, &(struct msy_wait_scope){position.lsn, position.copy, {NULL, 0}});
+        }
+        msy_files_end_turn(files);
+    }
+    msy_vector_fini(&heads);
+}
+
 static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout_ms,
                                          meshsync_error *error)
 {
@@ -135,9 +162,13 @@ static meshsync_status sole_check_synced(meshsync_space *space, uint64_t timeout
         return MESHSYNC_OK;
     }
     const meshsync_status status = meshsync_content_wait(space->handle, NULL, 0, &options, error);
-    return status == MESHSYNC_OK && sole_has_waiting_peer(space)
-               ? sole_await_delivery(space, timeout_ms, error)
-               : status;
+    if (status == MESHSYNC_OK && sole_has_waiting_peer(space)) {
+        return sole_await_delivery(space, timeout_ms, error);
+    }
+    if (status == MESHSYNC_OK) {
+        sole_add_receipt(space);
+    }
+    return status;
 }
 
 const struct msy_only_copy_hooks msy_only_copy_hooks = {.is_folder = sole_is_folder,

@@ -162,9 +162,58 @@ static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
     return status;
 }
 
+static meshsync_status hooks_add_unscanned(meshsync_space *space, meshsync_bytes settings,
+                                           struct msy_tag_risks *risks)
+{
+    struct msy_folder *folder = msy_folder_new(&space->node->alloc, NULL, NULL);
+    if (folder == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_folder_decode_settings(folder, settings);
+    if (!folder->receive_only) {
+        msy_tag_risks_add(risks, folder->collection, "",
+                          "a read-only node cannot scan it: open the node for writing");
+    }
+    msy_folder_free(folder);
+    return MESHSYNC_OK;
+}
+
+/* Only an owner loads the folders, so this reads the copy of their settings in the content store. A
+ * device that may not write has nothing to commit. */
+static meshsync_status hooks_list_unscanned(meshsync_space *space, struct msy_tag_risks *risks,
+                                            meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_store_txn *txn = NULL;
+    struct msy_cstore *store = NULL;
+    struct msy_access access = {.member = false};
+    struct msy_buf key, value;
+    meshsync_status status = msy_node_begin_read(node, &txn, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_spaces_may(node, txn, msy_space_in(txn, space->number), node->id, &access);
+        msy_node_end_read(txn);
+    }
+    status = status == MESHSYNC_OK ? msy_files_store(space, false, &store, NULL) : status;
+    msy_buf_init(&key, &node->alloc, MSY_CSTORE_KEY_BYTES_MAX);
+    msy_buf_init(&value, &node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    while (status == MESHSYNC_OK && (access.actions & MESHSYNC_ACTION_WRITE) != 0 &&
+           (status = msy_cstore_row_next(store, msy_key_name(MSY_FILES_FOLDER_ROWS "/"), &key,
+                                         &value)) == MESHSYNC_OK) {
+        status = hooks_add_unscanned(space, msy_buf_bytes(&value), risks);
+    }
+    msy_buf_fini(&key);
+    msy_buf_fini(&value);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "cannot list the folders: %s", meshsync_strerror(status));
+}
+
 static meshsync_status hooks_commit(meshsync_space *space, struct msy_tag_risks *risks,
                                     meshsync_error *error)
 {
+    if (space->node->read_only) {
+        return hooks_list_unscanned(space, risks, error);
+    }
     struct hooks_commit commit = {space, risks};
     struct msy_folders *folders = msy_folders_of(space->node);
     return folders != NULL ? msy_folders_run(folders, hooks_commit_job, &commit, error)

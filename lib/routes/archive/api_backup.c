@@ -17,6 +17,7 @@
 #include "archive/bundle_fetch.h"
 #include "archive/content_order.h"
 #include "archive/content_select.h"
+#include "archive/folder_files.h"
 #include "files/pack_hooks.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -75,8 +76,8 @@ static meshsync_status backup_put_stored(const struct msy_selection *stored)
     return status;
 }
 
-/* Counts the contents of a store, or writes them. Replaced ones are included, so a file that is
- * replaced during the backup is still there. */
+/* Counts the contents of a store, or writes them. Replaced ones are included, so a stored file
+ * that is replaced during the backup is still there. */
 __attribute__((noinline)) static meshsync_status
 backup_put_contents(struct msy_files_archive *archive, struct msy_cstore *store, bool writes)
 {
@@ -98,6 +99,9 @@ backup_put_contents(struct msy_files_archive *archive, struct msy_cstore *store,
         const bool stays_out = is_in_storage && !has_cold;
         bool fetches = false;
         msy_elsewhere_correct(archive, &info);
+        if (writes && (is_in_storage || info.is_cold)) { /* It outlives an edit of its file. */
+            msy_folder_files_settle(archive, &info.root);
+        }
         /* The cache may have the last copy of what a storage has lost. */
         if (!is_kept && (stays_out || !(has_storage ? info.is_used : info.is_live))) {
             info.is_complete = false;
@@ -166,7 +170,9 @@ static meshsync_status backup_put_space(struct msy_files_archive *archive, meshs
         status == MESHSYNC_OK && !is_tail ? backup_put_folders(&own, &archive->frames) : status;
     msy_buf_fini(&own.row);
     status = status == MESHSYNC_OK && archive->has_contents ? msy_elsewhere_open(archive) : status;
+    status = status == MESHSYNC_OK && !is_tail ? msy_folder_files_extend(archive, store) : status;
     status = status == MESHSYNC_OK ? backup_put_contents(archive, store, is_tail) : status;
+    status = status == MESHSYNC_OK && is_tail ? msy_folder_files_report(archive, store) : status;
     msy_elsewhere_close(archive);
     return status;
 }
@@ -227,6 +233,7 @@ static meshsync_status backup_capture(struct msy_files_archive *archive)
                          (status = msy_spaces_at(archive->node, i, &space, NULL)) == MESHSYNC_OK;
          i++) {
         status = msy_files_archive_capture(archive, space);
+        status = status == MESHSYNC_OK ? msy_folder_files_begin(archive, space) : status;
     }
     return msy_files_ended(status);
 }

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "archive/folder_files.h"
 #include "base/path_encoding.h"
 #include "files/base_chunks.h"
 #include "files/files.h"
@@ -121,6 +122,7 @@ meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsyn
         msy_free(&archive->node->alloc, exporter, sizeof *exporter);
     }
     msy_working_files_free(archive->working);
+    msy_folder_files_free(archive);
     msy_frames_fini(&archive->frames);
     msy_thread_unguard(&archive->guard);
     if (status == MESHSYNC_OK) {
@@ -378,6 +380,16 @@ static void archive_name(const struct msy_cstore_place *place, const char *suffi
     msy_text_escape(raw, name, ARCHIVE_NAME_BYTES);
 }
 
+void msy_files_archive_add_changed(struct msy_files_archive *archive,
+                                   const struct msy_cstore_place *place)
+{
+    char name[ARCHIVE_NAME_BYTES] = "* (changed in its folder)";
+    if (place != NULL) {
+        archive_name(place, " (changed in its folder)", name);
+    }
+    archive_add_gap(archive, archive->space, name);
+}
+
 bool msy_files_archive_spares(struct msy_files_archive *archive, const struct msy_cstore_info *info,
                               const struct msy_cstore_place *place)
 {
@@ -390,9 +402,7 @@ bool msy_files_archive_spares(struct msy_files_archive *archive, const struct ms
     /* What the user has overwritten or deleted in a folder is not lost, but the archive has no
      * version of it. */
     if (msy_folder_hooks.is_working(archive->space, place->collection, false)) {
-        char name[ARCHIVE_NAME_BYTES];
-        archive_name(place, " (changed in its folder)", name);
-        archive_add_gap(archive, archive->space, name);
+        msy_files_archive_add_changed(archive, place);
         return true;
     }
     /* A held deletion is a likely accident. A bundle must leave, since its answer may end that. */
@@ -486,6 +496,7 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
         archive->counts.missing += 1;
         return msy_files_archive_check_lacking(archive, store, info);
     }
+    msy_folder_files_settle(archive, &info->root);
     archive->counts.files += 1;
     archive->counts.bytes += info->root.size;
     return status == MESHSYNC_E_UNREACHABLE

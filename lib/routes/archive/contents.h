@@ -30,9 +30,10 @@ struct msy_files_archive {
     struct msy_frames frames;
     struct msy_exporter *exporter;
     struct msy_working_files *working;
-    struct msy_elsewhere *elsewhere; /* While a backup with files handles a space, or NULL. */
-    meshsync_error fetch_failure;    /* Why the last fetch for a bundle failed, or OK. */
-    char gap[120];                   /* Names the first things that the archive lacks, or is "". */
+    struct msy_folder_files *folder_files; /* Those that a backup needs, by space. */
+    struct msy_elsewhere *elsewhere;       /* While a backup with files handles a space, or NULL. */
+    meshsync_error fetch_failure;          /* Why the last fetch for a bundle failed, or OK. */
+    char gap[120]; /* Names the first things that the archive lacks, or is "". */
     bool has_more_gaps;
     struct msy_thread_guard guard;
 };
@@ -50,6 +51,9 @@ meshsync_status msy_files_archive_tick(struct msy_files_archive *archive);
 /* Commits the saved files of a space, and notes those that it misses as gaps. So is a failure,
  * which must not prevent the archive. Returns only E_CANCELLED and E_NO_MEMORY. */
 meshsync_status msy_files_archive_capture(struct msy_files_archive *archive, meshsync_space *space);
+/* Notes as a gap a file that has changed in its folder. `place` is NULL if it is unknown. */
+void msy_files_archive_add_changed(struct msy_files_archive *archive,
+                                   const struct msy_cstore_place *place);
 /* Gets the files of a space, or NULL if it has no content store. Release them afterwards. */
 meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, meshsync_space *space,
                                           struct msy_files_space **own);

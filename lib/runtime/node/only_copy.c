@@ -174,7 +174,8 @@ static meshsync_status deliver_check(struct delivery *own, meshsync_error *error
         return MESHSYNC_E_EXISTS;
     }
     const struct msy_kept_files_query query = {own->has_peers,
-                                               !own->others.exist || own->others.has_former};
+                                               !own->others.exist || own->others.has_former,
+                                               own->keeps && !own->has_peers};
     meshsync_error why = {.status = MESHSYNC_OK};
     status = msy_only_copy_hooks.await_files(own->space, query, &why);
     return status == MESHSYNC_OK          ? status

@@ -16,6 +16,7 @@ meshsync_status msy_only_copy_deliver(meshsync_space *space, bool keeps, meshsyn
 struct msy_kept_files_query {
     bool has_peers;       /* Otherwise the first unconfirmed file ends the wait. */
     bool includes_copies; /* Also the files that this node merely fetched from another. */
+    bool needs_receipts; /* The files that it has added to folders must be known to have arrived. */
 };
 
 /* Defined by lib/contents/files, which lies above the node. */
