@@ -71,7 +71,10 @@ static meshsync_status sole_await_files(meshsync_space *space, struct msy_kept_f
     status = status == MESHSYNC_OK ? msy_wait_scope_find(space, NULL, &request.scope) : status;
     status = status == MESHSYNC_OK ? sole_await_copies(&call, request, query.has_peers) : status;
     if (status == MESHSYNC_OK && query.needs_receipts) {
-        status = msy_receipts_check(space, &call.error);
+        struct msy_files_space *own = NULL;
+        status = msy_files_acquire(space, false, &own, &call.error);
+        status = status == MESHSYNC_OK ? msy_receipts_check(own, &call.error) : status;
+        msy_files_release(own);
         status = status == MESHSYNC_E_EXISTS ? MESHSYNC_E_TIMEOUT : status;
     }
     return msy_content_call_end(&call, status, "delivering the files", error);

@@ -5,7 +5,6 @@
 
 #include "base/interrupt.h"
 #include "files/excluded_uses.h"
-#include "files/spaces.h"
 #include "wire/change.h"
 
 enum { RECEIPT_BYTES = 16 }; /* The copy of the space, and the LSN. */
@@ -111,20 +110,16 @@ static meshsync_status receipts_search_log(struct receipts_search *search, meshs
     return msy_files_ended(status);
 }
 
-meshsync_status msy_receipts_check(meshsync_space *space, meshsync_error *error)
+meshsync_status msy_receipts_check(const struct msy_files_space *own, meshsync_error *error)
 {
-    struct msy_alloc *alloc = &space->node->alloc;
-    struct msy_files_space *own = NULL;
-    struct receipts_search *search = msy_new(alloc, sizeof *search);
-    meshsync_status status =
-        search != NULL ? msy_files_acquire(space, false, &own, error) : MESHSYNC_E_NO_MEMORY;
-    if (status == MESHSYNC_OK) {
-        search->rows.store = own->store;
-        msy_buf_init(&search->rows.row, alloc, RECEIPT_BYTES);
-        status = receipts_search_log(search, space, error);
-        msy_buf_fini(&search->rows.row);
+    struct receipts_search *search = msy_new(own->alloc, sizeof *search);
+    if (search == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
     }
-    msy_files_release(own);
-    msy_free(alloc, search, sizeof *search);
+    search->rows.store = own->store;
+    msy_buf_init(&search->rows.row, own->alloc, RECEIPT_BYTES);
+    const meshsync_status status = receipts_search_log(search, own->space, error);
+    msy_buf_fini(&search->rows.row);
+    msy_free(own->alloc, search, sizeof *search);
     return status;
 }

@@ -10,6 +10,6 @@
 void msy_receipts_add(struct msy_files_space *own, const struct msy_wait_scope *scope);
 /* Returns E_EXISTS if this node has committed a current file of a folder or share for which it has
  * no receipt. Needs no turn. */
-meshsync_status msy_receipts_check(meshsync_space *space, meshsync_error *error);
+meshsync_status msy_receipts_check(const struct msy_files_space *own, meshsync_error *error);
 
 #endif

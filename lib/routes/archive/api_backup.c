@@ -97,11 +97,9 @@ backup_put_contents(struct msy_files_archive *archive, struct msy_cstore *store,
         const bool is_kept = (info.flags & MSY_CSTORE_KEEP) != 0 || info.is_pinned;
         const bool is_in_storage = msy_elsewhere_in_storage(archive, &info.root);
         const bool stays_out = is_in_storage && !has_cold;
+        const uint64_t written = archive->counts.files;
         bool fetches = false;
         msy_elsewhere_correct(archive, &info);
-        if (writes && (is_in_storage || info.is_cold)) { /* It outlives an edit of its file. */
-            msy_folder_files_settle(archive, &info.root);
-        }
         /* The cache may have the last copy of what a storage has lost. */
         if (!is_kept && (stays_out || !(has_storage ? info.is_used : info.is_live))) {
             info.is_complete = false;
@@ -125,6 +123,10 @@ backup_put_contents(struct msy_files_archive *archive, struct msy_cstore *store,
         } else {
             archive->call.progress.total_count += 1;
             archive->call.progress.total_bytes += info.root.size;
+        }
+        /* A copy in a storage or a cold tier outlives an edit of the file. */
+        if (writes && (archive->counts.files > written || is_in_storage || info.is_cold)) {
+            msy_folder_files_settle(archive, &next.root);
         }
     }
     status = msy_archive_order_end(&order, msy_files_ended(status));
@@ -275,6 +277,7 @@ meshsync_status meshsync_node_backup_with(meshsync_node *node, const char *file,
     archive.was_relay = status == MESHSYNC_OK && backup_has_mailboxes(node);
     status = status == MESHSYNC_OK ? msy_backup_write(node, file, &job, inner) : status;
     status = status == MESHSYNC_OK ? backup_report(&archive, info) : status;
+    msy_folder_files_free(&archive);
     return msy_files_archive_end(&archive, status, "backup", error);
 }
 

@@ -4,7 +4,6 @@
 
 #include <stdio.h>
 
-#include "archive/folder_files.h"
 #include "base/path_encoding.h"
 #include "files/base_chunks.h"
 #include "files/files.h"
@@ -122,7 +121,6 @@ meshsync_status msy_files_archive_end(struct msy_files_archive *archive, meshsyn
         msy_free(&archive->node->alloc, exporter, sizeof *exporter);
     }
     msy_working_files_free(archive->working);
-    msy_folder_files_free(archive);
     msy_frames_fini(&archive->frames);
     msy_thread_unguard(&archive->guard);
     if (status == MESHSYNC_OK) {
@@ -496,7 +494,6 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
         archive->counts.missing += 1;
         return msy_files_archive_check_lacking(archive, store, info);
     }
-    msy_folder_files_settle(archive, &info->root);
     archive->counts.files += 1;
     archive->counts.bytes += info->root.size;
     return status == MESHSYNC_E_UNREACHABLE
