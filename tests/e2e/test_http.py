@@ -73,8 +73,11 @@ def values(checks, api):
                           ("/collections/t/keys?prefix=oslo/", "scan s t"), ("/tags", "tag s"),
                           ("/collections", "collection list s"), ("", "space info s")):
         checks.equal(api.get(S + path).lines(), api.node.json(*command.split()).lines(), command)
-    warned = api.txn(200, {"op": "put", "collection": "r", "key": "v", "value": 1, "\u00fc\n": 1})
-    checks.that("\u00fc\n" in json.loads(warned.headers["Meshsync-Warning"]), "a warning")
+    put = {"op": "put", "collection": "r", "key": "v", "value": 1}
+    refused = api.txn(400, {**put, "\u00fc\n": 1})
+    checks.that("\u00fc\n" in json.loads(refused.body)["error"]["message"], "an unknown member")
+    warned = api.txn(200, {**put, "delta": 1})
+    checks.that("no effect" in json.loads(warned.headers["Meshsync-Warning"]), "a warning")
     api.put(C + "/many?type=register")
     api.txn(200, *({"op": "put", "collection": "many", "key": f"{i:05}", "value": i}
                    for i in range(10002)))
